@@ -10,6 +10,11 @@
 say() { printf 'holdfast: %s\n' "$*"; }
 die() { printf 'holdfast: %s\n' "$*" >&2; exit 1; }
 
+# Downloads that are shared between clones. Not under root's home: test servers that drop privileges must read them.
+cache_dir() {
+  if [ "$(id -u)" -eq 0 ]; then echo /var/cache/holdfast-tests; else echo "${XDG_CACHE_HOME:-$HOME/.cache}/holdfast-tests"; fi
+}
+
 as_root() {
   if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo "$@"; fi
 }
@@ -50,7 +55,7 @@ packages_for() {
           zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev ;;
       demo) echo nats-server ;;
       test)
-        echo libgtest-dev nats-server nginx postgresql mariadb-server-core mariadb-client-core \
+        echo ccache mold libgtest-dev nats-server nginx postgresql mariadb-server-core mariadb-client-core \
           swift-proxy swift-account swift-container swift-object openssl systemd patch python3 ;;
       deb) echo dpkg-dev fakeroot lintian ;;
       fuzz) echo clang llvm ;;

@@ -1,6 +1,12 @@
 find_package(GTest REQUIRED)
 pkg_check_modules(test_sodium REQUIRED IMPORTED_TARGET libsodium)
 
+# With a warm compiler cache, linking the test programs is most of the build.
+find_program(MOLD mold)
+if(MOLD)
+  add_link_options(-fuse-ld=mold)
+endif()
+
 # What several tests share: the simulated file system and clock, processes, real servers.
 file(GLOB support CONFIGURE_DEPENDS support/*.cc)
 add_library(holdfast_test_support STATIC ${support})
@@ -14,8 +20,13 @@ target_link_libraries(slow_sync PRIVATE ${CMAKE_DL_LIBS})
 
 # Between a server and the kernel where a test wants the server's clock to be wrong.
 add_executable(with_clock support/with_clock.c)
-target_compile_definitions(holdfast_test_support PRIVATE HOLDFAST_WITH_CLOCK="$<TARGET_FILE:with_clock>")
 add_dependencies(holdfast_test_support with_clock)
+
+# An absolute path in a compile command makes ccache miss in another clone, so only this file gets them.
+set_property(SOURCE support/paths.cc PROPERTY COMPILE_DEFINITIONS
+             HOLDFAST_SOURCE_DIR="${CMAKE_SOURCE_DIR}" HOLDFAST_BUILD_DIR="${CMAKE_BINARY_DIR}"
+             HOLDFAST_BINARY="$<TARGET_FILE:holdfast>" HOLDFAST_SLOW_SYNC="$<TARGET_FILE:slow_sync>"
+             HOLDFAST_WITH_CLOCK="$<TARGET_FILE:with_clock>")
 
 # What a test of a room may see: its room and those below it.
 set(sees_crypto holdfast_spool)
@@ -43,14 +54,9 @@ foreach(case ${cases})
   endif()
   add_executable(${program} ${case})
   target_link_libraries(${program} PRIVATE holdfast_test_support ${sees} PkgConfig::test_sodium GTest::gtest_main)
-  target_compile_definitions(${program} PRIVATE HOLDFAST_SOURCE_DIR="${CMAKE_SOURCE_DIR}")
   if(room MATCHES "^(integration|identity)$")
-    target_compile_definitions(${program} PRIVATE HOLDFAST_BINARY="$<TARGET_FILE:holdfast>"
-                               HOLDFAST_SLOW_SYNC="$<TARGET_FILE:slow_sync>")
     add_dependencies(${program} holdfast slow_sync)
-  elseif(room STREQUAL house)
-    target_compile_definitions(${program} PRIVATE HOLDFAST_BUILD_DIR="${CMAKE_BINARY_DIR}")
-  else()
+  elseif(NOT room STREQUAL house)
     add_dependencies(room_tests ${program})
   endif()
   target_compile_options(${program} PRIVATE -Wno-sign-conversion -Wno-conversion)

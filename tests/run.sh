@@ -28,10 +28,6 @@ done
 [ "$install" = no ] || install_packages build test powercut deb
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
-if command -v ccache >/dev/null; then
-  # What was compiled in another clone of this tree is good here too.
-  export CMAKE_CXX_COMPILER_LAUNCHER=ccache CCACHE_BASEDIR=$PWD CCACHE_NOHASHDIR=1
-fi
 
 # Every test that was skipped, with its reason, from ctest's log of one preset. Without a reason are those that come after
 # a mutant was found.

@@ -12,13 +12,15 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/paths.h"
+
 namespace holdfast {
 namespace {
 
 namespace fs = std::filesystem;
 using Names = std::set<std::string>;
 
-const fs::path kRoot = HOLDFAST_SOURCE_DIR;
+const fs::path kRoot = source_dir();
 
 // May be included by the rooms to the right of it.
 const std::vector<std::string> kRooms = {"crypto", "spool", "forwarder", "appliance"};
@@ -175,7 +177,7 @@ TEST(Tidy, EachLibraryEntersByOneDoor) {
 }
 
 TEST(Tidy, EverySourceIsCompiled) {
-  const fs::path commands = fs::path(HOLDFAST_BUILD_DIR) / "compile_commands.json";
+  const fs::path commands = fs::path(build_dir()) / "compile_commands.json";
   ASSERT_TRUE(fs::exists(commands)) << commands;
   std::ifstream in(commands);
   std::ostringstream text;

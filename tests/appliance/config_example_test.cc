@@ -8,6 +8,7 @@
 #include <sstream>
 
 #include "appliance/config_file.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -51,7 +52,7 @@ Line read_line(const std::string& written) {
 }
 
 std::vector<Section> example() {
-  std::ifstream file(std::string(HOLDFAST_SOURCE_DIR) + "/packaging/holdfast.toml");
+  std::ifstream file(source_dir() + "/packaging/holdfast.toml");
   std::vector<Section> sections;
   for (std::string written; std::getline(file, written);) {
     if (written == "site = \"\"") written = "site = \"truck-07\"";

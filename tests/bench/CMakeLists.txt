@@ -4,6 +4,5 @@ add_executable(holdfast_bench EXCLUDE_FROM_ALL ${sources})
 target_include_directories(holdfast_bench SYSTEM PRIVATE ${NATS_INCLUDE})
 target_link_libraries(holdfast_bench PRIVATE holdfast_test_support holdfast_appliance PkgConfig::test_sodium
                       ${NATS_LIBRARY} PkgConfig::curl PkgConfig::postgres PkgConfig::mysql)
-target_compile_definitions(holdfast_bench PRIVATE HOLDFAST_BINARY="$<TARGET_FILE:holdfast>")
 target_compile_options(holdfast_bench PRIVATE -Wno-sign-conversion -Wno-conversion)
 add_dependencies(holdfast_bench holdfast)

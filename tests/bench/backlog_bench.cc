@@ -10,6 +10,7 @@
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
 
@@ -126,8 +127,8 @@ void measure_backlog(const Scale& scale) {
   const std::uint64_t portion = scale.quick ? 10'000 : 100'000;  // of one round
   const int rounds = scale.quick ? 3 : 10;
   NatsServer hub;
-  Appliance box(HOLDFAST_BINARY, {nats_source("nats://127.0.0.1:1", "EDGE") + nats_target("hub", hub.url()),
-                                  "max_bytes = \"100GiB\"", scale.directory + "/state"});
+  Appliance box(holdfast_binary(), {nats_source("nats://127.0.0.1:1", "EDGE") + nats_target("hub", hub.url()),
+                                    "max_bytes = \"100GiB\"", scale.directory + "/state"});
   const Place backlog{box.spool(), box.key_file()};
   // Removed only at the end: ext4 looks long for an inode where many have just been deleted.
   PlainFiles plain(scale.directory + "/plain");

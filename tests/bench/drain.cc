@@ -6,6 +6,7 @@
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {
@@ -18,7 +19,7 @@ double drain_by_program(Edge& edge, const Upstream& upstream) {
   upstream.empty();
   upstream.stop();
   const std::string target = "[[target]]\nname = \"up\"\n" + upstream.target(upstream.address) + "\n";
-  Appliance box(HOLDFAST_BINARY, {edge.source() + target, "linger = \"100ms\""});
+  Appliance box(holdfast_binary(), {edge.source() + target, "linger = \"100ms\""});
   box.start();
   CHECK(eventually([&] { return box.status()["backlog"]["in_files"].count() == edge.count(); }, kPatience));
   upstream.start();

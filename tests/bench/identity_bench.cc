@@ -11,6 +11,7 @@
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/simulated_loss.h"
 
@@ -56,14 +57,14 @@ void remember_many(const std::string& spool) {
 class Scene {
  public:
   explicit Scene(const std::string& directory)
-      : model_(HOLDFAST_BINARY, setup("message_id", directory + "/model")), directory_(directory) {
+      : model_(holdfast_binary(), setup("message_id", directory + "/model")), directory_(directory) {
     model_.start();
     CHECK(model_.terminate() == 0);
     remember_many(model_.spool());
   }
 
   double with_ids() {
-    Appliance box(HOLDFAST_BINARY, setup("message_id", directory_ + "/ids"));
+    Appliance box(holdfast_binary(), setup("message_id", directory_ + "/ids"));
     fs::remove_all(box.spool());
     fs::create_directories(box.state());
     fs::copy(model_.spool(), box.spool(), fs::copy_options::recursive);
@@ -77,7 +78,7 @@ class Scene {
   }
 
   double by_place() {
-    Appliance box(HOLDFAST_BINARY, setup("stream_sequence", directory_ + "/places"));
+    Appliance box(holdfast_binary(), setup("stream_sequence", directory_ + "/places"));
     const double rate = intake(box);
     box.kill9();
     fs::remove_all(box.state());

@@ -14,6 +14,7 @@
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {
@@ -54,7 +55,7 @@ struct Taken {
 double intake(Edge& edge, Taken& taken) {
   const std::string hub = nats_target("hub", "nats://127.0.0.1:1"), lingers = "linger = \"10m\"";
   // The journal is made once, in the first second of a box.
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), "NONE") + hub, lingers});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), "NONE") + hub, lingers});
   box.start();
   CHECK(eventually([&] { return box.has_whole_journal(); }));
   box.terminate();

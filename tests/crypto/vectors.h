@@ -11,6 +11,8 @@
 #include <utility>
 #include <vector>
 
+#include "tests/support/paths.h"
+
 namespace vectors {
 
 using Blob = std::vector<std::uint8_t>;
@@ -75,7 +77,7 @@ inline std::string render(const std::string& comment, const std::vector<Vector>&
 }
 
 inline std::string path_of(const std::string& file) {
-  return std::string(HOLDFAST_SOURCE_DIR) + "/crypto/vectors/" + file;
+  return holdfast::source_dir() + "/crypto/vectors/" + file;
 }
 
 inline std::string read_text(const std::string& path) {

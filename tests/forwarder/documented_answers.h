@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "forwarder/outcome.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 
@@ -19,7 +20,7 @@ struct DocumentedAnswer {
 
 // Of the tables of one target's section.
 inline std::vector<DocumentedAnswer> documented_answers(const std::string& section) {
-  std::ifstream file(HOLDFAST_SOURCE_DIR "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets.md");
   const std::regex row(R"(\| (.+?) \| (.+?) \|.*)");
   std::vector<DocumentedAnswer> answers;
   bool inside = false;

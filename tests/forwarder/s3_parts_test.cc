@@ -13,6 +13,7 @@
 #include "forwarder/s3_object.h"
 #include "forwarder/sigv4.h"
 #include "tests/forwarder/delivered.h"
+#include "tests/support/paths.h"
 #include "tests/support/simulated_clock.h"
 #include "tests/support/simulated_loss.h"
 #include "tests/support/temporary_directory.h"
@@ -406,7 +407,7 @@ TEST(S3Error, EveryRowOfTheTable) {
 
 // docs/targets.md, "s3": every code that a row names, with the outcome of that row.
 TEST(S3Error, EveryCodeThatIsDocumented_MeansWhatItsRowSays) {
-  std::ifstream file(HOLDFAST_SOURCE_DIR "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets.md");
   const std::regex row(R"(\| (.+) \| .*`(\w+)`.*)"), code(R"(\b[A-Z][a-z]+[A-Z]\w+|\bX(Amz|Minio)\w+)");
   std::size_t codes = 0;
   bool ours = false;

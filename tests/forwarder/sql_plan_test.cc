@@ -10,6 +10,7 @@
 #include "forwarder/sql_row.h"
 #include "forwarder/sql_schema.h"
 #include "forwarder/sql_statement.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -253,7 +254,7 @@ TEST(SqlRefusal, Mysql_ByItsNumbers) {
 
 // The row of docs/targets.md that names all of these words.
 bool documented(const std::vector<std::string>& words) {
-  std::ifstream file(HOLDFAST_SOURCE_DIR "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets.md");
   for (std::string line; std::getline(file, line);) {
     const auto has = [&](const std::string& word) { return line.find(word) != std::string::npos; };
     if (std::ranges::all_of(words, has)) return true;

@@ -1,7 +1,6 @@
 # What tests/identity/matrix.sh runs; as tests, one for each strategy, which run side by side.
 add_executable(identity_matrix matrix_main.cc cell.cc fault.cc hub_ear.cc stage.cc strategy.cc)
 target_link_libraries(identity_matrix PRIVATE holdfast_test_support holdfast_appliance PkgConfig::test_sodium)
-target_compile_definitions(identity_matrix PRIVATE HOLDFAST_BINARY="$<TARGET_FILE:holdfast>")
 target_compile_options(identity_matrix PRIVATE -Wno-sign-conversion -Wno-conversion)
 add_dependencies(identity_matrix holdfast)
 foreach(strategy stream_sequence message_id payload_field payload_hash)

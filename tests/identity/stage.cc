@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "tests/support/paths.h"
+
 namespace holdfast {
 namespace {
 
@@ -39,7 +41,7 @@ Counts sum(const Counts& a, const Counts& b) {
 }  // namespace
 
 Stage::Stage(const Strategy& strategy)
-    : box(HOLDFAST_BINARY, {source(relay.url(), strategy) + nats_target("hub", hub.url())}) {
+    : box(holdfast_binary(), {source(relay.url(), strategy) + nats_target("hub", hub.url())}) {
   make_edge_stream();
   StreamRequest at_hub;
   at_hub.name = kHub;

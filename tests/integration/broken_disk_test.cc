@@ -6,6 +6,7 @@
 #include "appliance/exit_code.h"
 #include "tests/integration/scene.h"
 #include "tests/support/loop_disk.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -25,9 +26,9 @@ TEST_P(BrokenDisk, EndsTheLife_AndTheNextOneGoesOnWhenItIsMended) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   hub.kill();
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()),
-                                  std::string("journal_bytes = \"4MiB\"\nlinger = \"") + GetParam().linger + "\"",
-                                  disk.path() + "/state", "min_free_bytes = \"8MiB\""});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()),
+                                    std::string("journal_bytes = \"4MiB\"\nlinger = \"") + GetParam().linger + "\"",
+                                    disk.path() + "/state", "min_free_bytes = \"8MiB\""});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, kBefore, 300);
   box.start();
   ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["taken"].count() == kBefore; }, kPatience));

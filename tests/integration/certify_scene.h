@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/json.h"
+#include "tests/support/paths.h"
 #include "tests/support/program.h"
 #include "tests/support/temporary_directory.h"
 
@@ -53,7 +54,7 @@ class Configuration {
   std::string file() const { return directory_ / "holdfast.toml"; }
 
   Certified certify(std::vector<std::string> arguments = {}) const {
-    arguments.insert(arguments.begin(), {HOLDFAST_BINARY, "certify", file(), "--json"});
+    arguments.insert(arguments.begin(), {holdfast_binary(), "certify", file(), "--json"});
     const ProgramAnswer said = run_program(arguments, kCertifyLimit);
     return {said.code, parse_json(said.out).value_or(Json()), said.err};
   }

@@ -8,6 +8,7 @@
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
 #include "tests/support/database_server.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -45,7 +46,7 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
   }
   static std::string schema(const Configuration& configuration) {
     const ProgramAnswer printed =
-        run_program({HOLDFAST_BINARY, "target", "schema", "ledger", "--config", configuration.file()});
+        run_program({holdfast_binary(), "target", "schema", "ledger", "--config", configuration.file()});
     EXPECT_EQ(printed.code, 0) << printed.err;
     return printed.out;
   }

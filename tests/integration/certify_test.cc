@@ -12,6 +12,7 @@
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
 #include "tests/support/certificates.h"
+#include "tests/support/paths.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -116,7 +117,7 @@ TEST(Certify, Interrupted_ItRemovesWhatItSent) {
   const Configuration configuration(hub_tables(hub.url()));
   const TemporaryDirectory directory;
   Program program;
-  program.start({HOLDFAST_BINARY, "certify", configuration.file(), "--target", "hub"},
+  program.start({holdfast_binary(), "certify", configuration.file(), "--target", "hub"},
                 {directory / "out", directory / "err"});
   ASSERT_TRUE(eventually([&] { return file_text(directory / "err").find("trying: lost_answer") != std::string::npos; },
                          kPatience));
@@ -135,7 +136,7 @@ TEST(Certify, Killed_ItsRecordsAreRemovedByTheNameOfTheRun) {
   const Configuration configuration(hub_tables(hub.url()));
   const TemporaryDirectory directory;
   Program program;
-  program.start({HOLDFAST_BINARY, "certify", configuration.file(), "--target", "hub"},
+  program.start({holdfast_binary(), "certify", configuration.file(), "--target", "hub"},
                 {directory / "out", directory / "err"});
   ASSERT_TRUE(eventually([&] { return file_text(directory / "err").find("trying: lost_answer") != std::string::npos; },
                          kPatience));

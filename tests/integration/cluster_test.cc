@@ -4,6 +4,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/nats_cluster.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -20,8 +21,8 @@ TEST(Cluster, LeaderKilledInTheMiddleOfADrain_ThenASecondMember_NothingIsLost) {
   stream.subjects = {"telemetry.>"};
   stream.duplicate_window = 10min;  // longer than the whole test
   hub.make_stream(stream);
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) +
-                                  nats_target("hub", hub.url(), "window = 64\nstream = \"HUB\"")});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) +
+                                    nats_target("hub", hub.url(), "window = 64\nstream = \"HUB\"")});
   const auto delivered_so_far = [&] { return box.status()["accounting"]["delivered"].count(); };
 
   JetStreamClient(edge.url()).publish_many(kSubject, 1, kBefore, 256);

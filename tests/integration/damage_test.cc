@@ -7,6 +7,7 @@
 #include <set>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -174,9 +175,9 @@ TEST(LostIndex, WithRecordsForDifferentTargets_DeliversEachToItsOwn) {
     JetStreamClient(hub->url()).make_stream(kHubStream, {"telemetry.>"});
     hub->kill();
   }
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("one", one.url()) +
-                                  nats_target("two", two.url()) + route({"telemetry.one"}, {"one"}) +
-                                  route({"telemetry.two"}, {"two"}) + route({"telemetry.both"}, {"one", "two"})});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("one", one.url()) +
+                                    nats_target("two", two.url()) + route({"telemetry.one"}, {"one"}) +
+                                    route({"telemetry.two"}, {"two"}) + route({"telemetry.both"}, {"one", "two"})});
   JetStreamClient publisher(edge.url());
   for (const std::string which : {"one", "two", "both"}) publisher.publish_many("telemetry." + which, 1, 150, 300);
   box.start();

@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -89,8 +90,8 @@ TEST(Delivery, OneOfTwoTargetsDown_TheOtherGetsAll_AndFilesWaitForTheOneOnly) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   for (NatsServer* hub : {&near, &far}) JetStreamClient(hub->url()).make_stream(kHubStream, {"telemetry.>"});
   far.kill();
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("near", near.url()) +
-                                  nats_target("far", far.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("near", near.url()) +
+                                    nats_target("far", far.url())});
   box.start();
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 900, 256);
   ASSERT_TRUE(in_files(box, 900));
@@ -117,7 +118,7 @@ TEST(Delivery, OneOfTwoTargetsDown_TheOtherGetsAll_AndFilesWaitForTheOneOnly) {
 TEST(Delivery, StreamThatIsNotThere_IsWaitedFor_SaidSo_AndPickedUp) {
   NatsServer edge, hub;
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
   box.start();
   ASSERT_TRUE(eventually([&] { return needs_attention(box, "source_no_stream"); }, kPatience));
   EXPECT_TRUE(eventually([&] { return box.log_has("has no stream"); }, kPatience)) << box.log();
@@ -132,7 +133,7 @@ TEST(Delivery, SubjectThatTheHubDoesNotTake_WaitsAlone) {
   NatsServer edge, hub;
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.a"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
   JetStreamClient publisher(edge.url());
   publisher.publish_many("telemetry.b", 1, 50);
   publisher.publish_many("telemetry.a", 51, 500);
@@ -154,7 +155,7 @@ TEST(Delivery, TwoSourcesOfTwoStreams_ShareOneSpool) {
   NatsServer edge, hub;
   const std::string orders = "[[source]]\nname = \"orders\"\ntype = \"nats\"\nurl = \"" + edge.url() +
                              "\"\nstream = \"ORDERS\"\nack_wait = \"2s\"\nidentity = \"message_id\"\n\n";
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + orders + nats_target("hub", hub.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + orders + nats_target("hub", hub.url())});
   JetStreamClient client(edge.url());
   client.make_stream(kEdgeStream, {"telemetry.>"});
   client.make_stream("ORDERS", {"orders.>"});

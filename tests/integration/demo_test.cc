@@ -6,13 +6,14 @@
 
 #include "appliance/child_process.h"
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
 
 TEST(Demo, ExitsWithZero) {
-  const ProgramAnswer demo = run_program({HOLDFAST_BINARY, "demo", "--messages", "2000", "--json"}, kPatience);
+  const ProgramAnswer demo = run_program({holdfast_binary(), "demo", "--messages", "2000", "--json"}, kPatience);
   EXPECT_EQ(demo.code, 0) << demo.out << demo.err;
   const auto figures = parse_json(demo.out);
   ASSERT_TRUE(figures.has_value()) << demo.out;
@@ -25,7 +26,8 @@ TEST(Demo, ExitsWithZero) {
 TEST(Demo, WithoutAServer_SaysAtOnceWhichPackageItTakes) {
   const std::string hide = "mount --bind /dev/null " + find_program("nats-server");
   if (run_program({"unshare", "-m", "sh", "-c", hide}).code != 0) GTEST_SKIP() << "hiding a program takes root";
-  const ProgramAnswer demo = run_program({"unshare", "-m", "sh", "-c", hide + " && exec " HOLDFAST_BINARY " demo"});
+  const ProgramAnswer demo =
+      run_program({"unshare", "-m", "sh", "-c", hide + " && exec " + holdfast_binary() + " demo"});
   EXPECT_EQ(demo.code, 1) << demo.out << demo.err;
   EXPECT_EQ(demo.err, "holdfast demo: nats-server is not installed (Debian's package nats-server)\n");
   EXPECT_EQ(demo.out, "");
@@ -34,7 +36,7 @@ TEST(Demo, WithoutAServer_SaysAtOnceWhichPackageItTakes) {
 TEST(Demo, Interrupted_LeavesNothingBehind) {
   const TemporaryDirectory directory;
   Program demo;
-  demo.start({HOLDFAST_BINARY, "demo", "--messages", "1000000"}, {directory / "out", directory / "err"});
+  demo.start({holdfast_binary(), "demo", "--messages", "1000000"}, {directory / "out", directory / "err"});
   const auto said = [&] { return file_text(directory / "err"); };
   ASSERT_TRUE(eventually([&] { return said().find("are published at the edge") != std::string::npos; }, kPatience));
   const std::size_t at = said().find("/var/tmp/");

@@ -4,6 +4,7 @@
 
 #include "appliance/exit_code.h"
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -18,7 +19,7 @@ TEST(FailedSync, EndsTheLife_AndTheNextOneHasWhatWasAcknowledged) {
     scene.publish(published + 1, kPerLife);
     published += kPerLife;
     scene.box.launch(
-        {"LD_PRELOAD=" HOLDFAST_SLOW_SYNC, "SLOW_SYNC_FAILS=" + function, "SLOW_SYNC_FAIL=" + std::to_string(nth)});
+        {"LD_PRELOAD=" + slow_sync_library(), "SLOW_SYNC_FAILS=" + function, "SLOW_SYNC_FAIL=" + std::to_string(nth)});
     const std::string when = function + " " + std::to_string(nth) + "\n";
     EXPECT_EQ(scene.box.end(), kExitTemporary) << when << scene.box.log_of_this_start();
     EXPECT_TRUE(scene.box.log_has("cannot sync") && scene.box.log_has("Input/output error"))

@@ -4,6 +4,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/loop_disk.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -39,9 +40,9 @@ TEST_P(FullDisk, PausesTheIntake_AndDrainsAndResumesWithoutARestart) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   hub.kill();
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()),
-                                  std::string("journal_bytes = \"4MiB\"\nlinger = \"200ms\"\n") + filling.limits,
-                                  disk.path() + "/state", filling.room});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()),
+                                    std::string("journal_bytes = \"4MiB\"\nlinger = \"200ms\"\n") + filling.limits,
+                                    disk.path() + "/state", filling.room});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, filling.messages, filling.size);
   box.start();
   const pid_t pid = box.pid();

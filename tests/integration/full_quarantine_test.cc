@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -21,8 +22,8 @@ TEST(FullQuarantine, HoldsTheSourceThatFillsIt_AndWhatItShutOutIsTakenWhenThereI
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>", "noise.>"});
   std::string noisy = nats_source(edge.url(), "NOISE", "identity = \"message_id\"");
   noisy.replace(noisy.find("\"edge\""), 6, "\"noisy\"");
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + noisy + nats_target("hub", hub.url()),
-                                  "quarantine_max_bytes = \"1MiB\""});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + noisy + nats_target("hub", hub.url()),
+                                    "quarantine_max_bytes = \"1MiB\""});
   client.publish_many("noise.a", 1, 500, 8000);  // without an id: 4 MB of them
   box.start();
 

@@ -7,6 +7,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/http_inbox.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp_relay.h"
 
 namespace holdfast {
@@ -26,7 +27,7 @@ TEST(HttpUpstream, EveryTroubleInTurn_NothingIsLost) {
   JetStreamClient client(edge.url());
   client.make_stream("EDGE", {"telemetry.>"});
   Appliance box(
-      HOLDFAST_BINARY,
+      holdfast_binary(),
       {nats_source(edge.url(), "EDGE") + "[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"" + inbox.url() +
            "\"\ntimeout = \"1s\"\nbearer_file = \"" + token + "\"\nexpect = { body = \"stored\" }\n",
        ""});
@@ -81,10 +82,10 @@ TEST(HttpUpstream, WhosePacketsVanish_HoldsNoOther_AndSaysSo) {
   const auto http_target = [](const std::string& name, const std::string& url) {
     return "[[target]]\nname = \"" + name + "\"\ntype = \"http\"\nurl = \"" + url + "\"\ntimeout = \"2s\"\n";
   };
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), "EDGE") +
-                                      http_target("far", "http://127.0.0.1:" + std::to_string(link.port()) + "/in") +
-                                      http_target("near", near.url()),
-                                  ""});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), "EDGE") +
+                                        http_target("far", "http://127.0.0.1:" + std::to_string(link.port()) + "/in") +
+                                        http_target("near", near.url()),
+                                    ""});
   box.start();
   client.publish_many("telemetry.a", 1, 200, 200);
   ASSERT_TRUE(delivered(box, 200)) << pretty_json_text(box.status());

@@ -4,6 +4,7 @@
 #include <filesystem>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -70,10 +71,10 @@ TEST(RoutesWithIdentities, NameTheirMessages_EachByItsOwnRule) {
   JetStreamClient client(edge.url());
   client.make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()) +
-                                  route({"telemetry.order"}, {"hub"}) + "identity = { payload_field = \"id\" }\n" +
-                                  route({"telemetry.event"}, {"hub"}) + "identity = \"message_id\"\n" +
-                                  route({"telemetry.>"}, {"hub"})});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()) +
+                                    route({"telemetry.order"}, {"hub"}) + "identity = { payload_field = \"id\" }\n" +
+                                    route({"telemetry.event"}, {"hub"}) + "identity = \"message_id\"\n" +
+                                    route({"telemetry.>"}, {"hub"})});
   for (const char* order : {R"({"id":1})", R"({"id":1})", R"({"id":1,"x":2})"})
     client.publish("telemetry.order", order);
   for (int copy = 0; copy < 2; ++copy) {

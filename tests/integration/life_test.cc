@@ -9,6 +9,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/notify_socket.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -29,7 +30,7 @@ TEST(Start, OfAnEmptySpool_IsReadyAtOnce) {
   NotifySocket manager;
   Clock::duration best = 1h;
   for (int tries = 0; tries < kTries && best >= kReady; ++tries) {
-    Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
+    Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url())});
     const auto began = Clock::now();
     box.launch({manager.environment()});
     ASSERT_TRUE(manager.hears("READY=1", 30s)) << box.log();
@@ -41,7 +42,7 @@ TEST(Start, OfAnEmptySpool_IsReadyAtOnce) {
 
 TEST(Start, WithNeitherServerThere_IsReadyAllTheSame) {
   NotifySocket manager;
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {nats_source("nats://127.0.0.1:1", kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1")});
   box.launch({manager.environment()});
   EXPECT_TRUE(manager.hears("READY=1", 30s)) << box.log();
@@ -53,7 +54,7 @@ TEST(Start, WithNeitherServerThere_IsReadyAllTheSame) {
 // Again and again, also with nobody to talk to: the service manager would end the process else.
 TEST(Watchdog, IsFedWhileEveryLoopGetsOn) {
   NotifySocket manager;
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {nats_source("nats://127.0.0.1:1", kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1")});
   box.launch({manager.environment()});
   for (int times = 0; times < 3; ++times) ASSERT_TRUE(manager.hears("WATCHDOG=1", 30s)) << times << box.log();

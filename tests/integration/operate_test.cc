@@ -8,6 +8,7 @@
 #include <filesystem>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -19,7 +20,7 @@ TEST(RenamedTarget, KeepsItsBacklog_SaysSo_AndIsServedAfterRetarget) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   hub.kill();
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("old-hub", hub.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("old-hub", hub.url())});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 500, 200);
   box.start();
   ASSERT_TRUE(in_files(box, 500));
@@ -55,7 +56,7 @@ TEST(Source, WhoseConsumerIsNotAsConfigured_SaysWhatCuresIt_AndThatDoes) {
   const auto setup = [&](const std::string& more) {
     return ApplianceSetup{nats_source(edge.url(), kEdgeStream, more) + nats_target("hub", hub.url())};
   };
-  Appliance box(HOLDFAST_BINARY, setup("subjects = [\"telemetry.a\"]"));
+  Appliance box(holdfast_binary(), setup("subjects = [\"telemetry.a\"]"));
   client.publish_many("telemetry.a", 1, 20);
   client.publish_many("telemetry.b", 21, 20);
   box.start();
@@ -97,7 +98,7 @@ TEST(Quarantine, TakesWhatNoRouteMatches_AndRequeuesItOnceThereIsOne) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>", "odd.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>", "odd.>"});
   const std::string ends = nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url());
-  Appliance box(HOLDFAST_BINARY, {ends + route({"telemetry.>"}, {"hub"})});
+  Appliance box(holdfast_binary(), {ends + route({"telemetry.>"}, {"hub"})});
   JetStreamClient publisher(edge.url());
   publisher.publish_many("odd.one", 1, 3);
   publisher.publish_many("telemetry.a", 4, 100);
@@ -128,7 +129,7 @@ TEST(Quarantine, TakesWhatIsAboveTheLimits_AndTheRestFlows) {
   NatsServer edge(wide), hub(narrow);
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {nats_source(edge.url(), kEdgeStream) + nats_target("hub", hub.url()), "max_record_bytes = \"1MiB\""});
   JetStreamClient publisher(edge.url());
   publisher.publish_many(kSubject, 1, 50);
@@ -164,8 +165,8 @@ void expect_json(const Appliance& box, std::vector<std::string> words) {
 TEST(Commands, WithJson_AnswerJsonAlone_WhetherTheApplianceRunsOrNot) {
   NatsServer edge;
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>", "odd.>"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1") +
-                                  route({"telemetry.>"}, {"hub"})});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1") +
+                                    route({"telemetry.>"}, {"hub"})});
   JetStreamClient publisher(edge.url());
   publisher.publish_many(kSubject, 1, 20);
   publisher.publish_many("odd.one", 1, 1);
@@ -228,7 +229,7 @@ TEST(Commands, OfRoot_WhereNoApplianceRuns_LeaveEveryFileToTheOwnerOfTheSpool) {
 TEST(Commands, ShowOpensTheRecord) {
   NatsServer edge;
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1")});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1")});
   JetStreamClient(edge.url()).publish("telemetry.a", "the payload", {{"Colour", "blue"}});
   box.start();
   ASSERT_TRUE(taken(box, 1));
@@ -256,7 +257,7 @@ TEST(Commands, HoldKeepsATargetAlone_UntilResume) {
 }
 
 TEST(Commands, KeygenNeverOverwrites) {
-  Appliance box(HOLDFAST_BINARY, {nats_target("hub", "nats://127.0.0.1:1")});
+  Appliance box(holdfast_binary(), {nats_target("hub", "nats://127.0.0.1:1")});
   const std::string before = file_text(box.key_file());
   const ProgramAnswer again = run_program({box.program(), "keygen", box.key_file()});
   EXPECT_EQ(again.code, 1) << again.err;

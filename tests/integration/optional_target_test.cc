@@ -6,6 +6,7 @@
 #include <set>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -43,7 +44,7 @@ void order(Appliance& box, const char* command, const char* target) {
 
 TEST(OptionalTarget, ThatKeepsPace_GetsEverything_LiveAndFromABacklog) {
   TwoHubs scene;
-  Appliance box(HOLDFAST_BINARY, {scene.source + scene.to_hub + scene.to_archive()});
+  Appliance box(holdfast_binary(), {scene.source + scene.to_hub + scene.to_archive()});
   box.start();
   scene.publish(1, 20'000);
   ASSERT_TRUE(delivered(box, 20'000)) << pretty_json_text(box.status());
@@ -63,7 +64,7 @@ TEST(OptionalTarget, ThatKeepsPace_GetsEverything_LiveAndFromABacklog) {
 TEST(OptionalTarget, ThatIsDown_HoldsNobodyUp_AndGetsItsShareWhenItIsBack) {
   TwoHubs scene;
   scene.archive.kill();
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {scene.source + scene.to_hub + scene.to_archive("required = false\nbacklog_records = 100\n")});
   box.start();
   scene.publish(1, 5000);
@@ -102,7 +103,7 @@ TEST(OptionalTarget, ThatIsDown_HoldsNobodyUp_AndGetsItsShareWhenItIsBack) {
 
 TEST(OptionalTarget, WithRoutesThatShareIt_AndSeveralRequired_EachRecordGoesWhereItsRouteSays) {
   TwoHubs scene;
-  Appliance box(HOLDFAST_BINARY, {""});
+  Appliance box(holdfast_binary(), {""});
   const std::string shelf = box.directory() + "/shelf", shore = box.directory() + "/shore";
   std::filesystem::create_directory(shelf);
   std::filesystem::create_directory(shore);
@@ -125,7 +126,7 @@ TEST(TargetAddedLater, RequiredOrOptional_GetsWhatIsTakenFromThenOn) {
     SCOPED_TRACE(required);
     TwoHubs scene;
     scene.hub.kill();
-    Appliance box(HOLDFAST_BINARY, {scene.source + scene.to_hub});
+    Appliance box(holdfast_binary(), {scene.source + scene.to_hub});
     box.start();
     scene.publish(1, 300);
     ASSERT_TRUE(taken(box, 300));
@@ -147,7 +148,7 @@ TEST(TargetAddedLater, RequiredOrOptional_GetsWhatIsTakenFromThenOn) {
 TEST(OptionalTargetRemoved, WhatWaitsForItAloneIsKept_WhatWaitsForOthersAsWell_LeavesWithThem) {
   TwoHubs scene;
   scene.archive.kill();
-  Appliance box(HOLDFAST_BINARY, {scene.source + scene.to_hub + scene.to_archive()});
+  Appliance box(holdfast_binary(), {scene.source + scene.to_hub + scene.to_archive()});
   box.start();
   scene.publish(1, 200);
   ASSERT_TRUE(eventually([&] { return box.target("archive")["lagging_records"].count() == 200; }, kPatience));
@@ -172,7 +173,7 @@ TEST(OptionalTargetRemoved, WhatWaitsForItAloneIsKept_WhatWaitsForOthersAsWell_L
 }
 
 TEST(OptionalTarget, AsTheOnlyOneOfARoute_IsRefused) {
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {nats_source("nats://127.0.0.1:1", kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1", kOptional)});
   const ProgramAnswer check = box.command({"check"});
   EXPECT_EQ(check.code, 2);

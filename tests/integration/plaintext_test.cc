@@ -7,6 +7,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/http_stub.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -37,9 +38,10 @@ TEST(Plaintext, OfAMessageAndOfItsUpstreamsWords_IsNowhereToBeRead) {
   NatsServer edge;
   JetStreamClient client(edge.url());
   client.make_stream(kEdgeStream, {"telemetry.>"});
-  Appliance box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream, "identity = \"message_id\"") +
-                                      "[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"" + upstream.url() + "\"\n",
-                                  "linger = \"200ms\""});
+  Appliance box(holdfast_binary(),
+                {nats_source(edge.url(), kEdgeStream, "identity = \"message_id\"") +
+                     "[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"" + upstream.url() + "\"\n",
+                 "linger = \"200ms\""});
   std::string config = file_text(box.config_file());
   config.replace(config.find("log_format"), 0, "log_level = \"debug\"\n");
   std::ofstream(box.config_file()) << config;

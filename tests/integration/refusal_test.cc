@@ -12,6 +12,7 @@
 #include <map>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -55,7 +56,7 @@ std::ostream& operator<<(std::ostream& out, const Mistake& mistake) {
 class Mistakes : public testing::TestWithParam<Mistake> {};
 
 TEST_P(Mistakes, AreNamedByFileLineAndKey_AndNothingIsMade) {
-  Appliance box(HOLDFAST_BINARY, {GetParam().tables, GetParam().spool});
+  Appliance box(holdfast_binary(), {GetParam().tables, GetParam().spool});
   const ProgramAnswer check = box.command({"check"});
   EXPECT_EQ(check.code, 2) << check.out << check.err;
   EXPECT_TRUE(check.out.empty()) << check.out;
@@ -100,7 +101,7 @@ std::string refusal(Appliance& box, int code) {
 }
 
 TEST(Refusal, OfAMissingKeyFile_SaysWhichFile_AndMakesNothing) {
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   fs::remove(box.key_file());
   const std::string said = refusal(box, 2);
   EXPECT_NE(said.find(box.key_file()), std::string::npos) << said;
@@ -108,14 +109,14 @@ TEST(Refusal, OfAMissingKeyFile_SaysWhichFile_AndMakesNothing) {
 }
 
 TEST(Refusal, OfAKeyFileThatOthersCanRead_SaysWhichFile) {
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   fs::permissions(box.key_file(), fs::perms::group_read, fs::perm_options::add);
   const std::string said = refusal(box, 2);
   EXPECT_NE(said.find(box.key_file()), std::string::npos) << said;
 }
 
 TEST(Refusal, OfASpoolThatOthersCanRead_SaysSo) {
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   box.start();
   ASSERT_EQ(box.terminate(), 0);
   ::chmod(box.spool().c_str(), 0755);
@@ -125,7 +126,7 @@ TEST(Refusal, OfASpoolThatOthersCanRead_SaysSo) {
 
 TEST(Refusal, OfASpoolOfAnotherUser_SaysSo) {
   constexpr uid_t kSomebody = 4321;
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   box.start();
   ASSERT_EQ(box.terminate(), 0);
   if (::chown(box.spool().c_str(), kSomebody, kSomebody) != 0) GTEST_SKIP() << "only root can give a directory away";
@@ -134,7 +135,7 @@ TEST(Refusal, OfASpoolOfAnotherUser_SaysSo) {
 }
 
 TEST(Refusal, OfASecondProcessOnOneSpool_IsTemporary) {
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   box.start();
   const ProgramAnswer second = box.command({"run"});
   EXPECT_EQ(second.code, 75) << second.err;
@@ -148,7 +149,7 @@ TEST(Refusal, OfAFileSystemThatCannotBeBelieved_LeavesNothingBehind) {
   if (::statfs("/dev/shm", &facts) != 0 || facts.f_type != TMPFS_MAGIC) GTEST_SKIP() << "/dev/shm is no tmpfs";
   std::string shelter = "/dev/shm/holdfast-XXXXXX";
   if (::mkdtemp(shelter.data()) == nullptr) GTEST_SKIP() << "/dev/shm cannot be written";
-  Appliance box(HOLDFAST_BINARY, {source() + hub()});
+  Appliance box(holdfast_binary(), {source() + hub()});
   std::string text = file_text(box.config_file());
   const std::size_t place = text.find(box.state());
   ASSERT_NE(place, std::string::npos);

@@ -9,6 +9,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/certificates.h"
 #include "tests/support/nginx_server.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp_relay.h"
 
 namespace holdfast {
@@ -27,7 +28,8 @@ class S3Upstream : public testing::Test {
     show("valid", 30);
     tls = std::make_unique<NginxServer>(certified);
     relay = std::make_unique<TcpRelay>(tls->port());
-    box = std::make_unique<Appliance>(HOLDFAST_BINARY, ApplianceSetup{nats_source(edge.url(), kEdgeStream) + target()});
+    box =
+        std::make_unique<Appliance>(holdfast_binary(), ApplianceSetup{nats_source(edge.url(), kEdgeStream) + target()});
   }
 
   // What the server in front of the store shows from its next start on: good for so many days, or expired.

@@ -11,6 +11,7 @@
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
+#include "tests/support/paths.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {
@@ -27,7 +28,7 @@ struct Scene {
   Appliance box;
 
   explicit Scene(const std::string& spool = "", const std::string& source = "")
-      : box(HOLDFAST_BINARY, {nats_source(edge.url(), kEdgeStream, source) + nats_target("hub", hub.url()), spool}) {
+      : box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream, source) + nats_target("hub", hub.url()), spool}) {
     make_streams();
   }
 

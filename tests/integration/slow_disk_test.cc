@@ -4,6 +4,7 @@
 #include <chrono>
 
 #include "tests/integration/scene.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -18,7 +19,7 @@ TEST(SlowDisk, BatchesGrow_NothingComesTwice_AndItIsSaid) {
   Scene scene;  // messages come again after two seconds (ack_wait), unless they are kept alive
   scene.publish(1, kMessages);
   const auto ms = [](Nanoseconds time) { return std::to_string(time / 1ms); };
-  scene.box.launch({"LD_PRELOAD=" HOLDFAST_SLOW_SYNC, "SLOW_SYNC_MS=" + ms(kSync), "SLOW_SYNC_STALL=" + ms(kStall),
+  scene.box.launch({"LD_PRELOAD=" + slow_sync_library(), "SLOW_SYNC_MS=" + ms(kSync), "SLOW_SYNC_STALL=" + ms(kStall),
                     "SLOW_SYNC_EVERY=" + std::to_string(kStallEvery)});
   ASSERT_TRUE(eventually([&] { return !scene.box.status().is_null(); }, kPatience)) << scene.box.log();
   const Nanoseconds began = system_clock().monotonic();

@@ -6,6 +6,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/database_server.h"
+#include "tests/support/paths.h"
 
 namespace holdfast {
 namespace {
@@ -16,7 +17,7 @@ class BoxAndDatabase : public ::testing::TestWithParam<SqlDialect> {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
     server = std::make_unique<DatabaseServer>(DatabaseServerOptions{.dialect = GetParam(), .syncs = true});
     JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
-    box = std::make_unique<Appliance>(HOLDFAST_BINARY,
+    box = std::make_unique<Appliance>(holdfast_binary(),
                                       ApplianceSetup{nats_source(edge.url(), kEdgeStream) + target(), ""});
   }
 

@@ -13,6 +13,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/database_server.h"
 #include "tests/support/http_inbox.h"
+#include "tests/support/paths.h"
 #include "tests/support/tcp_relay.h"
 
 namespace holdfast {
@@ -165,7 +166,7 @@ class Unsettled : public testing::TestWithParam<Kind> {
 TEST_P(Unsettled, KilledBetweenTheUpstreamsStoreAndItsOwnNote_SendsAgain_AndEachIsThereOnce) {
   std::unique_ptr<TcpRelay> relay;
   if (upstream->port() != 0) relay = std::make_unique<TcpRelay>(upstream->port());
-  Appliance box(HOLDFAST_BINARY,
+  Appliance box(holdfast_binary(),
                 {nats_source(edge.url(), kEdgeStream) + upstream->tables(relay ? relay->port() : 0), ""});
   upstream->prepare(box);
   publish("the first of them");
@@ -182,7 +183,7 @@ TEST_P(Unsettled, KilledBetweenTheUpstreamsStoreAndItsOwnNote_SendsAgain_AndEach
   } else {
     // A name in the directory counts for delivered only when the directory was synced.
     box.kill9();
-    box.launch({"LD_PRELOAD=" HOLDFAST_SLOW_SYNC, "SLOW_SYNC_MS=1000"});
+    box.launch({"LD_PRELOAD=" + slow_sync_library(), "SLOW_SYNC_MS=1000"});
   }
   ASSERT_TRUE(eventually([&] { return upstream->held().size() > 1; }, kPatience));
   box.kill9();

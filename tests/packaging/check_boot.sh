@@ -8,6 +8,7 @@ program=$(realpath "$1")
 mkdir -p "$2"
 work=$(realpath "$2")
 cd "$(dirname "$0")/../.."
+. packaging/packages.sh
 . tests/support/guest_kernel.sh
 export PATH="$PATH:/usr/sbin:/sbin"
 
@@ -18,7 +19,7 @@ skip() { echo "SKIP: boot: $*"; exit 77; }
 for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 systemctl nats-server; do
   command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, systemd, nats-server)"
 done
-unpack_kernel "$work/kernel" || skip "$why_no_kernel"
+unpack_kernel "$(cache_dir)/kernel" || skip "$why_no_kernel"
 
 run=$(mktemp -d "$work/boot.XXXXXX")
 trap 'rm -rf "$run"' EXIT
@@ -55,7 +56,7 @@ mkfs.ext4 -q "$run/medium.img"
 first=$run/first
 mkdir -p "$first"/{bin,dev,proc,sys,modules,system}
 cp "$(command -v busybox)" "$first/bin/busybox"
-copy_modules "$work/kernel" "$first/modules" virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk
+copy_modules "$(cache_dir)/kernel" "$first/modules" virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk
 cat >"$first/init" <<'INIT'
 #!/bin/busybox sh
 /bin/busybox mount -t devtmpfs dev /dev

@@ -69,8 +69,8 @@ cmake --build "$build" -j "$(build_jobs)" --target "$guest" powercut_rig >"$buil
 work=$PWD/$build/powercut
 mkdir -p "$work"
 
-kernel_dir=$work/kernel
-if [ ! -e "$kernel_dir/done" ]; then say "fetching a kernel to boot, into $build/powercut (it is not installed)"; fi
+kernel_dir=$(cache_dir)/kernel
+if [ ! -e "$kernel_dir/done" ]; then say "fetching a kernel to boot, into $kernel_dir (it is not installed)"; fi
 unpack_kernel "$kernel_dir" || cannot "$why_no_kernel"
 
 # The guest's own file system, in memory: the program, its libraries, the modules in the order they are loaded.

@@ -14,6 +14,7 @@
 
 #include "spool/derived_key.h"
 #include "tests/support/document.h"
+#include "tests/support/paths.h"
 #include "tests/support/program.h"
 #include "tests/support/simulated_loss.h"
 
@@ -164,8 +165,7 @@ TEST(IdentityDocument, ItsPython_MakesItsVectors) {
   constexpr int kNotThere = 127;
   if (run_program({"python3", "--version"}).code == kNotThere)
     GTEST_SKIP() << "there is no python3 here (packaging/packages.sh, test)";
-  const ProgramAnswer answer =
-      run_program({"python3", "-c", kTryRecipe, std::string(HOLDFAST_SOURCE_DIR) + "/spool/IDENTITY.md"});
+  const ProgramAnswer answer = run_program({"python3", "-c", kTryRecipe, source_dir() + "/spool/IDENTITY.md"});
   EXPECT_EQ(answer.out, std::to_string(vectors().size()) + " right\n") << answer.err;
 }
 

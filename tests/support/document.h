@@ -9,11 +9,13 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/paths.h"
+
 namespace holdfast {
 
 // The lines of the fenced block whose opening fence says ```name. A document without it fails the test.
 inline std::vector<std::string> document_lines(const std::string& path, const std::string& name) {
-  std::ifstream document(std::string(HOLDFAST_SOURCE_DIR) + "/" + path);
+  std::ifstream document(source_dir() + "/" + path);
   std::vector<std::string> lines;
   bool inside = false;
   for (std::string line; std::getline(document, line);) {

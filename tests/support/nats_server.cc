@@ -18,6 +18,7 @@
 #include <thread>
 
 #include "spool/check.h"
+#include "tests/support/paths.h"
 #include "tests/support/program.h"
 
 namespace holdfast {
@@ -104,7 +105,7 @@ void NatsServer::start() {
   write_configuration();
   std::vector<std::string> argv{binary(), "-c", directory_ / "server.conf"};
   if (options_.clock_shift.count() != 0) {
-    argv.insert(argv.begin(), {HOLDFAST_WITH_CLOCK, std::to_string(options_.clock_shift.count())});
+    argv.insert(argv.begin(), {with_clock_binary(), std::to_string(options_.clock_shift.count())});
   }
   std::vector<char*> words;
   for (std::string& word : argv) words.push_back(word.data());
@@ -163,7 +164,7 @@ void NatsServer::thaw() {
 
 std::string why_no_clock_shift() {
   static const std::string why = [] {
-    const ProgramAnswer answer = run_program({HOLDFAST_WITH_CLOCK, "1", "true"});
+    const ProgramAnswer answer = run_program({with_clock_binary(), "1", "true"});
     return answer.code == 0 ? "" : answer.err;
   }();
   return why;
