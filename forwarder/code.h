@@ -2,11 +2,32 @@
 // peer's own words are never among them (I7). Pure.
 #pragma once
 
+#include <cstdint>
+#include <span>
 #include <string_view>
 
 #include "spool/result.h"
 
 namespace holdfast {
+
+enum class CodeKind : std::uint8_t {
+  plain,
+  of_error,  // the text of an Error may begin with it: see code_of()
+  unfit,     // see is_unfit()
+};
+
+struct Code {
+  const char* code;
+  const char* text;
+  CodeKind kind = CodeKind::plain;
+};
+
+// The codes of each target type. Those that several types share are in code.cc.
+std::span<const Code> nats_codes();
+std::span<const Code> file_codes();
+std::span<const Code> http_codes();
+std::span<const Code> s3_codes();
+std::span<const Code> sql_codes();
 
 // Of a call that said nothing of any record: the code that its text begins with, else "unreachable".
 const char* code_of(const Error& error);

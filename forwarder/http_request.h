@@ -1,4 +1,4 @@
-// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/targets.md). Pure.
+// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/targets/http.md). Pure.
 //
 // raw: the payload, byte for byte, and all else in headers: Holdfast-Subject, -Site, -Stream, -Sequence, -Timestamp
 // (nanoseconds since 1970, the stream's), -Spool-Sequence, -Accepted-At, -Clock; the producer's under

@@ -1,4 +1,4 @@
-// What an HTTP answer means for a record: the table "http" of docs/targets.md. Pure.
+// What an HTTP answer means for a record: the table of docs/targets/http.md. Pure.
 #pragma once
 
 #include <optional>

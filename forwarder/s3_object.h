@@ -1,4 +1,4 @@
-// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/targets.md, "s3"). Pure.
+// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/targets/s3.md). Pure.
 //
 // The object's bytes are those that file_content.h has for the format, compressed where it is asked for (the object is
 // then a .gz or .zst file, and has no Content-Encoding that somebody on the way could undo). Its metadata, all of it

@@ -1,4 +1,4 @@
-// A target in a database, as values: which server, and what becomes of a record in which table (docs/targets.md,
+// A target in a database, as values: which server, and what becomes of a record in which table (docs/targets/sql.md,
 // "postgres and mysql"). Names of tables and columns have passed their rules here (sql_name.h).
 #pragma once
 

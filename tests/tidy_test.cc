@@ -41,7 +41,7 @@ const std::map<std::string, Names> kDoors = {
     {"CLI/", {"appliance/command_line.cc"}},
     {"spdlog/", {"appliance/log.cc"}},
     {"systemd/", {"appliance/systemd.cc"}},
-    {"boost/json", {"spool/payload_field.cc", "forwarder/nats_json.cc", "forwarder/http_json.cc", "appliance/json.cc"}},
+    {"boost/json", {"spool/payload_field.cc", "forwarder/nats_json", "forwarder/http_json.cc", "appliance/json.cc"}},
     {"boost/asio", {"appliance/control_"}},
     {"boost/beast", {"appliance/control_"}},
     {"boost/unordered/", {"spool/journal_records.h"}},
@@ -281,16 +281,17 @@ TEST(Tidy, EveryRuleOfTheSpoolIsCitedByCode_AndNamesATestThatThereIs) {
 
 // What a target says of a lane or of itself: an operator meets it in `status`, and looks it up.
 TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
-  const std::string texts = content("forwarder/code.cc"), table = content("docs/targets.md");
+  std::string texts, table;
+  for (const auto& file : files_under("forwarder", {"code.cc", "_codes.cc"})) texts += content(file);
+  for (const auto& file : files_under("docs/targets", {".md"})) table += content(file);
   const std::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
   std::size_t codes = 0;
   for (const auto& line : lines_that_match(room_sources(), "(retry|hold_lane|hold_target)\\(\"")) {
     for (auto match = std::sregex_iterator(line.text.begin(), line.text.end(), said); match != std::sregex_iterator();
          ++match, ++codes) {
       const std::string code = (*match)[2];
-      EXPECT_NE(texts.find("{\"" + code + "\", "), std::string::npos)
-          << "forwarder/code.cc has no text for\n  " << line;
-      EXPECT_NE(table.find("`" + code + "`"), std::string::npos) << "docs/targets.md has no row for\n  " << line;
+      EXPECT_NE(texts.find("{\"" + code + "\", "), std::string::npos) << "no list of codes has a text for\n  " << line;
+      EXPECT_NE(table.find("`" + code + "`"), std::string::npos) << "docs/targets/ has no row for\n  " << line;
     }
   }
   EXPECT_GE(codes, 10u);

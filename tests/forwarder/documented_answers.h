@@ -1,4 +1,4 @@
-// The rows of docs/targets.md, so that a row that says something else than the code fails a test.
+// The rows of docs/targets/, so that a row that says something else than the code fails a test.
 #pragma once
 
 #include <gtest/gtest.h>
@@ -20,12 +20,12 @@ struct DocumentedAnswer {
 
 // Of the tables of one target's section.
 inline std::vector<DocumentedAnswer> documented_answers(const std::string& section) {
-  std::ifstream file(source_dir() + "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets/" + section + ".md");
   const std::regex row(R"(\| (.+?) \| (.+?) \|.*)");
   std::vector<DocumentedAnswer> answers;
   bool inside = false;
   for (std::string line; std::getline(file, line);) {
-    if (line.starts_with("## ")) inside = line == "## " + section;
+    if (line.starts_with("## ")) inside = line == "## Responses";
     std::smatch cells;
     if (inside && std::regex_match(line, cells, row)) answers.push_back({cells[1], cells[2]});
   }

@@ -405,14 +405,14 @@ TEST(S3Error, EveryRowOfTheTable) {
   EXPECT_EQ(refusal(400, "MetadataTooLarge").reason, Reason::unencodable);
 }
 
-// docs/targets.md, "s3": every code that a row names, with the outcome of that row.
+// docs/targets/s3.md: every code that a row names, with the outcome of that row.
 TEST(S3Error, EveryCodeThatIsDocumented_MeansWhatItsRowSays) {
-  std::ifstream file(source_dir() + "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets/s3.md");
   const std::regex row(R"(\| (.+) \| .*`(\w+)`.*)"), code(R"(\b[A-Z][a-z]+[A-Z]\w+|\bX(Amz|Minio)\w+)");
   std::size_t codes = 0;
   bool ours = false;
   for (std::string line; std::getline(file, line);) {
-    if (line.starts_with("## ")) ours = line == "## s3";
+    if (line.starts_with("## ")) ours = line == "## Responses";
     std::smatch cells;
     if (!ours || !std::regex_match(line, cells, row)) continue;
     const std::string named = cells[1], state = cells[2];

@@ -252,9 +252,9 @@ TEST(SqlRefusal, Mysql_ByItsNumbers) {
   }
 }
 
-// The row of docs/targets.md that names all of these words.
+// The row of docs/targets/sql.md that names all of these words.
 bool documented(const std::vector<std::string>& words) {
-  std::ifstream file(source_dir() + "/docs/targets.md");
+  std::ifstream file(source_dir() + "/docs/targets/sql.md");
   for (std::string line; std::getline(file, line);) {
     const auto has = [&](const std::string& word) { return line.find(word) != std::string::npos; };
     if (std::ranges::all_of(words, has)) return true;

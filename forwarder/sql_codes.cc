@@ -1,0 +1,31 @@
+#include "forwarder/code.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Code kCodes[] = {
+    {"no_database", "there is no such database", CodeKind::of_error},
+    {"read_only", "the database takes no writes"},
+    {"no_table", "the table is not there, or hidden from the user"},
+    {"no_table_for_subject", "no table of the target takes the subject"},
+    {"no_column", "a column is not there"},
+    {"column_mismatch", "a column cannot be given what it needs"},
+    {"no_privilege", "the user may not write the table"},
+    {"no_unique_key", "no unique constraint of its own on the key's column", CodeKind::unfit},
+    {"other_unique_key", "a further unique constraint, which an upsert could meet", CodeKind::unfit},
+    {"key_not_exact", "the key's column is too short, or takes two keys for one", CodeKind::unfit},
+    {"table_not_transactional", "the table has no transactions, or does not survive a crash", CodeKind::unfit},
+    {"statement_refused", "the database cannot carry out the statement"},
+    {"contended", "others had the rows, or it took too long"},
+    {"parent_missing", "a row that it refers to is not there"},
+    {"no_partition", "no partition takes the row"},
+    {"raised", "a trigger or function there refuses the row"},
+};
+
+}  // namespace
+
+std::span<const Code> sql_codes() {
+  return kCodes;
+}
+
+}  // namespace holdfast
