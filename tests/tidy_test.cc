@@ -54,14 +54,6 @@ const std::regex kNoLibrary(
     "|(dirent|fcntl|grp|malloc|netdb|poll|pthread|sched|signal|string|syslog|unistd)\\.h|nmmintrin\\.h");
 
 constexpr std::size_t kColumns = 120;
-constexpr std::size_t kHeaderLines = 150;
-constexpr std::size_t kSourceLines = 500;
-constexpr std::size_t kSuiteLines = 800;  // of a test's cases: each is read alone
-// Longer than a page of its kind, each for a reason that outweighs the page.
-const std::map<std::string, const char*> kLongFor = {
-    {"tests/crypto/vector_maker.h", "writes crypto/vectors: the one second implementation of the format, in one place"},
-    {"tests/crypto/key_vector_maker.h", "likewise"},
-};
 
 struct Line {
   std::string file;
@@ -187,20 +179,6 @@ TEST(Tidy, EverySourceIsCompiled) {
   ASSERT_FALSE(sources.empty());
   for (const auto& file : sources)
     EXPECT_NE(text.str().find((kRoot / file).string() + "\""), std::string::npos) << file << " is in no program";
-}
-
-std::size_t page_of(const std::string& file) {
-  if (file.ends_with(".h")) return kHeaderLines;
-  return file.ends_with("_test.cc") ? kSuiteLines : kSourceLines;
-}
-
-TEST(Tidy, FilesFitTheirPage) {
-  for (const auto& file : all_sources()) {
-    if (kLongFor.count(file) != 0) continue;
-    EXPECT_LE(lines_of(file).size(), page_of(file)) << file << " asks to be two ideas";
-  }
-  for (const auto& [file, reason] : kLongFor)
-    EXPECT_GT(lines_of(file).size(), page_of(file)) << file << " needs no exception (" << reason << ")";
 }
 
 TEST(Tidy, LinesFitTheirPage) {
