@@ -19,6 +19,11 @@ std::string because(const char* code) {
   return text.empty() ? fmt::format(" ({})", code) : fmt::format(" ({}: {})", code, text);
 }
 
+std::string because(const ForwarderStatus& status) {
+  return status.detail.empty() ? because(status.window.code)
+                               : fmt::format(" ({}: {})", status.window.code, status.detail);
+}
+
 std::string next_try(const ForwarderStatus& target, Nanoseconds now) {
   if (!target.next_attempt) return "";
   if (*target.next_attempt - now < std::chrono::seconds(1)) return "; trying now";
@@ -58,6 +63,8 @@ void look_at_source(const SourceView& source, std::vector<Attention>& out) {
                      status.name, source.held_by_quarantine ? " is held" : "",
                      source.shut_out == 1 ? "1 message waits" : count_text(source.shut_out) + " messages wait"),
          true});
+  for (const SourceAlert& alert : status.alerts)
+    out.push_back({alert.code, status.name, fmt::format("source {}: {}", status.name, alert.text), alert.on_hold});
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
     out.push_back({"source_differs", status.name, fmt::format("source {} flows, but{}", status.name, why), false});
@@ -74,16 +81,15 @@ void look_at_target(const TargetView& target, Nanoseconds now, std::vector<Atten
     out.push_back(
         {"target_held", status.target, fmt::format("target {} is held by an operator{}", status.target, since), true});
   if (const std::string refusal = refusal_text(status, lasted, since); !refusal.empty())
-    out.push_back(
-        {"target_on_hold", status.target,
-         fmt::format("target {} {}{}{}", status.target, refusal, because(status.window.code), next_try(status, now)),
-         true});
+    out.push_back({"target_on_hold", status.target,
+                   fmt::format("target {} {}{}{}", status.target, refusal, because(status), next_try(status, now)),
+                   true});
   if (status.window.lanes_held > 0)
     out.push_back(
         {"lane_on_hold", status.target,
          fmt::format("target {} refuses {}{}; {} behind it", status.target,
                      status.window.lanes_held == 1 ? "a subject" : fmt::format("{} subjects", status.window.lanes_held),
-                     because(status.window.code),
+                     because(status),
                      status.window.lane_records == 1 ? "1 record waits"
                                                      : count_text(status.window.lane_records) + " records wait"),
          true});
@@ -92,13 +98,31 @@ void look_at_target(const TargetView& target, Nanoseconds now, std::vector<Atten
   if (rejects && status.window.apart > 0 && status.state != ForwarderState::flowing)
     out.push_back({"target_rejects_all", status.target,
                    fmt::format("target {} has rejected {}{} and accepted nothing since; they wait until it does",
-                               status.target, records_text(status.window.apart), because(status.window.code)),
+                               status.target, records_text(status.window.apart), because(status)),
                    true});
   if (status.window.fates.duplicates_unexpected > 0)
     out.push_back({"duplicate_unexpected", status.target,
                    fmt::format("target {} called {} a duplicate that was never sent before", status.target,
                                records_text(status.window.fates.duplicates_unexpected)),
                    false});
+}
+
+void look_at_upstream(const ForwarderStatus& status, std::vector<Attention>& out) {
+  const bool reported = status.state == ForwarderState::holding || status.state == ForwarderState::held_by_operator;
+  if (!status.reached && !reported) {
+    const bool failed = *status.contact_code != '\0';
+    out.push_back({"target_not_reached", status.target,
+                   failed ? fmt::format("target {} has not been reached since holdfast started{}", status.target,
+                                        because(status.contact_code))
+                          : fmt::format("target {} has not been contacted yet", status.target),
+                   failed});
+  }
+  std::string weak;
+  for (const RetentionFinding& finding : status.retention) {
+    if (finding.risk == Risk::weak) weak += (weak.empty() ? "" : "; ") + finding.text;
+  }
+  if (!weak.empty())
+    out.push_back({"target_at_risk", status.target, fmt::format("target {}: {}", status.target, weak), false});
 }
 
 void look_at_disk(const SpoolStatus& spool, std::vector<Attention>& out) {
@@ -163,7 +187,10 @@ std::vector<Attention> attentions(const ApplianceStatus& status) {
   std::vector<Attention> out;
   look_at_disk(status.spool, out);
   for (const SourceView& source : status.sources) look_at_source(source, out);
-  for (const TargetView& target : status.targets) look_at_target(target, status.monotonic, out);
+  for (const TargetView& target : status.targets) {
+    look_at_target(target, status.monotonic, out);
+    look_at_upstream(target.status, out);
+  }
   look_at_records(status.spool, out);
   return out;
 }

@@ -112,6 +112,7 @@ using TargetSettings =
 struct TargetConfig {
   std::string name;
   bool required = true;
+  bool allow_discard = false;  // deliver even to an upstream that would not keep the record
   Drain order = Drain::fifo;
   std::size_t window = 1024;
   std::size_t window_bytes = 16u << 20;

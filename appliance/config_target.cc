@@ -98,6 +98,7 @@ TargetConfig read_target(ConfigTable& in) {
                                     {"postgres", read_postgres},
                                     {"mysql", read_mysql}});
   in.flag("required", target.required);
+  in.flag("allow_discard", target.allow_discard);
   in.count("window", target.window, 1, 65536);
   in.bytes("window_bytes", target.window_bytes, 64 * kKiB, kGiB);
   in.choice<Drain>("order", target.order, {{"fifo", Drain::fifo}, {"priority", Drain::priority}});

@@ -87,7 +87,9 @@ std::unique_ptr<DeadLetters> make_dead_letters(const SourceConfig& config, const
 }
 
 std::unique_ptr<Target> make_target(const TargetConfig& config, const std::string& site) {
-  return std::visit([&](const auto& settings) { return make(settings, config.name, site); }, config.settings);
+  auto target = std::visit([&](const auto& settings) { return make(settings, config.name, site); }, config.settings);
+  target->retention().allow_discard(config.allow_discard);
+  return target;
 }
 
 }  // namespace holdfast

@@ -146,6 +146,11 @@ std::vector<std::string> target_details(const Json& target) {
     out.push_back(fmt::format("  optional: {} wait for it alone; {} left without it",
                               count_text(target["lagging_records"].count()),
                               count_text(target["left_without"].count())));
+  for (const Json& finding : target["retention"].list()) {
+    const std::string& risk = finding["risk"].text();
+    if (risk == "not_verified") out.push_back("  not verified: " + finding["text"].text());
+    if (risk == "note") out.push_back("  note: " + finding["text"].text());
+  }
   if (!target["last_error"].text().empty())
     out.push_back(
         fmt::format("  last error, {} ago: {}", seconds_text(target["last_error_s"]), target["last_error"].text()));

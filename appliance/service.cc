@@ -118,6 +118,7 @@ void Service::start_loops() {
   for (std::size_t place = 0; place < config_.targets.size(); ++place) {
     const TargetConfig& target = config_.targets[place];
     ForwarderOptions options{numbers_[place], target.name, {}};
+    options.contact_at_start = true;
     options.window.records = target.window;
     options.window.bytes = target.window_bytes;
     options.window.drain = target.order;

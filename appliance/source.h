@@ -34,6 +34,13 @@ enum class SourceState : std::uint8_t {
   held,  // something an operator must decide: `why` says it
 };
 
+// A problem that does not change the source's state. Each becomes an alert in `status`.
+struct SourceAlert {
+  const char* code = "";  // "source_stalled"
+  std::string text;       // what is wrong, why, and what to do
+  bool on_hold = false;   // messages are not being accepted
+};
+
 struct SourceStatus {
   std::string name;
   SourceState state = SourceState::connecting;
@@ -48,6 +55,7 @@ struct SourceStatus {
   std::uint64_t went_back = 0;  // times the stream was found to have gone back
   std::uint64_t finds = 0;      // of that, and of a consumer that was gone
   std::string last_find;        // what was found then, and done; one line of ours
+  std::vector<SourceAlert> alerts;
 };
 
 class Source {

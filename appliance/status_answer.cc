@@ -104,10 +104,25 @@ Json source_fields(const SourceView& source, bool paused) {
   return json;
 }
 
+Json retention_fields(const std::vector<RetentionFinding>& findings) {
+  Json list{Json::List()};
+  for (const RetentionFinding& finding : findings) {
+    Json json;
+    json.set("risk", risk_text(finding.risk));
+    json.set("code", finding.code);
+    json.set("text", finding.text);
+    list.add(std::move(json));
+  }
+  return list;
+}
+
 void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   const ForwarderStatus& status = view.status;
   json.set("state", forwarder_state_text(status.state));
   json.set("code", status.window.code);
+  json.set("detail", status.detail);
+  json.set("reached", status.reached);
+  json.set("retention", retention_fields(status.retention));
   json.set("state_for_s", seconds(now - status.since));
   json.set("hung", view.hung);
   json.set("per_second", rate(view.per_second));

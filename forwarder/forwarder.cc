@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/code.h"
+
 namespace holdfast {
 namespace {
 
@@ -34,9 +36,16 @@ const char* forwarder_state_text(ForwarderState state) {
 }
 
 Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, ForwarderOptions options, std::uint64_t seed)
-    : spool_(spool), target_(target), clock_(clock), options_(std::move(options)), window_(options_.window, seed) {
+    : spool_(spool),
+      target_(target),
+      clock_(clock),
+      options_(std::move(options)),
+      window_(options_.window, seed),
+      reached_(!options_.contact_at_start),
+      random_(seed) {
   target_.let_grow([this] { return window_.grow(clock_.monotonic()); });
   status_.target = options_.name;
+  status_.reached = reached_;
   status_.since = clock_.monotonic();
 }
 
@@ -44,7 +53,11 @@ Result<Nanoseconds> Forwarder::step() {
   obey();
   settled_ = false;
   Nanoseconds sleep = kLongestSleep;
-  if (!held_) {
+  if (!held_ && until_contact() == Nanoseconds(0)) {
+    // A step of its own: an interrupt that ends the contact must not be followed by a delivery.
+    contact();
+    sleep = Nanoseconds(0);
+  } else if (!held_) {
     const Nanoseconds now = clock_.monotonic();
     const Result<void> recalled = recall(now);
     const Result<bool> more = recalled.ok() ? read(kReadsPerStep) : Result<bool>(recalled.error());
@@ -57,6 +70,7 @@ Result<Nanoseconds> Forwarder::step() {
     const bool moved = window_.cursor().after != read_up_to;
     const bool read_on = more.ok() && (*more || moved) && window_.room().records > 0;
     sleep = read_on ? Nanoseconds(0) : window_.next() - std::min(clock_.monotonic(), window_.next());
+    sleep = std::min(sleep, until_contact());
     if (!more.ok()) sleep = std::max(sleep, pause(more.error()));
     if (!delivered.ok()) sleep = std::max(sleep, pause(delivered.error()));
   }
@@ -74,7 +88,9 @@ void Forwarder::obey() {
     held_ = hold_ordered_;
     kick = std::exchange(kick_ordered_, false);
   }
-  if (kick) window_.kick();
+  if (!kick) return;
+  window_.kick();
+  contact_.until = Nanoseconds(0);
 }
 
 // True: there may be more than there was room or time for.
@@ -104,6 +120,22 @@ Result<void> Forwarder::recall(Nanoseconds now) {
   return {};
 }
 
+// While records are pending, their delivery attempts take the place of further contacts.
+Nanoseconds Forwarder::until_contact() const {
+  if (reached_ || window_.next() != Nanoseconds::max()) return Nanoseconds::max();
+  return std::max(contact_.until - clock_.monotonic(), Nanoseconds(0));
+}
+
+void Forwarder::contact() {
+  const Result<void> result = target_.contact();
+  reached_ = result.ok();
+  if (reached_) return;
+  note_error(result.error());
+  contact_.code = code_of(result.error());
+  contact_.until =
+      clock_.monotonic() + options_.window.backoff.first + contact_.backoff.next(options_.window.backoff, random_());
+}
+
 void Forwarder::probe(Nanoseconds now) {
   if (!window_.wants_probe(now)) return;
   publish();
@@ -119,6 +151,7 @@ Result<void> Forwarder::deliver() {
   Result<void> spool_goes_on;
   Nanoseconds went_on = clock_.monotonic();
   const Report report = [&](std::size_t place, Outcome outcome) {
+    note_outcome(outcome);
     window_.report(place, std::move(outcome));
     if (window_.unsettled() == 0 || !spool_goes_on.ok()) return;
     const Nanoseconds now = clock_.monotonic();
@@ -167,6 +200,13 @@ void Forwarder::note_error(const Error& error) {
   status_.last_error_at = clock_.monotonic();
 }
 
+void Forwarder::note_outcome(const Outcome& outcome) {
+  if (outcome.kind != OutcomeKind::hold_target) reached_ = true;
+  if (*outcome.state == '\0') return;
+  details_[outcome.state] = outcome.detail;
+  if (!outcome.detail.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + outcome.detail)});
+}
+
 ForwarderState Forwarder::state_of(const WindowStatus& window) const {
   if (held_) return ForwarderState::held_by_operator;
   if (window.standing == StandingKind::cut_off) return ForwarderState::holding;
@@ -189,13 +229,19 @@ void Forwarder::publish() {
   if (state != status_.state) status_.since = troubled ? *trouble_began_ : now;
   status_.state = state;
   status_.window = window;
+  const auto detail = details_.find(window.code);
+  status_.detail = detail == details_.end() ? "" : detail->second;
+  status_.reached = reached_;
+  status_.contact_code = contact_.code;
   status_.next_attempt = held_ || next == Nanoseconds::max() ? std::nullopt : std::optional(std::max(next, now));
   if (settled_) status_.last_settled = now;
 }
 
 ForwarderStatus Forwarder::status() const {
   const std::lock_guard lock(mutex_);
-  return status_;
+  ForwarderStatus status = status_;
+  status.retention = target_.retention().findings();
+  return status;
 }
 
 void Forwarder::hold() {

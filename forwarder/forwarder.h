@@ -22,6 +22,7 @@ struct ForwarderOptions {
   TargetNumber number{};
   std::string name;
   WindowOptions window;
+  bool contact_at_start = false;  // even if no record is pending
 };
 
 class Forwarder {
@@ -49,12 +50,15 @@ class Forwarder {
   void obey();
   Result<void> recall(Nanoseconds now);
   Result<bool> read(int turns);
+  Nanoseconds until_contact() const;
+  void contact();
   void probe(Nanoseconds now);
   Result<void> deliver();
   Result<void> go_on();
   Result<void> settle();
   Nanoseconds pause(const Error& error);
   void note_error(const Error& error);
+  void note_outcome(const Outcome& outcome);
   void publish();
   ForwarderState state_of(const WindowStatus& window) const;
 
@@ -67,6 +71,10 @@ class Forwarder {
   bool settled_ = false;                      // something, in this step
   std::optional<Nanoseconds> trouble_began_;  // since something was settled
   std::function<void()> wake_;
+  bool reached_;
+  Wait contact_;  // for the next attempt at a first contact
+  std::mt19937_64 random_;
+  std::map<std::string_view, std::string> details_;  // the latest for each code
 
   mutable std::mutex mutex_;  // of what follows
   bool hold_ordered_ = false;

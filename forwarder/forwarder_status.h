@@ -5,7 +5,9 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
+#include "forwarder/retention.h"
 #include "forwarder/standing.h"
 
 namespace holdfast {
@@ -53,6 +55,10 @@ struct ForwarderStatus {
   WindowStatus window;
   std::string last_error;  // the last text of a failed call, kept after it is over
   Nanoseconds last_error_at{0};
+  std::string detail;             // the latest Outcome::detail that belongs to window.code
+  bool reached = true;            // false until the upstream has responded for the first time
+  const char* contact_code = "";  // why the last attempt at a first contact failed
+  std::vector<RetentionFinding> retention;
 };
 
 }  // namespace holdfast

@@ -28,6 +28,9 @@ struct Outcome {
   const char* state = "";        // retry and holds: a fixed code of ours for status ("no_stream"), never a peer's words
   std::optional<Nanoseconds> retry_after;  // retry and holds: as the target asked, from now
   std::string words;                       // rejected: the target's own, kept sealed beside the record
+  // Retry and holds: shown in status and the log. The server's error number or SQLSTATE, or the setting at fault, in
+  // holdfast's own wording. Never a server's message, which may quote the record (I7).
+  std::string detail = {};
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {
@@ -44,6 +47,10 @@ inline Outcome hold_target(const char* state) {
 }
 inline Outcome rejected(Reason reason, std::string words = {}) {
   return {OutcomeKind::rejected, reason, "", std::nullopt, std::move(words)};
+}
+inline Outcome with_detail(Outcome outcome, std::string detail) {
+  outcome.detail = std::move(detail);
+  return outcome;
 }
 
 }  // namespace holdfast

@@ -20,6 +20,7 @@
 #include <string>
 
 #include "forwarder/outcome.h"
+#include "forwarder/retention.h"
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -42,15 +43,19 @@ class Target {
   virtual Result<void> deliver(std::span<const Delivery> window, const Report& report) = 0;
   // A cheap attempt to find out whether a failing target is back. The default of a target without one: ok.
   virtual Result<void> probe() { return {}; }
+  // Checks that the upstream can be reached, without sending a record. Called at startup until it has succeeded once.
+  virtual Result<void> contact() { return probe(); }
   virtual void interrupt() {}
   // Before the first deliver. Called inside of deliver only, by the same thread.
   void let_grow(Grow grow) { grow_ = std::move(grow); }
+  RetentionCheck& retention() { return retention_; }
 
  protected:
   std::span<const Delivery> grown(std::span<const Delivery> window) const { return grow_ ? grow_() : window; }
 
  private:
   Grow grow_;
+  RetentionCheck retention_;
 };
 
 }  // namespace holdfast

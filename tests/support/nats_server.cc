@@ -86,7 +86,8 @@ void NatsServer::write_configuration() const {
   std::ofstream file(directory_ / "server.conf");
   file << fmt::format("listen: \"127.0.0.1:{}\"\nmax_payload: {}\n", port_, options_.max_payload);
   const std::string domain = options_.domain.empty() ? "" : ", domain: " + options_.domain;
-  if (options_.jetstream) file << fmt::format("jetstream {{ store_dir: \"{}\"{} }}\n", store(), domain);
+  if (options_.jetstream)
+    file << fmt::format("jetstream {{ store_dir: \"{}\"{}\n{}\n}}\n", store(), domain, options_.jetstream_extra);
   if (!options_.tls_cert.empty()) {
     file << fmt::format("tls {{ cert_file: \"{}\", key_file: \"{}\"", options_.tls_cert, options_.tls_key);
     if (!options_.tls_ca.empty()) file << fmt::format(", ca_file: \"{}\", verify: true", options_.tls_ca);
@@ -160,6 +161,17 @@ void NatsServer::freeze() {
 
 void NatsServer::thaw() {
   ::kill(pid_, SIGCONT);
+}
+
+NatsServerOptions leaf_hub_options(int leaf_port) {
+  return {.domain = "hub",
+          .extra = fmt::format("server_name: hub\nleafnodes {{ listen: \"127.0.0.1:{}\" }}\n", leaf_port)};
+}
+
+NatsServerOptions leaf_options(const std::string& name, int leaf_port) {
+  return {.domain = name,
+          .extra = fmt::format("server_name: {}\nleafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{}\" }}] }}\n", name,
+                               leaf_port)};
 }
 
 std::string why_no_clock_shift() {

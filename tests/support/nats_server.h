@@ -27,6 +27,7 @@ struct NatsServerOptions {
   std::vector<std::string> nkeys = {};  // public keys of the only users
   std::string extra = {};               // further lines of its configuration
   std::chrono::seconds clock_shift{0};  // its wall clock, from the machine's; look at why_no_clock_shift() before
+  std::string jetstream_extra = {};     // further lines of its jetstream block
 };
 
 class NatsServer {
@@ -39,6 +40,7 @@ class NatsServer {
   int port() const { return port_; }
   std::string url() const;  // nats://127.0.0.1:<port>, or tls://localhost:<port>
   std::string store() const { return directory_ / "store"; }
+  std::string log_file() const { return directory_ / "server.log"; }
   bool running() const { return pid_ > 0; }
 
   // Until it accepts connections; aborts the test when it does not.
@@ -60,6 +62,11 @@ class NatsServer {
   int port_ = 0;
   pid_t pid_ = -1;
 };
+
+// A hub that accepts leaf nodes on `leaf_port`, and a leaf node that connects there. Each has its own server name and
+// JetStream domain.
+NatsServerOptions leaf_hub_options(int leaf_port);
+NatsServerOptions leaf_options(const std::string& name, int leaf_port);
 
 // Empty when a server can be given a clock of its own on this machine; else for GTEST_SKIP.
 std::string why_no_clock_shift();
