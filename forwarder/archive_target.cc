@@ -5,6 +5,7 @@
 
 #include "forwarder/archive_segment.h"
 #include "forwarder/disk_failure.h"
+#include "forwarder/file_directory.h"
 #include "forwarder/file_name.h"
 
 namespace holdfast {
@@ -285,6 +286,10 @@ Result<bool> Round::write_piece(File& file, ByteView bytes) {
 
 }  // namespace
 
+Result<void> ArchiveTarget::contact() {
+  return contact_directory(open_);
+}
+
 Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Report& report) {
   std::vector<bool> reported(window.size());
   const Report note = [&](std::size_t place, Outcome outcome) {
@@ -294,6 +299,7 @@ Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Repo
   const auto carry = [&]() -> Result<void> {
     auto directory = open_();
     if (!directory.ok()) return directory.error();
+    check_file_system(**directory, retention());
     Archive archive(**directory, options_, interrupted_);
     if (state_ && !archive.is_as_left(*state_)) state_.reset();
     if (!state_) {

@@ -66,6 +66,7 @@ class ArchiveTarget : public Target {
   ArchiveTarget(OpenDirectory open, ArchiveOptions options) : open_(std::move(open)), options_(std::move(options)) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { interrupted_ = true; }
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "forwarder/disk_failure.h"
+#include "forwarder/file_directory.h"
 #include "spool/path.h"
 
 namespace holdfast {
@@ -234,6 +235,10 @@ std::string record_path(const Delivery& delivery, const FileTargetOptions& optio
   return (directory.empty() ? "" : directory + '/') + record_file_name(delivery.wire_key, suffix);
 }
 
+Result<void> FileTarget::contact() {
+  return contact_directory(open_);
+}
+
 Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report& report) {
   auto directory = open_();
   if (!directory.ok()) {
@@ -242,6 +247,7 @@ Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report&
     for (std::size_t place = 0; place < window.size(); ++place) report(place, *all);
     return {};
   }
+  check_file_system(**directory, retention());
   if (!std::exchange(swept_, true)) sweep(**directory, options_.writer);
   return Round(**directory, options_, window, report, interrupted_).run();
 }

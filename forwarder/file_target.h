@@ -51,6 +51,7 @@ class FileTarget : public Target {
   FileTarget(OpenDirectory open, FileTargetOptions options) : open_(std::move(open)), options_(std::move(options)) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { interrupted_ = true; }
 
