@@ -3,8 +3,8 @@
 #
 #     tests/run.sh [--no-install] [--preset NAME]...
 #
-# Without --preset: everything under `dev`, ten power cuts of a real kernel (tests/powercut), then the tests of the rooms,
-# crashes included, under `asan-ubsan`. With it: everything under each preset named. Exit status 0 means that every test
+# Without --preset: everything under `dev`, the linters, ten power cuts of a real kernel (tests/powercut), then the unit and
+# crash tests under `asan-ubsan`. With it: everything under each preset named. Exit status 0 means that every test
 # passed; what was skipped is counted and listed with its reason.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -25,7 +25,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-[ "$install" = no ] || install_packages build test powercut deb
+[ "$install" = no ] || install_packages build test lint powercut deb
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
 
@@ -85,6 +85,7 @@ if [ ${#presets[@]} -gt 0 ]; then
   for preset in "${presets[@]}"; do run_preset "$preset" all || status=$?; done
 else
   run_preset dev all || status=$?
+  tests/lint/run.py build/dev "$(cache_dir)/lint" || status=$?
   cuts=0
   HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
   run_preset asan-ubsan room_tests --label-exclude '^(integration|identity|house|packaging|mutants)$' || status=$?
