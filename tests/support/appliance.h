@@ -29,6 +29,7 @@ struct ApplianceSetup {
   std::string spool = {};      // further lines of [spool]
   std::string state_dir = {};  // empty: in its own directory
   std::string room = "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"";
+  std::string site = "test";
 };
 
 class Appliance {

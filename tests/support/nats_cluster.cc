@@ -32,7 +32,7 @@ std::string ask(const std::string& url, const std::string& subject, const std::s
 
 }  // namespace
 
-NatsCluster::NatsCluster() {
+NatsCluster::NatsCluster(bool leaf_nodes) {
   std::array<int, kMembers> ports{};
   for (int& port : ports) port = free_port();
   for (std::size_t number = 0; number < kMembers; ++number) {
@@ -41,6 +41,13 @@ NatsCluster::NatsCluster() {
     NatsServerOptions options;
     options.extra = fmt::format("server_name: \"{}\"\ncluster {{ name: hub, listen: \"127.0.0.1:{}\", routes: [{}] }}",
                                 member_name(number), ports[number], routes);
+    if (leaf_nodes) {
+      leaf_ports_[number] = free_port();
+      options.domain = "hub";
+      // An advertised address would let a leaf node bypass the test's relay.
+      options.extra +=
+          fmt::format("\nleafnodes {{ listen: \"127.0.0.1:{}\", no_advertise: true }}", leaf_ports_[number]);
+    }
     members_[number] = std::make_unique<NatsServer>(options);
   }
 }

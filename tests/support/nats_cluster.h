@@ -16,9 +16,11 @@ class NatsCluster {
  public:
   static constexpr std::size_t kMembers = 3;
 
-  NatsCluster();
+  // With `leaf_nodes` it is the JetStream domain "hub", and each member accepts leaf nodes.
+  explicit NatsCluster(bool leaf_nodes = false);
 
   NatsServer& member(std::size_t number) { return *members_[number]; }
+  int leaf_port(std::size_t number) const { return leaf_ports_[number]; }
   std::string url() const;  // of all of them, with commas between
   // With a replica on each; tries until the cluster is ready for it.
   void make_stream(StreamRequest request);
@@ -29,6 +31,7 @@ class NatsCluster {
   NatsServer& one_that_runs();
 
   std::array<std::unique_ptr<NatsServer>, kMembers> members_;
+  std::array<int, kMembers> leaf_ports_{};
 };
 
 }  // namespace holdfast
