@@ -60,6 +60,7 @@ struct SourceConfig {
   std::string domain;  // of JetStream
   std::string stream;
   ConsumerWish consumer;
+  bool consumer_named = false;  // the configuration sets `consumer`
   ConsumerMode mode = ConsumerMode::create;
   AckMode ack = AckMode::sent;
   IdentityRule identity;

@@ -95,6 +95,7 @@ void read_consumer(ConfigTable& in, SourceConfig& source) {
   ConsumerWish& consumer = source.consumer;
   in.text("domain", source.domain, nats_name_rule);
   in.text("consumer", consumer.name, nats_name_rule);
+  source.consumer_named = in.has("consumer");
   in.choice<ConsumerMode>("consumer_mode", source.mode,
                           {{"create", ConsumerMode::create}, {"bind", ConsumerMode::bind}});
   in.texts("subjects", consumer.subjects, pattern_rule, "is empty; name at least one, or leave the key out");

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "appliance/quantity.h"
 #include "spool/subject.h"
 
 namespace holdfast {
@@ -48,6 +49,7 @@ std::string cure(const ConsumerConfig& made, const StreamInfo& stream) {
 std::string hold_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream) {
   if (made.push) return "it is a push consumer";
   if (made.ack_policy != "explicit") return "its acknowledgement policy is not explicit";
+  if (made.priority_policy == "pinned_client") return "its priority_policy is pinned_client, which is not supported";
   if (made.headers_only && !asked.headers_only) return "it hands out headers only, and payloads would be lost";
   if (filters_agree(asked.filters, made.filters, stream)) return {};
   if (asked.filters.size() > 1 && made.filters.empty()) {
@@ -106,7 +108,7 @@ ConsumerConfig asked_consumer(const ConsumerWish& wish) {
 }
 
 bool is_ours(const ConsumerConfig& made) {
-  return made.description == kDescription;
+  return made.description == kDescription || made.description == kRenamableDescription;
 }
 
 ConsumerConfig spare_consumer(const std::string& name) {
@@ -131,6 +133,44 @@ ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, cons
   if (!fit.hold.empty() && !servers_fault) add(fit.hold, cure(made, stream));
   if (!fit.drift.empty()) add(fit.drift, cure(made, stream));
   return fit;
+}
+
+std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream) {
+  // nats-server 2.10 lets an operator raise the stream's limit, but not remove it while the consumer exists.
+  constexpr Nanoseconds kHarmless = std::chrono::hours(24 * 365);
+  if (made.inactive_threshold <= Nanoseconds(0) || made.inactive_threshold >= kHarmless) return {};
+  return fmt::format(
+      "consumer {0} expires when idle for {1} (inactive_threshold), for example while holdfast is stopped; {2}. "
+      "If the stream has consumer_limits, set inactive_threshold to 87600h and max_ack_pending to {4} there. Then run "
+      "`nats consumer edit {3} {0} --inactive-threshold 87600h`",
+      made.name, duration_text(made.inactive_threshold),
+      stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
+                         : "the stream keeps its messages, but the consumer must then be recreated",
+      stream.name, made.max_ack_pending);
+}
+
+std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer) {
+  constexpr int kTooManyConsumers = 10026, kSecondUnfiltered = 10099, kFiltersOverlap = 10100, kMustDeliverAll = 10101,
+                kStoreFailed = 10104, kAckPendingTooHigh = 10121;
+  switch (error.err_code) {
+    case static_cast<int>(ApiCode::consumer_create_failed):
+    case kStoreFailed:
+      return fmt::format(
+          "its state on the server may be corrupt. If the server's log confirms that, stop nats-server, remove the "
+          "directory streams/{}/obs/{} from its store and start it again; holdfast then recreates the consumer",
+          stream, consumer);
+    case kTooManyConsumers:
+      return "raise max_consumers of the stream or account, or remove an unused consumer";
+    case kSecondUnfiltered:
+    case kFiltersOverlap:
+      return "another consumer of this work queue has the same subjects; remove it, or set `consumer` to its name";
+    case kMustDeliverAll:
+      return "a work queue requires deliver_policy = \"all\"";
+    case kAckPendingTooHigh:
+      return "set the source's max_ack_pending to at most the limit of the server, account and stream";
+    default:
+      return "look up the code with `nats errors lookup` and check the server's log";
+  }
 }
 
 bool pattern_covers(std::string_view wide, std::string_view narrow) {

@@ -10,8 +10,12 @@ namespace holdfast {
 
 inline constexpr std::int64_t kMaxAckPending = 20'000;  // far above what is ever in hand
 
+inline constexpr const char* kDefaultConsumer = "holdfast";
+// Marks a consumer that has the default name only because its server was standalone when it was created.
+inline constexpr const char* kRenamableDescription = "made by holdfast; renamed if the server becomes a leaf node";
+
 struct ConsumerWish {
-  std::string name = "holdfast";
+  std::string name = kDefaultConsumer;
   std::vector<std::string> subjects{};  // none: all that the stream has
   Nanoseconds ack_wait = std::chrono::seconds(30);
   // As JetStream calls them; where it begins when it is made for the first time.
@@ -38,6 +42,11 @@ struct ConsumerFit {
   std::string drift;  // not empty: it is used; what is not as it was asked for, and what cures it
 };
 ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream);
+
+// A warning if the server deletes the consumer when it is idle; otherwise empty.
+std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream);
+// The cause and remedy of an error in creating a consumer.
+std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer);
 
 // Every subject that matches `narrow` matches `wide`.
 bool pattern_covers(std::string_view wide, std::string_view narrow);

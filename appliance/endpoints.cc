@@ -55,6 +55,16 @@ std::unique_ptr<Target> make(const S3TargetConfig& config, const std::string& na
 
 }  // namespace
 
+std::unique_ptr<OwnOutput> make_own_output(const Config& config) {
+  const std::string& site = config.appliance.site;
+  std::vector<NatsDestination> destinations;
+  for (const TargetConfig& target : config.targets) {
+    if (const auto* nats = std::get_if<NatsTargetConfig>(&target.settings))
+      destinations.push_back(target_options(*nats, target.name, site).to);
+  }
+  return destinations.empty() ? nullptr : std::make_unique<OwnOutput>(site, std::move(destinations));
+}
+
 std::unique_ptr<Source> make_source(const SourceConfig& config, Spool& spool) {
   NatsSourceOptions options;
   options.name = config.name;
@@ -63,6 +73,7 @@ std::unique_ptr<Source> make_source(const SourceConfig& config, Spool& spool) {
   options.consumer = config.consumer;
   options.domain = config.domain;
   options.bind_only = config.mode == ConsumerMode::bind;
+  if (!config.consumer_named && !options.bind_only) options.site = spool.site();
   options.confirmed = config.ack == AckMode::confirmed;
   options.batch = config.batch;
   StreamMemory memory;

@@ -8,10 +8,13 @@
 #include "appliance/config.h"
 #include "appliance/dead_letters.h"
 #include "appliance/source.h"
+#include "appliance/source_own_output.h"
 #include "forwarder/target.h"
 
 namespace holdfast {
 
+// Null if there is no NATS target.
+std::unique_ptr<OwnOutput> make_own_output(const Config& config);
 // `spool` outlives it: the source asks it where the stream stood.
 std::unique_ptr<Source> make_source(const SourceConfig& config, Spool& spool);
 // `site`, here and below: what others are told (the configuration's, not the one in keys).

@@ -1,8 +1,12 @@
 #include "appliance/intake.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 #include <variant>
+
+#include "appliance/source_own_output.h"
 
 namespace holdfast {
 namespace {
@@ -14,6 +18,8 @@ constexpr Nanoseconds kSourceBound = std::chrono::minutes(1);
 constexpr std::size_t kMostShutOut = 256;
 constexpr std::size_t kMostBytesShutOut = 16u << 20;
 constexpr Nanoseconds kOfferAgain = std::chrono::seconds(1);  // for an operator to have made room
+constexpr Nanoseconds kLoopAlertLasts = std::chrono::minutes(10);  // longer than a target waits between attempts
+constexpr std::size_t kLoopPasses = 8;  // more than any chain of appliances that share a site name
 
 // The key that a message has though it is refused, as it would have travelled; empty: none. Of what cannot be read
 // nothing is known that could name it.
@@ -80,6 +86,7 @@ Result<IntakeRound> Intake::step(Nanoseconds now, Nanoseconds wait) {
     if (!pulled) return IntakeRound::paused;
     if (pulled->empty()) return IntakeRound::idle;
     receive(std::move(*pulled));
+    HOLDFAST_TRY(skip_own_output(now));
   }
   // Also of a batch that had no room before.
   HOLDFAST_TRY(publish_dead_letters());
@@ -92,6 +99,68 @@ void Intake::receive(std::vector<Incoming> pulled) {
   for (Incoming& one : incoming_)
     arrivals_.push_back(make_arrival(rules_, router_, std::move(one.envelope), one.unreadable));
   count_hand();
+}
+
+bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {
+  const OwnOutput& own = *rules_.own_output;
+  const auto claim = own.claim(message);
+  if (!claim) return false;
+  if (claim->passes >= kLoopPasses) loop_alert_until_ = now + kLoopAlertLasts;
+  if (!own.would_loop(*claim, message, router_)) return false;
+  if (own.remembers(*claim, message)) return true;
+  // Published by an earlier run, or long ago: compare it with the original, if that was committed and is still stored.
+  if (claim->stream != message.origin.stream || claim->stream_sequence >= message.origin.sequence) return false;
+  progress_.begin(kSyncBound);
+  const auto committed = spool_.last_committed(message.origin.stream, claim->stream_sequence);
+  if (!committed || committed->empty() || committed->front().sequence != claim->stream_sequence) return false;
+  const auto in_key = [&](const StreamPosition& one) { return claim->key.ends_with(std::to_string(one.timestamp_ns)); };
+  if (claim->key.starts_with("seq:") && std::ranges::none_of(*committed, in_key)) return false;  // saves a request
+  progress_.begin(kSourceBound);
+  auto original = source_.stored(claim->stream_sequence);
+  if (!original || original->subject != claim->subject || original->payload != message.payload) return false;
+  if (std::ranges::count(*committed, original->origin.timestamp_ns, &StreamPosition::timestamp_ns) == 0) return false;
+  return wire_key(make_arrival(rules_, router_, *std::move(original), Reason::none).identity.key) == claim->key;
+}
+
+Result<void> Intake::skip_own_output(Nanoseconds now) {
+  if (rules_.own_output == nullptr) return {};
+  std::vector<const Arrival*> own;
+  for (const Arrival& arrival : arrivals_) {
+    if (is_own_output(arrival.envelope, now)) own.push_back(&arrival);
+  }
+  if (own.empty()) return {};
+  // Without their positions, the next bind would take them for messages that the consumer had missed.
+  progress_.begin(kSyncBound);
+  if (auto remembered = spool_.remember_places(own); !remembered && remembered.error().kind == ErrorKind::io)
+    return remembered;
+  std::vector<Incoming> skipped, incoming;
+  std::vector<Arrival> arrivals;
+  for (std::size_t i = 0; i < arrivals_.size(); ++i) {
+    if (skipped.size() < own.size() && own[skipped.size()] == &arrivals_[i]) {
+      skipped.push_back(std::move(incoming_[i]));
+    } else {
+      incoming.push_back(std::move(incoming_[i]));
+      arrivals.push_back(std::move(arrivals_[i]));
+    }
+  }
+  incoming_ = std::move(incoming);
+  arrivals_ = std::move(arrivals);
+  loop_alert_until_ = now + kLoopAlertLasts;
+  own_output_ += skipped.size();
+  progress_.begin(kSourceBound);
+  (void)source_.acknowledge(skipped);
+  count_hand();
+  return {};
+}
+
+void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
+  status.own_output = own_output_;
+  if (now >= loop_alert_until_.load()) return;
+  status.alerts.push_back({"source_loop",
+                           fmt::format("holdfast's own output loops back into the source stream ({} skipped so far); "
+                                       "give the NATS target a `subject` that this stream does not capture",
+                                       status.own_output),
+                           false});
 }
 
 // What is stored there is acknowledged at once, and has no part in the fate of its batch.

@@ -5,6 +5,7 @@
 // them in hand nothing more is pulled from this source (I9). A message that cannot be delivered (no identity, no
 // route, unreadable) is committed too, as one to set aside, and acknowledged like the rest: it blocks nothing (I6).
 // Where the source has a dead-letter subject, it is published there instead, and acknowledged once that is stored.
+// The appliance's own output is acknowledged and not committed (source_own_output.h).
 //
 // Threads: one calls step; status may be asked by any.
 #pragma once
@@ -24,6 +25,8 @@
 
 namespace holdfast {
 
+class OwnOutput;
+
 struct IntakeRules {
   std::string site;       // the one in keys
   IdentityRule identity;  // where the route has none of its own
@@ -31,6 +34,7 @@ struct IntakeRules {
   OnConflict on_conflict = OnConflict::quarantine;
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::uint64_t max_record_bytes = kMaxFrameBody;
+  const OwnOutput* own_output = nullptr;  // none: there is no NATS target
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody
@@ -69,9 +73,13 @@ class Intake {
   // They are so many that nothing more is pulled.
   bool held() const { return held_.load(std::memory_order_relaxed); }
   VerdictTallies tallies() const;
+  // Adds the count of skipped own output, and an alert if there was a loop shortly before `now`.
+  void report_loop(SourceStatus& status, Nanoseconds now) const;
 
  private:
   void receive(std::vector<Incoming> pulled);
+  Result<void> skip_own_output(Nanoseconds now);
+  bool is_own_output(const Envelope& message, Nanoseconds now);
   Result<void> publish_dead_letters();
   Result<IntakeRound> commit(Nanoseconds now);
   void tally(std::span<const Verdict> verdicts);
@@ -92,6 +100,8 @@ class Intake {
   Nanoseconds offer_again_at_{0};  // these
   std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};
   std::atomic<bool> held_{false};
+  std::atomic<std::uint64_t> own_output_{0};
+  std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()};
   mutable std::mutex tallies_mutex_;
   VerdictTallies tallies_;
 };

@@ -50,6 +50,16 @@ std::string range_text(const Skipped& skipped) {
                                        : fmt::format("{} to {}", skipped.first, skipped.last);
 }
 
+// The creation time that nats-server 2.9 and 2.10 report for a consumer changes when it restarts: slightly, or by any
+// amount if the consumer was edited.
+bool survived_restart(const ConsumerInfo& before, const ConsumerInfo& now) {
+  if (before.config != now.config) return false;
+  if (now.floor_sequence > 0 && now.delivered_sequence >= before.delivered_sequence) return true;
+  constexpr std::int64_t kMillisecond = 1'000'000, kLargestShiftMs = 1000;
+  const auto created_ms = [](const ConsumerInfo& one) { return parse_time(one.created).value_or(0) / kMillisecond; };
+  return std::abs(created_ms(now) - created_ms(before)) < kLargestShiftMs;
+}
+
 }  // namespace
 
 void NatsSource::note_find(std::string text) {
@@ -67,7 +77,7 @@ NatsSource::Bind NatsSource::refuse(SourceState state, std::string why) {
 NatsSource::Bind NatsSource::fail(std::string why) {
   const std::lock_guard lock(mutex_);
   status_.state = SourceState::connecting;
-  status_.why = std::move(why);
+  status_.why = denied_request_.empty() ? std::move(why) : denial_text(std::exchange(denied_request_, {}));
   return Bind::failed;
 }
 
@@ -76,7 +86,8 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   Found found;
   const auto stream = ask(connection, options_.domain, stream_info_subject(options_.stream), "", parse_stream_info);
   if (!stream.ok()) {
-    end = fail("JetStream does not answer: " + stream.error().text);
+    end = fail("JetStream does not answer: " + stream.error().text +
+               (connection.alive() ? "; check that the NATS user has the permission to subscribe to _INBOX.>" : ""));
     return std::nullopt;
   }
   if (const auto* error = std::get_if<ApiError>(&*stream)) {
@@ -88,26 +99,35 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   }
   found.stream = std::get<StreamInfo>(*stream);
   if (!recall(found.stream, end)) return std::nullopt;
+  if (const auto chosen = choose_consumer(connection, found.stream); !chosen.ok()) {
+    end = fail(chosen.error().text);
+    return std::nullopt;
+  }
 
-  const auto consumer = ask(connection, options_.domain, consumer_info_subject(options_.stream, options_.consumer.name),
-                            "", parse_consumer_info);
+  const auto consumer =
+      ask(connection, options_.domain, consumer_info_subject(options_.stream, consumer_), "", parse_consumer_info);
   if (!consumer.ok()) {
     end = fail("JetStream does not answer: " + consumer.error().text);
     return std::nullopt;
   }
-  if (const auto* info = std::get_if<ConsumerInfo>(&*consumer)) {
+  const auto* info = std::get_if<ConsumerInfo>(&*consumer);
+  if (const auto compared = recognise_edited_stream(connection, found.stream, info); !compared.ok()) {
+    end = fail(compared.error().text);
+    return std::nullopt;
+  }
+  if (info != nullptr) {
     found.consumer = *info;
     return found;
   }
   const ApiError& error = std::get<ApiError>(*consumer);
   if (!error.is(ApiCode::consumer_not_found)) {
-    const std::string why = fmt::format("consumer {}: {}", options_.consumer.name, error_name(error));
+    const std::string why = fmt::format("consumer {}: {}", consumer_, error_name(error));
     end = means_no_stream(error) ? refuse(SourceState::no_stream, why) : fail(why);
     return std::nullopt;
   }
   if (options_.bind_only) {
     end = refuse(SourceState::held, fmt::format("consumer {} of stream {} is not there, and consumer_mode is \"bind\"",
-                                                options_.consumer.name, options_.stream));
+                                                consumer_, options_.stream));
     return std::nullopt;
   }
   const auto start = start_of_missing(connection, found.stream);
@@ -116,8 +136,11 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   found.consumer = *std::move(made);
   const std::lock_guard lock(mutex_);
   if (!seen_.created.empty()) {
-    note_find(fmt::format("consumer {} was gone; it hands out again {}", options_.consumer.name,
-                          start_text(start.value_or(0))));
+    note_find(
+        fmt::format("consumer {} was gone; it hands out again {}{}", consumer_, start_text(start.value_or(0)),
+                    found.stream.by_interest
+                        ? "; this interest stream has discarded any messages that no other consumer was waiting for"
+                        : ""));
   }
   return found;
 }
@@ -143,6 +166,51 @@ const Beginning* NatsSource::beginning_in(const StreamInfo& stream) const {
   return at == beginnings_->end() ? nullptr : &*at;
 }
 
+// On 2.9 and 2.10, a stream that was edited between two server restarts reports a new creation time. It is still the
+// same stream if its consumer is older than that, or if it has the last committed message (a new mirror would have it
+// too).
+Result<void> NatsSource::recognise_edited_stream(NatsConnection& connection, const StreamInfo& stream,
+                                                 const ConsumerInfo* consumer) {
+  std::string earlier;
+  bool same = false;
+  {
+    const std::lock_guard lock(mutex_);
+    earlier = seen_.created;
+    same = consumer != nullptr &&
+           (consumer->created == known_.created || parse_time(consumer->created) < parse_time(stream.created));
+  }
+  if (earlier.empty() || earlier == stream.created || beginnings_->empty()) return {};
+  if (!same && stream.only_subjects) {
+    const auto last = memory_.last_committed(stream.last_sequence);
+    if (!last.ok()) return last.error();
+    if (last->empty()) return {};
+    const auto message = questions(connection).stored(last->front().sequence);
+    if (!message.ok()) return message.error();
+    same = *message && std::ranges::count(*last, (*message)->timestamp_ns, &StreamPosition::timestamp_ns) > 0;
+  }
+  if (!same) return {};
+  if (beginning_in(stream) == nullptr) {
+    // The lowest candidate: starting too early repeats messages, starting too late loses them.
+    std::uint64_t sequence = std::ranges::min(*beginnings_, {}, &Beginning::sequence).sequence;
+    if (consumer != nullptr) sequence = std::min(sequence, acknowledged_up_to(*consumer) + 1);
+    beginnings_->push_back({sequence, parse_time(stream.created).value_or(0)});
+    memory_.note_beginning(beginnings_->back());
+  }
+  const std::lock_guard lock(mutex_);
+  seen_.created = stream.created;
+  return {};
+}
+
+// The floor is 0 until the first acknowledgement, even if the consumer started later in the stream.
+std::uint64_t NatsSource::first_unacknowledged(const Found& found) const {
+  const ConsumerInfo& consumer = found.consumer;
+  if (consumer.floor_sequence > 0 || consumer.config.deliver_policy == "all") return consumer.floor_sequence + 1;
+  const Beginning* began = beginning_in(found.stream);
+  if (began == nullptr) return 1;
+  const std::uint64_t named = consumer.config.start_sequence;
+  return named > 0 ? std::min(named, began->sequence) : began->sequence;
+}
+
 // All that lies before is not for this consumer, or was acknowledged to whoever read from it before us.
 void NatsSource::note_beginning(const Found& found) {
   if (beginning_in(found.stream) != nullptr) return;
@@ -163,7 +231,7 @@ std::optional<std::uint64_t> NatsSource::start_of_missing(NatsConnection& connec
     if (seen_.created != stream.created) return 0;
     before.consumer = known_;
   }
-  std::uint64_t start = before.consumer.floor_sequence + 1;
+  std::uint64_t start = first_unacknowledged(before);
   if (before.consumer.created.empty()) {
     const auto last = memory_.last_committed(std::numeric_limits<std::int64_t>::max());
     // More than the stream has: it went back.
@@ -181,6 +249,8 @@ std::optional<std::uint64_t> NatsSource::start_of_missing(NatsConnection& connec
 std::optional<ConsumerInfo> NatsSource::make_consumer(NatsConnection& connection, std::optional<std::uint64_t> start,
                                                       Bind& end) {
   ConsumerConfig config = asked_;
+  config.name = consumer_;
+  if (!options_.site.empty() && consumer_ == kDefaultConsumer) config.description = kRenamableDescription;
   if (start) {
     config.deliver_policy = *start > 1 ? "by_start_sequence" : "all";
     config.start_sequence = *start > 1 ? *start : 0;
@@ -199,7 +269,17 @@ std::optional<ConsumerInfo> NatsSource::create(NatsConnection& connection, const
     return std::nullopt;
   }
   if (const auto* error = std::get_if<ApiError>(&*made)) {
-    const std::string why = fmt::format("consumer {} cannot be made: {}", config.name, error_name(*error));
+    if (error->is(ApiCode::consumer_create_failed) && config.name == consumer_) {
+      ConsumerConfig other = config;
+      other.name = replacement_name();
+      other.description = asked_.description;
+      if (auto replacement = other.name.empty() ? std::nullopt : create(connection, other, end)) {
+        use_consumer(other.name);
+        return replacement;
+      }
+    }
+    const std::string why = fmt::format("consumer {} cannot be made: {}; {}", config.name, error_name(*error),
+                                        creation_advice(*error, options_.stream, config.name));
     end = means_no_stream(*error) ? refuse(SourceState::no_stream, why) : refuse(SourceState::held, why);
     return std::nullopt;
   }
@@ -233,6 +313,25 @@ StreamQuestions NatsSource::questions(NatsConnection& connection) {
   return questions;
 }
 
+std::optional<Envelope> NatsSource::stored(std::uint64_t sequence) {
+  Connection connection;
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_;
+  }
+  if (!connection) return std::nullopt;
+  auto reply = ask(*connection, options_.domain, get_message_subject(options_.stream), get_message_request(sequence),
+                   parse_stored_content);
+  if (!reply.ok()) connection->abort();  // or each message of a batch would wait as long
+  auto* content = reply.ok() ? std::get_if<StoredContent>(&*reply) : nullptr;
+  if (content == nullptr) return std::nullopt;
+  return Envelope{options_.name,
+                  std::move(content->place.subject),
+                  std::move(content->headers),
+                  std::move(content->payload),
+                  {options_.stream, sequence, content->place.timestamp_ns}};
+}
+
 Result<StreamVerdict> NatsSource::check(NatsConnection& connection, const Found& found) {
   StreamSeen seen;
   {
@@ -247,9 +346,8 @@ Result<StreamVerdict> NatsSource::check(NatsConnection& connection, const Found&
 // what waits for it, and what comes meanwhile: there a spare one waits, too, until all is well (bind), in whatever
 // life.
 bool NatsSource::make_again(NatsConnection& connection, Found& found, std::uint64_t start, Bind& end) {
-  const std::string& name = options_.consumer.name;
-  if (found.stream.by_interest && !create(connection, spare_consumer(name), end)) return false;
-  if (!remove(connection, name, end)) return false;
+  if (found.stream.by_interest && !create(connection, spare_consumer(options_.consumer.name), end)) return false;
+  if (!remove(connection, consumer_, end)) return false;
   auto made = make_consumer(connection, start, end);
   if (!made) return false;
   found.consumer = *std::move(made);
@@ -272,15 +370,14 @@ bool NatsSource::remove_spare(NatsConnection& connection, Bind& end) {
 bool NatsSource::return_to_stream(NatsConnection& connection, Found& found, const StreamVerdict& verdict, Bind& end) {
   if (options_.bind_only || !is_ours(found.consumer.config)) {
     end = refuse(SourceState::held, fmt::format("stream {} went back and consumer {} is not ours: {}make it again",
-                                                options_.stream, options_.consumer.name, precaution(found.stream)));
+                                                options_.stream, consumer_, precaution(found.stream)));
     return false;
   }
   if (!make_again(connection, found, verdict.resume_at, end)) return false;
   const std::lock_guard lock(mutex_);
   ++status_.went_back;
   note_find(fmt::format("stream {} went back (its last sequence is {}); consumer {} was made again and hands out {}",
-                        options_.stream, found.stream.last_sequence, options_.consumer.name,
-                        start_text(verdict.resume_at)));
+                        options_.stream, found.stream.last_sequence, consumer_, start_text(verdict.resume_at)));
   seen_ = {found.stream.created, 0};
   return true;
 }
@@ -303,7 +400,7 @@ bool NatsSource::note_common_return(NatsConnection& connection, const Found& fou
   const std::lock_guard lock(mutex_);
   ++status_.went_back;
   note_find(fmt::format("stream {} went back (its last sequence is {}) together with consumer {}, which hands out {}",
-                        options_.stream, found.stream.last_sequence, options_.consumer.name,
+                        options_.stream, found.stream.last_sequence, consumer_,
                         start_text(found.consumer.floor_sequence + 1)));
   known_ = {};  // what was pulled from it is of the other history
   return true;
@@ -319,7 +416,7 @@ bool NatsSource::return_to_skipped(NatsConnection& connection, Found& found, std
   }
   if (skipped->first == 0) return true;
   const ConsumerConfig& config = found.consumer.config;
-  const std::string& name = options_.consumer.name;
+  const std::string& name = consumer_;
   if (options_.bind_only || !is_ours(config)) {
     const bool said = config.deliver_policy == "by_start_sequence" && config.start_sequence > skipped->last;
     if (said) {
@@ -365,25 +462,35 @@ NatsSource::Bind NatsSource::bind(NatsConnection& connection, const std::stop_to
                          : !note_common_return(connection, *found, end))
     return end;
 
+  if (found->consumer.paused) {
+    return refuse(SourceState::held,
+                  fmt::format("consumer {0} is paused (pause_until); wait, or run `nats consumer resume {1} {0}`",
+                              consumer_, options_.stream));
+  }
   if (handed_out_foreign()) {
     return refuse(SourceState::held, fmt::format("consumer {} of stream {} hands out messages outside the subjects",
-                                                 options_.consumer.name, options_.stream));
+                                                 consumer_, options_.stream));
   }
   ConsumerFit fit = fit_of(asked_, found->consumer.config, found->stream);
   if (!fit.hold.empty()) {
-    return refuse(SourceState::held,
-                  fmt::format("consumer {} of stream {}: {}", options_.consumer.name, options_.stream, fit.hold));
+    return refuse(SourceState::held, fmt::format("consumer {} of stream {}: {}", consumer_, options_.stream, fit.hold));
   }
   if (!return_to_skipped(connection, *found, fit.drift, end)) return end;
+  if (!rename_to_.empty()) {
+    if (!rename_consumer(connection, *found, end)) return end;
+    fit = fit_of(asked_, found->consumer.config, found->stream);
+  }
   const bool may_be_spare = found->stream.by_interest && !options_.bind_only && is_ours(found->consumer.config);
   if (may_be_spare && !remove_spare(connection, end)) return end;
   note_floor(*found, found->stream.last_sequence, asked_at);
   note_beginning(*found);
-  enter(connection, *found, fit.drift.empty() ? "" : fmt::format("consumer {}: {}", options_.consumer.name, fit.drift));
+  enter(connection, *found, fit.drift.empty() ? "" : fmt::format("consumer {}: {}", consumer_, fit.drift));
+  watch_progress(connection, found->consumer);
   return Bind::bound;
 }
 
 void NatsSource::enter(NatsConnection& connection, const Found& found, std::string drift) {
+  const std::size_t max_payload = connection.max_payload();
   const std::lock_guard lock(mutex_);
   const bool other_stream = seen_.created != found.stream.created;
   const bool other_consumer = known_.created != found.consumer.created;
@@ -391,8 +498,9 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, std::stri
   if (other_stream && !seen_.created.empty()) {
     ++status_.went_back;
     note_find(fmt::format("stream {} was made again; it is read {}", options_.stream, start));
-  } else if (other_consumer && !known_.created.empty() && found.consumer.created != made_) {
-    note_find(fmt::format("consumer {} was replaced by another; it hands out {}", options_.consumer.name, start));
+  } else if (other_consumer && !known_.created.empty() && found.consumer.created != made_ &&
+             !survived_restart(known_, found.consumer)) {
+    note_find(fmt::format("consumer {} was replaced by another; it hands out {}", consumer_, start));
   }
   // What was pulled from another incarnation comes again, and so must what may have been left out.
   if (other_stream || other_consumer || omitted_at_) {
@@ -409,6 +517,11 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, std::stri
   for (const Nanoseconds wait : backoff) ack_wait_ = std::min(ack_wait_, std::max(wait, kShortestBackoff));
   seen_ = {found.stream.created, found.stream.last_sequence};
   known_ = found.consumer;
+  request_ = pull_within_limits(found.consumer.config, options_.batch, max_payload);
+  expiry_warning_ = expiry_warning(found.consumer.config, found.stream);
+  rename_advice_ = rename_advice(found.stream);
+  denied_request_.clear();
+  status_.consumer = consumer_;
   rebind_ = false;
   status_.state = SourceState::flowing;
   status_.why = std::move(drift);
@@ -444,7 +557,11 @@ void NatsSource::note_floor(const Found& found, std::uint64_t end, Moment asked_
 // Until all that the server has handed out is here, and all that was acknowledged has been taken off: it sends
 // messages beside its answers, so that no answer says that those before it have come.
 void NatsSource::await_handed_out(NatsConnection& connection, Moment deadline) {
-  const std::string subject = consumer_info_subject(options_.stream, options_.consumer.name);
+  std::string subject;
+  {
+    const std::lock_guard lock(mutex_);
+    subject = consumer_info_subject(options_.stream, consumer_);
+  }
   while (std::chrono::steady_clock::now() < deadline) {
     const auto told = ask(connection, options_.domain, subject, "", parse_consumer_info);
     const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
@@ -462,8 +579,8 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     const std::lock_guard lock(mutex_);
     last = seen_.last_sequence;
   }
-  const auto told = ask(*connection, options_.domain, consumer_info_subject(options_.stream, options_.consumer.name),
-                        "", parse_consumer_info);
+  const auto told =
+      ask(*connection, options_.domain, consumer_info_subject(options_.stream, consumer_), "", parse_consumer_info);
   if (!told.ok()) {
     connection->abort();  // it does not even answer this
     return false;
@@ -473,7 +590,7 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     const std::lock_guard lock(mutex_);
     if (consumer == nullptr || consumer->created != known_.created) return false;
     // Edited: it may hand out less than was asked for. What was known of it before stays, for one that replaces it.
-    if (consumer->config != known_.config) return false;
+    if (consumer->config != known_.config || consumer->paused) return false;
     if (omitted_at_ && *omitted_at_ < asked_at) {  // it is stored so
       omitted_at_.reset();
       arrived_.notify_all();
@@ -482,6 +599,7 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
     status_.pending = consumer->pending;
     credit_.heard(std::chrono::steady_clock::now());
   }
+  watch_progress(*connection, *consumer);
   if (!check_stream_too) return true;
   const auto stream = ask(*connection, options_.domain, stream_info_subject(options_.stream), "", parse_stream_info);
   const auto* info = stream.ok() ? std::get_if<StreamInfo>(&*stream) : nullptr;

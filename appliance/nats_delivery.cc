@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <utility>
 
 #include "appliance/nats_source.h"
 #include "crypto/text.h"
@@ -14,11 +15,8 @@ namespace {
 
 using std::chrono::steady_clock;
 
-constexpr auto kExpires = std::chrono::seconds(5);  // of one request
-constexpr auto kHeartbeat = std::chrono::milliseconds(1500);
 constexpr auto kRefusedPause = std::chrono::seconds(1);  // after a request that was refused, not served
-constexpr std::uint64_t kPullBytes = 8u << 20;           // of one request, or one message of the server's largest
-constexpr std::uint64_t kMessageOverhead = 64u << 10;    // subjects and headers beside the payload
+constexpr std::int64_t kFewWaiting = 8;  // below this max_waiting, partly served requests could fill all slots
 constexpr int kKeepAlivesPerAckWait = 3;
 constexpr auto kConfirmLimit = std::chrono::seconds(5);                      // for all of a batch
 constexpr std::string_view kUndecodedHeader = "Holdfast-Undecoded-Headers";  // base64: nothing of a message is lost
@@ -93,6 +91,9 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   known_.delivered_sequence = std::max(known_.delivered_sequence, ack.stream_sequence);
   in_hand_.add(ack.stream_sequence, std::string(message.reply()), now);
   if (ack.deliveries > 1) ++status_.redelivered;
+  if (ack.deliveries == 1) stall_.reset();
+  pull_denied_ = false;
+  pull_problem_.clear();
   status_.pending = ack.pending;
   queue_.push_back(std::move(incoming));
   if (queue_.size() == 1) arrived_.notify_all();
@@ -111,10 +112,12 @@ void NatsSource::told(const NatsMessage& message, std::uint64_t binding) {
   const std::lock_guard lock(mutex_);
   if (binding != binding_) return;
   credit_.heard(now);
+  if (std::exchange(pull_denied_, false)) pull_problem_.clear();
   if (!message.payload().empty() || head.status == 0 || head.status == kHeartbeatStatus) return;
   const bool was_open = credit_.ended(number, left);
   if (was_open && !ends_served_request(head.status, head.description)) {
     // The consumer or its stream is gone, or it refuses such requests: look, and do not ask in a circle.
+    pull_problem_ = fmt::format("the server rejects pull requests with status {}", head.status);
     ask_again_at_ = now + kRefusedPause;
     rebind_ = true;
   }
@@ -124,25 +127,27 @@ void NatsSource::told(const NatsMessage& message, std::uint64_t binding) {
 bool NatsSource::wants_more(Moment now) const {
   if (!connection_ || paused_ || rebind_ || now < ask_again_at_) return false;
   const std::size_t open = credit_.open();
-  return open <= options_.batch && open + queue_.size() <= 2 * options_.batch;
+  const bool one_at_a_time = known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting;
+  return open <= (one_at_a_time ? 0 : request_.batch) && open + queue_.size() <= 2 * options_.batch;
 }
 
 void NatsSource::ask_for_more() {
   Connection connection;
   std::vector<std::string> inboxes;
+  PullRequest request;
+  std::string subject;
   {
     const Moment now = steady_clock::now();
     const std::lock_guard lock(mutex_);
     connection = connection_;
     while (wants_more(now)) {
-      inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(options_.batch, kExpires, now)));
+      inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(request_.batch, request_.expires, now)));
     }
+    if (inboxes.empty()) return;
+    request = request_;
+    subject = in_domain(pull_subject(options_.stream, consumer_), options_.domain);
   }
-  if (inboxes.empty()) return;
-  PullRequest request{options_.batch, kPullBytes, kExpires, kHeartbeat};
-  request.max_bytes = std::max<std::uint64_t>(kPullBytes, connection->max_payload() + kMessageOverhead);
   const std::string text = pull_request(request);
-  const std::string subject = in_domain(pull_subject(options_.stream, options_.consumer.name), options_.domain);
   for (const std::string& inbox : inboxes) {
     if (!connection->publish(subject, inbox, {}, as_bytes(text)).ok()) return;  // lost: the thread sees it
   }
@@ -256,6 +261,7 @@ void NatsSource::pause(bool paused) {
     const std::lock_guard lock(mutex_);
     if (paused_ == paused) return;
     paused_ = paused;
+    stall_.reset();
   }
   if (!paused) ask_for_more();
 }
@@ -268,7 +274,9 @@ void NatsSource::interrupt() {
 
 SourceStatus NatsSource::status() const {
   const std::lock_guard lock(mutex_);
-  return status_;
+  SourceStatus status = status_;
+  status.alerts = alerts();
+  return status;
 }
 
 }  // namespace holdfast

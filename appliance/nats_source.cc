@@ -21,7 +21,6 @@ constexpr auto kPoll = seconds(1);                                 // for a stre
 constexpr auto kHeldPoll = seconds(5);                             // for an operator to have mended something
 constexpr auto kRebindPause = milliseconds(200);
 constexpr auto kTick = seconds(1);     // at most, between two looks at what is bound
-constexpr auto kLook = seconds(5);     // between two questions about the consumer
 constexpr auto kSilence = seconds(5);  // three heartbeats and a half
 constexpr auto kGoodbye = seconds(1);  // for what is on its way to arrive, and again for what is given back to leave
 constexpr auto kGiveBackDelay = seconds(1);
@@ -87,6 +86,7 @@ void NatsSource::run(const std::stop_token& stop) {
       const std::lock_guard lock(mutex_);
       attention_.notify_all();
     };
+    events.publish_refused = [this](std::string subject) { note_denial(std::move(subject)); };
     auto made = NatsConnection::connect(options_.nats, std::move(events), stop);
     if (!made.ok()) {
       (void)fail(made.error().text);
@@ -95,6 +95,7 @@ void NatsSource::run(const std::stop_token& stop) {
       {
         const std::lock_guard lock(mutex_);
         live_ = connection;
+        probe_.next_at = {};
         if (connected_before) ++status_.reconnects;
       }
       connected_before = true;
@@ -138,7 +139,7 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
     inbox = inbox_;
     binding = binding_;
     incarnation = incarnation_;
-    tick = std::min<Nanoseconds>(kTick, ack_wait_ / 6);
+    tick = std::min<Nanoseconds>({kTick, ack_wait_ / 6, options_.look_every});
   }
   const auto subscribed = connection->subscribe(inbox + ".*", [this, binding, incarnation](const NatsMessage& message) {
     arrived(message, binding, incarnation);
@@ -147,13 +148,17 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
   const auto confirming = connection->subscribe(
       inbox + kConfirmation + "*", [this, binding](const NatsMessage& message) { confirmed(message, binding); });
   if (!confirming.ok()) return;
+  const auto probing =
+      connection->subscribe(inbox + kProbeReply + "*", [this](const NatsMessage& message) { probe_answered(message); });
+  if (!probing.ok()) return;
   {
     const std::lock_guard lock(mutex_);
     connection_ = connection;
   }
-  Moment look_at = steady_clock::now() + kLook;
+  Moment look_at = steady_clock::now() + options_.look_every;
   Moment check_at = steady_clock::now() + options_.check_every;
   while (connection->alive() && !stop.stop_requested()) {
+    probe_ack_subject(*connection);
     ask_for_more();
     keep_alive();
     {
@@ -169,7 +174,7 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
     const bool check = now >= check_at;
     if (now < look_at && !check) continue;
     if (!still_good(connection, check)) break;
-    look_at = steady_clock::now() + kLook;
+    look_at = steady_clock::now() + options_.look_every;
     if (check) check_at = steady_clock::now() + options_.check_every;
   }
   const std::lock_guard lock(mutex_);

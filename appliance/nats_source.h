@@ -12,6 +12,7 @@
 // Threads: as Source says. `memory` is asked by the source's own thread, and told by that of acknowledge(), too.
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <deque>
 #include <memory>
@@ -23,6 +24,7 @@
 #include "appliance/in_hand.h"
 #include "appliance/pull_credit.h"
 #include "appliance/source.h"
+#include "appliance/source_stall.h"
 #include "appliance/stream_check.h"
 #include "appliance/stream_memory.h"
 #include "forwarder/nats_connection.h"
@@ -35,15 +37,19 @@ struct NatsSourceOptions {
   std::string domain;  // of JetStream; none: the server's own
   std::string stream;
   ConsumerWish consumer;
+  std::string site;        // not empty: the source may replace the default consumer name with one unique to this site
   bool bind_only = false;  // a consumer that is not there is waited for
   // Waits until the server says that it has each acknowledgement.
   bool confirmed = false;
   std::size_t batch = 256;
   Nanoseconds check_every = std::chrono::minutes(1);  // whether the stream went back
+  Nanoseconds look_every = std::chrono::seconds(5);   // between two requests for the consumer's state
+  Nanoseconds stall_after = std::chrono::seconds(14);  // without progress, while messages are waiting
 };
 
 // Of a binding's inbox: where confirmations of acknowledgements come.
 inline constexpr const char* kConfirmation = ".acknowledged.";
+inline constexpr const char* kProbeReply = ".probe.";
 
 class NatsSource : public Source {
  public:
@@ -55,6 +61,7 @@ class NatsSource : public Source {
   Result<void> acknowledge(std::span<const Incoming> committed) override;
   void pause(bool paused) override;
   void keep_alive() override;
+  std::optional<Envelope> stored(std::uint64_t sequence) override;
   SourceStatus status() const override;
   void interrupt() override;
 
@@ -65,6 +72,13 @@ class NatsSource : public Source {
   struct Found {
     StreamInfo stream;
     ConsumerInfo consumer;
+  };
+
+  // The search for other consumers that receive this one's acknowledgements.
+  struct Probe {
+    std::uint64_t number = 0, replies = 0;
+    Moment next_at{};
+    bool shared = false;
   };
 
   // The thread (nats_source.cc).
@@ -83,6 +97,9 @@ class NatsSource : public Source {
   std::optional<std::uint64_t> start_of_missing(NatsConnection& connection, const StreamInfo& stream);
   bool recall(const StreamInfo& stream, Bind& end);
   const Beginning* beginning_in(const StreamInfo& stream) const;
+  Result<void> recognise_edited_stream(NatsConnection& connection, const StreamInfo& stream,
+                                       const ConsumerInfo* consumer);
+  std::uint64_t first_unacknowledged(const Found& found) const;
   void note_beginning(const Found& found);
   bool make_again(NatsConnection& connection, Found& found, std::uint64_t start, Bind& end);
   std::optional<ConsumerInfo> create(NatsConnection& connection, const ConsumerConfig& config, Bind& end);
@@ -102,6 +119,25 @@ class NatsSource : public Source {
   void await_handed_out(NatsConnection& connection, Moment deadline);
   // `end`: the stream's last sequence, before the consumer was asked.
   void note_floor(const Found& found, std::uint64_t end, Moment asked_at);
+
+  // The consumer's name (nats_naming.cc).
+  Result<void> choose_consumer(NatsConnection& connection, const StreamInfo& stream);
+  bool detect_leaf_network(NatsConnection& connection, const StreamInfo& stream);
+  // The response; nothing if the user may not send this request.
+  Result<std::optional<std::string>> ask_if_permitted(NatsConnection& connection, const std::string& subject);
+  void use_consumer(std::string name);
+  std::string replacement_name() const;  // empty: the name must not change
+  bool rename_consumer(NatsConnection& connection, Found& found, Bind& end);
+  std::string rename_advice(const StreamInfo& stream) const;
+
+  // Alerts (nats_health.cc).
+  static std::string denial_text(std::string_view subject);
+  void note_denial(std::string subject);
+  void probe_ack_subject(NatsConnection& connection);
+  void probe_answered(const NatsMessage& message);
+  void watch_progress(NatsConnection& connection, const ConsumerInfo& consumer);
+  bool has_next_message(NatsConnection& connection, const ConsumerInfo& consumer);
+  std::vector<SourceAlert> alerts() const;  // under the lock
 
   // Messages (nats_delivery.cc).
   void arrived(const NatsMessage& message, std::uint64_t binding, std::uint64_t incarnation);
@@ -143,6 +179,18 @@ class NatsSource : public Source {
   bool paused_ = false, interrupted_ = false;
   bool rebind_ = false;   // something is wrong with stream or consumer
   bool foreign_ = false;  // a message outside the configured subjects came from this binding
+
+  std::string consumer_ = options_.consumer.name;  // written by the thread, under the lock
+  std::atomic<bool> leaf_network_ = false;         // the server is, or has, a leaf node
+  std::string rename_to_;                          // used by the thread only, as are the next two
+  bool may_list_consumers_ = false, unique_name_denied_ = false;
+  PullRequest request_;  // within the limits of this binding's consumer
+  Probe probe_;
+  StallDetector stall_{options_.stall_after};
+  std::uint64_t watched_floor_ = 0;
+  bool ack_denied_ = false, pull_denied_ = false;
+  std::string denied_request_;  // the subject of the last request that the server denied
+  std::string pull_problem_, expiry_warning_, rename_advice_;
 
   std::jthread thread_;  // last: stops first
 };

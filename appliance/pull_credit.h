@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "forwarder/bounded_call.h"
+#include "forwarder/nats_messages.h"
 #include "spool/clock.h"
 
 namespace holdfast {
@@ -15,6 +16,9 @@ namespace holdfast {
 // Whether a status of the server's that ends a request says that it was served, as far as there was something. Others
 // say that the consumer or its stream is gone, or that it refuses such requests. `why`: its Description.
 bool ends_served_request(int status, std::string_view why);
+
+// A request for up to `batch` messages that the consumer's limits allow. `max_payload` is the server's.
+PullRequest pull_within_limits(const ConsumerConfig& consumer, std::uint64_t batch, std::uint64_t max_payload);
 
 class PullCredit {
  public:

@@ -91,6 +91,7 @@ class Service {
   const Nanoseconds began_ = Progress::now();
   std::atomic<bool> stopping_ = false;
 
+  const std::unique_ptr<OwnOutput> own_output_ = make_own_output(config_);
   ControlLoop loop_;
   std::unique_ptr<ControlServer> control_;
   std::vector<std::unique_ptr<SourceLoop>> sources_;
@@ -119,6 +120,8 @@ void Service::start_loops() {
     const TargetConfig& target = config_.targets[place];
     ForwarderOptions options{numbers_[place], target.name, {}};
     options.contact_at_start = true;
+    if (std::holds_alternative<NatsTargetConfig>(target.settings))
+      options.on_read = [this](const DueRecord& record) { own_output_->note(record); };
     options.window.records = target.window;
     options.window.bytes = target.window_bytes;
     options.window.drain = target.order;
@@ -132,7 +135,7 @@ void Service::start_loops() {
     sources_.push_back(std::make_unique<SourceLoop>(
         make_source(source, spool_), make_dead_letters(source, config_.appliance.site), spool_, router_,
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
-                    config_.spool.limits.max_record_bytes},
+                    config_.spool.limits.max_record_bytes, own_output_.get()},
         end));
   start_upkeep();
   start_watching();

@@ -56,6 +56,8 @@ struct SourceStatus {
   std::uint64_t finds = 0;      // of that, and of a consumer that was gone
   std::string last_find;        // what was found then, and done; one line of ours
   std::vector<SourceAlert> alerts;
+  std::string consumer;          // the name in use; empty until the first bind
+  std::uint64_t own_output = 0;  // messages skipped because this appliance had published them
 };
 
 class Source {
@@ -70,6 +72,8 @@ class Source {
   virtual void pause(bool paused) = 0;
   // Tells the server that what is unacknowledged is still being worked on, when that is due. Called every second or so.
   virtual void keep_alive() = 0;
+  // An earlier message, if the stream still has it and can be reached. Called by the thread that pulls.
+  virtual std::optional<Envelope> stored(std::uint64_t /*sequence*/) { return std::nullopt; }
   virtual SourceStatus status() const = 0;
   virtual void interrupt() = 0;  // a pull in progress returns soon
 };

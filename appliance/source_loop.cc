@@ -70,7 +70,9 @@ SourceView SourceLoop::look(Nanoseconds now) {
 }
 
 SourceView SourceLoop::view() const {
-  return {.status = source_->status(),
+  SourceStatus status = source_->status();
+  intake_.report_loop(status, Progress::now());
+  return {.status = std::move(status),
           .in_hand = intake_.in_hand(),
           .shut_out = intake_.shut_out(),
           .held_by_quarantine = intake_.held(),

@@ -92,6 +92,8 @@ Json source_fields(const SourceView& source, bool paused) {
   json.set("in_progress_sent", status.in_progress_sent);
   json.set("went_back", status.went_back);
   json.set("last_find", status.last_find);
+  json.set("consumer", status.consumer);
+  json.set("own_output", status.own_output);
   json.set("unconfirmed", status.unconfirmed);
   json.set("dead_letters", dead_letter_fields(source.dead_letters));
   Json verdicts{Json::Fields()};

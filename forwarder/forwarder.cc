@@ -101,6 +101,7 @@ Result<bool> Forwarder::read(int turns) {
     const auto before = window_.cursor().after;
     auto due = spool_.due(options_.number, options_.window.drain, window_.cursor(), room.records, room.bytes);
     if (!due.ok()) return due.error();
+    if (options_.on_read) std::ranges::for_each(*due, options_.on_read);
     for (DueRecord& record : *due) window_.offer(std::move(record));
     // Records that cannot be opened are passed over: only a cursor that stands still says that there is nothing.
     if (due->empty() && window_.cursor().after == before) return false;
@@ -115,6 +116,7 @@ Result<void> Forwarder::recall(Nanoseconds now) {
     DueCursor cursor = window_.recall_cursor(*recall);
     auto due = spool_.due(options_.number, options_.window.drain, cursor, 1, options_.window.bytes);
     if (!due.ok()) return due.error();
+    if (options_.on_read) std::ranges::for_each(*due, options_.on_read);
     window_.recalled(*recall, due->empty() ? std::nullopt : std::optional(std::move(due->front())));
   }
   return {};

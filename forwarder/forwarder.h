@@ -23,6 +23,7 @@ struct ForwarderOptions {
   std::string name;
   WindowOptions window;
   bool contact_at_start = false;  // even if no record is pending
+  std::function<void(const DueRecord&)> on_read{};  // called for each record before it can be delivered
 };
 
 class Forwarder {

@@ -43,6 +43,12 @@ class Fields {
     if (!value->is_object()) good_ = false;
     return Fields(value->if_object());
   }
+  // The first element of an array of objects.
+  Fields first_object(const char* name) const {
+    const json::value* value = find(name);
+    const json::array* array = value == nullptr ? nullptr : value->if_array();
+    return Fields(array == nullptr || array->empty() ? nullptr : array->front().if_object());
+  }
   std::string text(const char* name) {
     const json::value* value = find(name);
     if (value == nullptr) return {};
@@ -145,6 +151,13 @@ ConsumerConfig read_config(Fields config, bool& good) {
   read.max_ack_pending = config.number("max_ack_pending", 0);
   read.push = config.has("deliver_subject");
   read.headers_only = config.flag("headers_only");
+  read.max_batch = config.number("max_batch", 0);
+  read.max_bytes = config.number("max_bytes", 0);
+  read.max_waiting = config.number("max_waiting", 0);
+  read.max_expires = Nanoseconds(config.number("max_expires", 0));
+  read.inactive_threshold = Nanoseconds(config.number("inactive_threshold", 0));
+  read.priority_groups = config.texts("priority_groups");
+  read.priority_policy = config.text("priority_policy");
   good = good && config.present() && config.good();
   return read;
 }
@@ -232,6 +245,10 @@ ApiReply<StreamInfo> parse_stream_info(std::string_view text) {
   info.messages = state.count("messages");
   info.first_sequence = state.count("first_seq");
   info.last_sequence = state.count("last_seq");
+  info.domain = root.text("domain");
+  Fields cluster = root.object("cluster");
+  info.cluster = cluster.text("name");
+  info.server = cluster.text("leader");
   const bool good = config.present() && state.present() && root.good() && config.good() && state.good();
   if (!good || info.created.empty()) return ApiError{};
   return info;
@@ -271,10 +288,31 @@ ApiReply<ConsumerInfo> parse_consumer_info(std::string_view text) {
   info.floor_sequence = floor.count("stream_seq");
   info.pending = root.count("num_pending");
   info.unacknowledged = root.count("num_ack_pending");
+  info.paused = root.flag("paused");
   bool good = delivered.good() && floor.good();
   info.config = read_config(root.object("config"), good);
   if (!good || !root.good() || info.created.empty()) return ApiError{};
   return info;
+}
+
+ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view text) {
+  const Document document(text);
+  Fields root(document.root());
+  if (auto error = error_in(root)) return *std::move(error);
+  std::vector<std::string> names = root.texts("consumers");
+  if (!root.present() || !root.good()) return ApiError{};
+  return names;
+}
+
+ApiReply<std::uint64_t> parse_leaf_count(std::string_view text) {
+  const Document document(text);
+  Fields account = Fields(document.root()).object("data").first_object("account_statz");
+  const std::uint64_t count = account.count("leafnodes");
+  if (!account.present() || !account.good()) return ApiError{};
+  // A named leaf node reports its name as its cluster. Its link counts even while it is down.
+  Fields server = Fields(document.root()).object("server");
+  const bool is_leaf = server.has("cluster") && server.text("cluster") == server.text("name");
+  return std::max<std::uint64_t>(count, is_leaf ? 1 : 0);
 }
 
 ApiReply<StoredMessage> parse_stored_message(std::string_view text) {
@@ -329,6 +367,16 @@ std::string create_consumer_request(std::string_view stream, const ConsumerConfi
   // Only if it is not there; a server before 2.10 does not know the action and does not mind.
   return json::serialize(
       json::object{{"stream_name", json::string(stream)}, {"config", std::move(wanted)}, {"action", "create"}});
+}
+
+std::string pull_request(const PullRequest& request) {
+  json::object pull;
+  pull["batch"] = request.batch;
+  if (request.max_bytes > 0) pull["max_bytes"] = request.max_bytes;
+  pull["expires"] = request.expires.count();
+  pull["idle_heartbeat"] = request.heartbeat.count();
+  if (!request.group.empty()) pull["group"] = request.group;
+  return json::serialize(pull);
 }
 
 std::string next_message_request(std::uint64_t at_or_above, std::string_view filter) {

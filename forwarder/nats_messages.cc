@@ -31,14 +31,13 @@ std::optional<AckSubject> parse_ack_subject(std::string_view reply) {
   reply.remove_prefix(kAckPrefix.size());
   std::array<std::string_view, 10> tokens;
   std::size_t count = 0;
-  for (std::size_t dot = 0; dot != std::string_view::npos; ++count) {
-    if (count == tokens.size()) return std::nullopt;
+  for (std::size_t dot = 0; dot != std::string_view::npos && count < tokens.size(); ++count) {
     dot = reply.find('.');
     tokens[count] = reply.substr(0, dot);
     if (tokens[count].empty()) return std::nullopt;
     if (dot != std::string_view::npos) reply.remove_prefix(dot + 1);
   }
-  // Stream, consumer and five numbers; with domain and account before them two more; and perhaps a token at the end.
+  // Stream, consumer and five numbers; with domain and account before them two more; and later tokens are ignored.
   if (count < 7) return std::nullopt;
   const std::string_view* token = tokens.data() + (count >= 9 ? 2 : 0);
   AckSubject ack;
@@ -79,6 +78,9 @@ std::string get_message_subject(std::string_view stream) {
 std::string delete_message_subject(std::string_view stream) {
   return api_subject("STREAM.MSG.DELETE", stream);
 }
+std::string consumer_names_subject(std::string_view stream) {
+  return api_subject("CONSUMER.NAMES", stream);
+}
 std::string consumer_info_subject(std::string_view stream, std::string_view consumer) {
   return api_subject("CONSUMER.INFO", stream, consumer);
 }
@@ -103,12 +105,6 @@ std::string delete_stream_subject(std::string_view stream) {
 
 std::string get_message_request(std::uint64_t sequence) {
   return fmt::format(R"({{"seq":{}}})", sequence);
-}
-
-std::string pull_request(const PullRequest& request) {
-  const std::string bytes = request.max_bytes > 0 ? fmt::format(R"(,"max_bytes":{})", request.max_bytes) : "";
-  return fmt::format(R"({{"batch":{}{},"expires":{},"idle_heartbeat":{}}})", request.batch, bytes,
-                     request.expires.count(), request.heartbeat.count());
 }
 
 }  // namespace holdfast

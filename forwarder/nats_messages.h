@@ -26,12 +26,13 @@ struct AckSubject {
   std::int64_t timestamp_ns = 0;
   std::uint64_t pending = 0;
 };
-// Both forms, without and with domain and account, and with one more token at the end.
+// Both forms, without and with domain and account, and with further tokens at the end.
 std::optional<AckSubject> parse_ack_subject(std::string_view reply);
 
 // Codes of JetStream that we act on (err_code).
 enum class ApiCode : std::uint16_t {
   account_full = 10002,
+  consumer_create_failed = 10012,
   consumer_not_found = 10014,
   no_resources = 10023,
   no_message = 10037,
@@ -77,6 +78,8 @@ struct StreamInfo {
   bool only_subjects = true;                     // false: it also takes from other streams (mirror, sources)
   std::uint64_t messages = 0;
   std::uint64_t first_sequence = 0, last_sequence = 0;
+  // Where the stream is stored. A single leaf node reports its server name as the cluster name.
+  std::string domain, cluster, server;
 };
 
 struct ConsumerConfig {
@@ -93,6 +96,11 @@ struct ConsumerConfig {
   std::int64_t max_deliver = -1;
   std::int64_t max_ack_pending = 0;
   bool push = false, headers_only = false;  // push: it has a deliver_subject
+  // Read from the server, never requested. 0: no limit.
+  std::int64_t max_batch = 0, max_bytes = 0, max_waiting = 0;
+  Nanoseconds max_expires{0}, inactive_threshold{0};
+  std::vector<std::string> priority_groups;
+  std::string priority_policy;
   friend bool operator==(const ConsumerConfig&, const ConsumerConfig&) = default;
 };
 
@@ -103,6 +111,7 @@ struct ConsumerInfo {
   std::uint64_t floor_sequence = 0;      // of the stream: all up to it are acknowledged
   std::uint64_t pending = 0;             // not handed out yet
   std::uint64_t unacknowledged = 0;      // of what was
+  bool paused = false;
 };
 
 struct StoredMessage {
@@ -122,6 +131,10 @@ ApiReply<StreamInfo> parse_stream_info(std::string_view json);
 ApiReply<ConsumerInfo> parse_consumer_info(std::string_view json);
 ApiReply<StoredMessage> parse_stored_message(std::string_view json);
 ApiReply<StoredContent> parse_stored_content(std::string_view json);
+ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view json);
+// The number of leaf node connections in a response to kAccountStatsSubject.
+ApiReply<std::uint64_t> parse_leaf_count(std::string_view json);
+inline constexpr const char* kAccountStatsSubject = "$SYS.REQ.ACCOUNT.PING.STATZ";
 // Of a request whose success holds nothing that we read (a deletion).
 std::optional<ApiError> parse_api_error(std::string_view json);
 
@@ -129,6 +142,7 @@ std::optional<ApiError> parse_api_error(std::string_view json);
 std::string in_domain(std::string api_subject, std::string_view domain);
 std::string stream_info_subject(std::string_view stream);
 std::string get_message_subject(std::string_view stream);
+std::string consumer_names_subject(std::string_view stream);
 std::string consumer_info_subject(std::string_view stream, std::string_view consumer);
 std::string create_consumer_subject(std::string_view stream, std::string_view consumer);
 std::string delete_consumer_subject(std::string_view stream, std::string_view consumer);
@@ -144,6 +158,7 @@ struct PullRequest {
   std::uint64_t max_bytes = 0;  // 0: no limit
   Nanoseconds expires{0};
   Nanoseconds heartbeat{0};
+  std::string group{};  // a priority group of the consumer
 };
 std::string pull_request(const PullRequest& request);
 

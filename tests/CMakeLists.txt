@@ -32,7 +32,7 @@ set_property(SOURCE support/paths.cc PROPERTY COMPILE_DEFINITIONS
 set(sees_crypto holdfast_spool)
 set(sees_spool holdfast_spool)
 set(sees_forwarder holdfast_forwarder)
-set(sees_house GTest::gtest)
+set(sees_house holdfast_appliance)
 
 # What needs neither the program nor a server of ours: what the sanitizers are for.
 add_custom_target(room_tests)

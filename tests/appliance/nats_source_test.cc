@@ -1,6 +1,7 @@
 #include <thread>
 
 #include "tests/appliance/source_scene.h"
+#include "tests/support/nats_relay.h"
 
 namespace holdfast {
 namespace {
@@ -575,6 +576,55 @@ TEST_F(NatsSourceTest, NarrowRightsToAStreamThatIsKeptByInterest_AreEnough) {
   ASSERT_TRUE(reaches(*source, SourceState::flowing));
   client.publish_many("s.a", next, 10);
   EXPECT_EQ(take(*source, 10, seconds(10)), numbers(next, 10));
+}
+
+class SourceStall : public NatsSourceTest {
+ protected:
+  std::unique_ptr<NatsSource> start_with_backlog(const std::string& url) {
+    client_.make_stream("S", {"s.>"});
+    client_.publish_many("s.a", 1, 30);
+    NatsSourceOptions quick = options();
+    quick.nats.url = url;
+    quick.consumer.ack_wait = seconds(1);
+    quick.consumer.max_ack_pending = 20;
+    quick.look_every = milliseconds(200);
+    quick.stall_after = seconds(1);
+    return start(quick);
+  }
+  JetStreamClient client_{server_.url()};
+};
+
+TEST_F(SourceStall, AcknowledgementsVanish_RaisesAnAlertUntilProgressResumes) {
+  NatsRelay relay(server_.port());
+  relay.drop_acks(true);
+  auto source = start_with_backlog(relay.url());
+  std::vector<SourceAlert> alerts;
+  ASSERT_TRUE(eventually(
+      [&] {
+        take(*source, 30, milliseconds(100));
+        alerts = source->status().alerts;
+        return !alerts.empty();
+      },
+      seconds(60)));
+  EXPECT_STREQ(alerts[0].code, "source_stalled");
+  EXPECT_TRUE(alerts[0].on_hold);
+  EXPECT_NE(alerts[0].text.find("10 pending and 20 unacknowledged"), std::string::npos) << alerts[0].text;
+  relay.drop_acks(false);
+  EXPECT_EQ(sorted(take(*source, 10)), numbers(21, 10));
+  EXPECT_TRUE(source->status().alerts.empty());
+}
+
+TEST_F(SourceStall, BackPressure_RaisesNoAlert) {
+  auto source = start_with_backlog(server_.url());
+  const auto quiet = [&] { return source->status().alerts.empty(); };
+  const auto uncommitted = pull_some(*source, 20);
+  EXPECT_TRUE(stays(quiet, seconds(3))) << "a slow commit";
+  source->pause(true);
+  ASSERT_TRUE(source->acknowledge(uncommitted).ok());
+  client_.publish_many("s.a", 31, 500);
+  take(*source, 500, seconds(1));  // what had already been requested
+  EXPECT_TRUE(stays(quiet, seconds(3))) << "a full spool";
+  EXPECT_GT(source->status().pending, 0u);
 }
 
 }  // namespace

@@ -27,6 +27,7 @@ TEST(AckSubject, BothFormsAndATrailingToken_AreRead) {
            "$JS.ACK.STREAM.durable.3.17.5.1714564800123456789.42.tail",
            "$JS.ACK.hub.AHASH.STREAM.durable.3.17.5.1714564800123456789.42",
            "$JS.ACK._.AHASH.STREAM.durable.3.17.5.1714564800123456789.42.tail",
+           "$JS.ACK.hub.AHASH.STREAM.durable.3.17.5.1714564800123456789.42.tail.7.and.more",
        }) {
     const auto ack = parse_ack_subject(text);
     ASSERT_TRUE(ack) << text;
@@ -59,7 +60,7 @@ TEST(AckSubject, AnythingElse_IsRefused) {
            "$JS.ACK.STREAM..3.17.5.1714564800123456789.42",
            "$JS.ACK..durable.3.17.5.1714564800123456789.42",
            "$JS.ACK.STREAM.durable.3.17.5.1714564800123456789.42 ",
-           "$JS.ACK.a.b.c.d.1.2.3.4.5.6.7",
+           "$JS.ACK.a.b.c.d.e.2.3.4.5.6.7",
            "$js.ack.STREAM.durable.3.17.5.1714564800123456789.42",
        }) {
     EXPECT_FALSE(parse_ack_subject(text)) << text;

@@ -1,0 +1,498 @@
+// The NATS source in real deployments: leaf nodes, restricted users, consumer limits, server restarts and loops.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+
+#include "appliance/consumer_fit.h"
+#include "tests/integration/scene.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr const char* kStream = "TELEMETRY";
+constexpr Nanoseconds kLimit = 60s;
+
+// An edge server and an appliance that delivers to files. Every site has the same site name.
+struct Site {
+  NatsServer edge;
+  Appliance box{holdfast_binary(), {""}};
+
+  explicit Site(NatsServerOptions options = {}, const std::string& stream_settings = "") : edge(std::move(options)) {
+    set_stream("CREATE", stream_settings);
+    configure("");
+  }
+  std::string files() const {
+    std::filesystem::create_directories(box.directory() + "/out");
+    return file_target("files", box.directory() + "/out");
+  }
+  void configure(const std::string& lines) { box.configure({nats_source(edge.url(), kStream, lines) + files()}); }
+  JetStreamClient client() const { return JetStreamClient(edge.url()); }
+  std::string subject() const { return fmt::format("t{}.a", edge.port()); }
+  void publish(std::uint64_t count) const { client().publish_many(subject(), 1, count); }
+  void request(const std::string& api, const std::string& body) const {
+    const auto reply = client().connection().request("$JS.API." + api, body, kLimit);
+    ASSERT_TRUE(reply.ok());
+    ASSERT_FALSE(parse_api_error(reply->payload)) << reply->payload;
+  }
+  void set_stream(const std::string& verb, const std::string& settings) const {
+    request("STREAM." + verb + ".TELEMETRY",
+            fmt::format(R"({{{}"name":"TELEMETRY","subjects":["t{}.>"]}})", settings, edge.port()));
+  }
+  void add_consumer(const std::string& settings) const {
+    request("CONSUMER.DURABLE.CREATE.TELEMETRY.holdfast",
+            R"({"stream_name":"TELEMETRY","config":{)" + settings +
+                R"("durable_name":"holdfast","ack_policy":"explicit","ack_wait":2000000000,"max_ack_pending":20000}})");
+  }
+  void restart_edge() {
+    edge.stop();
+    edge.start();
+  }
+  Json source() { return box.status()["sources"].list().at(0); }
+  std::string consumer() { return source()["consumer"].text(); }
+  testing::AssertionResult reaches(const std::function<bool()>& condition) {
+    if (eventually(condition, kLimit, 50ms)) return testing::AssertionSuccess();
+    const Json status = box.status();
+    return testing::AssertionFailure() << json_text(status["sources"]) << json_text(status["attention"]);
+  }
+  testing::AssertionResult starts() {
+    box.start();
+    return reaches([&] { return source()["state"].text() == "flowing"; });
+  }
+  // The consumer is drained, and the spool has accepted exactly `count` messages.
+  testing::AssertionResult accepts(std::uint64_t count) {
+    return reaches([&] {
+      if (box.status()["accounting"]["taken"].count() != count) return false;
+      const auto info = client().consumer(kStream, consumer().empty() ? kDefaultConsumer : consumer());
+      return info && info->pending == 0 && info->unacknowledged == 0 &&
+             box.status()["accounting"]["taken"].count() == count;
+    });
+  }
+  testing::AssertionResult alerts(const std::string& code, const std::string& text) {
+    return reaches([&] {
+      const Json status = box.status();
+      return std::ranges::any_of(status["attention"].list(), [&](const Json& one) {
+        return one["code"].text() == code && one["text"].text().find(text) != std::string::npos;
+      });
+    });
+  }
+  testing::AssertionResult has_no_source_alert() {
+    return reaches([&] { return json_text(box.status()["attention"]).find("source_") == std::string::npos; });
+  }
+};
+
+std::string retention(const std::string& policy) {
+  return R"("retention":")" + policy + "\",";
+}
+
+class Leaves : public testing::Test {
+ protected:
+  NatsServerOptions leaf(const std::string& name) const { return leaf_options(name, port_); }
+  NatsServerOptions anonymous_leaf() const {
+    return {.extra = fmt::format("leafnodes {{ remotes: [{{ url: \"nats://127.0.0.1:{}\" }}] }}\n", port_)};
+  }
+  // Subscriptions that were made at `to` before this call are known at `from` afterwards.
+  static bool linked(const NatsServer& from, const NatsServer& to) {
+    std::atomic<bool> heard = false;
+    JetStreamClient sender(from.url()), receiver(to.url());
+    const std::string inbox = receiver.connection().new_inbox();
+    return receiver.connection().subscribe(inbox, [&](const NatsMessage&) { heard = true; }).ok() &&
+           eventually([&] { return sender.connection().publish(inbox, "", {}, {}).ok() && heard; }, kLimit);
+  }
+  static void expect_separate_acknowledgements(Site& a, Site& b) {
+    ASSERT_TRUE(linked(a.edge, b.edge));
+    ASSERT_EQ(b.box.terminate(), 0);
+    b.publish(20);
+    a.publish(20);
+    ASSERT_TRUE(a.accepts(20));
+    ASSERT_TRUE(linked(a.edge, b.edge));
+    ASSERT_TRUE(b.starts());
+    EXPECT_TRUE(b.accepts(20));
+    EXPECT_NE(a.consumer(), b.consumer());
+    EXPECT_TRUE(a.has_no_source_alert());
+    EXPECT_TRUE(b.has_no_source_alert());
+  }
+  int port_ = free_port();
+  NatsServer hub_{leaf_hub_options(port_)};
+};
+
+TEST_F(Leaves, DefaultSettings_KeepAcknowledgementsApart) {
+  Site a(leaf("a"), retention("workqueue")), b(leaf("b"), retention("workqueue"));
+  ASSERT_TRUE(a.starts() && b.starts());
+  expect_separate_acknowledgements(a, b);
+}
+
+TEST_F(Leaves, WithoutDomainOrName_KeepAcknowledgementsApart) {
+  Site a(anonymous_leaf(), retention("workqueue")), b(anonymous_leaf(), retention("workqueue"));
+  ASSERT_TRUE(linked(a.edge, b.edge));
+  ASSERT_TRUE(a.starts());
+  EXPECT_NE(a.consumer(), "holdfast");
+  ASSERT_TRUE(b.starts());
+  expect_separate_acknowledgements(a, b);
+}
+
+TEST_F(Leaves, LinkDownAtFirstStart_NamesBecomeUnique) {
+  hub_.stop();
+  NatsServerOptions name_only = leaf("c");
+  name_only.domain.clear();
+  Site a(anonymous_leaf()), b(anonymous_leaf()), c(name_only);
+  ASSERT_TRUE(a.starts() && b.starts() && c.starts());
+  EXPECT_NE(c.consumer(), "holdfast");
+  hub_.start();
+  ASSERT_TRUE(a.reaches([&] { return a.consumer() != b.consumer(); }));
+  expect_separate_acknowledgements(a, b);
+}
+
+TEST_F(Leaves, LostSpoolAndRenamedServer_KeepTheConsumer) {
+  Site site(leaf("a"));
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  ASSERT_TRUE(site.accepts(5));
+  const std::string name = site.consumer();
+  ASSERT_EQ(site.box.terminate(), 0);
+  std::filesystem::remove_all(site.box.spool());
+  site.edge.options() = leaf("other");
+  site.restart_edge();
+  site.publish(3);
+  ASSERT_TRUE(site.starts());
+  EXPECT_EQ(site.consumer(), name);
+  EXPECT_TRUE(site.accepts(3));
+}
+
+TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
+  for (const char* policy : {"limits", "workqueue", "interest"}) {
+    SCOPED_TRACE(policy);
+    Site site({}, retention(policy));
+    ASSERT_TRUE(site.starts());
+    EXPECT_EQ(site.consumer(), "holdfast");
+    site.publish(5);
+    ASSERT_TRUE(site.accepts(5));
+    EXPECT_TRUE(site.has_no_source_alert());
+    ASSERT_EQ(site.box.terminate(), 0);
+    site.edge.options() = leaf(policy);
+    site.restart_edge();
+    site.publish(7);
+    ASSERT_TRUE(site.starts());
+    EXPECT_TRUE(site.accepts(12));
+    EXPECT_EQ(site.source()["pulled"].count(), 7u);
+    EXPECT_FALSE(site.client().consumer(kStream, "holdfast"));
+    EXPECT_TRUE(site.has_no_source_alert());
+  }
+}
+
+TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
+  Site site(leaf("a"));
+  site.publish(20);
+  site.add_consumer(R"("description":"made by holdfast","deliver_policy":"new",)");
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  ASSERT_TRUE(site.accepts(5));
+  EXPECT_TRUE(site.alerts("source_consumer_shared", "`nats consumer rm TELEMETRY holdfast`"));
+  site.client().delete_consumer(kStream, "holdfast");
+  site.publish(5);
+  EXPECT_TRUE(site.accepts(10));
+  EXPECT_NE(site.consumer(), "holdfast");
+  EXPECT_TRUE(site.has_no_source_alert());
+}
+
+TEST_F(Leaves, BindMode_WaitsForTheDefaultName) {
+  Site site(leaf("a"));
+  site.configure("consumer_mode = \"bind\"");
+  site.box.start();
+  ASSERT_TRUE(site.alerts("source_on_hold", "consumer holdfast of"));
+  site.add_consumer("");
+  site.publish(5);
+  EXPECT_TRUE(site.accepts(5));
+  EXPECT_TRUE(site.alerts("source_consumer_shared", "its own `consumer` name"));
+}
+
+TEST_F(Leaves, EqualConfiguredNames_RaiseAnAlertAtBothSites) {
+  Site a(leaf("a")), b(leaf("b"));
+  for (Site* site : {&a, &b}) site->configure("consumer = \"uplink\"");
+  ASSERT_TRUE(a.starts());
+  EXPECT_TRUE(a.has_no_source_alert());
+  ASSERT_TRUE(b.starts());
+  for (Site* site : {&a, &b}) EXPECT_TRUE(site->alerts("source_consumer_shared", "site has a consumer named uplink"));
+}
+
+std::string documented_permissions() {
+  const std::string page = file_text(source_dir() + "/docs/sources/nats.md");
+  const std::size_t begin = page.find("permissions: {");
+  return page.substr(begin, page.find("```", begin) - begin);
+}
+
+void restrict_user(Site& site, const std::string& permissions) {
+  site.edge.options().extra =
+      "no_auth_user: all\nauthorization { users: [{user: all, password: p}, {user: edge, password: p, " + permissions +
+      "}] }";
+  site.restart_edge();
+  site.box.configure(
+      {nats_source(fmt::format("nats://edge:p@127.0.0.1:{}", site.edge.port()), kStream) + site.files()});
+}
+
+TEST(SourcePermissions, AsDocumented_AreEnough) {
+  Site site({}, retention("interest"));
+  restrict_user(site, documented_permissions());
+  ASSERT_TRUE(site.starts());
+  site.publish(5);
+  ASSERT_TRUE(site.accepts(5));
+  site.edge.options().domain = "edge";
+  site.restart_edge();
+  site.publish(5);
+  EXPECT_TRUE(site.accepts(10));
+  EXPECT_TRUE(site.has_no_source_alert());
+  EXPECT_EQ(file_text(site.edge.log_file()).find("Violation"), std::string::npos);
+}
+
+TEST(SourcePermissions, EachMissingOne_IsNamed) {
+  for (const std::string missing :
+       {"$JS.API.STREAM.INFO", "$JS.API.STREAM.MSG.GET", "$JS.API.CONSUMER.INFO", "$JS.API.CONSUMER.DURABLE.CREATE",
+        "$JS.API.CONSUMER.MSG.NEXT", "$JS.ACK", "_INBOX"}) {
+    SCOPED_TRACE(missing);
+    Site site({}, retention("workqueue"));
+    std::string permissions = documented_permissions();
+    restrict_user(site, permissions.replace(permissions.find(missing), missing.size(), "other"));
+    site.publish(30);
+    site.box.start();
+    const bool binds = missing.ends_with("NEXT") || missing.ends_with("ACK");
+    EXPECT_TRUE(site.alerts(binds ? "source_not_permitted" : "source_not_connected", missing));
+    EXPECT_NE(site.box.command({"status"}).code, 0);
+  }
+}
+
+TEST(SourcePermissions, ForTheDefaultNameOnly_KeepThatName) {
+  Site site({.domain = "edge"});
+  restrict_user(site, R"(permissions: { publish: ["$JS.API.STREAM.>", "$JS.API.CONSUMER.*.TELEMETRY.holdfast",
+      "$JS.API.CONSUMER.*.*.TELEMETRY.holdfast", "$JS.ACK.TELEMETRY.holdfast.>"] })");
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.accepts(5));
+  EXPECT_TRUE(site.alerts("source_consumer_shared", "named holdfast "));
+}
+
+void expect_flow(Site& site) {
+  site.client().publish_many(site.subject(), 1, 50, 2000);
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.accepts(50));
+  EXPECT_TRUE(site.has_no_source_alert());
+}
+
+TEST(PullLimits, OfTheServer_AreRespected) {
+  Site site({.jetstream_extra = "limits { max_request_batch: 10 }"});
+  expect_flow(site);
+}
+
+TEST(PullLimits, OfTheConsumer_AreRespected) {
+  for (const char* limit : {R"("max_batch":10,)", R"("max_expires":500000000,)", R"("max_bytes":1000,)",
+                            R"("max_bytes":2000000,)", R"("max_waiting":1,"max_batch":7,)"}) {
+    SCOPED_TRACE(limit);
+    Site site;
+    site.add_consumer(limit);
+    expect_flow(site);
+  }
+}
+
+TEST(PullLimits, AckPendingAboveTheServersLimit_IsNamedWithTheErrorCode) {
+  Site site({.jetstream_extra = "limits { max_ack_pending: 100 }"});
+  site.box.start();
+  EXPECT_TRUE(site.alerts("source_on_hold", "error 10121; set the source's max_ack_pending"));
+}
+
+TEST(PullLimits, PriorityGroups_AreUsedOrNamed) {
+  if (!server_is_at_least(2, 11)) GTEST_SKIP() << "priority groups need nats-server 2.11";
+  Site overflow, pinned;
+  overflow.add_consumer(R"("priority_groups":["g"],"priority_policy":"overflow",)");
+  expect_flow(overflow);
+  pinned.add_consumer(R"("priority_groups":["g"],"priority_policy":"pinned_client",)");
+  pinned.box.start();
+  EXPECT_TRUE(pinned.alerts("source_on_hold", "priority_policy"));
+}
+
+TEST(PullLimits, PausedConsumer_HoldsTheSourceUntilItIsResumed) {
+  if (!server_is_at_least(2, 11)) GTEST_SKIP() << "pausing a consumer needs nats-server 2.11";
+  Site site;
+  ASSERT_TRUE(site.starts());
+  site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", R"({"pause_until":"2200-01-01T00:00:00Z"})");
+  site.publish(20);
+  EXPECT_TRUE(site.alerts("source_on_hold", "pause_until"));
+  site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", "{}");
+  EXPECT_TRUE(site.accepts(20));
+}
+
+TEST(ConsumerExpiry, SetByTheStream_RaisesAnAlertUntilTheLimitIsRaised) {
+  if (!server_is_at_least(2, 10)) GTEST_SKIP() << "consumer_limits needs nats-server 2.10";
+  Site site({}, retention("interest") + R"("consumer_limits":{"inactive_threshold":60000000000},)");
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.alerts("source_consumer_expires", "messages are then lost"));
+  site.set_stream("UPDATE",
+                  retention("interest") +
+                      R"("consumer_limits":{"inactive_threshold":315360000000000000,"max_ack_pending":20000},)");
+  site.client().edit_consumer(kStream, site.client().consumer(kStream, "holdfast")->config);  // inherits the limit
+  EXPECT_TRUE(site.has_no_source_alert());
+}
+
+TEST(ConsumerExpiry, SetOnTheConsumer_RaisesAnAlert) {
+  Site site;
+  site.add_consumer(R"("inactive_threshold":600000000000,)");
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.alerts("source_consumer_expires", "the stream keeps its messages"));
+}
+
+class EditedStream : public testing::Test {
+ protected:
+  void SetUp() override {
+    site_.publish(20);
+    site_.configure("deliver_policy = \"new\"");
+    ASSERT_TRUE(site_.starts());
+    site_.publish(5);
+    ASSERT_TRUE(site_.accepts(5));
+    site_.restart_edge();
+    site_.publish(5);
+    ASSERT_TRUE(site_.accepts(10));
+    site_.set_stream("UPDATE", R"("max_msgs":1000,)");
+  }
+  Site site_;
+};
+
+TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
+  site_.restart_edge();
+  site_.publish(5);
+  EXPECT_TRUE(site_.accepts(15));
+  EXPECT_EQ(site_.source()["last_find"].text(), "");
+}
+
+TEST_F(EditedStream, WhileStoppedAndWithoutItsConsumer_SendsNoExcludedHistory) {
+  ASSERT_EQ(site_.box.terminate(), 0);
+  site_.restart_edge();
+  site_.client().delete_consumer(kStream, "holdfast");
+  site_.publish(5);
+  ASSERT_TRUE(site_.starts());
+  EXPECT_TRUE(site_.accepts(15));
+  EXPECT_EQ(site_.source()["went_back"].count(), 0u);
+}
+
+// Returns the consumer's directory. Ten messages are accepted before, and five are published after.
+std::string zero_consumer_state(Site& site) {
+  site.publish(10);
+  EXPECT_TRUE(site.starts() && site.accepts(10));
+  EXPECT_EQ(site.box.terminate(), 0);
+  site.edge.stop();
+  std::string directory = site.edge.store() + "/jetstream/$G/streams/TELEMETRY/obs/holdfast";
+  const std::string zeros(std::filesystem::file_size(directory + "/o.dat"), '\0');
+  std::ofstream(directory + "/o.dat") << zeros;
+  site.edge.start();
+  site.publish(5);
+  site.box.start();
+  return directory;
+}
+
+TEST(CorruptConsumer, WithTheDefaultName_IsReplaced) {
+  Site site;
+  zero_consumer_state(site);
+  ASSERT_TRUE(site.accepts(15));
+  const std::string name = site.consumer();
+  ASSERT_EQ(site.box.terminate(), 0);
+  ASSERT_TRUE(site.starts());
+  EXPECT_EQ(site.consumer(), name);
+}
+
+TEST(CorruptConsumer, WithAConfiguredName_StatusGivesTheRemedy) {
+  if (!server_is_at_least(2, 15)) GTEST_SKIP() << "needs nats-server 2.15; 2.9 and 2.10 recover by themselves";
+  Site site;
+  site.configure("consumer = \"holdfast\"");
+  const std::string directory = zero_consumer_state(site);
+  ASSERT_TRUE(site.alerts("source_on_hold", "streams/TELEMETRY/obs/holdfast"));
+  site.edge.stop();
+  std::filesystem::remove_all(directory);
+  site.edge.start();
+  EXPECT_TRUE(site.accepts(15));
+}
+
+// The test carries the hub's messages back to the edge itself, so it does not depend on how the target avoids loops.
+class ReturnedOutput : public testing::Test {
+ protected:
+  SeenMessage forward_one(Site& site, const std::string& target_lines = "", const std::string& tables = "") {
+    hub_.client().make_stream("HUB", {site.subject(), site.subject() + ".>"});
+    site.box.configure(
+        {nats_source(site.edge.url(), kStream) + nats_target("hub", hub_.edge.url(), target_lines) + tables});
+    site.publish(1);
+    EXPECT_TRUE(site.starts() && delivered(site.box, 1));
+    return hub_.client().read_all("HUB").at(0);
+  }
+  static void publish(Site& site, const SeenMessage& message) {
+    site.client().publish(message.subject, message.payload, message.headers);
+  }
+  static void expect_skipped(Site& site) {
+    EXPECT_TRUE(site.alerts("source_loop", "1 skipped"));
+    EXPECT_TRUE(site.accepts(1));
+    EXPECT_EQ(site.source()["own_output"].count(), 1u);
+  }
+  Site hub_;
+};
+
+TEST_F(ReturnedOutput, OnAWorkQueue_IsSkipped) {
+  Site site({}, retention("workqueue"));
+  publish(site, forward_one(site, "subject = \"{subject}.up\""));
+  expect_skipped(site);
+}
+
+TEST_F(ReturnedOutput, OfAnEarlierRun_IsSkippedForGood) {
+  Site site;
+  const SeenMessage output = forward_one(site);
+  ASSERT_EQ(site.box.terminate(), 0);
+  publish(site, output);
+  ASSERT_TRUE(site.starts());
+  expect_skipped(site);
+  ASSERT_EQ(site.box.terminate(), 0);
+  ASSERT_TRUE(site.starts());
+  EXPECT_EQ(site.source()["last_find"].text(), "");
+}
+
+TEST_F(ReturnedOutput, HeadersCopiedToANewMessage_AreForwarded) {
+  Site new_payload, new_subject;
+  for (auto [site, field] : {std::pair{&new_payload, &SeenMessage::payload}, {&new_subject, &SeenMessage::subject}}) {
+    SeenMessage message = forward_one(*site);
+    message.*field += ".new";
+    publish(*site, message);
+    EXPECT_TRUE(site->accepts(2));
+    EXPECT_TRUE(site->has_no_source_alert());
+    hub_.client().delete_stream("HUB");
+  }
+}
+
+TEST_F(ReturnedOutput, RoutedToAnotherTarget_IsForwarded) {
+  Site site;
+  publish(site, forward_one(site, "subject = \"{subject}.up\"",
+                            site.files() + route({site.subject()}, {"hub"}) + route({">"}, {"files"})));
+  EXPECT_TRUE(site.accepts(2));
+  EXPECT_TRUE(site.has_no_source_alert());
+}
+
+TEST_F(ReturnedOutput, OfAnotherApplianceWithTheSameNames_IsForwarded) {
+  Site first, second;
+  forward_one(second);
+  first.box.configure({nats_source(first.edge.url(), kStream) +
+                       nats_target("next", second.edge.url(), "subject = \"" + second.subject() + '"')});
+  first.request("STREAM.UPDATE.TELEMETRY", R"({"name":"TELEMETRY","subjects":[")" + second.subject() + "\"]}");
+  first.client().publish_many(second.subject(), 1, 20);
+  ASSERT_TRUE(first.starts());
+  EXPECT_TRUE(second.accepts(21));
+  EXPECT_TRUE(second.has_no_source_alert());
+}
+
+TEST_F(Leaves, OutputReturningOverTheLink_IsNotAcceptedAgain) {
+  Site site(leaf("a"));
+  site.box.configure({nats_source(site.edge.url(), kStream) + nats_target("hub", hub_.url())});
+  ASSERT_TRUE(linked(hub_, site.edge));
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.accepts(5));
+  EXPECT_TRUE(stays([&] { return site.box.status()["accounting"]["taken"].count() == 5; }, 2s));
+}
+
+}  // namespace
+}  // namespace holdfast
