@@ -78,6 +78,8 @@ struct NatsTargetConfig {
   std::string bucket;   // of keys and values; empty: a stream
   std::string key;      // a SubjectTemplate; empty: the wire key
   ExistingValue existing = ExistingValue::fail;
+  std::string domain;                 // of JetStream; empty: found out
+  std::vector<SourceConfig> sources;  // all of them, so that the target can recognise their streams
 };
 
 struct FileTargetConfig {

@@ -163,6 +163,9 @@ void read_all(ConfigTable& top, Config& config) {
   top.each("source", [&](ConfigTable& in) { config.sources.push_back(read_source(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
+  for (TargetConfig& target : config.targets) {
+    if (auto* nats = std::get_if<NatsTargetConfig>(&target.settings)) nats->sources = config.sources;
+  }
 }
 
 LoadedConfig failed(int line, std::string text) {

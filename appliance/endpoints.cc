@@ -94,6 +94,7 @@ std::unique_ptr<DeadLetters> make_dead_letters(const SourceConfig& config, const
   NatsTargetOptions options;
   options.site = site;
   options.nats = nats_options(config.address, config.name + "-dead-letters");
+  options.via_edge = true;
   return std::make_unique<DeadLetters>(std::make_unique<NatsTarget>(std::move(options)), config.dead_letter);
 }
 

@@ -19,6 +19,9 @@ NatsTargetOptions target_options(const NatsTargetConfig& config, const std::stri
   options.site = site;
   options.nats = nats_options(config.address, name);
   options.to.stream = config.stream;
+  options.to.domain = config.domain;
+  for (const SourceConfig& source : config.sources)
+    options.sources.push_back({nats_options(source.address, name), {source.stream, source.domain}});
   options.to.subject = SubjectTemplate::parse(config.subject);  // nothing of an empty one
   if (!config.bucket.empty())
     options.to.bucket = NatsBucket{config.bucket, SubjectTemplate::parse(config.key), config.existing};

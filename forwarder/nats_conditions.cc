@@ -41,8 +41,10 @@ std::vector<Condition> conditions_of(const StreamKeeping& stream) {
 
 namespace {
 
-Result<std::string> stream_that_takes(NatsConnection& connection, const std::string& subject) {
-  const auto reply = connection.request(stream_names_subject(), stream_names_request(subject), kAskLimit);
+Result<std::string> stream_that_takes(NatsConnection& connection, const std::string& subject,
+                                      const std::string& domain) {
+  const auto reply =
+      connection.request(in_domain(stream_names_subject(), domain), stream_names_request(subject), kAskLimit);
   if (!reply.ok()) return reply.error();
   if (reply->status != 0) return Error{ErrorKind::unavailable, "JetStream does not answer"};
   auto names = parse_stream_names(reply->payload);
@@ -60,7 +62,7 @@ Result<std::string> stream_behind(NatsConnection& connection, const NatsTargetOp
   if (!target.to.stream.empty()) return target.to.stream;
   const auto wire = wire_for(record, target.to, target.site);
   if (!wire) return Error{ErrorKind::not_found, "the record has no subject there"};
-  return stream_that_takes(connection, wire->subject);
+  return stream_that_takes(connection, wire->subject, target.to.domain);
 }
 
 Result<std::vector<Condition>> ask_nats_conditions(const NatsTargetOptions& target, const std::string& subject) {
@@ -70,12 +72,18 @@ Result<std::vector<Condition>> ask_nats_conditions(const NatsTargetOptions& targ
   record.envelope.subject = subject;
   const auto stream = stream_behind(**connection, target, {&record, "certify"});
   if (!stream.ok()) return stream.error();
-  const auto reply = (*connection)->request(stream_info_subject(*stream), "", kAskLimit);
+  const auto reply = (*connection)->request(in_domain(stream_info_subject(*stream), target.to.domain), "", kAskLimit);
   if (!reply.ok()) return reply.error();
   const auto info = parse_stream_keeping(reply->payload);
   if (const auto* error = std::get_if<ApiError>(&info))
     return Error{ErrorKind::unavailable, "the stream says nothing of itself: " + error_name(*error)};
-  return conditions_of(std::get<StreamKeeping>(info));
+  std::vector<Condition> conditions = conditions_of(std::get<StreamKeeping>(info));
+  // This depends on a server setting that clients cannot read.
+  if (std::get<StreamKeeping>(info).replicas > 1)
+    conditions.push_back({"replica_sync",
+                          "replicas sync to disk on a timer by default, so confirmed records can be lost if they lose "
+                          "power together; use separate power supplies or sync_interval: always"});
+  return conditions;
 }
 
 }  // namespace holdfast

@@ -5,10 +5,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <limits>
 #include <map>
 #include <mutex>
 
@@ -16,6 +18,7 @@
 #include "forwarder/bounded_call.h"
 #include "forwarder/call_watch.h"
 #include "forwarder/guarded_connect.h"
+#include "forwarder/nats_greeting.h"
 #include "forwarder/nats_life.h"
 #include "forwarder/nats_url.h"
 #include "forwarder/nkey_file.h"
@@ -31,7 +34,7 @@ using std::chrono::seconds;
 using std::chrono::steady_clock;
 
 constexpr auto kCloseLimit = seconds(5);       // for the library to close; then it is left to itself
-constexpr auto kCallLimit = seconds(8);        // for one publish or subscription in which nothing reaches the peer
+constexpr auto kGreetingLimit = seconds(3);    // to explain a failed TLS connect; two satellite round trips
 constexpr auto kUnacknowledged = seconds(30);  // until the kernel gives a silent peer up
 constexpr int kUnansweredPings = 2;
 constexpr int kSignAgain = 2;
@@ -65,10 +68,30 @@ const char* connect_failure(natsStatus status) {
     case NATS_CONNECTION_CLOSED:
     case NATS_IO_ERROR:
     case NATS_CONNECTION_DISCONNECTED:
-      return "the connection was ended before it was ready (with TLS: a client certificate may be missing)";
+      return "the connection was ended before it was ready";
     default:
       return "it cannot be connected to";
   }
+}
+
+// The library reports these causes alike. The server's greeting tells them apart.
+const char* tls_failure(natsStatus status, const Candidate& to, Moment deadline) {
+  constexpr std::array kUnexplained = {NATS_PROTOCOL_ERROR,          NATS_CONNECTION_CLOSED, NATS_IO_ERROR,
+                                       NATS_CONNECTION_DISCONNECTED, NATS_SSL_ERROR,         NATS_TIMEOUT};
+  if (std::ranges::count(kUnexplained, status) == 0) return connect_failure(status);
+  constexpr auto kWorthTrying = milliseconds(500);
+  const Moment now = steady_clock::now();
+  const auto greeting = deadline - now < kWorthTrying
+                            ? std::nullopt
+                            : read_greeting(to.address, std::min(deadline, now + kGreetingLimit));
+  if (!greeting)
+    return "no answer in time; if the server's tls block has handshake_first: true, change it to \"auto\"; on a slow "
+           "link, raise its timeout";
+  if (greeting->wants_client_certificate)
+    return "TLS failed: the server requires a client certificate, so check tls_cert and tls_key; on a slow link, also "
+           "raise timeout in the server's tls block";
+  return "TLS failed: the server ended the handshake, probably at its TLS timeout (2 s by default); on a slow link, "
+         "raise timeout in the server's tls block";
 }
 
 // What the error of a connect begins with; mostly nothing.
@@ -171,6 +194,25 @@ void set_identity(Settings& settings, const NatsOptions& options) {
   settings.set("the nkey file cannot be used", natsOptions_SetNKeyFromSeed, key->c_str(), options.nkey_file.c_str());
 }
 
+// The login is kept out of the library's URL, because only some versions of the library decode it there.
+void set_login(Settings& settings, std::string_view login, bool decode) {
+  if (login.empty()) return;
+  const auto prepare = [&](std::string_view part) {
+    if (!decode) return std::string(part);
+    std::string escaped;  // the library puts it into JSON unchanged
+    for (const char c : decode_login(part)) {
+      const bool special = c == '"' || c == '\\' || static_cast<unsigned char>(c) < ' ';
+      escaped += special ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
+    }
+    return escaped;
+  };
+  const std::size_t colon = login.find(':');
+  const std::string user = prepare(login.substr(0, colon));
+  const std::string password = colon == std::string_view::npos ? "" : prepare(login.substr(colon + 1));
+  if (password.empty()) return settings.set("the token cannot be used", natsOptions_SetToken, user.c_str());
+  settings.set("the login cannot be used", natsOptions_SetUserInfo, user.c_str(), password.c_str());
+}
+
 void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint& endpoint) {
   if (!endpoint.tls) return;
   settings.set("TLS cannot be turned on", natsOptions_SetSecure, true);
@@ -187,17 +229,17 @@ void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint&
 // Nothing of the library's own reconnecting: a fresh connection is bounded by us, a mended one is not. No write
 // deadline: after one the library forgets the rest of what it was sending and goes on in the middle of it (CallWatch
 // ends the connection instead).
-const char* configure(natsOptions* raw, const NatsOptions& options, const Candidate& to, Nanoseconds limit,
-                      void* life) {
+const char* configure(natsOptions* raw, const NatsOptions& options, const Candidate& to, Nanoseconds limit, void* life,
+                      bool decode) {
   constexpr const char* kRefused = "the client library refuses its settings";
-  const std::string& login = to.endpoint.login;
-  const std::string url = fmt::format("nats://{}{}{}:{}", login, login.empty() ? "" : "@", to.literal, to.port);
+  const std::string url = fmt::format("nats://{}:{}", to.literal, to.port);
   Settings settings(raw);
   settings.set(kRefused, natsOptions_SetURL, url.c_str());
   settings.set(kRefused, natsOptions_SetName, options.client_name.c_str());
   settings.set(kRefused, natsOptions_SetTimeout, whole_milliseconds(limit));
   settings.set(kRefused, natsOptions_SetPingInterval, whole_milliseconds(options.ping_interval));
-  settings.set(kRefused, natsOptions_SetMaxPingsOut, kUnansweredPings);
+  settings.set(kRefused, natsOptions_SetMaxPingsOut,
+               options.pings_time_out ? kUnansweredPings : std::numeric_limits<int>::max());
   settings.set(kRefused, natsOptions_SetAllowReconnect, false);
   settings.set(kRefused, natsOptions_SetMaxReconnect, 0);
   settings.set(kRefused, natsOptions_SetReconnectBufSize, 0);
@@ -207,6 +249,7 @@ const char* configure(natsOptions* raw, const NatsOptions& options, const Candid
   settings.set(kRefused, natsOptions_SetClosedCB, on_ended, life);
   settings.set(kRefused, natsOptions_SetErrorHandler, on_error, life);
   set_tls(settings, options, to.endpoint);
+  set_login(settings, to.endpoint.login, decode);
   set_identity(settings, options);
   return settings.refused();
 }
@@ -225,12 +268,16 @@ struct Attempt {
   std::uintptr_t life = 0;
   std::shared_ptr<Library> client;
   HeldSocket socket;
+  PeerAddress peer;
   std::string failure = "no time was left";
   std::string_view code;  // that the error begins with
 
   bool run(const Candidate& to, Nanoseconds share) {
     const Moment deadline = steady_clock::now() + share;
     const char* why = connect(to, share);
+    // A password may contain what looks like an escape.
+    if (why != nullptr && code == kCredentialsRefused && to.endpoint.login.find_first_of("%\\") != std::string::npos)
+      why = connect(to, deadline - steady_clock::now(), false);
     // Of some hundred greetings the library leaves one unsigned (seen with 3.4.1); the next has another nonce.
     const bool signs = !options.nkey_file.empty() || !options.creds_file.empty();
     for (int again = 0; why != nullptr && code == kCredentialsRefused && signs && again < kSignAgain; ++again) {
@@ -244,19 +291,22 @@ struct Attempt {
   }
 
  private:
-  const char* connect(const Candidate& to, Nanoseconds share) {
+  const char* connect(const Candidate& to, Nanoseconds share, bool decode = true) {
+    const Moment deadline = steady_clock::now() + share;
     natsOptions* raw = nullptr;
     if (natsOptions_Create(&raw) != NATS_OK) return "no memory";
     const std::unique_ptr<natsOptions, decltype(&natsOptions_Destroy)> owner(raw, &natsOptions_Destroy);
-    if (const char* why = configure(raw, options, to, share, reinterpret_cast<void*>(life))) return why;
+    if (const char* why = configure(raw, options, to, share, reinterpret_cast<void*>(life), decode)) return why;
     natsConnection* connection = nullptr;
     const natsStatus status = natsConnection_Connect(&connection, raw);
     code = code_of_failure(status);
+    if (status != NATS_OK && to.endpoint.tls && code.empty()) return tls_failure(status, to, deadline);
     if (status != NATS_OK) return connect_failure(status);
     auto made = std::make_shared<Library>(connection);
     socket = hold_socket_to(to.address);
     if (!socket) return connect_failure(NATS_CONNECTION_CLOSED);
     client = std::move(made);
+    peer = to.address;
     return nullptr;
   }
 };
@@ -296,7 +346,12 @@ Error connect_error(ConnectEnd end, const Attempt& attempt, const NatsEndpoint& 
 
 struct NatsConnection::Parts {
   Parts(std::shared_ptr<NatsLife> its_life, Attempt& made)
-      : life(std::move(its_life)), number(made.life), client(std::move(made.client)), socket(std::move(made.socket)) {
+      : life(std::move(its_life)),
+        number(made.life),
+        client(std::move(made.client)),
+        socket(std::move(made.socket)),
+        peer(made.peer),
+        stall_limit(made.options.stall_limit) {
     socket.bound_sending(kUnacknowledged);
     natsInbox* name = nullptr;
     CHECK(natsInbox_Create(&name) == NATS_OK);
@@ -308,6 +363,8 @@ struct NatsConnection::Parts {
   const std::uintptr_t number;
   std::shared_ptr<Library> client;
   const HeldSocket socket;
+  const PeerAddress peer;
+  const Nanoseconds stall_limit;
   std::string inbox;
 
   std::mutex mutex;
@@ -315,11 +372,14 @@ struct NatsConnection::Parts {
   std::uint64_t last_number = 0;  // of inboxes and requests
   std::string replies;            // the inbox for replies, once there is one
 
+  std::mutex ping_mutex;
+  std::optional<BoundedCall> ping;  // the latest; at most one is outstanding, because each occupies a thread
+
   void abort() {
     life->end();
     socket.shut_down();
   }
-  CallWatch watch{kCallLimit, [this] { return socket.bytes_acknowledged(); }, [this] { abort(); }};
+  CallWatch watch{stall_limit, [this] { return socket.bytes_moved(); }, [this] { abort(); }};
   Result<void> sent(natsStatus status) {
     if (status == NATS_OK) return {};
     Error error = send_error(status);
@@ -432,7 +492,8 @@ Result<void> NatsConnection::publish(const std::string& subject, const std::stri
   return parts_->sent(status);
 }
 
-Result<NatsReply> NatsConnection::request(const std::string& subject, std::string_view payload, Nanoseconds limit) {
+Result<NatsReply> NatsConnection::request(const std::string& subject, std::string_view payload, Nanoseconds limit,
+                                          std::span<const Header> headers) {
   const Moment deadline = steady_clock::now() + limit;
   HOLDFAST_TRY(listen_for_replies());
   std::uint64_t number = 0;
@@ -443,7 +504,7 @@ Result<NatsReply> NatsConnection::request(const std::string& subject, std::strin
     reply_to = fmt::format("{}.{}", parts_->replies, number);
   }
   parts_->life->expect(number);
-  const auto sent = publish(subject, reply_to, {}, as_bytes(payload));
+  const auto sent = publish(subject, reply_to, headers, as_bytes(payload));
   auto reply = parts_->life->await(number, sent.ok() ? deadline : Moment{});
   if (!sent.ok()) return sent.error();
   if (reply) return *std::move(reply);
@@ -477,6 +538,46 @@ Result<void> NatsConnection::flush(Nanoseconds limit) {
   if (said_ok && alive() && parts_->socket.connected()) return {};
   abort();
   return unavailable("what was sent is not known to have arrived");
+}
+
+Result<bool> NatsConnection::ping(Nanoseconds limit, const std::function<bool()>& unneeded) {
+  constexpr auto kPoll = milliseconds(20);
+  constexpr auto kLibraryLimit = std::chrono::hours(24);  // the pong or the end of the connection comes first
+  constexpr std::uint64_t kProgress = 1024;               // bytes; far more than keep-alive pings move
+  auto status = std::make_shared<std::atomic<natsStatus>>(NATS_TIMEOUT);
+  const std::lock_guard lock(parts_->ping_mutex);
+  Moment deadline = steady_clock::now() + limit;
+  std::uint64_t moved = parts_->socket.bytes_moved();
+  for (bool sent = false; alive() && steady_clock::now() < deadline;) {
+    if (!parts_->ping || parts_->ping->wait_until(steady_clock::now() + kPoll)) {
+      if (std::exchange(sent, true)) break;
+      parts_->ping = BoundedCall::start([client = parts_->client, status, wait = whole_milliseconds(kLibraryLimit)] {
+        *status = natsConnection_FlushTimeout(client->connection, wait);
+        nats_ReleaseThreadMemory();
+      });
+    }
+    if (unneeded()) return false;
+    if (parts_->socket.bytes_moved() < moved + kProgress) continue;
+    moved = parts_->socket.bytes_moved();
+    deadline = steady_clock::now() + limit;
+  }
+  if (*status == NATS_OK && alive() && parts_->socket.connected()) return true;
+  const bool lost = !alive();
+  abort();
+  if (lost) return unavailable("the connection is lost");
+  return unavailable(fmt::format("the server stopped responding and did not answer a ping within {} s",
+                                 duration_cast<seconds>(limit).count()));
+}
+
+std::string NatsConnection::server_id() const {
+  std::array<char, 256> id{};
+  const CallWatch::Call call(parts_->watch);
+  const natsStatus status = natsConnection_GetConnectedServerId(parts_->client->connection, id.data(), id.size());
+  return status == NATS_OK ? id.data() : "";
+}
+
+std::optional<ServerGreeting> NatsConnection::greeting(Nanoseconds limit) const {
+  return read_greeting(parts_->peer, steady_clock::now() + limit, [this] { return !alive(); });
 }
 
 std::uint64_t NatsConnection::bytes_arrived() const {

@@ -23,6 +23,7 @@
 #include <vector>
 
 #include "forwarder/nats_headers.h"
+#include "forwarder/nats_settings.h"
 #include "spool/clock.h"
 #include "spool/envelope.h"
 #include "spool/result.h"
@@ -40,6 +41,9 @@ struct NatsOptions {
   std::string client_name = "holdfast";
   Nanoseconds connect_limit = std::chrono::seconds(10);
   Nanoseconds ping_interval = std::chrono::seconds(15);  // two unanswered ones end it
+  // False for an owner that detects a dead link itself, because pings wait behind its data on a slow link.
+  bool pings_time_out = true;
+  Nanoseconds stall_limit = std::chrono::seconds(8);  // for a publish or subscription during which no byte moves
 };
 
 // A message while its callback runs.
@@ -98,9 +102,17 @@ class NatsConnection {
   // it is: the caller has looked at it (see nats_limits.h).
   Result<void> publish(const std::string& subject, const std::string& reply, std::span<const Header> headers,
                        ByteView payload);
-  Result<NatsReply> request(const std::string& subject, std::string_view payload, Nanoseconds limit);
+  Result<NatsReply> request(const std::string& subject, std::string_view payload, Nanoseconds limit,
+                            std::span<const Header> headers = {});
   // Everything published so far has reached the server. Late: the connection is ended.
   Result<void> flush(Nanoseconds limit);
+  // Like flush(), but the limit starts again whenever data moves. Returns false, and keeps the connection, if
+  // `unneeded` returns true before the server has responded.
+  Result<bool> ping(Nanoseconds limit, const std::function<bool()>& unneeded);
+
+  std::string server_id() const;
+  // Opens a second connection to the same address (nats_greeting.h).
+  std::optional<ServerGreeting> greeting(Nanoseconds limit) const;
 
   // Of headers and payload together, as the server last said.
   std::size_t max_payload() const;

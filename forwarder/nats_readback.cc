@@ -55,8 +55,9 @@ class NatsReadback : public Readback {
         const auto reply = ask(delete_message_subject(stream_), delete_message_request(copy.place.sequence));
         if (!reply.ok()) return reply.error();
         const auto error = parse_api_error(*reply);
-        if (error && !error->is(ApiCode::no_message))
-          return unavailable("a message cannot be deleted: " + error_name(*error));
+        if (!error || error->is(ApiCode::no_message)) continue;
+        if (!options_.to.bucket) return unavailable("a message cannot be deleted: " + error_name(*error));
+        HOLDFAST_TRY(remove_key(copy.place.subject));
       }
     }
     return {};
@@ -65,6 +66,20 @@ class NatsReadback : public Readback {
  private:
   using Copies = std::vector<StoredContent>;
   enum class From : std::uint8_t { beginning, end };
+
+  // As key-value clients do it: with a purge marker, or with a delete marker if the bucket allows no rollups.
+  Result<void> remove_key(const std::string& subject) {
+    const std::vector<Header> purge{{std::string(kBucketOperation), "PURGE"}, {"Nats-Rollup", "sub"}};
+    const std::vector<Header> erase{{std::string(kBucketOperation), "DEL"}};
+    std::optional<ApiError> error;
+    for (const auto* marker : {&purge, &erase}) {
+      const auto reply = connection_->request(subject, "", kAnswerLimit, *marker);
+      if (!reply.ok()) return reply.error();
+      error = parse_api_error(reply->payload);
+      if (!error) return {};
+    }
+    return unavailable("a key cannot be removed: " + error_name(*error));
+  }
 
   // Connected, and it is known where to look; from where is what the first call says.
   Result<void> reach(const Delivery& record, From from) {
@@ -124,7 +139,7 @@ class NatsReadback : public Readback {
   }
 
   Result<std::string> ask(const std::string& subject, const std::string& request) {
-    const auto reply = connection_->request(subject, request, kAnswerLimit);
+    const auto reply = connection_->request(in_domain(subject, options_.to.domain), request, kAnswerLimit);
     if (!reply.ok()) return reply.error();
     if (reply->status != 0) return unavailable(fmt::format("JetStream does not answer (status {})", reply->status));
     return reply->payload;

@@ -5,7 +5,7 @@
 // it is for what an earlier run has left. It asks for the messages on a record's subject, one after the other
 // (STREAM.MSG.GET), and counts those with its Nats-Msg-Id; above 100,000 in one look it gives up. Of a bucket: the
 // value of the record's key. remove() deletes those messages (STREAM.MSG.DELETE); a bucket's key then has no value, and
-// no marker.
+// no marker. In a bucket that denies deletes, as standard buckets do, the key gets a purge marker instead.
 //
 // Errors: `not_found`, there is no saying which stream it is; `unavailable`, whatever else. Threads: one.
 #pragma once

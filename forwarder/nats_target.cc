@@ -9,6 +9,8 @@
 
 #include "crypto/text.h"
 #include "forwarder/bounded_call.h"
+#include "forwarder/nats_limits.h"
+#include "forwarder/nats_upstream.h"
 #include "forwarder/nats_wire.h"
 
 namespace holdfast {
@@ -19,6 +21,16 @@ using std::chrono::steady_clock;
 constexpr auto kLook = std::chrono::milliseconds(250);  // how often a wait looks for bytes that moved
 constexpr std::size_t kPublishesBetweenLooks = 64;      // at what has been answered
 constexpr auto kProbeLimit = std::chrono::seconds(5);
+// A proxy can acknowledge bytes long before it has passed them on. This many earn one more progress limit: by default,
+// 1 KiB a second.
+constexpr std::size_t kBytesPerLimit = 8u << 10;
+constexpr std::size_t kTlsRecord = 16u << 10;  // the server may need this much before it can read any of it
+constexpr int kStallLimits = 4;                // a full buffer on the path makes room in large steps
+constexpr std::size_t kMaxSamples = 64;        // batches during which a second response is still recognised
+
+bool confirms(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
+}
 
 Error interrupted() {
   return {ErrorKind::unavailable, "interrupted"};
@@ -32,11 +44,15 @@ struct NatsTarget::Link {
     std::uint64_t number = 0;
     std::optional<Outcome> outcome;                  // to a publish; nothing: not JetStream's
     std::optional<ApiReply<StoredContent>> content;  // to a look at what is there
+    StreamId responder = {};
   };
 
   std::string inbox;  // of publishes
   std::string looks;  // at a key's last message
   std::uint64_t next_number = 1;
+  NatsApi api;
+  const Round* round = nullptr;
+  std::map<std::uint64_t, StreamId> samples;  // who responded to one publish of each recent batch
 
   std::mutex mutex;
   std::condition_variable changed;
@@ -53,7 +69,8 @@ struct NatsTarget::Link {
   }
   void answered(const NatsMessage& message) {
     const auto number = number_in(message, inbox);
-    if (number) add({*number, outcome_of_answer(message.status(), as_text(message.payload())), std::nullopt});
+    const std::string_view json = as_text(message.payload());
+    if (number) add({*number, outcome_of_answer(message.status(), json), std::nullopt, parse_responder(json)});
   }
   void looked(const NatsMessage& message) {
     const auto number = number_in(message, looks);
@@ -84,22 +101,41 @@ struct NatsTarget::Round {
   enum Step : std::uint64_t { first_put, look, second_put, steps };
   struct Next {
     std::size_t place = 0;
-    std::optional<std::uint64_t> revision;  // to be put on; nothing: to be looked at
+    Step step = look;
+    std::optional<std::uint64_t> revision = {};  // to be put on
+  };
+  struct Slot {
+    bool reported = false;
+    std::string subject;  // as published
+    std::size_t bytes = 0;
+    NatsCatalog::Stream* stream = nullptr;
   };
 
-  Round(std::span<const Delivery> records, const Report& to, Link& on, const NatsTargetOptions& its_options)
-      : report(to), link(on), options(its_options), first(on.next_number) {
+  Round(std::span<const Delivery> records, const Report& to, Link& on, NatsTarget& owner)
+      : report(to),
+        link(on),
+        target(owner),
+        upstream(*owner.upstream_),
+        options(owner.options_),
+        first(on.next_number) {
     grow(records);
+    link.round = this;
   }
+  ~Round() { link.round = nullptr; }
+  Round(const Round&) = delete;
+  Round& operator=(const Round&) = delete;
 
   std::span<const Delivery> window;
   const Report& report;
   Link& link;
+  NatsTarget& target;
+  NatsUpstream& upstream;
   const NatsTargetOptions& options;
   const std::uint64_t first;  // the number of the first record's publish
-  std::vector<bool> reported;
-  std::vector<bool> foreign;    // answered by something that is not JetStream
-  std::vector<bool> looked_at;  // what is there already has been asked for
+  std::vector<Slot> slots;
+  std::map<std::size_t, Outcome> fallbacks;  // by place: the outcome if no better response arrives
+  std::map<std::size_t, std::string> looks;  // by place: the API subject on which the stored message is requested
+  bool sampled = false;
   std::vector<Next> next;       // what the answers ask for
   std::size_t published = 0;
   std::size_t open = 0;
@@ -113,25 +149,42 @@ struct NatsTarget::Round {
     window = records;
     open += more;
     link.next_number += more * steps;
-    for (std::vector<bool>* marks : {&reported, &foreign, &looked_at}) marks->resize(records.size());
+    slots.resize(records.size());
   }
 
   void settle(std::size_t place, Outcome outcome) {
-    if (reported[place]) return;
-    reported[place] = true;
+    if (std::exchange(slots[place].reported, true)) return;
     --open;
+    if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
+    if (confirms(outcome)) target.discarded_.erase(window[place].wire_key);
     report(place, std::move(outcome));
   }
   // Answers to earlier rounds are dropped: those records are on their way again, or settled.
-  void hear(std::vector<Link::Answer> answers, const std::vector<std::string>& refused) {
+  Result<void> hear(std::vector<Link::Answer> answers, const std::vector<std::string>& refused) {
     for (Link::Answer& answer : answers) {
+      const auto sample = link.samples.find(answer.number);
+      if (sample != link.samples.end() && answer.outcome && confirms(*answer.outcome))
+        upstream.confirmed_twice(sample->second, answer.responder);
       if (answer.number < first || answer.number - first >= window.size() * steps) continue;
       const auto place = static_cast<std::size_t>((answer.number - first) / steps);
-      hear_one(place, static_cast<Step>((answer.number - first) % steps), std::move(answer));
+      HOLDFAST_TRY(hear_one(place, static_cast<Step>((answer.number - first) % steps), answer));
     }
     for (const std::string& subject : refused) hear_refusal(subject);
     if (!answers.empty() || !refused.empty()) moved_at = steady_clock::now();
+    return {};
   }
+
+  // In progress limits: how long the bytes that precede the next response may need on a slow link.
+  std::size_t allowance() const {
+    std::size_t largest = 0, total = 0;
+    for (const Slot& slot : slots) {
+      if (slot.reported) continue;
+      largest = std::max(largest, slot.bytes);
+      total += slot.bytes;
+    }
+    return std::min(std::min(total, largest + kTlsRecord) / kBytesPerLimit, target.max_allowance_);
+  }
+  Nanoseconds allowed_time() const { return options.progress_limit * static_cast<std::int64_t>(allowance()); }
 
   void look_at_bytes() {
     const std::uint64_t now_arrived = link.connection->bytes_arrived();
@@ -140,42 +193,97 @@ struct NatsTarget::Round {
   }
 
  private:
-  void hear_one(std::size_t place, Step step, Link::Answer answer) {
+  Result<void> hear_one(std::size_t place, Step step, Link::Answer& answer) {
+    if (slots[place].reported) return {};  // its payload is gone
     if (answer.content) {
       hear_content(place, *answer.content);
     } else if (!answer.outcome) {
-      foreign[place] = true;
-    } else if (step == first_put && options.to.bucket && says_taken(*answer.outcome)) {
-      next.push_back({place, std::nullopt});
+      fallbacks.try_emplace(place, hold_lane("not_a_stream"));
+    } else if (confirms(*answer.outcome)) {
+      return hear_confirmation(place, step, answer);
+    } else {
+      hear_error(place, step, answer);
+    }
+    return {};
+  }
+  Result<void> hear_confirmation(std::size_t place, Step step, Link::Answer& answer) {
+    const Slot& slot = slots[place];
+    auto verdict = upstream.confirmed_by(answer.responder, slot.stream, slot.subject);
+    if (!verdict.ok()) return verdict.error();
+    if (verdict->hold) {
+      fallbacks.try_emplace(place, *std::move(verdict->hold));
+      return {};
+    }
+    take_sample(answer);
+    const std::string& key = window[place].wire_key;
+    if (auto hold = upstream.catalog().check(*verdict->stream, slot.subject, slot.bytes)) {
+      ++target.discarded_[key];
+      settle(place, *std::move(hold));
+    } else if (answer.outcome->kind == OutcomeKind::duplicate && step == first_put && target.discarded_.contains(key)) {
+      next.push_back({place, second_put});
     } else {
       settle(place, *std::move(answer.outcome));
     }
+    return {};
+  }
+  void hear_error(std::size_t place, Step step, Link::Answer& answer) {
+    const Slot& slot = slots[place];
+    const auto doubt = upstream.doubt_error(answer.responder, *answer.outcome, slot.stream, slot.subject);
+    const Outcome& error = doubt ? *doubt : *answer.outcome;
+    const std::string& domain = slot.stream == nullptr ? options.to.domain : slot.stream->address.domain;
+    if (step == first_put && options.to.bucket && says_taken(error)) {
+      look_up(place, get_message_subject(bucket_stream(options.to.bucket->name)));
+    } else if (!options.to.bucket && says_subject_full(error) && valid_api_name(answer.responder.name) &&
+               (slot.stream != nullptr || !doubt)) {
+      fallbacks.insert_or_assign(place, error);
+      look_up(place, in_domain(get_message_subject(answer.responder.name), domain));
+    } else if (step == first_put && std::string_view(error.state) == "in_progress" &&
+               target.discarded_.contains(window[place].wire_key)) {
+      next.push_back({place, second_put});  // nats-server 2.9 remembers a discarded id without a sequence
+    } else if (doubt) {
+      fallbacks.try_emplace(place, error);
+    } else {
+      take_sample(answer);
+      settle(place, error);
+    }
+  }
+  void look_up(std::size_t place, std::string subject) {
+    if (looks.try_emplace(place, std::move(subject)).second) next.push_back({place, look});
+  }
+  void take_sample(const Link::Answer& answer) {
+    if (std::exchange(sampled, true)) return;
+    link.samples.emplace(answer.number, answer.responder);
+    if (link.samples.size() > kMaxSamples) link.samples.erase(link.samples.begin());
   }
   void hear_content(std::size_t place, const ApiReply<StoredContent>& reply) {
-    if (reported[place]) return;  // its payload is gone
+    if (!looks.contains(place)) return;
+    if (!options.to.bucket) {
+      const auto* stored = std::get_if<StoredContent>(&reply);
+      const bool same = stored != nullptr && is_same_message(*stored, window[place]);
+      return settle(place, same ? accepted(OutcomeKind::duplicate) : fallbacks.at(place));
+    }
     if (const auto* error = std::get_if<ApiError>(&reply)) {
       // Gone again meanwhile, or not to be read for now: the next try shows.
-      return settle(place, error->is(ApiCode::no_message) ? retry("key_taken") : hold_lane("unknown_error"));
+      if (error->is(ApiCode::no_message)) return settle(place, retry("key_taken"));
+      return settle(place, with_detail(hold_lane("unknown_error"), "reading the key failed: " + error_name(*error)));
     }
     ExistingVerdict verdict =
         judge_existing(std::get<StoredContent>(reply), window[place], options.to.bucket->existing);
     if (verdict.outcome) return settle(place, *std::move(verdict.outcome));
-    next.push_back({place, verdict.revision});
+    next.push_back({place, second_put, verdict.revision});
   }
   // A refusal names a subject, and no record.
   void hear_refusal(const std::string& subject) {
-    const bool of_looks = options.to.bucket && subject == get_message_subject(bucket_stream(options.to.bucket->name));
+    for (const auto& [place, asked] : looks) {
+      if (asked == subject) settle(place, options.to.bucket ? hold_target("look_not_permitted") : fallbacks.at(place));
+    }
     for (std::size_t place = 0; place < window.size(); ++place) {
-      if (reported[place]) continue;
-      if (of_looks && looked_at[place]) settle(place, hold_target("look_not_permitted"));
-      if (of_looks) continue;
-      const auto wire = wire_for(window[place], options.to, options.site);
-      if (wire && wire->subject == subject) settle(place, hold_lane("not_permitted"));
+      if (slots[place].subject == subject) settle(place, hold_lane("not_permitted"));
     }
   }
 };
 
-// Sending may wait for a peer that does not read.
+// Sending may wait for a peer that does not read, and a request for one that does not respond.
 class NatsTarget::Publishing {
  public:
   explicit Publishing(NatsTarget& target) : target_(target) { set(true); }
@@ -191,7 +299,8 @@ class NatsTarget::Publishing {
   NatsTarget& target_;
 };
 
-NatsTarget::NatsTarget(NatsTargetOptions options) : options_(std::move(options)) {}
+NatsTarget::NatsTarget(NatsTargetOptions options)
+    : options_(std::move(options)), upstream_(std::make_unique<NatsUpstream>(options_, retention())) {}
 
 NatsTarget::~NatsTarget() = default;
 
@@ -214,21 +323,26 @@ Result<void> NatsTarget::connect() {
     at->changed.notify_all();
   };
   events.publish_refused = [at = link.get()](std::string subject) {
+    at->api.refused(subject);
     const std::lock_guard lock(at->mutex);
     at->refused.push_back(std::move(subject));
     at->changed.notify_all();
   };
-  auto connection = NatsConnection::connect(options_.nats, std::move(events), stop.get_token());
+  NatsOptions nats = options_.nats;
+  nats.pings_time_out = false;
+  nats.stall_limit = std::max(nats.stall_limit, kStallLimits * options_.progress_limit);
+  auto connection = NatsConnection::connect(nats, std::move(events), stop.get_token());
   if (!connection.ok()) return connection.error();
   link->connection = *std::move(connection);
   link->inbox = link->connection->new_inbox();
   HOLDFAST_TRY(link->connection->subscribe(link->inbox + ".*",
                                            [at = link.get()](const NatsMessage& message) { at->answered(message); }));
-  if (options_.to.bucket) {
-    link->looks = link->connection->new_inbox();
-    HOLDFAST_TRY(link->connection->subscribe(link->looks + ".*",
-                                             [at = link.get()](const NatsMessage& message) { at->looked(message); }));
-  }
+  link->looks = link->connection->new_inbox();
+  HOLDFAST_TRY(link->connection->subscribe(link->looks + ".*",
+                                           [at = link.get()](const NatsMessage& message) { at->looked(message); }));
+  HOLDFAST_TRY(link->api.attach(
+      *link->connection, [this, at = link.get()] { return options_.progress_limit + at->round->allowed_time(); }));
+  upstream_->connected(link->api);
   const std::lock_guard lock(mutex_);
   link_ = link;
   return {};
@@ -242,23 +356,27 @@ bool NatsTarget::take_interruption() {
 Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
   const auto connected = connect();
+  const Publishing publishing(*this);
   if (take_interruption()) return interrupted();
   if (!connected.ok()) return connected.error();
   const std::shared_ptr<Link> link = link_;
-  Round round(window, report, *link, options_);
-  HOLDFAST_TRY(publish(round));
-  return collect(round);
+  Round round(window, report, *link, *this);
+  Result<void> result = upstream_->begin_batch();
+  if (result.ok()) result = drain(round);
+  if (result.ok()) result = publish(round);
+  if (result.ok()) result = collect(round);
+  if (!result.ok() && take_interruption()) return interrupted();
+  return result;
 }
 
 // What has not been yet.
 Result<void> NatsTarget::publish(Round& round) {
   if (round.published == round.window.size()) return {};
-  const Publishing publishing(*this);
   while (round.published < round.window.size()) {
     const std::size_t place = round.published++;
     auto wire = wire_for(round.window[place], options_.to, options_.site);
-    if (wire) {
-      HOLDFAST_TRY(put(round, place, *std::move(wire)));
+    if (wire && subject_fits_wire(wire->subject)) {
+      HOLDFAST_TRY(put(round, place, *std::move(wire), false));
     } else {
       round.settle(place, rejected(Reason::unencodable));
     }
@@ -268,15 +386,28 @@ Result<void> NatsTarget::publish(Round& round) {
   return {};
 }
 
-Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire) {
+Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool again) {
   const Delivery& delivery = round.window[place];
   const Bytes& payload = delivery.record->envelope.payload;
-  const std::vector<Header> headers = wire_headers(delivery, options_.site, wire);
-  if (auto refusal = refuse_unsent(wire, headers, payload, round.link.connection->max_payload())) {
+  auto route = upstream_->route(wire.subject);
+  if (!route.ok()) return route.error();
+  if (!route->expect_stream) wire.stream.clear();
+  std::vector<Header> headers = wire_headers(delivery, options_.site, wire);
+  if (const auto discarded = discarded_.find(delivery.wire_key); again && discarded != discarded_.end())
+    std::ranges::find(headers, kIdHeader, &Header::name)->value += fmt::format("#{}", discarded->second);
+  Round::Slot& slot = round.slots[place];
+  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream};
+
+  auto refusal = refuse_unsent(wire, headers, payload, round.link.connection->max_payload());
+  if (!refusal) refusal = std::move(route->hold);
+  if (!refusal && slot.bytes > kMaxStoredSize && (slot.stream == nullptr || !slot.stream->known->settings.in_memory))
+    refusal = rejected(Reason::oversize, fmt::format("{} bytes exceed a JetStream file store's 32 MiB", slot.bytes));
+  if (!refusal && slot.stream != nullptr) refusal = upstream_->catalog().check(*slot.stream, slot.subject, slot.bytes);
+  if (refusal) {
     round.settle(place, *std::move(refusal));
     return {};
   }
-  const auto step = wire.expected_last.value_or(0) > 0 ? Round::second_put : Round::first_put;
+  const auto step = again ? Round::second_put : Round::first_put;
   const std::string reply_to = fmt::format("{}.{}", round.link.inbox, round.number(place, step));
   const auto sent = round.link.connection->publish(wire.subject, reply_to, headers, payload);
   if (sent.ok() || sent.error().kind != ErrorKind::invalid) return sent;
@@ -284,22 +415,20 @@ Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire) {
   return {};
 }
 
-// What a bucket that has the keys already asks for.
+// Sends the lookups and second publishes that responses have called for.
 Result<void> NatsTarget::go_on(Round& round) {
   if (round.next.empty()) return {};
-  const Publishing publishing(*this);
   for (const Round::Next& next : std::exchange(round.next, {})) {
-    if (round.reported[next.place]) continue;
+    if (round.slots[next.place].reported) continue;
     auto wire = wire_for(round.window[next.place], options_.to, options_.site);
     CHECK(wire);
-    if (next.revision) {
-      wire->expected_last = next.revision;
-      HOLDFAST_TRY(put(round, next.place, *std::move(wire)));
+    if (next.step == Round::second_put) {
+      if (next.revision) wire->expected_last = next.revision;
+      HOLDFAST_TRY(put(round, next.place, *std::move(wire), true));
       continue;
     }
-    round.looked_at[next.place] = true;
     const std::string reply_to = fmt::format("{}.{}", round.link.looks, round.number(next.place, Round::look));
-    HOLDFAST_TRY(round.link.connection->publish(get_message_subject(wire->stream), reply_to, {},
+    HOLDFAST_TRY(round.link.connection->publish(round.looks.at(next.place), reply_to, {},
                                                 as_bytes(last_message_request(wire->subject))));
   }
   return {};
@@ -314,7 +443,7 @@ Result<void> NatsTarget::drain(Round& round) {
     answers.swap(round.link.answers);
     refused.swap(round.link.refused);
   }
-  round.hear(std::move(answers), refused);
+  HOLDFAST_TRY(round.hear(std::move(answers), refused));
   if (take_interruption()) return interrupted();
   return {};
 }
@@ -339,27 +468,39 @@ Result<void> NatsTarget::collect(Round& round) {
     if (lost) return Error{ErrorKind::unavailable, "the connection was lost before all records were acknowledged"};
     round.look_at_bytes();
     if (steady_clock::now() - round.moved_at < options_.progress_limit) continue;
-    return give_up(round);
+    HOLDFAST_TRY(give_up(round));
+    if (round.open == 0) return {};
   }
 }
 
-// Nothing moves any more. Something else than a stream answers on some subjects: that is their lane's trouble. So it is
-// where the server has everything, is there, and has no answer. Else they may be on their way still; a fresh connection
-// will not take their late answers for those of another try.
+// Nothing seems to move. A ping queues behind the records, so its pong proves that the server has them all: those
+// without a response are then held. If a response comes first, within the allowance, the link is only slow.
 Result<void> NatsTarget::give_up(Round& round) {
-  for (std::size_t i = 0; i < round.window.size(); ++i) {
-    if (round.foreign[i]) round.settle(i, hold_lane("not_a_stream"));
-  }
-  if (round.open == 0) return {};
-  const Publishing publishing(*this);
-  if (round.link.connection->flush(std::min<Nanoseconds>(kProbeLimit, options_.progress_limit)).ok()) {
+  const Moment allowed_until = steady_clock::now() + round.allowed_time();
+  const auto responded = [&] {
+    const std::lock_guard lock(round.link.mutex);
+    return !round.link.answers.empty() && round.allowance() > 0;
+  };
+  const Moment sent = steady_clock::now();
+  const Nanoseconds limit = std::min<Nanoseconds>(kProbeLimit, options_.progress_limit);
+  const auto pong = round.link.connection->ping(limit + round.allowed_time(), responded);
+  if (!pong.ok()) {
+    if (round.allowance() == max_allowance_ && steady_clock::now() >= allowed_until) max_allowance_ *= 2;
     HOLDFAST_TRY(drain(round));
-    for (std::size_t i = 0; i < round.window.size(); ++i) round.settle(i, hold_lane("no_answer"));
-    return {};
+    return pong.error();
   }
-  return Error{ErrorKind::unavailable,
-               fmt::format("no acknowledgement and nothing sent for {} s",
-                           std::chrono::duration_cast<std::chrono::seconds>(options_.progress_limit).count())};
+  if (!*pong) return {};
+  {
+    // A slow pong followed the last record closely, and can overtake its confirmation.
+    std::unique_lock lock(round.link.mutex);
+    round.link.changed.wait_for(lock, std::min<Nanoseconds>(limit, steady_clock::now() - sent),
+                                [&] { return !round.link.answers.empty() || round.link.woken; });
+    if (!round.link.answers.empty() || round.link.woken) return {};
+  }
+  HOLDFAST_TRY(drain(round));
+  for (const auto& [place, outcome] : round.fallbacks) round.settle(place, outcome);
+  for (std::size_t i = 0; i < round.window.size(); ++i) round.settle(i, hold_lane("no_answer"));
+  return {};
 }
 
 Result<void> NatsTarget::probe() {

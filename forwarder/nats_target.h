@@ -1,9 +1,9 @@
 // A JetStream stream or key-value bucket of another NATS server as a target (nats_wire.h has the wire contract,
 // nats_bucket.h what a value in a bucket is).
 //
-// `delivered` means that JetStream has acknowledged that very record (a single server may acknowledge before its disk
-// has it: the README says so). Connects when first needed, and keeps the connection until it fails or nothing moves on
-// it for the progress limit.
+// `delivered` means that the intended stream (nats_upstream.h) has acknowledged that very record (a single server may
+// acknowledge before its disk has it: the README says so). Connects when first needed, and keeps the connection until
+// it fails or nothing moves on it for the progress limit.
 //
 // In a bucket a record is created: put on the condition that its key has no value. Where it has one the server says so,
 // the last message on the key is read (STREAM.MSG.GET, which asks the leader and no lagging replica), and what is done
@@ -13,12 +13,14 @@
 // Errors of deliver and probe are `unavailable`; a refusal of the credentials begins with "credentials_refused".
 #pragma once
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <stop_token>
 #include <string>
 
 #include "forwarder/nats_connection.h"
+#include "forwarder/nats_source_streams.h"
 #include "forwarder/nats_wire.h"
 #include "forwarder/target.h"
 
@@ -31,7 +33,11 @@ struct NatsTargetOptions {
   // Neither an answer nor a byte that reached the peer's machine for so long: the connection is given up. The wait
   // starts anew with each.
   Nanoseconds progress_limit = std::chrono::seconds(8);
+  std::vector<SourceStream> sources = {};  // their confirmations never count
+  bool via_edge = false;  // the URL is known to be an edge server's, so the stream may be in another domain
 };
+
+class NatsUpstream;
 
 class NatsTarget : public Target {
  public:
@@ -49,7 +55,7 @@ class NatsTarget : public Target {
   class Publishing;  // while it is there, an interruption ends the connection
   Result<void> connect();
   Result<void> publish(Round& round);
-  Result<void> put(Round& round, std::size_t place, Wire wire);
+  Result<void> put(Round& round, std::size_t place, Wire wire, bool again);
   Result<void> go_on(Round& round);
   Result<void> drain(Round& round);
   Result<void> collect(Round& round);
@@ -57,6 +63,12 @@ class NatsTarget : public Target {
   bool take_interruption();
 
   const NatsTargetOptions options_;
+  const std::unique_ptr<NatsUpstream> upstream_;
+  // How often a stream has confirmed and discarded a pending record, by wire key. The stream remembers the id all the
+  // same, so its "duplicate" proves nothing. Only records that were in flight when a hold began get here.
+  std::map<std::string, unsigned> discarded_;
+  // The most progress limits that bytes in flight add to a wait. Doubles when that was too short.
+  std::size_t max_allowance_ = 32;
   std::shared_ptr<Link> link_;  // replaced by the calling thread only, under the mutex; read by interrupt
 
   std::mutex mutex_;

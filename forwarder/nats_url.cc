@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <charconv>
+
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -81,6 +83,18 @@ std::optional<NatsEndpoint> parse_place(std::string_view place) {
 std::string host_and_port(const NatsEndpoint& endpoint) {
   const bool v6 = endpoint.host.find(':') != std::string::npos;
   return fmt::format("{}{}{}:{}", v6 ? "[" : "", endpoint.host, v6 ? "]" : "", endpoint.port);
+}
+
+std::string decode_login(std::string_view text) {
+  std::string decoded;
+  while (!text.empty()) {
+    unsigned char byte = 0;
+    const bool escape = text.size() >= 3 && text.front() == '%' &&
+                        std::from_chars(text.data() + 1, text.data() + 3, byte, 16).ptr == text.data() + 3 && byte != 0;
+    decoded.push_back(escape ? static_cast<char>(byte) : text.front());
+    text.remove_prefix(escape ? 3 : 1);
+  }
+  return decoded;
 }
 
 std::string place_of(const NatsEndpoint& endpoint) {

@@ -28,6 +28,9 @@ std::optional<NatsEndpoint> parse_place(std::string_view place);
 // "host:port", an address of version 6 in brackets.
 std::string host_and_port(const NatsEndpoint& endpoint);
 
+// Decodes %XX in a user name, password or token. Any other percent sign, and %00, stays as it is.
+std::string decode_login(std::string_view text);
+
 // For texts: scheme, host and port; never the login.
 std::string place_of(const NatsEndpoint& endpoint);
 

@@ -1,5 +1,8 @@
 #include "forwarder/nats_wire.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <array>
 
 #include "forwarder/nats_limits.h"
@@ -14,47 +17,55 @@ constexpr std::string_view kServerPrefix = "Nats-";
 constexpr std::string_view kOurPrefix = "Holdfast-";
 
 constexpr int kUnavailable = 503;
+constexpr int kTooManyRequests = 10167;
+constexpr std::string_view kSubjectFull =
+    "the stream is at its per-subject limit (error 10077); raise max_msgs_per_subject or remove the earlier message";
 
 constexpr std::string_view kStreamHeader = "Nats-Expected-Stream";
 constexpr std::string_view kLastHeader = "Nats-Expected-Last-Subject-Sequence";
 
 // Those of later servers too: a time to live would let a record go, a batch would never be acknowledged by itself.
-constexpr std::array<std::string_view, 16> kInstructions = {
-    kIdHeader,
-    kStreamHeader,
-    "Nats-Expected-Last-Sequence",
-    kLastHeader,
-    "Nats-Expected-Last-Subject-Sequence-Subject",
-    "Nats-Expected-Last-Msg-Id",
-    "Nats-Rollup",
-    "Nats-TTL",
-    "Nats-Incr",
-    "Nats-Marker-Reason",
-    "Nats-Schedule",
-    "Nats-Schedule-TTL",
-    "Nats-Schedule-Target",
-    "Nats-Batch-Id",
-    "Nats-Batch-Sequence",
-    "Nats-Batch-Commit",
-};
+constexpr std::array<std::string_view, 9> kInstructions = {kIdHeader,
+                                                           "Nats-Rollup",
+                                                           "Nats-TTL",
+                                                           "Nats-Incr",
+                                                           "Nats-Counter-Sources",
+                                                           "Nats-Marker-Reason",
+                                                           "Nats-Stream-Source",
+                                                           "Nats-Stream-Identity",
+                                                           "Nats-Required-Api-Level"};
+constexpr std::array<std::string_view, 4> kInstructionPrefixes = {"Nats-Expected-", "Nats-Schedule", "Nats-Batch-",
+                                                                  "Nats-Trace-"};
 
 bool is_instruction(std::string_view name) {
-  for (const std::string_view instruction : kInstructions) {
-    if (equal_ignoring_case(name, instruction)) return true;
-  }
-  return false;
+  const auto is = [&](std::string_view other) { return equal_ignoring_case(name, other); };
+  const auto begins = [&](std::string_view prefix) {
+    return equal_ignoring_case(name.substr(0, prefix.size()), prefix);
+  };
+  return std::ranges::any_of(kInstructions, is) || std::ranges::any_of(kInstructionPrefixes, begins);
+}
+
+// The server has one error number for every failure of its store.
+Outcome outcome_of_store_failure(ApiError error) {
+  const auto says = [&](std::string_view part) { return error.words.find(part) != std::string::npos; };
+  if (says("too large") || says("to large")) return rejected(Reason::oversize, std::move(error.words));
+  if (says("per subject")) return with_detail(hold_lane("stream_full"), std::string(kSubjectFull));
+  if (says("maximum")) return hold_lane("stream_full");
+  return with_detail(hold_lane("stream_full"),
+                     "the stream could not store the record (error 10077); see the server's log");
 }
 
 // By what could make it succeed later; an error that is not known is not a verdict on the record.
 Outcome outcome_of_error(ApiError error) {
   // Of a cluster whose stream is between two leaders: it has no code for that.
   if (error.code == kUnavailable && error.err_code == 0) return retry("in_progress");
+  if (error.err_code == kTooManyRequests) return retry("stream_busy");
   switch (static_cast<ApiCode>(error.err_code)) {
     case ApiCode::too_large:
     case ApiCode::header_too_large:
       return rejected(Reason::oversize, std::move(error.words));
     case ApiCode::store_failed:
-      return hold_lane("stream_full");
+      return outcome_of_store_failure(std::move(error));
     case ApiCode::account_full:
     case ApiCode::no_resources:
     case ApiCode::no_storage:
@@ -74,7 +85,8 @@ Outcome outcome_of_error(ApiError error) {
     case ApiCode::duplicate_in_progress:
       return retry("in_progress");
     default:
-      return hold_lane("unknown_error");
+      return with_detail(hold_lane("unknown_error"),
+                         fmt::format("JetStream returned error {} (status {})", error.err_code, error.code));
   }
 }
 
@@ -142,15 +154,24 @@ std::optional<Outcome> refuse_unsent(const Wire& wire, const std::vector<Header>
   return std::nullopt;
 }
 
+std::size_t stored_size(const Wire& wire, const std::vector<Header>& headers, ByteView payload) {
+  constexpr std::size_t kFraming = 34;
+  return kFraming + wire.subject.size() + header_bytes(headers) + payload.size();
+}
+
 std::optional<Outcome> outcome_of_answer(int status, std::string_view document) {
   if (status == kUnavailable) return hold_lane("no_stream");  // no responders
-  if (status != 0) return hold_lane("unknown_error");
+  if (status != 0) return with_detail(hold_lane("unknown_error"), fmt::format("the server returned status {}", status));
   auto answer = parse_pub_ack(document);
   if (auto* error = std::get_if<ApiError>(&answer)) {
     if (error->code == 0) return std::nullopt;
     return outcome_of_error(std::move(*error));
   }
   return accepted(std::get<PubAck>(answer).duplicate ? OutcomeKind::duplicate : OutcomeKind::delivered);
+}
+
+bool says_subject_full(const Outcome& outcome) {
+  return outcome.detail == kSubjectFull;
 }
 
 bool says_taken(const Outcome& outcome) {

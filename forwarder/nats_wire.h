@@ -25,6 +25,7 @@ struct NatsDestination {
   std::string stream;                      // the only one that may take them; empty: whichever takes the subject
   std::optional<SubjectTemplate> subject;  // none: that of the record
   std::optional<NatsBucket> bucket;        // a key-value bucket, in place of stream and subject
+  std::string domain = {};                 // the JetStream domain of the stream; empty: found out
 };
 
 // What is true of one publish and not of the record.
@@ -44,10 +45,18 @@ std::vector<Header> wire_headers(const Delivery& delivery, const std::string& si
 std::optional<Outcome> refuse_unsent(const Wire& wire, const std::vector<Header>& headers, ByteView payload,
                                      std::size_t max_payload);
 
+// The bytes that a message takes in a file store.
+std::size_t stored_size(const Wire& wire, const std::vector<Header>& headers, ByteView payload);
+// A file store cannot read back more than 32 MiB, although older servers confirm it. The margin is for the framing
+// that a cluster adds.
+inline constexpr std::size_t kMaxStoredSize = (32u << 20) - 512;
+
 // What the server said of one record: a status of its own (0: none) or a document. Nothing: this is no answer of
 // JetStream's (something else listens on the subject and answered too), so another may still come.
 std::optional<Outcome> outcome_of_answer(int status, std::string_view document);
 // Of such an outcome: the subject's last message is another one than was expected.
 bool says_taken(const Outcome& outcome);
+// The stream refuses further messages on this subject. It may hold this very record.
+bool says_subject_full(const Outcome& outcome);
 
 }  // namespace holdfast

@@ -96,6 +96,13 @@ std::uint64_t HeldSocket::bytes_acknowledged() const {
   return told ? info.tcpi_bytes_acked : 0;
 }
 
+std::uint64_t HeldSocket::bytes_moved() const {
+  tcp_info info{};
+  socklen_t size = sizeof info;
+  const bool known = fd_ >= 0 && ::getsockopt(fd_, IPPROTO_TCP, TCP_INFO, &info, &size) == 0;
+  return known ? info.tcpi_bytes_acked + info.tcpi_bytes_received : 0;
+}
+
 void HeldSocket::bound_sending(std::chrono::milliseconds unacknowledged) const {
   if (fd_ >= 0) holdfast::bound_sending(fd_, unacknowledged);
 }

@@ -35,6 +35,8 @@ class HeldSocket {
   bool connected() const;
   // Bytes sent and acknowledged by the peer's machine since the connection was made.
   std::uint64_t bytes_acknowledged() const;
+  // The same, plus the bytes received.
+  std::uint64_t bytes_moved() const;
   void bound_sending(std::chrono::milliseconds unacknowledged) const;  // below
   // The peer has said that nothing more comes, or the connection has failed.
   bool ended() const;

@@ -95,6 +95,41 @@ TEST(Certify, ABucket_IsSafe_UnderTheConditionsThatItStates) {
   EXPECT_EQ(certified.verdict("lost_answer"), "passed") << certified;
 }
 
+TEST(Certify, StandardBucket_KeepsNoValueAfterwards) {
+  NatsServer hub;
+  JetStreamClient client(hub.url());
+  const char* bucket = R"({"name":"KV_STATE","subjects":["$KV.STATE.>"],"max_msgs_per_subject":5,"discard":"new",)"
+                       R"("deny_delete":true,"allow_rollup_hdrs":true})";
+  ASSERT_TRUE(client.connection().request(create_stream_subject("KV_STATE"), bucket, kPatience).ok());
+  const Certified certified = Configuration(hub_tables(hub.url(), "bucket = \"STATE\"")).certify({"--target", "hub"});
+  EXPECT_EQ(certified.verdict("removal"), "passed") << certified;
+  const auto left = client.read_all("KV_STATE");
+  EXPECT_FALSE(left.empty());
+  for (const SeenMessage& message : left) EXPECT_EQ(message.header("KV-Operation") + message.payload, "PURGE");
+}
+
+TEST(Certify, InterestStreamWithoutConsumer_IsNotSafe) {
+  NatsServer hub;
+  JetStreamClient(hub.url()).make_stream({.name = kHubStream, .subjects = {"telemetry.>"}, .retention = "interest"});
+  const Certified certified = Configuration(hub_tables(hub.url())).certify({"--target", "hub"});
+  EXPECT_EQ(certified.answer["safety"].text(), "not_safe") << certified;
+  EXPECT_NE(pretty_json_text(certified.answer).find("retention: interest"), std::string::npos) << certified;
+}
+
+TEST(Certify, TargetThatIsTheSourcesOwnStream_IsNotSafe_AndSettlesNothing) {
+  NatsServer edge;
+  JetStreamClient client(edge.url());
+  client.make_stream(kEdgeStream, {"telemetry.>"});
+  client.publish_many(kSubject, 1, 5);
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + hub_tables(edge.url())});
+  box.start();
+  EXPECT_TRUE(eventually([&] { return box.target("hub")["code"].text() == "own_stream"; }, kPatience));
+  const ProgramAnswer certified = box.command({"certify", "--target", "hub"}, kCertifyLimit);
+  EXPECT_EQ(certified.code, 1) << certified.out;
+  EXPECT_EQ(box.status()["accounting"]["delivered"].count(), 0u);
+  EXPECT_EQ(client.stream(kEdgeStream).messages, 5u);
+}
+
 TEST(Certify, WhileTheServiceRuns_ItIsNotDisturbed_AndTheRecordsInTheStreamStay) {
   Scene scene;
   scene.box.start();

@@ -120,6 +120,13 @@ void TcpRelay::slow_down(std::size_t bytes_per_second) {
   CHECK(::setsockopt(listener_, IPPROTO_TCP, TCP_MAXSEG, &kPacket, sizeof kPacket) == 0);
 }
 
+void TcpRelay::buffer_deeply(std::size_t bytes_per_second) {
+  const std::lock_guard lock(mutex_);
+  deep_ = true;
+  per_second_ = bytes_per_second;
+  passed_at_ = std::chrono::steady_clock::now();
+}
+
 void TcpRelay::hold_answer_to(std::string word) {
   const std::lock_guard lock(mutex_);
   word_ = std::move(word);
@@ -169,7 +176,7 @@ void TcpRelay::run(const std::stop_token& stop) {
         if (swallowing_ || trickling_) continue;
         const int wanted = (per_second_ > 0 ? 0 : POLLIN) | (link.down.empty() ? 0 : POLLOUT);
         watched.push_back({link.client, static_cast<short>(wanted), 0});
-        watched.push_back({link.server, static_cast<short>(POLLIN | (link.up.empty() ? 0 : POLLOUT)), 0});
+        watched.push_back({link.server, static_cast<short>(POLLIN | (link.up.empty() || deep_ ? 0 : POLLOUT)), 0});
       }
     }
     ::poll(watched.data(), watched.size(), pause);
@@ -214,6 +221,7 @@ void TcpRelay::pass_time() {
 
 bool TcpRelay::carry_up(Link& link) {
   if (swallowing_) return true;
+  if (deep_) return carry_up_buffered(link);
   const std::size_t held = link.up.size();
   const std::size_t most =
       per_second_ == 0 ? kMostOut : held + static_cast<std::size_t>(std::min<double>(kPacket, may_pass_));
@@ -224,6 +232,16 @@ bool TcpRelay::carry_up(Link& link) {
     word_.clear();
   }
   return give(link.server, link.up) && open;
+}
+
+bool TcpRelay::carry_up_buffered(Link& link) {
+  if (!take(link.client, link.up)) return false;
+  std::string part = link.up.substr(0, static_cast<std::size_t>(may_pass_));
+  const std::size_t offered = part.size();
+  const bool open = give(link.server, part);
+  link.up.erase(0, offered - part.size());
+  may_pass_ -= static_cast<double>(offered - part.size());
+  return open;
 }
 
 bool TcpRelay::carry_down(Link& link) {

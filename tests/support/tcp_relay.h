@@ -34,6 +34,9 @@ class TcpRelay {
   // So many bytes a second reach the server, of all connections together, in packets of a real link's size and with
   // little room on their way. For connections that begin later.
   void slow_down(std::size_t bytes_per_second);
+  // As a TCP accelerator: accepts the client's bytes at once, passes them on at this rate, and drops them when the
+  // client closes.
+  void buffer_deeply(std::size_t bytes_per_second);
   // When the client next says `word`, it reaches the server, and nothing that the server says after that reaches the
   // client, until cut().
   void hold_answer_to(std::string word);
@@ -58,6 +61,7 @@ class TcpRelay {
   void accept_one();
   void pass_time();
   bool carry_up(Link& link);
+  bool carry_up_buffered(Link& link);
   bool carry_down(Link& link);
   bool carry_up_to_the_cut(Link& link);
   void end_all();
@@ -71,6 +75,7 @@ class TcpRelay {
   bool refusing_ = false;
   bool swallowing_ = false;
   bool trickling_ = false;
+  bool deep_ = false;
   std::size_t per_second_ = 0;                         // 0: as fast as it goes
   double may_pass_ = 0;                                // bytes, by now
   std::chrono::steady_clock::time_point passed_at_{};  // when that was

@@ -1,0 +1,179 @@
+#include "forwarder/nats_catalog.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "forwarder/nats_limits.h"
+#include "forwarder/nats_stream.h"
+
+namespace holdfast {
+namespace {
+
+// For consumers, which change more often than streams and not always with an advisory, and for transient failures.
+constexpr Nanoseconds kShortInterval = std::chrono::seconds(5);
+constexpr std::size_t kMaxLookups = 8;  // by subject; beyond that, listing all streams is cheaper
+constexpr int kMaxPages = 64;           // of 256 items each
+
+std::string topic_of(const StreamId& address) {
+  return address.domain + '.' + address.name;
+}
+
+// Nothing unless the list is complete.
+template <typename Item>
+Result<std::optional<std::vector<Item>>> list(NatsApi& api, const std::string& subject,
+                                              std::optional<ApiPage<Item>> (*parse)(std::string_view)) {
+  std::vector<Item> items;
+  for (int pages = 0; pages < kMaxPages; ++pages) {
+    const auto response = api.request(subject, fmt::format(R"({{"offset":{}}})", items.size()));
+    if (!response.ok()) return response.error();
+    const auto page = parse(response->json);
+    if (!page || page->incomplete) break;
+    items.insert(items.end(), page->items.begin(), page->items.end());
+    if (items.size() >= page->total) return std::optional(std::move(items));
+    if (page->items.empty()) break;
+  }
+  return std::optional<std::vector<Item>>();
+}
+
+auto list_streams(NatsApi& api, const std::string& domain) {
+  return list(api, in_domain("$JS.API.STREAM.LIST", domain), parse_stream_page);
+}
+
+}  // namespace
+
+void NatsCatalog::connected(NatsApi& api) {
+  api_ = &api;
+  strict_copies_.clear();
+  for (auto& [address, stream] : streams_) stream.stale = true;
+}
+
+void NatsCatalog::begin_batch(bool expire_lookups) {
+  if (streams_.size() > RetentionCheck::kMaxDestinations) streams_.clear();
+  const Nanoseconds now = system_clock().monotonic();
+  for (auto& [address, stream] : streams_) {
+    if (now >= stream.valid_until || (expire_lookups && stream.missing)) stream.stale = true;
+  }
+  if (!expire_lookups) return;
+  names_.clear();
+  all_.reset();
+  lookup_failed_ = false;
+}
+
+Result<NatsCatalog::Stream*> NatsCatalog::stream(const StreamId& address) {
+  const auto [entry, added] = streams_.try_emplace(address);
+  if (added) entry->second.address = address;
+  HOLDFAST_TRY(refresh(entry->second));
+  return &entry->second;
+}
+
+Result<void> NatsCatalog::refresh(Stream& stream) {
+  if (api_->take_advisory()) {
+    for (auto& [address, other] : streams_) other.stale = true;
+    names_.clear();
+    all_.reset();
+  }
+  return stream.stale ? load(stream) : Result<void>();
+}
+
+Result<void> NatsCatalog::load(Stream& stream) {
+  const auto& [name, domain] = stream.address;
+  const auto response = api_->request(in_domain(stream_info_subject(name), domain));
+  if (!response.ok()) return response.error();
+  if (auto settings = parse_stream_settings(response->json)) {
+    StreamRetention loaded{*std::move(settings), std::nullopt};
+    HOLDFAST_TRY(api_->watch("$JS.EVENT.ADVISORY.STREAM.*." + name));
+    if (loaded.by_interest()) HOLDFAST_TRY(load_consumers(stream, loaded));
+    stream.known = std::move(loaded);
+  } else if (!response->transient) {
+    stream.known.reset();
+  }
+  // Only the first failure is retried early, or an API that never responds would keep delaying records.
+  const bool soon = response->transient ? !stream.transient : stream.known && stream.known->by_interest();
+  stream.valid_until =
+      system_clock().monotonic() + (soon ? std::min(kShortInterval, retention_.interval()) : retention_.interval());
+  stream.failure = response->failure.empty() ? "the response could not be read" : response->failure;
+  stream.missing = response->not_found;
+  stream.transient = response->transient;
+  stream.stale = stream.reported = false;
+  if (stream.missing) retention_.forget(topic_of(stream.address));
+  return {};
+}
+
+Result<void> NatsCatalog::load_consumers(Stream& stream, StreamRetention& loaded) {
+  const auto& [name, domain] = stream.address;
+  HOLDFAST_TRY(api_->watch(fmt::format("$JS.EVENT.ADVISORY.CONSUMER.DELETED.{}.*", name)));
+  if (loaded.settings.consumers == 0) {
+    loaded.consumers.emplace();
+    return {};
+  }
+  auto consumers = list(*api_, in_domain("$JS.API.CONSUMER.LIST." + name, domain), parse_consumer_page);
+  if (!consumers.ok()) return consumers.error();
+  loaded.consumers = *std::move(consumers);
+  // A leader election must not release held records.
+  if (!loaded.consumers && stream.known && stream.known->settings.consumers == loaded.settings.consumers)
+    loaded.consumers = stream.known->consumers;
+  return {};
+}
+
+Result<std::string> NatsCatalog::name_for(const std::string& subject) {
+  if (const auto known = names_.find(subject); known != names_.end()) return known->second;
+  if (!all_ && !lookup_failed_ && names_.size() >= kMaxLookups) {
+    auto listed = list_streams(*api_, domain_);
+    if (!listed.ok()) return listed.error();
+    all_ = *std::move(listed);
+    lookup_failed_ = !all_;
+  }
+  if (lookup_failed_) return std::string();
+  if (all_) {
+    const auto found = std::ranges::find_if(*all_, [&](const StreamSettings& one) { return one.takes(subject); });
+    return found != all_->end() && valid_api_name(found->id.name) ? found->id.name : std::string();
+  }
+  const auto response = api_->request(in_domain(stream_names_subject(), domain_), stream_names_request(subject));
+  if (!response.ok()) return response.error();
+  const auto reply = parse_stream_names(response->json);
+  const auto* names = std::get_if<std::vector<std::string>>(&reply);
+  lookup_failed_ = names == nullptr;
+  return names_[subject] = names != nullptr && !names->empty() && valid_api_name(names->front()) ? names->front() : "";
+}
+
+Result<bool> NatsCatalog::has_strict_copy(const Stream& stream) {
+  if (!stream.known || !rechecks_expected_stream(stream.known->settings)) return false;
+  if (const auto known = strict_copies_.find(stream.address); known != strict_copies_.end()) return known->second;
+  const auto listed = list_streams(*api_, stream.address.domain);
+  if (!listed.ok()) return listed.error();
+  const auto is_strict_copy = [&](const StreamSettings& one) {
+    return std::ranges::count(one.origins, stream.address.name) > 0;
+  };
+  return strict_copies_[stream.address] = listed->has_value() && std::ranges::any_of(**listed, is_strict_copy);
+}
+
+std::optional<Outcome> NatsCatalog::check(Stream& stream, std::string_view subject, std::size_t bytes) {
+  const bool discards = stream.known && stream.known->discards(subject, bytes);
+  const bool holds = discards && !retention_.allows_discard();
+  if (stream.reported && !holds && (!discards || stream.discarded)) return std::nullopt;
+  stream.reported = true;
+  if (!stream.known)
+    return report(topic_of(stream.address),
+                  {{Risk::unverified, "retention",
+                    fmt::format("the retention of stream {} is unknown: {}", stream.address.name, stream.failure)}});
+
+  // The finding stays visible while records on other subjects flow.
+  if (discards) stream.discarded.emplace(subject, bytes);
+  auto findings = stream.known->findings();
+  const auto discard =
+      stream.discarded ? stream.known->discards(stream.discarded->first, stream.discarded->second) : std::nullopt;
+  if (discard) findings.push_back(*discard);
+  if (!discard) stream.discarded.reset();
+  auto hold = report(topic_of(stream.address), findings);
+  if (!holds) return std::nullopt;
+  stream.valid_until = Nanoseconds(0);  // the next attempt asks again
+  return hold;
+}
+
+std::optional<Outcome> NatsCatalog::report(const std::string& topic, const std::vector<RetentionFinding>& findings) {
+  retention_.expire();
+  return *retention_.verify(topic, system_clock(), [&] { return findings; });
+}
+
+}  // namespace holdfast
