@@ -34,6 +34,10 @@ const char* header_name_rule(std::string_view value) {
   return is_reserved(value) ? "is a header that the request has of itself; choose another" : nullptr;
 }
 
+const char* extra_header_name_rule(std::string_view value) {
+  return equal_ignoring_case(value, "Authorization") ? nullptr : header_name_rule(value);
+}
+
 const char* header_value_rule(std::string_view value) {
   return value.size() <= 8192 && http_header_fits({"Name", std::string(value)})
              ? nullptr
@@ -58,17 +62,61 @@ const char* expected_header_rule(std::string_view value) {
   return right && value.size() <= kMostPattern ? nullptr : "must be like \"X-Ingest\" or \"X-Ingest: fleet-*\"";
 }
 
-void read_expect(ConfigTable& in, HttpExpect& expect) {
-  in.inner("expect", [&](ConfigTable& of) {
-    of.counts("statuses", expect.statuses, 200, 299);
-    std::string header;
-    of.text("header", header, expected_header_rule);
-    const std::size_t colon = std::min(header.find(':'), header.size());
-    expect.header = header.substr(0, colon);
-    const std::size_t value = header.find_first_not_of(' ', std::min(colon + 1, header.size()));
-    if (value != std::string::npos) expect.header_value = header.substr(value);
-    of.text("body", expect.body, pattern_of_answer_rule);
-  });
+void read_response_pattern(ConfigTable& in, HttpExpect& pattern, int highest_status) {
+  in.counts("statuses", pattern.statuses, 200, highest_status);
+  std::string header;
+  in.text("header", header, expected_header_rule);
+  const std::size_t colon = std::min(header.find(':'), header.size());
+  pattern.header = header.substr(0, colon);
+  const std::size_t value = header.find_first_not_of(' ', std::min(colon + 1, header.size()));
+  if (value != std::string::npos) pattern.header_value = header.substr(value);
+  in.text("body", pattern.body, pattern_of_answer_rule);
+}
+
+// One table, or an array of tables.
+void read_rules(ConfigTable& in, std::string_view key, std::vector<HttpExpect>& rules) {
+  const auto read = [&](ConfigTable& rule) {
+    if (!rule.has("statuses")) rule.complain("statuses", "is missing; list the HTTP statuses, like [409]");
+    read_response_pattern(rule, rules.emplace_back(), 599);
+  };
+  if (!in.inner(key, read)) in.each(key, read);
+}
+
+// Proxies and failing servers send these for records that were never stored.
+bool is_general_failure(int status) {
+  constexpr int kStatuses[] = {301, 302, 307, 308, 400, 401, 403, 404, 405, 407, 408, 413, 429, 431};
+  return status >= 500 || std::ranges::count(kStatuses, status) > 0;
+}
+
+void check_duplicate_rules(const KeyLines& lines, const std::vector<HttpExpect>& rules, Findings& findings) {
+  for (const HttpExpect& rule : rules) {
+    if (!rule.header.empty() || rule.body.find_first_not_of('*') != std::string::npos) continue;
+    const auto status = std::ranges::find_if(rule.statuses, is_general_failure);
+    if (status == rule.statuses.end()) continue;
+    findings.error(
+        lines, "duplicate_on",
+        fmt::format(
+            "would lose records, because status {} is also sent when nothing was stored; add a body or header pattern",
+            *status));
+  }
+}
+
+void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, Findings& findings) {
+  const auto count = [](const std::vector<Header>& headers, std::string_view name) {
+    return std::ranges::count_if(headers, [&](const Header& one) { return equal_ignoring_case(one.name, name); });
+  };
+  const bool has_login = !http.bearer_file.empty() || !http.basic_file.empty();
+  constexpr const char* kTwoLogins = "sets Authorization, and so does bearer_file or basic_file; keep one of them";
+  if (has_login && count(http.header_files, "Authorization") > 0) findings.error(lines, "header_files", kTwoLogins);
+  if (count(http.headers, "Authorization") > 0) {
+    if (has_login) findings.error(lines, "headers", kTwoLogins);
+    findings.warning(lines, "headers", "shows Authorization to everyone who can read this file; use header_files");
+  }
+  for (const Header& header : http.header_files) {
+    if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
+        equal_ignoring_case(header.name, http.key_header))
+      findings.error(lines, "header_files", "sets \"" + header.name + "\", which is already set; keep one of them");
+  }
 }
 
 const char* proxy_rule(std::string_view value) {
@@ -122,10 +170,15 @@ HttpTargetConfig read_http(ConfigTable& in) {
     in.complain("content_type", "is that of raw bodies; an envelope has its own", "body");
   in.text("content_type", http.content_type, media_type_rule);
   ConfigTable::Pairs headers;
-  if (in.has("headers")) in.pairs("headers", headers, header_name_rule, header_value_rule);
+  if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
   for (const auto& [name, value] : headers) http.headers.push_back({name, value});
+  ConfigTable::Pairs header_files;
+  in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
+  for (const auto& [name, path] : header_files) http.header_files.push_back({name, path});
   in.count("batch", http.batch, 1, kMostInBatch);
-  read_expect(in, http.expect);
+  in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, http.expect, 299); });
+  read_rules(in, "duplicate_on", http.rules.duplicate);
+  read_rules(in, "reject_on", http.rules.reject);
   read_http_client(in, http.client, http.proxy_login_file);
   in.bytes("response_bytes", http.client.response_bytes, 1u << 10, 64u << 20);
   in.text("bearer_file", http.bearer_file, path_rule);
@@ -147,6 +200,8 @@ void check_http(const TargetConfig& target, const HttpTargetConfig& config, Find
     if (equal_ignoring_case(header.name, http.key_header))
       findings.error(lines, "headers", "names the header of the key, \"" + header.name + "\"", "key_header");
   }
+  check_header_sources(lines, http, findings);
+  check_duplicate_rules(lines, http.rules.duplicate, findings);
   if (http.client.window * http.batch > target.window)
     findings.warning(
         lines, "window",

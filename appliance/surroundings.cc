@@ -61,6 +61,7 @@ void check_http(const HttpTargetOptions& http, const KeyLines& lines, Findings& 
   check_file(http.client.tls_key, "tls_key", lines, findings);
   check_secret(http.bearer_file, "bearer_file", lines, findings);
   check_secret(http.basic_file, "basic_file", lines, findings);
+  for (const Header& header : http.header_files) check_secret(header.value, "header_files", lines, findings);
   check_secret(http.proxy_login_file, "proxy_login_file", lines, findings);
 }
 

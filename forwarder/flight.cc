@@ -23,7 +23,9 @@ Answers hear(const std::vector<Flown>& flight) {
     answers.accepted |= is_accepted(flown.outcome);
     answers.answered |= kind != OutcomeKind::hold_target;
     answers.lane_refused |= kind == OutcomeKind::hold_lane;
-    if (kind == OutcomeKind::hold_target && answers.hold == nullptr) answers.hold = &*flown.outcome;
+    if (kind != OutcomeKind::hold_target) continue;
+    if (answers.hold == nullptr || flown.outcome->retry_after > answers.hold->retry_after)
+      answers.hold = &*flown.outcome;
   }
   return answers;
 }

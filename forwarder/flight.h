@@ -33,7 +33,7 @@ struct Answers {
   bool scouted = false;   // one flew that had failed before
   bool lane_refused = false;
   bool unreported = false;
-  const Outcome* hold = nullptr;  // the first that stops everything; lives in the flight
+  const Outcome* hold = nullptr;  // the first that stops everything for longest; lives in the flight
 };
 Answers hear(const std::vector<Flown>& flight);
 

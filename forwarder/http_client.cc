@@ -20,6 +20,8 @@ constexpr milliseconds kLook{250};  // the library is asked before that where it
 constexpr const char* kThisMachine = "localhost,127.0.0.0/8,::1";
 constexpr std::size_t kMostHeaders = 100;
 constexpr std::size_t kMostHeaderBytes = 64u << 10;
+constexpr std::size_t kOrdinaryHeaderBytes = 2048;            // of a request: the deadline itself covers these
+constexpr int kMaxSlowdown = 8;                               // 512 bytes a second by default
 constexpr long kKeepAliveIdle = 30, kKeepAliveInterval = 15;  // seconds
 
 Error interrupted() {
@@ -149,6 +151,9 @@ struct HttpClient::Exchange {
   long quiet_milliseconds = 0;
   std::size_t tag = 0;
   std::size_t body_bytes = 0;
+  std::size_t request_bytes = 0;  // the body, and headers beyond kOrdinaryHeaderBytes
+  curl_off_t uploaded = 0;        // at the last check
+  bool connect_only = false;
   std::chrono::steady_clock::time_point began{};
   HttpResponse response;
   std::size_t header_bytes = 0;
@@ -190,8 +195,6 @@ bool HttpClient::Exchange::set_up() {
   to.set(CURLOPT_HTTP_VERSION, static_cast<long>(CURL_HTTP_VERSION_2TLS));
   to.set(CURLOPT_PIPEWAIT, options.https_only ? 1L : 0L);  // one connection of HTTP/2 rather than many
   to.set(CURLOPT_CONNECTTIMEOUT_MS, milliseconds_of(options.connect_limit));
-  to.set(CURLOPT_LOW_SPEED_LIMIT, 1L);
-  to.set(CURLOPT_LOW_SPEED_TIME, std::max(1L, milliseconds_of(options.deadline) / 1000));
   to.set(CURLOPT_TCP_KEEPALIVE, 1L);
   to.set(CURLOPT_TCP_KEEPIDLE, kKeepAliveIdle);
   to.set(CURLOPT_TCP_KEEPINTVL, kKeepAliveInterval);
@@ -225,12 +228,16 @@ void HttpClient::Exchange::set_up_tls(Options& to) {
 bool HttpClient::Exchange::ask(const HttpRequest& request) {
   tag = request.tag;
   body_bytes = request.body.size();
+  uploaded = 0;
+  connect_only = request.connect_only;
   began = std::chrono::steady_clock::now();
   response = {};
   header_bytes = 0;
   head_is_whole = seen_whole = too_large = false;
   curl_slist_free_all(std::exchange(headers, nullptr));
+  std::size_t head_bytes = 0;
   const auto append = [&](const std::string& line) {
+    head_bytes += line.size();
     curl_slist* longer = curl_slist_append(headers, line.c_str());
     if (longer != nullptr) headers = longer;
     return longer != nullptr;
@@ -244,6 +251,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   }
   if (!typed && !append("Content-Type:")) return false;
   if (!append("Expect:")) return false;  // the body goes at once: one way of a slow link less
+  request_bytes = body_bytes + head_bytes - std::min(head_bytes, kOrdinaryHeaderBytes);
 
   Options to(easy);
   const bool has_body = request.method == "POST" || request.method == "PUT" || request.method == "PATCH";
@@ -258,8 +266,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   to.text(CURLOPT_PROXYUSERPWD, request.proxy_login);
   to.set(CURLOPT_CUSTOMREQUEST, request.method.c_str());
   to.set(CURLOPT_HTTPHEADER, headers);
-  const Nanoseconds for_body = time_on_slowest_link(request.body.size(), options.slowest_link);
-  to.set(CURLOPT_TIMEOUT_MS, milliseconds_of(options.deadline + for_body));
+  to.set(CURLOPT_CONNECT_ONLY, connect_only ? 1L : 0L);
   return to.good();
 }
 
@@ -290,6 +297,7 @@ bool HttpClient::Exchange::is_whole() const {
 }
 
 void HttpClient::Exchange::end(CURLcode code) {
+  if (connect_only && code == CURLE_OK) return;
   long status = 0, proxy_status = 0;
   (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
@@ -389,15 +397,20 @@ void HttpClient::hand_over(const Ended& ended) {
     const CURLcode code = message->data.result;
     const auto at = std::ranges::find_if(going_, [&](const auto& one) { return one->easy == message->easy_handle; });
     finish(static_cast<std::size_t>(at - going_.begin()), code, ended);
-    suspect_ |= code == CURLE_OPERATION_TIMEDOUT;
   }
 }
 
 void HttpClient::finish(std::size_t place, int code, const Ended& ended) {
   std::unique_ptr<Exchange> exchange = std::move(going_[place]);
   going_.erase(going_.begin() + static_cast<std::ptrdiff_t>(place));
-  room_.end(exchange->body_bytes, std::chrono::steady_clock::now() - exchange->began);
+  const auto now = std::chrono::steady_clock::now();
+  room_.end(exchange->body_bytes, now - exchange->began);
   exchange->end(static_cast<CURLcode>(code));
+  suspect_ |= code == CURLE_OPERATION_TIMEDOUT;
+  if (exchange->response.fault == HttpFault::none) {
+    progress_at_ = now;
+    if (now - exchange->began < time_on_slowest_link(exchange->request_bytes, options_.slowest_link)) slowdown_ = 1;
+  }
   (void)curl_multi_remove_handle(multi_->handle, exchange->easy);
   ended(exchange->tag, std::move(exchange->response));
   idle_.push_back(std::move(exchange));
@@ -406,13 +419,32 @@ void HttpClient::finish(std::size_t place, int code, const Ended& ended) {
 // libcurl 7.88 sometimes misses the end of a stream of HTTP/2 that the server ended without reading the whole request,
 // and would wait for the deadline. What was whole at the last look and has not ended since is ended here.
 void HttpClient::end_what_is_whole(const Ended& ended) {
-  const auto now = std::chrono::steady_clock::now();
-  if (now - looked_at_ < kLook) return;
-  looked_at_ = now;
   for (std::size_t place = going_.size(); place-- > 0;) {
     Exchange& one = *going_[place];
     if (one.is_whole() && std::exchange(one.seen_whole, true)) finish(place, CURLE_OK, ended);
   }
+}
+
+void HttpClient::end_stalled(const Ended& ended) {
+  const auto now = std::chrono::steady_clock::now();
+  std::size_t total = 0, largest = 0;
+  for (const auto& one : going_) {
+    curl_off_t uploaded = 0;
+    (void)curl_easy_getinfo(one->easy, CURLINFO_SIZE_UPLOAD_T, &uploaded);
+    if (uploaded > std::exchange(one->uploaded, uploaded)) progress_at_ = now;
+    const std::size_t bytes = one->request_bytes + one->response.body.size();
+    total += bytes;
+    largest = std::max(largest, bytes);
+  }
+  // fill() starts more than this only on a link that has proved to be fast.
+  const std::size_t outstanding = std::min(total, LinkRoom::kLeast + 2 * largest);
+  const Nanoseconds limit = options_.deadline + slowdown_ * time_on_slowest_link(outstanding, options_.slowest_link);
+  const std::size_t before = going_.size();
+  for (std::size_t index = before; index-- > 0;) {
+    if (now - std::max(progress_at_, going_[index]->began) >= limit) finish(index, CURLE_OPERATION_TIMEDOUT, ended);
+  }
+  // With the same limit, a large request on a still slower link would start over for ever.
+  if (going_.size() < before && largest >= options_.slowest_link) slowdown_ = std::min(2 * slowdown_, kMaxSlowdown);
 }
 
 // Their connections go with them, but for those of HTTP/2: whether these are well is not known.
@@ -431,7 +463,11 @@ Result<void> HttpClient::carry(const Next& next, const Ended& ended) {
     int running = 0;
     const bool moved = curl_multi_perform(multi_->handle, &running) == CURLM_OK;
     hand_over(ended);
-    end_what_is_whole(ended);
+    if (const auto now = std::chrono::steady_clock::now(); now - looked_at_ >= kLook) {
+      looked_at_ = now;
+      end_what_is_whole(ended);
+      end_stalled(ended);
+    }
     if (!moved) result = Error{ErrorKind::unavailable, "the HTTP library failed"};
     if (result.ok() && interrupted_.exchange(false)) result = interrupted();
     if (result.ok()) result = fill(next, ended);

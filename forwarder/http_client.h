@@ -6,9 +6,10 @@
 // through a proxy on another. What a file of TLS holds is read for every new connection, and a file that was changed
 // since brings new connections with the next carry().
 //
-// Every wait is bounded: connecting by connect_limit, an exchange by its deadline, which grows with the body so that a
-// slow link can still carry a large one; one on which nothing moves for `deadline` ends too. They share the link, so
-// fewer go at once where it is slow (link_room.h). Names are resolved on threads of the library's, which an
+// Every wait is bounded: connecting by connect_limit, an exchange by the time without progress. The exchanges share one
+// link, so an upload or a response of any of them is progress for all. They time out after `deadline` plus the time
+// that their bytes need on a slow link, because a relay may have accepted the bytes long before it passes them on.
+// Fewer go at once where the link is slow (link_room.h). Names are resolved on threads of the library's, which an
 // interruption leaves behind. A connection that timed out is not used again.
 //
 // An exchange that failed says how, and whether the peer may have seen any of the request. `status` is what the peer
@@ -40,7 +41,7 @@ struct HttpClientOptions {
   std::size_t window = 32;  // exchanges, and connections, at once
   bool https_only = true;
   Nanoseconds connect_limit = std::chrono::seconds(10);  // name, connection, TLS
-  Nanoseconds deadline = std::chrono::seconds(60);       // of an exchange, waiting for a connection included
+  Nanoseconds deadline = std::chrono::seconds(60);       // without progress, waiting for a connection included
   std::size_t slowest_link = kSlowestLink;  // bytes a second: each so many of a body add a second to its deadline
   std::size_t response_bytes = 1u << 20;    // of a body; more is too_large
   std::string tls_ca;                       // PEM; none: the system's
@@ -58,6 +59,7 @@ struct HttpRequest {
   std::vector<Header> headers;   // names and values that http_header_fits
   ByteView body = {};            // lives until the exchange has ended
   std::string proxy_login = {};  // "user:password" for the proxy; a secret
+  bool connect_only = false;     // connect, complete the TLS handshake and send nothing
 };
 
 enum class HttpFault : std::uint8_t {
@@ -119,6 +121,7 @@ class HttpClient {
   void hand_over(const Ended& ended);
   void finish(std::size_t place, int code, const Ended& ended);
   void end_what_is_whole(const Ended& ended);
+  void end_stalled(const Ended& ended);
   void abandon();
 
   const HttpClientOptions options_;
@@ -128,6 +131,8 @@ class HttpClient {
   std::string stamps_;                                       // of the files, when the connections were begun
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
+  std::chrono::steady_clock::time_point progress_at_{};
+  int slowdown_ = 1;  // the link may be this many times slower than slowest_link
   std::atomic<bool> interrupted_ = false;
 
   std::mutex mutex_;  // of the handle itself: interrupt() uses it

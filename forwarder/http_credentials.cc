@@ -4,8 +4,10 @@
 
 namespace holdfast {
 
-HttpCredentials::HttpCredentials(std::string bearer_file, std::string basic_file, std::string proxy_login_file)
-    : bearer_(std::move(bearer_file)), basic_(std::move(basic_file)), proxy_login_(std::move(proxy_login_file)) {}
+HttpCredentials::HttpCredentials(const HttpTargetOptions& options)
+    : bearer_(options.bearer_file), basic_(options.basic_file), proxy_login_(options.proxy_login_file) {
+  for (const Header& header : options.header_files) headers_.try_emplace(header.name, header.value);
+}
 
 Result<HttpSecrets> HttpCredentials::read() {
   HttpSecrets secrets;
@@ -18,6 +20,14 @@ Result<HttpSecrets> HttpCredentials::read() {
     const auto login = basic_.read();
     if (!login.ok()) return login.error();
     secrets.headers.push_back({"Authorization", "Basic " + to_base64(as_bytes(*login))});
+  }
+  for (auto& [name, file] : headers_) {
+    const auto line = file.read();
+    if (!line.ok()) return line.error();
+    std::string_view value = *line;
+    while (value.starts_with(' ')) value.remove_prefix(1);
+    while (value.ends_with(' ')) value.remove_suffix(1);
+    secrets.headers.push_back({name, std::string(value)});
   }
   if (proxy_login_.is_named()) {
     const auto login = proxy_login_.read();

@@ -4,9 +4,11 @@
 // Threads: one.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
+#include "forwarder/http_options.h"
 #include "forwarder/secret_file.h"
 #include "spool/envelope.h"
 
@@ -19,8 +21,7 @@ struct HttpSecrets {
 
 class HttpCredentials {
  public:
-  // Paths; empty: none.
-  HttpCredentials(std::string bearer_file, std::string basic_file, std::string proxy_login_file);
+  explicit HttpCredentials(const HttpTargetOptions& options);
 
   // As the files have them now; `unavailable` ("file_unusable") when one that is named cannot be used.
   Result<HttpSecrets> read();
@@ -29,6 +30,7 @@ class HttpCredentials {
   SecretFile bearer_;
   SecretFile basic_;
   SecretFile proxy_login_;
+  std::map<std::string, SecretFile> headers_;  // by header name
 };
 
 }  // namespace holdfast

@@ -18,7 +18,9 @@ struct HttpTargetOptions {
   HttpBody body = HttpBody::raw;
   std::string content_type = "application/octet-stream";  // of raw bodies
   std::vector<Header> headers;                            // with every request
+  std::vector<Header> header_files;                       // likewise; each value is the path of a secret file
   HttpExpect expect;
+  HttpRules rules;
   std::size_t batch = 1;         // records in a request; above 1 they are lines of the envelope
   std::string bearer_file;       // a token
   std::string basic_file;        // "user:password"

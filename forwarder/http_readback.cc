@@ -1,6 +1,7 @@
 #include "forwarder/http_readback.h"
 
 #include "forwarder/http_url.h"
+#include "spool/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -27,9 +28,11 @@ std::string escaped(std::string_view key) {
 class HttpReadback : public Readback {
  public:
   HttpReadback(std::string url, const HttpTargetOptions& target)
-      : url_(std::move(url)),
-        credentials_(target.bearer_file, target.basic_file, target.proxy_login_file),
-        client_(target.client) {}
+      : url_(std::move(url)), credentials_(target), client_(target.client) {
+    for (const Header& header : target.headers) {
+      if (equal_ignoring_case(header.name, "Authorization")) authorization_ = header;
+    }
+  }
 
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     std::vector<Held> held(records.size());
@@ -67,6 +70,7 @@ class HttpReadback : public Readback {
           const char* joint = url_.find('?') == std::string::npos ? "?key=" : "&key=";
           request.url = url_ + joint + escaped(records[next++].wire_key);
           request.headers = secrets->headers;
+          if (authorization_) request.headers.push_back(*authorization_);
           request.proxy_login = secrets->proxy_login;
           return request;
         },
@@ -79,6 +83,7 @@ class HttpReadback : public Readback {
   }
 
   const std::string url_;
+  std::optional<Header> authorization_;  // if it is among the configured headers
   HttpCredentials credentials_;
   HttpClient client_;
 };

@@ -4,6 +4,8 @@
 #include <deque>
 #include <map>
 
+#include "forwarder/http_contact.h"
+
 namespace holdfast {
 namespace {
 
@@ -128,8 +130,12 @@ void HttpTarget::Round::answered(const Lot& lot, const HttpResponse& response) {
   if (verdicts.present && response.fault == HttpFault::none && is_expected(response, expect)) {
     return hear_verdicts(lot, std::move(verdicts));
   }
-  const Outcome outcome = outcome_of_response(response, expect);
-  if (outcome.kind == OutcomeKind::rejected && lot.count > 1) {
+  const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
+  const Outcome outcome =
+      declared ? *declared
+               : with_http_status(apply_retry_after(outcome_of_response(response, expect), response), response.status);
+  // A declared duplicate, like a rejection, may be about only one record of the batch.
+  if ((declared || outcome.kind == OutcomeKind::rejected) && lot.count > 1) {
     const std::size_t half = lot.count / 2;
     waiting_.push_front({lot.begin + half, lot.count - half});
     waiting_.push_front({lot.begin, half});
@@ -140,7 +146,7 @@ void HttpTarget::Round::answered(const Lot& lot, const HttpResponse& response) {
   if (!asks_for_less(response)) return;
   Outcome less = hold_target("throttled");
   less.retry_after = outcome.retry_after;
-  stop(less);
+  stop(with_http_status(less, response.status));
 }
 
 // Where others were answered meanwhile, it is this request that fails: a peer that hangs over one record, or hangs up
@@ -151,7 +157,7 @@ void HttpTarget::Round::unanswered(const Going& gone, const HttpResponse& respon
     return stop(*outcome);
   }
   if (!response.may_have_arrived || answers_ == gone.answers) no_contact_ = response.fault;
-  if (response.may_have_arrived) settle(gone.lot, retry("no_answer"));
+  if (response.may_have_arrived) settle(gone.lot, with_detail(retry("no_answer"), http_fault_text(response.fault)));
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.
@@ -183,9 +189,19 @@ Result<void> HttpTarget::Round::end() {
 }
 
 HttpTarget::HttpTarget(HttpTargetOptions options)
-    : options_(std::move(options)),
-      credentials_(options_.bearer_file, options_.basic_file, options_.proxy_login_file),
-      client_(options_.client) {}
+    : options_(std::move(options)), credentials_(options_), client_(options_.client) {
+  // HTTP has no way to ask, so this finding never changes.
+  (void)retention().verify("", system_clock(), [] {
+    return std::vector<RetentionFinding>{
+        {Risk::unverified, "retention", "an HTTP endpoint cannot be asked how it keeps records"}};
+  });
+}
+
+Result<void> HttpTarget::contact() {
+  const Result<HttpSecrets> secrets = credentials_.read();
+  if (!secrets.ok()) return secrets.error();
+  return contact_http_server(client_, options_.url, secrets->proxy_login);
+}
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const Result<HttpSecrets> secrets = credentials_.read();

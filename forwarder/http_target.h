@@ -23,6 +23,7 @@ class HttpTarget : public Target {
   explicit HttpTarget(HttpTargetOptions options);
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { client_.interrupt(); }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "forwarder/code.h"
 #include "forwarder/retry_after.h"
 #include "forwarder/wildcard.h"
 
@@ -29,6 +30,7 @@ Outcome outcome_of_refusal(const HttpResponse& response) {
     case 422:
       return rejected(Reason::rejected, words_of(response));
     case 413:
+    case 431:
       return rejected(Reason::oversize, words_of(response));
     case 401:
       return hold_target("credentials_refused");
@@ -74,12 +76,44 @@ Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expe
   return outcome_of_refusal(response);
 }
 
+std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const HttpRules& rules) {
+  if (response.fault != HttpFault::none) return std::nullopt;
+  for (const bool status_only : {false, true}) {
+    const auto matches = [&](const HttpExpect& rule) {
+      return (rule.header.empty() && rule.body.empty()) == status_only && is_expected(response, rule);
+    };
+    if (std::ranges::any_of(rules.reject, matches)) return rejected(Reason::rejected, words_of(response));
+    // A refusal that asks for another attempt does not confirm that the record is stored.
+    const bool try_again = response.status >= 400 && response.header("Retry-After");
+    if (!try_again && std::ranges::any_of(rules.duplicate, matches)) return accepted(OutcomeKind::duplicate);
+  }
+  return std::nullopt;
+}
+
+Outcome with_http_status(Outcome outcome, int status, std::string_view error_code) {
+  if (*outcome.state == '\0' || status == 0) return outcome;
+  std::string detail = "HTTP " + std::to_string(status);
+  if (!error_code.empty()) detail.append(" ").append(error_code);
+  detail.append(", ").append(outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
+  return with_detail(std::move(outcome), std::move(detail));
+}
+
+Outcome apply_retry_after(Outcome outcome, const HttpResponse& response) {
+  const bool about_record = response.status == 409 || response.status == 423 || response.status == 425;
+  if (*outcome.state == '\0' || about_record) return outcome;
+  const auto wait = retry_after(response);
+  if (!wait) return outcome;
+  if (outcome.kind != OutcomeKind::hold_target) outcome = hold_target("throttled");
+  outcome.retry_after = wait;
+  return outcome;
+}
+
 std::optional<Outcome> outcome_of_fault(const HttpResponse& response) {
   switch (response.fault) {
     case HttpFault::refused:
       return hold_target("not_sendable");
     case HttpFault::proxy:
-      return hold_target("proxy_refused");
+      return with_http_status(hold_target("proxy_refused"), response.proxy_status);
     case HttpFault::certificate:
       return hold_target("certificate_refused");
     case HttpFault::own_identity:

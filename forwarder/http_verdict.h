@@ -19,6 +19,23 @@ struct HttpExpect {
   std::string body;          // a pattern of the whole body; none: not looked at
 };
 
+// Responses that the configuration declares final for a record: duplicate_on and reject_on.
+struct HttpRules {
+  std::vector<HttpExpect> duplicate;
+  std::vector<HttpExpect> reject;
+};
+
+// Nothing if no rule matches or the response is incomplete. A rule with a header or body takes precedence over one with
+// statuses alone. Among equals a rejection wins, because it keeps the record.
+std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const HttpRules& rules);
+
+// Adds the HTTP status, and the server's error code if there is one, to a retry or a hold.
+Outcome with_http_status(Outcome outcome, int status, std::string_view error_code = {});
+
+// Turns a retry or a hold into a hold of the whole target if the response has a Retry-After that is not about this
+// record alone.
+Outcome apply_retry_after(Outcome outcome, const HttpResponse& response);
+
 // Whether it is a success by its status, and is what was expected.
 bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 

@@ -124,10 +124,11 @@ void Window::suspect_unheard(const Result<void>& result, Nanoseconds now) {
 }
 
 void Window::judge_target(const Result<void>& result, const Answers& answers, Nanoseconds now) {
+  const auto asked = answers.hold != nullptr ? answers.hold->retry_after : std::nullopt;
   if (!result.ok() || answers.unreported) {
-    standing_.cut_off(result.ok() ? kUnreported : code_of(result.error()), random_(), std::nullopt, now);
+    standing_.cut_off(result.ok() ? kUnreported : code_of(result.error()), random_(), asked, now);
   } else if (answers.hold != nullptr) {
-    standing_.cut_off(code_of(*answers.hold), random_(), answers.hold->retry_after, now);
+    standing_.cut_off(code_of(*answers.hold), random_(), asked, now);
   } else if (!answers.accepted) {
     standing_.judge(answers.scouted, random_(), now);
   }

@@ -27,6 +27,8 @@ class Readback {
   virtual Result<std::vector<Held>> look(std::span<const Delivery> records) = 0;
   // Takes them out of the upstream again. Those that are not there are no failure.
   virtual Result<void> remove(std::span<const Delivery> records) = 0;
+  // Describes what remove() has left behind although look() no longer finds it. Empty if nothing.
+  virtual std::string leftovers() const { return {}; }
 };
 
 }  // namespace holdfast

@@ -5,6 +5,7 @@ namespace {
 
 constexpr Code kCodes[] = {
     {"access_denied", "the store denies it: a policy, or the account"},
+    {"already_expired", "a lifecycle rule of the bucket deletes new objects at once", CodeKind::unfit},
     {"clock_skew", "the store's clock is another than the box's; requests are signed by the store's where it tells it"},
     {"condition_ignored", "the store overwrites whatever it is told; conditional = \"if_supported\" accepts that",
      CodeKind::unfit},

@@ -15,6 +15,8 @@ Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
     HOLDFAST_TRY(insisting.deliver({&delivery, 1}, [&](std::size_t, Outcome outcome) { said = std::move(outcome); }));
     const std::string_view state = said ? said->state : "";
     if (state == "condition_unsupported" || state == "condition_ignored") return false;
+    // Certification has already delivered with these settings, so an ambiguous 501 is about the condition.
+    if (state == "setting_refused") return false;
   }
   const bool accepted = said && (said->kind == OutcomeKind::delivered || said->kind == OutcomeKind::duplicate);
   if (!accepted) return Error{ErrorKind::unavailable, "whether the store keeps the condition did not show"};

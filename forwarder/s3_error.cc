@@ -155,6 +155,22 @@ Outcome outcome_of_s3_refusal(const HttpResponse& response) {
   return outcome;
 }
 
+S3Feature s3_refused_feature(std::string_view body) {
+  // Other elements repeat the object's name, which may contain any of these words.
+  std::string text;
+  for (const std::string_view element : {"<Message>", "<Header>", "<ArgumentName>"}) {
+    Scan scan(body.substr(0, kMostBody));
+    if (scan.take_until(element)) text.append(scan.take_until("<").value_or("")).append(" ");
+  }
+  for (char& c : text) c = ascii_lower(c);
+  const auto names = [&](std::string_view word) { return text.find(word) != std::string::npos; };
+  if (names("checksum")) return S3Feature::checksum;
+  if (names("if-none-match") || names("conditional")) return S3Feature::condition;
+  if (names("encrypt") || names("kms")) return S3Feature::encryption;
+  if (names("storage-class") || names("storage class")) return S3Feature::storage_class;
+  return S3Feature::unknown;
+}
+
 bool s3_asks_for_less(const Outcome& outcome) {
   return outcome.kind == OutcomeKind::retry && std::strcmp(outcome.state, kThrottled) == 0;
 }

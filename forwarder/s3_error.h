@@ -18,6 +18,10 @@ std::string_view s3_error_code(std::string_view body);
 // Of a response that is no success (its status is not 2xx) and has arrived whole, or at least its head.
 Outcome outcome_of_s3_refusal(const HttpResponse& response);
 
+// The optional part of a PUT that an error document names as the cause.
+enum class S3Feature : std::uint8_t { unknown, checksum, condition, encryption, storage_class };
+S3Feature s3_refused_feature(std::string_view body);
+
 // The store wants less of everything: nothing else is to go for now.
 bool s3_asks_for_less(const Outcome& outcome);
 

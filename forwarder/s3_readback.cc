@@ -43,8 +43,13 @@ class S3Readback : public Readback {
       if (!gone.ok()) return gone.error();
       const bool is_gone = gone->status / 100 == 2 || (gone->status == 404 && is_of_key(*gone));
       if (!is_gone) return refused(*gone);
+      versioned_ |= gone->header("x-amz-delete-marker") == "true";
     }
     return {};
+  }
+
+  std::string leftovers() const override {
+    return versioned_ ? "the bucket has versioning or Object Lock, so versions remain behind delete markers" : "";
   }
 
  private:
@@ -89,6 +94,7 @@ class S3Readback : public Readback {
   SecretFile proxy_login_;
   S3Bucket bucket_;
   HttpClient client_;
+  bool versioned_ = false;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 #include <deque>
 #include <map>
 
+#include "forwarder/http_contact.h"
 #include "forwarder/http_verdict.h"
 #include "forwarder/s3_error.h"
 
@@ -28,6 +29,12 @@ bool is_intact(const S3Object& object, const HttpResponse& response) {
 // What a store says of credentials, of their date, and of nothing else that a record could change.
 bool is_of_signature(const HttpResponse& response) {
   return response.status == 400 || response.status == 401 || response.status == 403;
+}
+
+// How stores refuse a header that they do not support.
+bool may_refuse_header(const HttpResponse& response) {
+  return response.status == 501 ||
+         (response.status == 400 && outcome_of_s3_refusal(response).kind == OutcomeKind::hold_lane);
 }
 
 const char* content_type(const S3Naming& naming) {
@@ -61,6 +68,7 @@ class S3Target::Round {
   struct Going {
     S3Object object;
     Step step = Step::put;
+    bool checksum = true;       // its PUT has the checksum header
     bool was_there = false;     // this record, when its name was looked at
     std::uint64_t lessons = 0;  // of the bucket, when the request was signed
     std::size_t answers = 0;    // of all requests, when it went
@@ -77,7 +85,10 @@ class S3Target::Round {
   void look_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void read_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void taken(std::size_t place);
-  void condition_unknown(std::size_t place);
+  void put_refused(std::size_t place, const HttpResponse& response);
+  void condition_unknown(std::size_t place, const HttpResponse& response);
+  void hold(std::size_t place, Outcome outcome, const HttpResponse& response);
+  void confirm(std::size_t place, OutcomeKind kind);
   void settle_by_likeness(std::size_t place, const S3Object& object, S3Likeness likeness);
   void refused(std::size_t place, const Going& going, const HttpResponse& response);
   void settle(std::size_t place, const Outcome& outcome);
@@ -114,7 +125,7 @@ void S3Target::Round::grow() {
 
 // What was begun is ended first. Until it is known what the store makes of the condition, one record goes at a time.
 std::optional<HttpRequest> S3Target::Round::next() {
-  if (no_contact_) return std::nullopt;
+  if (no_contact_ || (rest_ && rest_->retry_after)) return std::nullopt;
   if (!again_.empty()) {
     const std::size_t place = again_.front();
     again_.pop_front();
@@ -129,6 +140,7 @@ std::optional<HttpRequest> S3Target::Round::next() {
   Going& going = going_[place];
   going.object = s3_object(window_[place], options_.naming);
   going.step = first_step();
+  going.checksum = of_.checksum_ != Checksum::refused;
   return request(place);
 }
 
@@ -154,7 +166,7 @@ HttpRequest S3Target::Round::put_request(const Going& going) {
   const S3Object& object = going.object;
   std::vector<Header> headers = object.metadata;
   headers.push_back({"Content-Type", content_type(options_.naming)});
-  headers.push_back({"x-amz-checksum-crc32c", object.crc32c});
+  if (going.checksum) headers.push_back({"x-amz-checksum-crc32c", object.crc32c});
   if (going.step != Step::put_bare) headers.push_back({"If-None-Match", "*"});
   headers.insert(headers.end(), options_.headers.begin(), options_.headers.end());
   return of_.bucket_.request("PUT", object.key, of_.credentials_.credentials(), std::move(headers), object.content,
@@ -172,6 +184,10 @@ void S3Target::Round::ended(std::size_t place, const HttpResponse& response) {
   // Who accepts must have said all of it; who refuses has said enough.
   if (response.status == 0 || (accepts && response.fault != HttpFault::none)) return unanswered(place, going, response);
   ++answers_;
+  if (accepts) {
+    const S3Expiry expiry = s3_expiry(response);
+    if (std::exchange(of_.expiry_, expiry) != expiry) of_.retention().expire();
+  }
   answered(place, going, response);
 }
 
@@ -199,7 +215,7 @@ void S3Target::Round::unanswered(std::size_t place, const Going& going, const Ht
   }
   const bool sent = response.may_have_arrived;
   if (!sent || answers_ == going.answers) no_contact_ = response.fault;
-  if (sent) return settle(place, retry("no_answer"));
+  if (sent) return settle(place, with_detail(retry("no_answer"), http_fault_text(response.fault)));
   going_.erase(place);
 }
 
@@ -207,29 +223,58 @@ void S3Target::Round::put_ended(std::size_t place, const Going& going, const Htt
   const bool conditional = going.step == Step::put;
   if (is_stored(response)) {
     if (!is_intact(going.object, response)) return settle(place, retry("upload_damaged"));
+    of_.checksum_ = going.checksum ? Checksum::accepted : Checksum::refused;
     if (conditional && of_.condition_ == Condition::unproven) return go_on(place, Step::prove);
-    return settle(place, accepted());
+    return confirm(place, OutcomeKind::delivered);
   }
-  if (response.status / 100 == 2) {
-    settle(place, hold_target("not_an_object_store"));
-    return stop(hold_target("not_an_object_store"));
-  }
+  if (response.status / 100 == 2) return hold(place, hold_target("not_an_object_store"), response);
   if (conditional && response.status == 412) return taken(place);
-  if (conditional && response.status == 501) return condition_unknown(place);
-  refused(place, going, response);
+  put_refused(place, response);
+}
+
+// Finds the header that the store does not support. Only the checksum is left out to test that: the signed SHA-256
+// protects the body too, but nothing replaces the encryption or the condition.
+void S3Target::Round::put_refused(std::size_t place, const HttpResponse& response) {
+  Going& going = going_.at(place);
+  if (!may_refuse_header(response)) return refused(place, going, response);
+  const S3Feature named = s3_refused_feature(response.body);
+  const bool unnamed = named == S3Feature::unknown;
+  if (going.checksum && (named == S3Feature::checksum || (unnamed && of_.checksum_ != Checksum::accepted))) {
+    going.checksum = false;
+    return go_on(place, going.step);
+  }
+  // Leaving it out did not help, and a bucket with Object Lock requires it.
+  if (!going.checksum || response.status == 501) of_.checksum_ = Checksum::untried;
+  going.checksum = true;
+
+  const auto setting_refused = [&](const char* detail) {
+    hold(place, with_detail(hold_target("setting_refused"), detail), response);
+  };
+  if (named == S3Feature::encryption) return setting_refused("the store refuses the encryption or kms_key setting");
+  if (named == S3Feature::storage_class) return setting_refused("the store refuses the storage_class setting");
+  const bool conditional = going.step != Step::put_bare;
+  if (conditional && named == S3Feature::condition) return condition_unknown(place, response);
+  if (response.status != 501) return refused(place, going, response);
+  if (!conditional) {
+    of_.condition_ = Condition::unproven;  // it was not the cause
+    if (options_.headers.empty()) return refused(place, going, response);
+    return setting_refused("the store refuses the encryption or storage_class setting");
+  }
+  if (options_.headers.empty() || options_.conditional == S3Conditional::if_supported)
+    return condition_unknown(place, response);
+  setting_refused("the store lacks either the configured encryption or storage_class, or conditional writes");
 }
 
 // The object is there, and is this record's: whatever the store does now, it has the same bytes.
 void S3Target::Round::proof_ended(std::size_t place, const Going& going, const HttpResponse& response) {
-  const Outcome outcome = accepted(going.was_there ? OutcomeKind::duplicate : OutcomeKind::delivered);
+  const OutcomeKind kind = going.was_there ? OutcomeKind::duplicate : OutcomeKind::delivered;
   if (response.status == 412) {
     of_.condition_ = Condition::kept;
-    return settle(place, outcome);
+    return confirm(place, kind);
   }
-  if (response.status == 501) return condition_unknown(place);
-  if (!is_stored(response)) return refused(place, going, response);
+  if (!is_stored(response)) return put_refused(place, response);
   of_.condition_ = Condition::ignored;
-  settle(place, outcome);
+  confirm(place, kind);
   if (options_.conditional == S3Conditional::required) stop(hold_target("condition_ignored"));
 }
 
@@ -264,15 +309,13 @@ void S3Target::Round::read_ended(std::size_t place, const Going& going, const Ht
 // Refused under the condition: the store keeps it.
 void S3Target::Round::taken(std::size_t place) {
   of_.condition_ = Condition::kept;
-  if (!options_.compare) return settle(place, accepted(OutcomeKind::duplicate));
+  if (!options_.compare) return confirm(place, OutcomeKind::duplicate);
   go_on(place, Step::look_after);
 }
 
-void S3Target::Round::condition_unknown(std::size_t place) {
-  if (options_.conditional == S3Conditional::required) {
-    settle(place, hold_target("condition_unsupported"));
-    return stop(hold_target("condition_unsupported"));
-  }
+void S3Target::Round::condition_unknown(std::size_t place, const HttpResponse& response) {
+  if (options_.conditional == S3Conditional::required)
+    return hold(place, hold_target("condition_unsupported"), response);
   of_.condition_ = Condition::unknown_to_it;
   go_on(place, options_.compare ? Step::look_first : Step::put_bare);
 }
@@ -284,7 +327,8 @@ void S3Target::Round::settle_by_likeness(std::size_t place, const S3Object& obje
   }
   const bool same = likeness == S3Likeness::same_try ||
                     (likeness == S3Likeness::same_content && options_.on_existing == S3OnExisting::skip);
-  settle(place, same ? accepted(OutcomeKind::duplicate) : rejected(Reason::exists_otherwise));
+  if (same) return confirm(place, OutcomeKind::duplicate);
+  settle(place, rejected(Reason::exists_otherwise));
 }
 
 // A store that refuses for the date says so in several ways: its own Date tells. One that only fails is not sent the
@@ -299,14 +343,28 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   const bool forbidden = response.status == 403 && outcome.kind == OutcomeKind::hold_lane;
   if (!put && outcome.kind == OutcomeKind::rejected) outcome = hold_lane("unknown_error");
   if (!put && (forbidden || s3_error_code(response.body) == "AccessDenied")) outcome = hold_target("read_refused");
+  const auto explained = [&](Outcome plain) {
+    return with_http_status(std::move(plain), response.status, s3_error_code(response.body));
+  };
+  outcome = explained(apply_retry_after(outcome, response));
   settle(place, outcome);
   if (outcome.kind == OutcomeKind::hold_target) stop(outcome);
   failures_in_row_ = response.status / 100 == 5 ? failures_in_row_ + 1 : 0;
-  if (failures_in_row_ >= options_.client.window) stop(hold_target("server_error"));
-  if (!s3_asks_for_less(outcome)) return;
-  Outcome less = hold_target("throttled");
-  less.retry_after = outcome.retry_after;
-  stop(less);
+  if (failures_in_row_ >= options_.client.window) stop(explained(hold_target("server_error")));
+  if (s3_asks_for_less(outcome)) stop(explained(hold_target("throttled")));
+}
+
+void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpResponse& response) {
+  outcome = with_http_status(std::move(outcome), response.status, s3_error_code(response.body));
+  settle(place, outcome);
+  stop(outcome);
+}
+
+// The store has the object. That settles the record unless the store is about to delete it.
+void S3Target::Round::confirm(std::size_t place, OutcomeKind kind) {
+  const auto held = of_.retention().verify("", *options_.clock, [&] { return s3_retention_findings(of_.expiry_); });
+  settle(place, held->value_or(accepted(kind)));
+  if (held->has_value()) stop(**held);
 }
 
 // Whatever refers to the record is gone after this.
@@ -318,10 +376,11 @@ void S3Target::Round::settle(std::size_t place, const Outcome& outcome) {
 }
 
 void S3Target::Round::stop(const Outcome& rest) {
-  if (!rest_) rest_ = rest;
+  if (!rest_ || rest.retry_after > rest_->retry_after) rest_ = rest;
 }
 
 Result<void> S3Target::Round::end() {
+  for (; rest_ && !again_.empty(); again_.pop_front()) settle(again_.front(), *rest_);
   while (rest_ && next_place_ < window_.size()) settle(next_place_++, *rest_);
   if (unreported_ == 0) return {};  // what hangs over its only record says nothing of the next
   return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
@@ -333,6 +392,13 @@ S3Target::S3Target(S3TargetOptions options)
       proxy_login_(options_.proxy_login_file),
       bucket_(options_.place, *options_.clock),
       client_(options_.client) {}
+
+Result<void> S3Target::contact() {
+  HOLDFAST_TRY(credentials_.refresh());
+  const auto login = proxy_login_.is_named() ? proxy_login_.read() : std::string_view();
+  if (!login.ok()) return login.error();
+  return contact_http_server(client_, bucket_.url(), std::string(*login));
+}
 
 Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& report) {
   const auto all_wait = [&](const char* code) {

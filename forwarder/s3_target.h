@@ -23,6 +23,7 @@
 #include "forwarder/readback.h"
 #include "forwarder/s3_bucket.h"
 #include "forwarder/s3_credentials.h"
+#include "forwarder/s3_expiry.h"
 #include "forwarder/s3_options.h"
 #include "forwarder/secret_file.h"
 #include "forwarder/target.h"
@@ -34,12 +35,14 @@ class S3Target : public Target {
   explicit S3Target(S3TargetOptions options);
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { client_.interrupt(); }
 
  private:
   // What this store makes of the condition, as far as it has shown that.
   enum class Condition : std::uint8_t { unproven, kept, unknown_to_it, ignored };
+  enum class Checksum : std::uint8_t { untried, accepted, refused };  // the header x-amz-checksum-crc32c
   class Round;  // one deliver
 
   const S3TargetOptions options_;
@@ -48,6 +51,8 @@ class S3Target : public Target {
   S3Bucket bucket_;
   HttpClient client_;
   Condition condition_ = Condition::unproven;
+  Checksum checksum_ = Checksum::untried;
+  S3Expiry expiry_ = S3Expiry::never;  // of the latest object
 };
 
 // By GET and DELETE: needs those rights. Objects of more than 256 MiB cannot be asked about.

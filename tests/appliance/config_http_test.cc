@@ -174,11 +174,10 @@ const Bad kBad[] = {
     {"verify_url = \"http://h/\"\n",
      "h.toml:16: target.verify_url: must begin with https:// where it leaves this machine\n"},
     {"directory = \"/x\"\n",
-     "h.toml:16: target.directory: is not a key of [target]; known are backlog_bytes, backlog_records, basic_file, "
-     "batch, bearer_file, body, "
-     "connect_timeout, content_type, expect, headers, in_flight, key_header, method, name, order, proxy, "
-     "proxy_login_file, required, response_bytes, timeout, tls_ca, tls_cert, tls_key, type, url, verify_url, window, "
-     "window_bytes\n"},
+     "h.toml:16: target.directory: is not a key of [target]; known are allow_discard, backlog_bytes, backlog_records, "
+     "basic_file, batch, bearer_file, body, connect_timeout, content_type, duplicate_on, expect, header_files, "
+     "headers, in_flight, key_header, method, name, order, proxy, proxy_login_file, reject_on, required, "
+     "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, url, verify_url, window, window_bytes\n"},
 };
 
 TEST(ConfigHttp, EachFault_NamesLineAndKey) {
@@ -218,6 +217,38 @@ TEST(ConfigHttp, ItsFiles_AreLookedAt) {
   EXPECT_EQ(look("bearer_file = \"" + (directory / "none") + "\"\n"), "warning target.bearer_file\n");
   EXPECT_EQ(look("basic_file = \"" + (directory / "two") + "\"\n"), "error target.basic_file\n");
   EXPECT_EQ(look("tls_ca = \"" + (directory / "none") + "\"\n"), "warning target.tls_ca\n");
+}
+
+TEST(ConfigHttp, Rules_AreOneTableOrSeveral) {
+  const HttpRules rules =
+      read(
+          "duplicate_on = { statuses = [409] }\n"
+          "reject_on = [{ statuses = [500], body = 'Code: 27,*' }, { statuses = [403], header = 'X-Filter' }]\n")
+          .options.rules;
+  ASSERT_EQ(rules.duplicate.size(), 1u);
+  EXPECT_EQ(rules.duplicate[0].statuses, std::vector<int>{409});
+  ASSERT_EQ(rules.reject.size(), 2u);
+  EXPECT_EQ(rules.reject[0].body, "Code: 27,*");
+  EXPECT_EQ(rules.reject[1].header, "X-Filter");
+}
+
+TEST(ConfigHttp, Authorization_MayHaveAnyScheme) {
+  EXPECT_EQ(read("headers = { Authorization = 'Token abc' }\n").options.headers.size(), 1u);
+  EXPECT_EQ(read("header_files = { Authorization = '/a', X-Key = '/b' }\n").options.header_files.size(), 2u);
+}
+
+TEST(ConfigHttp, UnsafeRulesAndConflictingHeaders_AreRefused) {
+  for (const auto& [more, error] : {std::pair{"duplicate_on = { statuses = [409, 503] }", "would lose records"},
+                                    {"duplicate_on = { statuses = [400], body = '*' }", "would lose records"},
+                                    {"duplicate_on = [409]", "must be written as"},
+                                    {"reject_on = { body = 'bad' }", "statuses: is missing"},
+                                    {"header_files = { Host = '/a' }", "choose another"},
+                                    {"header_files = { idempotency-key = '/a' }", "already set"},
+                                    {"header_files = { X-Key = '/a' }\nheaders = { x-key = 'b' }", "already set"},
+                                    {"header_files = { authorization = '/a' }\nbearer_file = '/b'", "keep one"},
+                                    {"headers = { Authorization = 'a' }\nbasic_file = '/b'", "keep one"}}) {
+    EXPECT_NE(findings_text(parse_config(kGood + kTarget + kUrl + more).errors).find(error), std::string::npos) << more;
+  }
 }
 
 }  // namespace

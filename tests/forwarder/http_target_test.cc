@@ -8,6 +8,7 @@
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/worlds_http.h"
 #include "tests/support/patience.h"
+#include "tests/support/tcp_relay.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -319,6 +320,93 @@ TEST(HttpTarget, AnUnknownName_IsNothingKnown) {
   ASSERT_FALSE(delivered.result.ok());
   EXPECT_EQ(delivered.result.error().kind, ErrorKind::unavailable);
   EXPECT_TRUE(delivered.kinds().empty());
+}
+
+TEST(HttpTarget, RetryAfter_HoldsTheTarget_UnlessItIsAboutOneRecord) {
+  for (const int status : {429, 503, 502, 403, 409}) {
+    HttpStub stub([&](const StubRequest&) { return said(status, {{"Retry-After", "30"}}, "secret"); });
+    HttpTarget target(http_options(stub.url()));
+    const Outcome outcome = deliver(target, records(1)).outcomes[0].value();
+    EXPECT_EQ(outcome.kind, status == 409 ? OutcomeKind::retry : OutcomeKind::hold_target) << status;
+    EXPECT_EQ(outcome.retry_after, 30s);
+    EXPECT_TRUE(outcome.detail.starts_with("HTTP " + std::to_string(status))) << outcome.detail;
+    EXPECT_EQ(outcome.detail.find("secret"), std::string::npos);
+  }
+}
+
+TEST(HttpTarget, Rules_ApplyOnlyToCompleteMatchingResponses) {
+  HttpStub stub;
+  HttpTargetOptions options = http_options(stub.url());
+  options.rules.duplicate = {{{409}, "", "", ""}, {{422}, "", "", "*exists*"}};
+  options.rules.reject = {{{409, 500}, "", "", "bad*"}, {{422}, "", "", ""}};
+  HttpTarget target(options);
+  for (const auto& row : {std::pair{said(409), OutcomeKind::duplicate},
+                          {said(409, {}, "bad value"), OutcomeKind::rejected},
+                          {said(409, {{"Retry-After", "1"}}), OutcomeKind::retry},
+                          {badly(Manner::cut_in_body, 409), OutcomeKind::retry},
+                          {said(422, {}, "it exists"), OutcomeKind::duplicate},
+                          {said(500, {}, "bad value"), OutcomeKind::rejected},
+                          {said(500, {}, "disk full"), OutcomeKind::retry}}) {
+    stub.answer_with([answer = row.first](const StubRequest&) { return answer; });
+    EXPECT_EQ(deliver(target, records(1)).kinds(), Kinds{row.second}) << row.first.status << row.first.body;
+  }
+}
+
+TEST(HttpTarget, DeclaredDuplicate_DoesNotSettleTheRestOfABatch) {
+  HttpStub stub(
+      [](const StubRequest& request) { return said(request.body.find("msg:3") == std::string::npos ? 204 : 409); });
+  HttpTargetOptions options = http_options(stub.url(), Takes::batch);
+  options.rules.duplicate = {{{409}, "", "", ""}};
+  HttpTarget target(options);
+  const Delivered delivered = deliver(target, records(6));
+  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 5u);
+  EXPECT_EQ(delivered.outcomes[2].value().kind, OutcomeKind::duplicate);
+}
+
+TEST(HttpTarget, HeaderFile_IsReadAgainWhenRenewed) {
+  const TemporaryDirectory directory;
+  HttpStub stub(
+      [](const StubRequest& request) { return said(request.header("authorization") == "ApiKey b" ? 204 : 401); });
+  HttpTargetOptions options = http_options(stub.url());
+  options.header_files = {{"Authorization", directory / "key"}};
+  HttpTarget target(options);
+  EXPECT_FALSE(target.contact().ok());
+  EXPECT_EQ(states(deliver(target, records(1))), std::set<std::string>{"file_unusable"});
+  write(directory / "key", "ApiKey a\n");
+  EXPECT_EQ(states(deliver(target, records(1))), std::set<std::string>{"credentials_refused"});
+  write(directory / "key", "ApiKey b \n");
+  EXPECT_EQ(deliver(target, records(1)).kinds(), Kinds{OutcomeKind::delivered});
+}
+
+// To the client, a relay with a deep buffer is a peer that accepts all bytes at once and responds much later.
+TEST(HttpTarget, DeepBuffer_AllowsForTheBytesOfAllRequests) {
+  HttpStub stub([](const StubRequest&) { return StubAnswer{204, {}, "", 9s}; });
+  HttpTargetOptions options = http_options(stub.url());
+  options.client.deadline = 1s;
+  HttpTarget target(options);
+  const Delivered delivered = deliver(target, {made_record(1, std::string(150'000, 'x')), made_record(2, "behind it")});
+  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 2u);
+  EXPECT_EQ(stub.requests(), 2);
+}
+
+TEST(HttpTarget, DeepBufferSlowerThanAssumed_GetsMoreTimeWithEachAttempt) {
+  HttpStub stub([](const StubRequest&) { return StubAnswer{204, {}, "", 3s}; });
+  HttpTargetOptions options = http_options(stub.url());
+  options.client.deadline = 500ms;
+  HttpTarget target(options);
+  const DueRecord record = made_record(1, std::string(kSlowestLink, 'x'));
+  EXPECT_TRUE(eventually([&] { return deliver(target, {record}).count(OutcomeKind::delivered) == 1; }));
+}
+
+TEST(HttpTarget, UploadThatMakesProgress_DoesNotTimeOut) {
+  HttpStub stub;
+  TcpRelay link(stub.port());
+  link.slow_down(200'000);
+  HttpTargetOptions options = http_options("http://127.0.0.1:" + std::to_string(link.port()) + "/in");
+  options.client.deadline = 3s;
+  options.client.slowest_link = 1u << 30;
+  HttpTarget target(options);
+  EXPECT_EQ(deliver(target, {made_record(1, std::string(1'000'000, 'x'))}).kinds(), Kinds{OutcomeKind::delivered});
 }
 
 }  // namespace

@@ -194,5 +194,17 @@ TEST_F(HttpTls, ABlackHoleInTheMiddle_EndsWithTheDeadline_AndItsConnectionIsNotU
   }
 }
 
+TEST_F(HttpTls, Contact_ChecksTheCertificate_AndDeliveryWorksAfterwards) {
+  const NginxServer nginx(server());
+  HttpTargetOptions with = options(nginx.url("localhost"));
+  HttpTarget trusting(with);
+  EXPECT_TRUE(trusting.contact().ok());
+  EXPECT_EQ(what(trusting), "");
+  with.client.tls_ca.clear();
+  const auto refused = HttpTarget(with).contact();
+  ASSERT_FALSE(refused.ok());
+  EXPECT_TRUE(refused.error().text.starts_with("certificate_refused")) << refused.error().text;
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -67,7 +67,7 @@ const std::vector<Row> kTable = {
     {414, OutcomeKind::hold_lane, "unknown_status"},
     {418, OutcomeKind::hold_lane, "unknown_status"},
     {421, OutcomeKind::hold_lane, "unknown_status"},
-    {431, OutcomeKind::hold_lane, "unknown_status"},
+    {431, OutcomeKind::rejected, "oversize"},
     {451, OutcomeKind::hold_lane, "unknown_status"},
     {499, OutcomeKind::hold_lane, "unknown_status"},
     {600, OutcomeKind::hold_lane, "unknown_status"},

@@ -542,5 +542,93 @@ TEST_F(S3SwiftTest, ADamagedUpload_IsRefused) {
   EXPECT_STREQ(outcome_of_s3_refusal(*response).state, "upload_damaged");
 }
 
+TEST_F(S3TargetTest, Checksum_IsSentToAStoreThatAcceptsIt) {
+  store.first_ask([](const StubRequest& request) {
+    EXPECT_EQ(request.headers.contains("x-amz-checksum-crc32c"), request.method == "PUT");
+    return std::nullopt;
+  });
+  S3Target target(options());
+  EXPECT_EQ(deliver(target, records(3)).count(OutcomeKind::delivered), 3u);
+}
+
+TEST_F(S3TargetTest, RefusedChecksum_IsLeftOutFromThenOn) {
+  for (const StubAnswer& refusal : {S3Stub::refusal(400, "InvalidArgument"), S3Stub::refusal(501, "NotImplemented")}) {
+    for (const Condition condition : {Condition::kept, Condition::not_implemented}) {
+      std::atomic<int> refusals = 0;
+      S3Stub strict;
+      strict.behave([&](S3Stub::Manners& manners) { manners.condition = condition; });
+      strict.first_ask([&](const StubRequest& request) -> std::optional<StubAnswer> {
+        if (!request.headers.contains("x-amz-checksum-crc32c")) return std::nullopt;
+        ++refusals;
+        return refusal;
+      });
+      S3TargetOptions with = s3_options(strict.url(), credentials);
+      if (condition != Condition::kept) with.conditional = S3Conditional::if_supported;
+      S3Target target(with);
+      EXPECT_EQ(deliver(target, records(1)).count(OutcomeKind::delivered), 1u);
+      EXPECT_EQ(deliver(target, records(20)).count(OutcomeKind::delivered), 19u);
+      EXPECT_EQ(refusals, condition == Condition::kept ? 1 : 2);
+    }
+  }
+}
+
+TEST_F(S3TargetTest, Unexplained501ForASetting_IsNotBlamedOnTheCondition) {
+  store.first_ask([](const StubRequest& request) -> std::optional<StubAnswer> {
+    if (!request.headers.contains("x-amz-server-side-encryption")) return std::nullopt;
+    return S3Stub::refusal(501, "NotImplemented");
+  });
+  for (const S3Conditional conditional : {S3Conditional::required, S3Conditional::if_supported}) {
+    S3TargetOptions with = options();
+    with.conditional = conditional;
+    with.headers = {{"x-amz-server-side-encryption", "AES256"}};
+    S3Target target(with);
+    EXPECT_EQ(states(deliver(target, records(5))), Codes{"setting_refused"});
+  }
+  EXPECT_TRUE(store.objects().empty()) << "nothing is stored unencrypted";
+}
+
+TEST_F(S3TargetTest, UnknownError_ShowsStatusAndCode) {
+  answer_all(S3Stub::refusal(400, "WhoKnows"), "PUT");
+  S3Target target(options());
+  EXPECT_TRUE(deliver(target, records(1)).outcomes[0].value().detail.starts_with("HTTP 400 WhoKnows, "));
+}
+
+TEST_F(S3TargetTest, RetryAfterForTheOnlyRecord_HoldsTheTarget) {
+  answer_all({429, {{"Retry-After", "30"}}, ""});
+  S3Target target(options());
+  const Outcome outcome = deliver(target, records(1)).outcomes[0].value();
+  EXPECT_EQ(outcome.kind, OutcomeKind::hold_target);
+  EXPECT_EQ(outcome.retry_after, 30s);
+}
+
+TEST_F(S3TargetTest, Contact_ConnectsWithoutARequest) {
+  S3Target target(options());
+  EXPECT_TRUE(target.contact().ok());
+  store.stub().stop();
+  EXPECT_FALSE(target.contact().ok());
+  EXPECT_EQ(store.stub().requests(), 0);
+}
+
+TEST_F(S3TargetTest, LifecycleRule_IsReported_AndHoldsRecordsThatExpireOnArrival) {
+  const auto expire_on = [&](const std::string& day) {
+    answer_all({200,
+                {{"ETag", "\"1\""}, {"x-amz-expiration", "expiry-date=\"" + day + " 00:00:00 GMT\", rule-id=\"a\""}},
+                ""});
+  };
+  S3TargetOptions with = options();
+  with.on_existing = S3OnExisting::replace;
+  S3Target target(with), allowed(with);
+  allowed.retention().allow_discard(true);
+  expire_on("Wed, 01 Jan 2020");
+  EXPECT_EQ(states(deliver(target, records(3))), Codes{"already_expired"});
+  EXPECT_EQ(deliver(allowed, records(3)).count(OutcomeKind::delivered), 3u);
+  expire_on("Fri, 01 Jan 2100");
+  EXPECT_EQ(deliver(target, records(3)).count(OutcomeKind::delivered), 3u);
+  EXPECT_EQ(target.retention().findings().at(0).risk, Risk::note);
+  well();
+  deliver(target, records(1));
+  EXPECT_TRUE(target.retention().findings().empty());
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -386,6 +386,20 @@ TEST(Window, Retry_IsNotBeforeWhatTheTargetAskedFor) {
   EXPECT_EQ(model.round(deliver), (Sequences{1}));
 }
 
+TEST(Window, LongestRetryAfter_HoldsTheTarget_EvenIfTheCallFails) {
+  WindowModel model;
+  for (int n = 0; n < 3; ++n) model.put("a");
+  int reports = 0;
+  model.round(
+      [&](const auto&) {
+        Outcome hold = hold_target("throttled");
+        hold.retry_after = minutes(++reports == 2 ? 30 : 1);
+        return hold;
+      },
+      kBroken);
+  EXPECT_GE(model.window.next(), model.now + minutes(30));
+}
+
 TEST(Window, Retry_TheOperatorCutsEveryWaitShort) {
   WindowModel model;
   model.put("a");

@@ -106,7 +106,9 @@ std::optional<StubAnswer> S3Stub::refuse(const StubRequest& request) const {
 StubAnswer S3Stub::put(const StubRequest& request, const std::string& key) {
   if (request.header("x-amz-content-sha256") != to_hex(sha256(as_bytes(request.body))))
     return refusal(400, "XAmzContentSHA256Mismatch");
-  if (request.header("x-amz-checksum-crc32c") != checksum(request.body)) return refusal(400, "BadDigest");
+  if (request.headers.contains("x-amz-checksum-crc32c") &&
+      request.header("x-amz-checksum-crc32c") != checksum(request.body))
+    return refusal(400, "BadDigest");
   const bool conditional = request.header("if-none-match") == "*";
   if (conditional && manners_.condition == Condition::not_implemented) return refusal(501, "NotImplemented");
   if (conditional && manners_.condition == Condition::kept && objects_.contains(key))
