@@ -129,6 +129,7 @@ CertifiedTarget certified(const S3TargetConfig& config, const std::string& name,
     return std::make_unique<S3Target>(std::move(led));
   };
   target.readback = make_s3_readback(options);
+  target.stores_by_key = true;
   target.conditions = [options](const DueRecord& record) { return ask_s3_conditions(options, record); };
   target.deadline = options.client.connect_limit + options.client.deadline + kSlack;
   return target;
@@ -153,6 +154,7 @@ CertifiedTarget certified(const SqlTargetConfig& config, const std::string& name
   if (table && has(options.tables[*table], ColumnSource::payload_text))
     target.provocations.push_back(
         {"unencodable", make_no_text, OutcomeKind::rejected, "a record that is no text is refused before it is sent"});
+  target.stores_by_key = table && options.tables[*table].mode != SqlMode::append;
   const SqlServer& server = options.server;
   const bool is_socket = server.host.starts_with('/');
   // A certificate that MariaDB's library compares with the name of the proxy says nothing of the server.
@@ -175,8 +177,15 @@ CertifiedTarget certified(const SqlTargetConfig& config, const std::string& name
 }  // namespace
 
 CertifiedTarget make_certified_target(const TargetConfig& config, const std::string& site, const std::string& subject) {
-  return std::visit([&](const auto& settings) { return certified(settings, config.name, site, subject); },
-                    config.settings);
+  CertifiedTarget certified_target = std::visit(
+      [&](const auto& settings) { return certified(settings, config.name, site, subject); }, config.settings);
+  certified_target.make = [make = std::move(certified_target.make),
+                           allow = config.allow_discard](const std::string& connect_to) {
+    auto target = make(connect_to);
+    target->retention().allow_discard(allow);
+    return target;
+  };
+  return certified_target;
 }
 
 }  // namespace holdfast

@@ -13,7 +13,10 @@
 #include "appliance/interruptible.h"
 #include "appliance/quantity.h"
 #include "appliance/report.h"
+#include "appliance/target_options.h"
 #include "crypto/secret.h"
+#include "forwarder/nats_connection.h"
+#include "forwarder/nats_messages.h"
 #include "spool/file_system.h"
 #include "spool/path.h"
 #include "spool/subject.h"
@@ -61,6 +64,35 @@ std::string without_wildcards(std::string_view pattern) {
   return subject;
 }
 
+Result<std::string> subject_of_stream(const SourceConfig& source) {
+  const NatsOptions options = nats_options(source.address, source.name);
+  const auto connection = NatsConnection::connect(options);
+  if (!connection.ok()) return connection.error();
+  const auto reply =
+      (*connection)->request(in_domain(stream_info_subject(source.stream), source.domain), "", options.connect_limit);
+  if (!reply.ok()) return reply.error();
+  const auto parsed = parse_stream_info(reply->payload);
+  const auto* info = std::get_if<StreamInfo>(&parsed);
+  if (info == nullptr || info->subjects.empty())
+    return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
+  return without_wildcards(info->subjects.front());
+}
+
+// Without routes and filters the target receives everything in the sources' streams, so their subjects will do.
+Result<std::string> choose_subject(const CertifyOptions& options, const Config& config) {
+  if (!options.subject.empty()) return options.subject;
+  if (auto subject = certification_subject(config, options.target)) return *std::move(subject);
+  std::string why = "no route or source names a subject that goes to the target";
+  if (config.routes.empty()) {
+    for (const SourceConfig& source : config.sources) {
+      auto subject = subject_of_stream(source);
+      if (subject.ok()) return subject;
+      why += fmt::format("; asking source {} failed ({})", source.name, subject.error().text);
+    }
+  }
+  return Error{ErrorKind::invalid, why + "; say one with --subject"};
+}
+
 const TargetConfig* find_target(const Config& config, const std::string& name) {
   const auto found = std::find_if(config.targets.begin(), config.targets.end(),
                                   [&](const auto& target) { return target.name == name; });
@@ -87,9 +119,8 @@ Result<CertificationOptions> read_options(const CertifyOptions& options, const C
   read.run = options.remove.empty() ? new_run() : options.remove;
   read.keep = options.keep;
   if (!is_run(read.run)) return invalid("--remove takes the run as it was printed, like 0f1e2d3c-...");
-  const auto subject =
-      options.subject.empty() ? certification_subject(config, options.target) : std::optional(options.subject);
-  if (!subject) return invalid("no route or source names a subject that goes to the target; say one with --subject");
+  const auto subject = choose_subject(options, config);
+  if (!subject.ok()) return subject.error();
   if (!valid_subject(*subject)) return invalid("--subject takes a subject without wildcards, like telemetry.certify");
   read.subject = *subject;
   const auto limit = parse_duration(options.timeout);

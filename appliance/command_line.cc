@@ -153,7 +153,7 @@ void CommandLine::add_certify() {
                      "proven (not reached, no time).");
   certify->add_option("file", common_.config, "The configuration file");
   certify->add_option("--target", certify_.target, "The target")->required();
-  certify->add_option("--subject", certify_.subject, "Of the records; else one that a route leads to it");
+  certify->add_option("--subject", certify_.subject, "Of the records; else one of a route or a source");
   certify->add_option("--payload", certify_.payload, "A file: what every record carries; else JSON");
   certify->add_option("--timeout", certify_.timeout, "What is not tried by then is unproven")->capture_default_str();
   certify->add_flag("--keep", certify_.keep, "Leave the records there");

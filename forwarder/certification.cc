@@ -12,6 +12,7 @@ namespace {
 constexpr std::size_t kRemovedAtOnce = 64;
 // More than a run makes: what an earlier one may have left is removed by its number.
 constexpr std::size_t kMostRecords = 256;
+constexpr auto kRemovalPause = std::chrono::milliseconds(250);  // before records that are still there are removed again
 
 class Certification {
  public:
@@ -34,6 +35,7 @@ class Certification {
       try_out({"in_the_end", check_in_the_end});
       try_out({"other_content", check_other_content});
     }
+    add_findings();
     remove();
     return end();
   }
@@ -80,7 +82,7 @@ class Certification {
     provocation.alter(altered);
     const TrialBatch batch{std::make_shared<const DueRecord>(std::move(altered))};
     const Attempt attempt = trial_.deliver(trial_.make_target(), batch);
-    if (!attempt.returned) return {Proof::failed, "a delivery did not return within its deadline"};
+    if (!attempt.returned) return judge_late();
     if (attempt.accepted(0)) return {Proof::failed, "it called a record delivered that cannot be"};
     if (!attempt.outcomes[0]) return {Proof::unproven, "it said nothing of the record"};
     if (attempt.outcomes[0]->kind != provocation.expected)
@@ -92,9 +94,30 @@ class Certification {
     if (!trial_.about().conditions || trial_.over()) return;
     begin("conditions");
     const auto conditions = trial_.about().conditions(*trial_.make_record("conditions"));
+    // Trying again does not help without the right to ask.
+    if (!conditions.ok() && std::ranges::count(trial_.findings(), Risk::unverified, &RetentionFinding::risk) > 0)
+      return add("conditions", {Proof::conditional, "not verified: " + conditions.error().text});
     if (!conditions.ok())
       return add("conditions", {Proof::unproven, "it could not be asked about itself: " + conditions.error().text});
     for (const Condition& condition : *conditions) add(condition.name, {Proof::conditional, condition.text});
+  }
+
+  void add_findings() {
+    std::vector<Property>& properties = report_.properties;
+    for (const RetentionFinding& finding : trial_.findings()) {
+      if (finding.risk == Risk::unverified) {
+        properties.front().reason += "; not verified: " + finding.text;
+        continue;
+      }
+      const Proof verdict = finding.risk == Risk::discards ? Proof::failed : Proof::conditional;
+      const auto same = std::ranges::find(properties, std::string_view(finding.code), &Property::name);
+      if (same == properties.end()) {
+        add(finding.code, {verdict, finding.text});
+        continue;
+      }
+      if (verdict == Proof::failed || same->verdict == Proof::passed) same->verdict = verdict;
+      if (same->reason.find(finding.text) == std::string::npos) same->reason += "; " + finding.text;
+    }
   }
 
   void remove() {
@@ -116,13 +139,23 @@ class Certification {
     for (std::size_t begun = 0; begun < made.size(); begun += kRemovedAtOnce) {
       const auto from = made.begin() + static_cast<std::ptrdiff_t>(begun);
       const TrialBatch part(from, from + static_cast<std::ptrdiff_t>(std::min(kRemovedAtOnce, made.size() - begun)));
-      HOLDFAST_TRY(trial_.remove(part));
-      const auto held = trial_.look(part);
-      if (!held.ok()) return held.error();
-      const bool gone = std::all_of(held->begin(), held->end(), [](const Held& one) { return one.copies == 0; });
-      if (!gone) return Error{ErrorKind::unavailable, "some are still there"};
+      HOLDFAST_TRY(remove_until_gone(part));
     }
+    if (std::string left = trial_.leftovers(); !left.empty()) return Error{ErrorKind::unavailable, std::move(left)};
     return {};
+  }
+
+  // A removal may take effect late, and so may a request whose connection was cut.
+  Result<void> remove_until_gone(const TrialBatch& batch) {
+    const Moment deadline = std::chrono::steady_clock::now() + options_.patience;
+    for (;; trial_.pause(kRemovalPause)) {
+      const bool last = trial_.over() || std::chrono::steady_clock::now() >= deadline;
+      HOLDFAST_TRY(trial_.remove(batch));
+      const auto held = trial_.look(batch);
+      if (!held.ok()) return held.error();
+      if (std::ranges::all_of(*held, [](const Held& one) { return one.copies == 0; })) return {};
+      if (last) return Error{ErrorKind::unavailable, "some are still there"};
+    }
   }
 
   Trial trial_;

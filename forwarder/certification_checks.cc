@@ -20,11 +20,21 @@ std::string also_recognised(std::size_t duplicates) {
   return duplicates == 0 ? "" : ", and it says that it had it";
 }
 
+// For a payload that is sent for the first time. An endpoint that expects another format is right to reject it.
+Judgement judge_new_payload(const Trial& trial, const Carried& carried) {
+  Judgement judged = judge_untaken(trial, carried);
+  if (carried.broke_promise || carried.unfit || !(carried.rejected || carried.unexplained)) return judged;
+  const char* hint = trial.options().payload
+                         ? "; check that it accepts the content of the --payload file"
+                         : "; if it expects other content than the test JSON, give a sample with --payload";
+  return {Proof::unproven, judged.reason + hint};
+}
+
 Judgement check_content(Trial& trial) {
   if (trial.options().payload) return {Proof::not_applicable, "the payload was given"};
   const TrialBatch batch{trial.make_record("content", 0, kText), trial.make_record("content", kFiller)};
   const Carried carried = trial.carry(trial.make_target(), batch);
-  if (!carried.all()) return judge_untaken(trial, carried);
+  if (!carried.all()) return judge_new_payload(trial, carried);
   return trial.judge(batch, "text of every kind and a payload of 60 kB arrive as they were sent");
 }
 
@@ -38,7 +48,7 @@ Judgement check_repeat(Trial& trial) {
     const Carried carried = trial.carry(by, batch);
     if (!carried.all()) return judge_untaken(trial, carried);
     duplicates += carried.duplicates;
-    judged = trial.judge(batch, "sent three times, by two processes, one copy" + also_recognised(duplicates));
+    judged = trial.judge(batch, "sent three times, by two clients, one copy" + also_recognised(duplicates));
     if (judged.verdict == Proof::failed) return judged;
   }
   return judged;
@@ -61,10 +71,10 @@ Judgement check_concurrent(Trial& trial) {
     all.push_back(batch.front());
     std::vector<std::unique_ptr<Delivering>> deliveries;
     for (const auto& target : targets) deliveries.push_back(std::make_unique<Delivering>(target, batch));
-    const Moment deadline = trial.give_up();
+    const Moment deadline = trial.give_up(batch);
     for (std::size_t n = 0; n < deliveries.size(); ++n) {
       const Attempt attempt = trial.finish(*deliveries[n], deadline);
-      if (!attempt.returned) return {Proof::failed, "a delivery did not return within its deadline"};
+      if (!attempt.returned) return judge_late();
       if (attempt.broke_promise) return {Proof::failed, "it did not report each record once"};
       if (attempt.rejected(0)) return {Proof::failed, "it rejects a record that it is given twice at once"};
       if (attempt.accepted(0)) continue;
@@ -97,7 +107,7 @@ Judgement check_order(Trial& trial) {
   for (int tries = 0; tries < kTriesInOrder && !trial.over(); ++tries) {
     const TrialBatch batch = trial.make_records("order", kInOrder);
     const Attempt attempt = trial.deliver(target, batch);
-    if (!attempt.returned) return {Proof::failed, "a delivery did not return within its deadline"};
+    if (!attempt.returned) return judge_late();
     if (attempt.count_accepted() < batch.size()) continue;
     const Judgement stored = trial.judge(batch, "");
     if (!trial.sees()) return {Proof::conditional, "what it stores cannot be seen, nor in which order"};
@@ -167,8 +177,10 @@ Judgement check_delivery(Trial& trial) {
     if (held.ok() && (*held)[0].copies + (*held)[1].copies > 0)
       return {Proof::unproven, "the read-back sees records that were never sent"};
   }
-  const Carried carried = trial.carry(trial.make_target(), sent);
-  if (!carried.all()) return judge_untaken(trial, carried);
+  const auto target = trial.make_target();
+  const Carried carried = trial.carry(target, sent);
+  trial.set_findings(target->retention().findings());
+  if (!carried.all()) return judge_new_payload(trial, carried);
   const Judgement judged = trial.judge(sent, "confirmed, and there, as it was sent");
   if (judged.verdict != Proof::passed) return judged;
   const auto held = trial.look(unsent);
@@ -185,6 +197,7 @@ Judgement check_other_content(Trial& trial) {
   if (!carried.all()) return judge_untaken(trial, carried);
   const Carried other = trial.carry(target, {with_other_content(*first.front())});
   if (other.hung || other.broke_promise) return judge_untaken(trial, other);
+  if (!other.all() && trial.over()) return {Proof::unproven, "there was no more time"};
   if (!other.all() && !other.rejected)
     return {Proof::conditional, "a second record with its key and another content would wait there: " + other.why};
   if (const auto held = trial.sees() ? trial.look(first) : std::vector<Held>(1); held.ok()) {

@@ -7,8 +7,10 @@ namespace holdfast {
 namespace {
 
 constexpr auto kResolveLimit = std::chrono::seconds(10);
-constexpr auto kBeyondDeadline = std::chrono::seconds(2);  // how much later than the deadline a slow answer comes
-constexpr std::uint64_t kMostAnswers = 24;                 // of one delivery, its connect included
+constexpr auto kBeyondAnyDeadline = std::chrono::hours(24);  // a slow answer is held until the target has given up
+constexpr std::size_t kMaxCutRecords = 160;                  // --remove must find all records of a run by number
+constexpr int kPatientCuts = 4;                              // of the last answer, each with more time for the upstream
+constexpr std::uint64_t kExtraAnswers = 2;  // an answer that arrives in pieces can be counted more than once
 constexpr int kTriesAtPoint = 3;  // a delivery can fail before the point where it was to be cut
 
 // A target that reaches its upstream through a proxy; or why there is none.
@@ -68,35 +70,62 @@ struct Cuts {
   TrialBatch batch;
   std::uint64_t points = 0;
   std::uint64_t stored = 0;  // the upstream had the record then, though nobody was told
-  int failures = 0;          // in a row, before there was anything to cut
-  bool done = false;         // a delivery was whole: there is no answer so late
+  bool was_cut = false;      // the latest delivery
+  bool confirmed = false;    // likewise
 };
 
-// At the next answer since the target was made.
-std::optional<Judgement> cut_next(Trial& trial, const Led& led, Cuts& cuts) {
+// Delivers a new record with a new target, cuts before the given answer, and sends the record again. With `extra` time
+// the connection stays open that much longer, and the record is waited for before it is sent again.
+std::optional<Judgement> cut_at(Trial& trial, const Led& led, Cuts& cuts, std::uint64_t answer,
+                                Nanoseconds extra = {}) {
+  if (trial.over()) return Judgement{Proof::unproven, "there was no more time"};
+  if (cuts.batch.size() == kMaxCutRecords)
+    return Judgement{Proof::unproven, "a delivery has too many answers to cut before each"};
   const auto target = led.make_target(trial);
   const TrialBatch batch = trial.make_records("lost_answer", 1);
   cuts.batch.push_back(batch.front());
   const std::uint64_t before = led.proxy->counts().cut;
-  led.proxy->set({FaultKind::cut, cuts.points + 1, {}});
+  led.proxy->set({FaultKind::cut, answer, extra});
   const Attempt attempt = trial.deliver(target, batch);
   const bool was_cut = led.proxy->counts().cut > before;
   led.proxy->set({});
   if (trial.options().stop.stop_requested()) return stopped();
+  if (!attempt.returned && !was_cut) return judge_late();
   if (!attempt.returned) return Judgement{Proof::failed, "a delivery whose connection was cut did not return"};
   if (attempt.broke_promise) return Judgement{Proof::failed, "it did not report each record once"};
   if (attempt.rejected(0)) return Judgement{Proof::failed, "it takes a cut connection for a rejection of the record"};
-  cuts.points += was_cut ? 1 : 0;
-  cuts.done = !was_cut && attempt.accepted(0);
-  cuts.failures = was_cut || cuts.done ? 0 : cuts.failures + 1;
-  const bool unanswered = was_cut && !attempt.accepted(0);
-  if (unanswered && trial.sees()) {
-    const auto held = trial.look(batch);
-    if (held.ok() && held->front().copies > 0) ++cuts.stored;
-  }
+  cuts.was_cut = was_cut;
+  cuts.confirmed = attempt.accepted(0);
+  const bool unanswered = was_cut && !cuts.confirmed;
+  const Nanoseconds patience = extra > Nanoseconds(0) ? trial.options().patience : Nanoseconds(0);
+  const bool seen = unanswered && trial.sees() && trial.appears(batch, patience);
   const Carried carried = trial.carry(target, batch);
   if (!carried.all()) return judge_untaken(trial, carried);
-  if (unanswered && !trial.sees() && carried.duplicates > 0) ++cuts.stored;
+  // A duplicate shows that the first attempt was stored, even if that finished only after the read.
+  if (seen || (unanswered && carried.duplicates > 0)) ++cuts.stored;
+  return std::nullopt;
+}
+
+std::optional<Judgement> cut_each_answer(Trial& trial, const Led& led, Cuts& cuts) {
+  for (int failures = 0; failures < kTriesAtPoint;) {
+    if (auto bad = cut_at(trial, led, cuts, cuts.points + 1)) return bad;
+    if (!cuts.was_cut && cuts.confirmed) return std::nullopt;
+    cuts.points += cuts.was_cut ? 1 : 0;
+    failures = cuts.was_cut ? 0 : failures + 1;
+  }
+  return Judgement{Proof::unproven, "a delivery came to nothing again and again, though nothing was cut"};
+}
+
+// Counting upwards can miss the moment between storing and confirming: the upstream may still be committing, and the
+// number of answers varies. Counting downwards, the first cut that prevents the confirmation is at that moment.
+std::optional<Judgement> cut_last_answer(Trial& trial, const Led& led, Cuts& cuts) {
+  for (int round = 1; round <= kPatientCuts && cuts.stored == 0; ++round) {
+    const Nanoseconds extra = trial.options().patience * round / kPatientCuts;
+    for (std::uint64_t answer = cuts.points + kExtraAnswers; answer > 0; --answer) {
+      if (auto bad = cut_at(trial, led, cuts, answer, extra)) return bad;
+      if (cuts.was_cut && !cuts.confirmed) break;
+    }
+  }
   return std::nullopt;
 }
 
@@ -104,13 +133,11 @@ Judgement check_lost_answer(Trial& trial) {
   const Led led = lead(trial);
   if (!led.proxy) return led.without;
   Cuts cuts;
-  while (!cuts.done && cuts.points < kMostAnswers) {
-    if (trial.over()) return {Proof::unproven, "there was no more time"};
-    if (auto bad = cut_next(trial, led, cuts)) return *std::move(bad);
-    if (cuts.failures == kTriesAtPoint)
-      return {Proof::unproven, "a delivery came to nothing again and again, though nothing was cut"};
-  }
+  if (auto bad = cut_each_answer(trial, led, cuts)) return *std::move(bad);
   if (cuts.points == 0) return {Proof::conditional, "nothing that it answers could be withheld"};
+  if (cuts.stored == 0 && trial.judge(cuts.batch, "").verdict == Proof::passed) {
+    if (auto bad = cut_last_answer(trial, led, cuts)) return *std::move(bad);
+  }
   const Judgement judged =
       trial.judge(cuts.batch, fmt::format("cut before each of {} answers and sent again: one copy each; {} stored it "
                                           "with the answer lost",
@@ -129,7 +156,7 @@ Judgement check_slow_answer(Trial& trial) {
   const auto target = led.make_target(trial);
   const Carried warm = trial.carry(target, trial.make_records("slow_answer", 1));
   if (!warm.all()) return judge_untaken(trial, warm);
-  const Fault slow{FaultKind::delay, 1, trial.about().deadline + kBeyondDeadline};
+  const Fault slow{FaultKind::delay, 1, kBeyondAnyDeadline};
   return withstand(trial, led, target, slow, "slow_answer",
                    "an answer beyond the deadline confirms nothing; sent again, one copy");
 }

@@ -169,7 +169,7 @@ bool FaultLink::step(FaultState& state, Moment now) {
   if (!read(server_, down_, now + late, answered)) return false;
   if (answered && late > Nanoseconds(0)) held_under_ = state.generation;
   if (answered && !std::exchange(speaking_, true) && withholds(state)) {
-    cut_at_ = now + FaultProxy::kWithheld;
+    cut_at_ = now + FaultProxy::kWithheld + state.fault.delay;
     held_under_ = state.generation;
     return withhold(state, now);
   }

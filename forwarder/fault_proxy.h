@@ -34,7 +34,7 @@ enum class FaultKind : std::uint8_t {
 struct Fault {
   FaultKind kind = FaultKind::none;
   std::uint64_t answer = 1;  // cut
-  Nanoseconds delay{0};      // delay
+  Nanoseconds delay{0};      // delay; cut: added to kWithheld
 };
 
 struct FaultCounts {

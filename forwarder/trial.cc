@@ -7,6 +7,7 @@
 
 #include "forwarder/certification_mark.h"
 #include "forwarder/code.h"
+#include "forwarder/slowest_link.h"
 #include "spool/identity.h"
 
 namespace holdfast {
@@ -47,10 +48,21 @@ std::string why_not(const Attempt& attempt) {
     if (is_accepted(outcome) || !outcome) continue;
     if (outcome->kind == OutcomeKind::rejected)
       return fmt::format("it rejects a record ({})", reason_text(outcome->reason));
-    return fmt::format("{} ({})", code_text(outcome->state), outcome->state);
+    return fmt::format("{} ({})", outcome->detail.empty() ? code_text(outcome->state) : outcome->detail,
+                       outcome->state);
   }
   if (attempt.result.ok()) return "it said nothing of some records";
   return fmt::format("{} ({})", code_text(code_of(attempt.result.error())), code_of(attempt.result.error()));
+}
+
+bool would_discard(Target& target, std::string_view code) {
+  return std::ranges::any_of(target.retention().findings(), [&](const RetentionFinding& finding) {
+    return finding.risk == Risk::discards && finding.code == code;
+  });
+}
+
+bool is_unexplained(std::string_view code) {
+  return code == "server_error" || code == "unexpected_answer" || code.starts_with("unknown_");
 }
 
 Error no_answer() {
@@ -158,27 +170,37 @@ TrialBatch Trial::make_records(std::string_view check, std::size_t count) {
   return batch;
 }
 
-Moment Trial::give_up() const {
-  return steady_clock::now() + target_.deadline + kGrace;
+// Twice what the target allows itself, so that a busy machine is not mistaken for a target that hangs.
+Moment Trial::give_up(const TrialBatch& batch) const {
+  std::size_t bytes = 0;
+  for (const TrialRecord& record : batch) bytes += record->bytes;
+  return steady_clock::now() + 2 * (target_.deadline + time_on_slowest_link(bytes)) + kGrace;
 }
 
 Attempt Trial::finish(Delivering& delivering, Moment deadline) {
   Attempt attempt = delivering.finish(deadline, options_.stop);
   for (std::size_t place = 0; place < delivering.batch().size(); ++place) {
-    if (attempt.accepted(place)) confirmed_.insert(delivering.batch()[place]);
+    if (!attempt.accepted(place)) continue;
+    const TrialRecord& record = delivering.batch()[place];
+    confirmed_.insert(record);
+    if (attempt.outcomes[place]->kind == OutcomeKind::duplicate) {
+      repeat_recognised_ = true;
+    } else if (!confirmed_as_new_.insert(record).second) {
+      repeat_taken_as_new_ = true;
+    }
   }
   return attempt;
 }
 
 Attempt Trial::deliver(const std::shared_ptr<Target>& target, const TrialBatch& batch) {
   Delivering delivering(target, batch);
-  return finish(delivering, give_up());
+  return finish(delivering, give_up(batch));
 }
 
 Carried Trial::carry(const std::shared_ptr<Target>& target, const TrialBatch& batch) {
   Carried carried;
   carried.accepted.resize(batch.size());
-  const Moment patience = steady_clock::now() + options_.patience;
+  std::optional<Moment> patience;  // counts from the first failure, however long that took
   Nanoseconds wait = kFirstPause;
   while (!carried.all()) {
     TrialBatch left;
@@ -194,17 +216,22 @@ Carried Trial::carry(const std::shared_ptr<Target>& target, const TrialBatch& ba
       if (attempt.accepted(i)) carried.accepted[places[i]] = true;
       if (attempt.accepted(i) && attempt.outcomes[i]->kind == OutcomeKind::duplicate) ++carried.duplicates;
       if (attempt.rejected(i)) carried.rejected = true;
-      if (attempt.outcomes[i] && is_unfit(attempt.outcomes[i]->state)) carried.unfit = true;
-      if (attempt.outcomes[i]) asked = std::max(asked, attempt.outcomes[i]->retry_after);
+      if (!attempt.outcomes[i] || attempt.accepted(i)) continue;
+      const Outcome& outcome = *attempt.outcomes[i];
+      carried.unfit |= is_unfit(outcome.state) || would_discard(*target, outcome.state);
+      carried.unexplained |= is_unexplained(outcome.state);
+      asked = std::max(asked, outcome.retry_after);
     }
     carried.hung = !attempt.returned;
     carried.broke_promise = attempt.broke_promise;
     if (carried.all()) return carried;
     carried.why = why_not(attempt);
-    const Nanoseconds left_of_it = patience - steady_clock::now();
+    if (!patience) patience = steady_clock::now() + options_.patience;
+    const Nanoseconds left_of_it = *patience - steady_clock::now();
     const bool decided = carried.broke_promise || carried.rejected || carried.unfit || carried.hung;
     if (decided || over() || left_of_it <= Nanoseconds(0)) return carried;
-    pause(std::min(std::max<Nanoseconds>(asked.value_or(wait), kFirstPause), left_of_it));
+    if (asked && steady_clock::now() + *asked >= end_) return carried;
+    pause(asked ? std::max<Nanoseconds>(*asked, kFirstPause) : std::min(wait, left_of_it));
     wait = std::min<Nanoseconds>(wait * 2, kLongestPause);
   }
   return carried;
@@ -236,27 +263,39 @@ Result<void> Trial::remove(const TrialBatch& batch) {
   return ask<void>([readback = readback_, batch] { return readback->remove(deliveries_of(batch)); });
 }
 
-// What was confirmed should be there at once; where it comes later, that is noted.
-Result<std::vector<Held>> Trial::look_until_there(const TrialBatch& batch) {
+// A record counts as missing only by a read that began after `patience`: a slow read shows an earlier state.
+Result<std::vector<Held>> Trial::look_until_there(const TrialBatch& batch, Nanoseconds patience, Nanoseconds& late) {
   const Moment began = steady_clock::now();
-  for (bool late = false;; late = true) {
+  for (Nanoseconds waited{0};; waited = steady_clock::now() - began) {
     auto held = look(batch);
     if (!held.ok()) return held;
     const bool there = std::all_of(held->begin(), held->end(), [](const Held& one) { return one.copies > 0; });
-    const Nanoseconds waited = steady_clock::now() - began;
-    if (there && late) seen_late_ = std::max(seen_late_, waited);
-    if (there || waited >= options_.patience || over()) return held;
+    if (there) late = std::max(late, waited);
+    if (there || waited >= patience || over()) return held;
     pause(kLook);
   }
 }
 
-Judgement Trial::judge(const TrialBatch& batch, const std::string& passed) {
-  if (!sees()) {
-    std::string reason = passed + ", by its own word: what it stores cannot be seen";
-    if (!target_.to_see.empty()) reason += "; " + target_.to_see;
-    return {Proof::conditional, std::move(reason)};
+bool Trial::appears(const TrialBatch& batch, Nanoseconds patience) {
+  Nanoseconds late{0};
+  const auto held = look_until_there(batch, patience, late);
+  return held.ok() && held->front().copies > 0;
+}
+
+Judgement Trial::judge_unseen() const {
+  std::string reason = "confirmed, but not verified: what it stores cannot be seen";
+  if (repeat_taken_as_new_ && !target_.stores_by_key) {
+    reason += "; it confirmed a repeat like a new record, so repeats are probably stored twice";
+  } else if (repeat_recognised_) {
+    reason += "; it reported repeats as duplicates";
   }
-  const auto held = look_until_there(batch);
+  if (!target_.to_see.empty()) reason += "; " + target_.to_see;
+  return {Proof::conditional, std::move(reason)};
+}
+
+Judgement Trial::judge(const TrialBatch& batch, const std::string& passed) {
+  if (!sees()) return judge_unseen();
+  const auto held = look_until_there(batch, options_.patience, seen_late_);
   if (!held.ok()) return {Proof::unproven, "what it holds could not be asked: " + held.error().text};
   for (const Held& one : *held) {
     if (one.copies == 0 && over()) return {Proof::unproven, "there was no more time to look for what it confirmed"};
@@ -279,8 +318,12 @@ void Trial::pause(Nanoseconds time) const {
   (void)never.wait_for(lock, options_.stop, left, [] { return false; });
 }
 
+Judgement judge_late() {
+  return {Proof::unproven, "a delivery did not return within its deadline"};
+}
+
 Judgement judge_untaken(const Trial& trial, const Carried& carried) {
-  if (carried.hung) return {Proof::failed, "a delivery did not return within its deadline"};
+  if (carried.hung) return judge_late();
   if (carried.broke_promise) return {Proof::failed, "it did not report each record once"};
   if (carried.rejected) return {Proof::failed, carried.why};
   if (carried.unfit) return {Proof::failed, "not safe as it is, so nothing is sent: " + carried.why};

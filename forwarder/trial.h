@@ -59,6 +59,7 @@ struct Carried {
   bool unfit = false;          // the upstream is not safe, the target says, so it sends nothing there
   bool hung = false;           // a delivery did not return
   bool broke_promise = false;
+  bool unexplained = false;  // the upstream responded with an error that may or may not be about the payload
   std::string why;   // why not all were accepted, in our words
   bool all() const;  // accepted, and nothing else is to be said
 };
@@ -77,7 +78,7 @@ class Trial {
 
   // --- Deliveries
   std::shared_ptr<Target> make_target(const std::string& connect_to = {}) const { return target_.make(connect_to); }
-  Moment give_up() const;  // when a delivery that begins now is late
+  Moment give_up(const TrialBatch& batch) const;  // when a delivery that begins now is late
   // One that was begun: what it confirmed is remembered.
   Attempt finish(Delivering& delivering, Moment deadline);
   Attempt deliver(const std::shared_ptr<Target>& target, const TrialBatch& batch);
@@ -86,13 +87,20 @@ class Trial {
   // Everything that was called delivered so far, each once.
   TrialBatch confirmed() const { return {confirmed_.begin(), confirmed_.end()}; }
 
+  // What the target reported during the first delivery. Later ones may have asked over a faulty connection.
+  void set_findings(std::vector<RetentionFinding> findings) { findings_ = std::move(findings); }
+  const std::vector<RetentionFinding>& findings() const { return findings_; }
+
   // --- What is there
   bool sees() const { return readback_ != nullptr; }
   void go_blind(const std::string& why);  // what it holds cannot be asked, for the whole of this trial
   Result<std::vector<Held>> look(const TrialBatch& batch);
+  // Whether the first record is there, or appears within `patience`.
+  bool appears(const TrialBatch& batch, Nanoseconds patience);
   // Of records that were confirmed: `passed` with that reason when each is there once, as sent.
   Judgement judge(const TrialBatch& batch, const std::string& passed);
   Result<void> remove(const TrialBatch& batch);
+  std::string leftovers() const { return readback_->leftovers(); }  // after a successful remove()
   Nanoseconds seen_late() const { return seen_late_; }  // the longest that a confirmed record could not be seen
 
   // --- Time
@@ -103,7 +111,9 @@ class Trial {
   // What the read-back answers; nothing once it was late, for then it may still be at it.
   template <typename Answer>
   Result<Answer> ask(std::function<Result<Answer>()> question);
-  Result<std::vector<Held>> look_until_there(const TrialBatch& batch);
+  // Raises `late` to the time for which records were missing before they appeared.
+  Result<std::vector<Held>> look_until_there(const TrialBatch& batch, Nanoseconds patience, Nanoseconds& late);
+  Judgement judge_unseen() const;
 
   CertifiedTarget target_;
   std::shared_ptr<Readback> readback_;  // shared with a question that hangs
@@ -112,8 +122,15 @@ class Trial {
   const Moment end_;
   TrialBatch made_;
   std::set<TrialRecord> confirmed_;
+  std::set<TrialRecord> confirmed_as_new_;
+  bool repeat_recognised_ = false;
+  bool repeat_taken_as_new_ = false;
+  std::vector<RetentionFinding> findings_;
   Nanoseconds seen_late_{0};
 };
+
+// A delivery without an injected fault was too slow. That says nothing about safety.
+Judgement judge_late();
 
 // Of what a carry did not bring about: failed, or unproven where it may come later.
 Judgement judge_untaken(const Trial& trial, const Carried& carried);

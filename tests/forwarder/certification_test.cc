@@ -114,7 +114,6 @@ std::vector<Case> unsafe_cases() {
   upstream("LastFirst", &U::last_first, {"order"});
   upstream("KnowsItsConnectionOnly", &U::per_connection,
            {"repeat", "concurrent", "lost_answer", "slow_answer", "in_the_end"});
-  upstream("RejectsEverything", &U::rejects_all, {"delivery"});
   target("BelievesSilence", &T::believes_silence, {"slow_answer"});
   target("TakesCutsForRefusals", &T::takes_cuts_for_refusals, {"lost_answer", "unreachable", "silence"});
   target("Hangs", &T::hangs, {"slow_answer", "silence"});
@@ -196,15 +195,14 @@ TEST(Certification, AnUpstreamWhereTheLastOfAKeyCounts_IsACondition) {
   EXPECT_EQ(upstream.copies(), 0u);
 }
 
-TEST(Certification, WhatIsNeverSeenWhenItsAnswerIsLost_IsACondition) {
+TEST(Certification, RecordThatAppearsAfterTheCut_CountsAsStored) {
   UpstreamManner manner;
   manner.shows_after = seconds(1);
   WireUpstream upstream(manner);
   CertificationOptions patient = options();
   patient.patience = seconds(10);
   const CertificationReport report = certify(about(upstream), patient);
-  EXPECT_EQ(property(report, "lost_answer").verdict, Proof::conditional) << report;
-  EXPECT_NE(property(report, "lost_answer").reason.find("never had the record"), std::string::npos) << report;
+  EXPECT_EQ(property(report, "lost_answer").verdict, Proof::passed) << report;
 }
 
 TEST(Certification, AnUpstreamThatIsNotThere_IsUnproven_AndNothingElseIsTried) {
@@ -661,6 +659,83 @@ TEST(Certification, AGivenPayload_IsSentAsItIs) {
   const CertificationReport report = certify(about(upstream), given);
   EXPECT_EQ(report.safety, Safety::safe) << report;
   EXPECT_EQ(property(report, "content").verdict, Proof::not_applicable);
+}
+
+// Reports findings, sends each window `round_trips` times, and never reports a duplicate.
+class WrappedTarget : public Target {
+ public:
+  WrappedTarget(std::unique_ptr<Target> inner, std::vector<RetentionFinding> findings, int round_trips)
+      : inner_(std::move(inner)), findings_(std::move(findings)), round_trips_(round_trips) {}
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    const auto hold = retention().verify("", system_clock(), [&] { return findings_; });
+    if (hold->has_value()) return AnsweringTarget(*hold).deliver(window, report);
+    for (int n = 1; n < round_trips_; ++n) HOLDFAST_TRY(inner_->deliver(window, [](std::size_t, const Outcome&) {}));
+    return inner_->deliver(window, [&](std::size_t index, const Outcome& outcome) {
+      report(index, outcome.kind == OutcomeKind::duplicate ? accepted() : outcome);
+    });
+  }
+  void interrupt() override { inner_->interrupt(); }
+
+ private:
+  const std::unique_ptr<Target> inner_;
+  const std::vector<RetentionFinding> findings_;
+  const int round_trips_;
+};
+
+CertifiedTarget wrapped(WireUpstream& upstream, const std::vector<RetentionFinding>& findings, int round_trips = 1) {
+  CertifiedTarget target = about(upstream, {.deadline = seconds(1)});
+  target.make = [=, make = target.make](const std::string& to) {
+    return std::make_unique<WrappedTarget>(make(to), findings, round_trips);
+  };
+  return target;
+}
+
+TEST(Certification, SlowCommitWithoutADuplicateReport_IsWaitedFor) {
+  WireUpstream upstream({.shows_after = milliseconds(600)});
+  CertificationOptions patient = options();
+  patient.patience = seconds(4);
+  const CertificationReport report = certify(wrapped(upstream, {}), patient);
+  EXPECT_EQ(property(report, "lost_answer").verdict, Proof::passed) << report;
+}
+
+TEST(Certification, ProtocolWithManyRoundTrips_IsCutAtEach) {
+  WireUpstream upstream;
+  const CertificationReport report = certify(wrapped(upstream, {}, 26), options());
+  EXPECT_EQ(property(report, "lost_answer").verdict, Proof::passed) << report;
+  EXPECT_NE(property(report, "lost_answer").reason.find("27 answers"), std::string::npos) << report;
+}
+
+TEST(Certification, DiscardingUpstream_Fails_AndTheSettingIsNamed) {
+  WireUpstream upstream;
+  const CertificationReport report = certify(wrapped(upstream, {{Risk::discards, "drops", "keep is off"}}), options());
+  EXPECT_EQ(with(report, Proof::failed), (std::set<std::string>{"delivery", "drops"})) << report;
+  EXPECT_NE(property(report, "delivery").reason.find("keep is off"), std::string::npos) << report;
+}
+
+TEST(Certification, WeakSettings_AreConditions_MergedByName) {
+  WireUpstream upstream;
+  CertifiedTarget target = wrapped(upstream, {{Risk::weak, "fsync", "fsync is off"}, {Risk::note, "replicas", "one"}});
+  target.conditions = [](const DueRecord&) { return std::vector<Condition>{{"replicas", "one"}}; };
+  target.local = true;
+  const CertificationReport report = certify(std::move(target), options());
+  EXPECT_EQ(with(report, Proof::conditional), (std::set<std::string>{"fsync", "replicas"})) << report;
+  EXPECT_EQ(std::ranges::count(report.properties, "replicas", &Property::name), 1);
+}
+
+TEST(Certification, UnverifiedRetention_IsStated_AndKeepsTheVerdict) {
+  WireUpstream upstream;
+  CertifiedTarget target = wrapped(upstream, {{Risk::unverified, "retention", "no permission"}});
+  target.local = true;
+  const CertificationReport report = certify(std::move(target), options());
+  EXPECT_EQ(report.safety, Safety::safe) << report;
+  EXPECT_TRUE(property(report, "delivery").reason.ends_with("not verified: no permission")) << report;
+}
+
+TEST(Certification, RejectedTestPayload_IsUnproven_WithAHint) {
+  WireUpstream upstream({.rejects_all = true});
+  const CertificationReport report = certify(about(upstream), options());
+  EXPECT_EQ(report.safety, Safety::unproven) << report;
+  EXPECT_NE(property(report, "delivery").reason.find("--payload"), std::string::npos) << report;
 }
 
 TEST(SafetyOf, TheWorstDecides) {
