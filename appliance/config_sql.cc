@@ -113,16 +113,24 @@ SqlColumn* find_column(SqlTable& table, std::string_view name) {
 
 void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs columns, types;
-  ConfigTable::Texts required;
+  ConfigTable::Texts required, rounded;
   in.pairs("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
   in.texts("required", required, column_rule, "names no column; leave it out");
+  in.texts("allow_rounding", rounded, column_rule, "names no column; leave it out");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
   for (const auto& [name, type] : types) {
     if (SqlColumn* column = find_column(table, name)) {
       column->type = type;
     } else {
       in.complain("types", '"' + name + "\" is none of the columns", "columns");
+    }
+  }
+  for (const std::string& name : rounded) {
+    if (SqlColumn* column = find_column(table, name)) {
+      column->allow_rounding = true;
+    } else {
+      in.complain("allow_rounding", '"' + name + "\" is none of the columns", "columns");
     }
   }
   for (const std::string& name : required) {

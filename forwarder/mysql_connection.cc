@@ -21,7 +21,7 @@ constexpr std::size_t kMostPrepared = 16;       // of a session: a table's state
 constexpr std::size_t kPacketMargin = 4096;     // of a packet that is not the statement's own
 constexpr std::size_t kLeastPacket = 1u << 20;  // of a server that does not tell
 constexpr auto kIdleInTransaction = std::chrono::seconds(60);
-constexpr unsigned long kPreparesBlocks = 100602;  // 10.6.2; MySQL's own versions are below, and it has no such blocks
+constexpr unsigned long kPreparesBlocks = 100602;  // MariaDB 10.6.2; Oracle MySQL has no such blocks in any version
 // Several INSERTs as one statement spare three answers, and cost the server a copy of every value as text: a
 // millisecond for a full batch.
 constexpr auto kFar = std::chrono::milliseconds(1);
@@ -56,14 +56,21 @@ class MysqlConnection : public SqlConnection {
       : connection_(std::move(connection)), watch_(::mysql_get_socket(connection_.get()), server) {}
 
   Result<SqlAnswer> run(const std::string& statement, std::span<const SqlValue> values) override {
-    const auto call = watch_.call();
+    const auto call = watch_.call(wire_bytes(statement, values));
     return values.empty() ? ask(statement) : ask(statement, values);
   }
   bool alive() override { return !lost_ && !watch_.ended(); }
   void abort() override { watch_.abort(); }
   std::size_t max_statement() const override { return max_packet_; }
   bool combines() const override {
-    return nearest_answer_ > kFar && ::mysql_get_server_version(connection_.get()) >= kPreparesBlocks;
+    return nearest_answer_ > kFar && ::mariadb_connection(connection_.get()) != 0 &&
+           ::mysql_get_server_version(connection_.get()) >= kPreparesBlocks;
+  }
+  bool read_only() const override { return read_only_; }
+  bool in_transaction() const override {
+    unsigned status = 0;
+    ::mariadb_get_infov(connection_.get(), MARIADB_CONNECTION_SERVER_STATUS, &status);
+    return (status & SERVER_STATUS_IN_TRANS) != 0;
   }
 
   // Of a session that begins.
@@ -93,12 +100,14 @@ class MysqlConnection : public SqlConnection {
   std::size_t max_packet_ = kLeastPacket;
   Nanoseconds nearest_answer_ = Nanoseconds::max();  // that one took, of those to begin()
   bool lost_ = false;
+  bool read_only_ = false;
 };
 
 Result<SqlAnswer> MysqlConnection::failed(unsigned number, const char* state, const char* words) {
   if (number == 0 || (number >= kFirstOwnError && number <= kLastOwnError)) {
     lost_ = true;
-    return Error{ErrorKind::unavailable, "the connection was lost"};
+    return Error{ErrorKind::unavailable,
+                 fmt::format("the connection was lost (error {} of the client library)", number)};
   }
   return SqlAnswer(refusal_of(number, state, words));
 }
@@ -145,7 +154,10 @@ Result<SqlAnswer> MysqlConnection::ask(const std::string& text, std::span<const 
   }
   if (::mysql_stmt_bind_param(statement, binds.data()) != 0) return failed(statement);
   if (::mysql_stmt_execute(statement) != 0) return failed(statement);
-  return ::mysql_stmt_field_count(statement) == 0 ? Result<SqlAnswer>(SqlAnswer(SqlRows())) : read_rows(statement);
+  if (::mysql_stmt_field_count(statement) != 0) return read_rows(statement);
+  SqlRows done;
+  done.affected = static_cast<std::size_t>(::mysql_stmt_affected_rows(statement));
+  return SqlAnswer(std::move(done));
 }
 
 // All of them, as text, each cell as long as the longest of its column.
@@ -179,47 +191,56 @@ Result<SqlAnswer> MysqlConnection::read_rows(MYSQL_STMT* statement) {
   return answer;
 }
 
-// Sources: MariaDB, "SQL_MODE", "Server System Variables". The last two are not in every server.
+// Sources: MariaDB, "SQL_MODE", "Server System Variables". Global defaults and init_connect can preset any of these,
+// including the character set that the login asked for.
 Result<void> MysqlConnection::begin(const SqlServer& server) {
   const auto limit = seconds_of(server.statement_limit);
   const std::string needed = fmt::format(
-      "SET SESSION sql_mode = 'STRICT_ALL_TABLES,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,"
-      "ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION', time_zone = '+00:00', autocommit = 1,"
-      " innodb_lock_wait_timeout = {}",
-      std::max<std::int64_t>(1, limit / 3));
+      "SET NAMES utf8mb4, SESSION sql_mode = 'STRICT_ALL_TABLES,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,"
+      "ERROR_FOR_DIVISION_BY_ZERO,NO_ENGINE_SUBSTITUTION,NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00', autocommit = 1,"
+      " completion_type = 'NO_CHAIN', unique_checks = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1,"
+      " sql_safe_updates = 0, innodb_lock_wait_timeout = {0}, lock_wait_timeout = {0}, net_read_timeout = {1}",
+      std::max<std::int64_t>(1, limit / 3), seconds_of(kIdleInTransaction));
+  // Oracle MySQL has neither.
+  const std::string optional = fmt::format("SET SESSION max_statement_time = {}, idle_transaction_timeout = {}", limit,
+                                           seconds_of(kIdleInTransaction));
   for (const std::string& set :
-       {needed, std::string("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"),
-        fmt::format("SET SESSION max_statement_time = {}", limit),
-        fmt::format("SET SESSION idle_transaction_timeout = {}", seconds_of(kIdleInTransaction))}) {
+       {needed, std::string("SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"), optional}) {
     constexpr int kUnknownVariable = 1193;
     const auto asked = std::chrono::steady_clock::now();
     const auto answer = run(set, {});
     if (!answer.ok()) return answer.error();
     nearest_answer_ = std::min<Nanoseconds>(nearest_answer_, std::chrono::steady_clock::now() - asked);
     const auto* refusal = std::get_if<SqlRefusal>(&*answer);
-    if (refusal != nullptr && refusal->number != kUnknownVariable) return session_error(SqlDialect::mysql, *refusal);
+    if (refusal != nullptr && (set != optional || refusal->number != kUnknownVariable))
+      return session_error(SqlDialect::mysql, *refusal);
   }
-  const auto answer = run("SELECT @@max_allowed_packet", {});
+  if (in_transaction()) HOLDFAST_TRY(run("COMMIT", {}));  // left open by init_connect
+  const auto answer = run("SELECT @@max_allowed_packet, @@read_only, DATABASE()", {});
   if (!answer.ok()) return answer.error();
   const auto* rows = std::get_if<SqlRows>(&*answer);
-  if (rows == nullptr || rows->rows.empty() || !rows->rows[0][0]) return {};
+  if (rows == nullptr || rows->rows.empty() || rows->rows[0].size() != 3 || !rows->rows[0][0]) return {};
+  read_only_ = rows->rows[0][1] != "0" && rows->rows[0][1] != "OFF";
+  if (rows->rows[0][2] != server.database) {
+    const auto call = watch_.call(0);
+    if (::mysql_select_db(connection_.get(), server.database.c_str()) != 0)
+      return session_error(SqlDialect::mysql, refusal_of(::mysql_errno(connection_.get()), "", ""));
+  }
   const auto told = parse_decimal<std::size_t>(*rows->rows[0][0]);
   if (told && *told > 2 * kPacketMargin) max_packet_ = *told - kPacketMargin;
   return {};
 }
 
-void set_options(MYSQL* connection, const SqlServer& server) {
+// The library gets no read or write timeout: it could not tell a slow link from a dead one, which SqlWatch does.
+void set_options(MYSQL* connection, const SqlServer& server, Nanoseconds time_left) {
   const bool tls = server.tls == SqlTls::verify_full;
   const auto set = [&](mysql_option option, const void* value) { ::mysql_options(connection, option, value); };
   // Half of the limit, so that a second address gets its turn.
-  const auto connect_seconds = static_cast<unsigned>(seconds_of(server.connect_limit / 2));
-  const auto call_seconds = static_cast<unsigned>(seconds_of(server.statement_limit * 3 / 2));
+  const auto connect_seconds = static_cast<unsigned>(seconds_of(std::min(time_left, server.connect_limit / 2)));
   const my_bool verify = tls ? 1 : 0;
   const unsigned local_files = 0;
   const unsigned protocol = is_socket_path(place_of(server).host) ? MYSQL_PROTOCOL_SOCKET : MYSQL_PROTOCOL_TCP;
   set(MYSQL_OPT_CONNECT_TIMEOUT, &connect_seconds);
-  set(MYSQL_OPT_READ_TIMEOUT, &call_seconds);
-  set(MYSQL_OPT_WRITE_TIMEOUT, &call_seconds);
   set(MYSQL_OPT_LOCAL_INFILE, &local_files);
   set(MYSQL_OPT_PROTOCOL, &protocol);
   set(MYSQL_SET_CHARSET_NAME, "utf8mb4");
@@ -239,21 +260,33 @@ Error why_not_connected(MYSQL* connection, const SqlServer& server) {
   return session_error(SqlDialect::mysql, refusal_of(number, "", ""));
 }
 
-Result<std::unique_ptr<SqlConnection>> connect(const SqlServer& server) {
-  const auto password = SqlPassword::read(server.password_file);
-  if (!password.ok()) return password.error();
+Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& host,
+                                                  const SqlPassword& password, Moment deadline) {
   Connection connection(::mysql_init(nullptr), &::mysql_close);
   if (!connection) return Error{ErrorKind::unavailable, "no memory for a connection"};
-  set_options(connection.get(), server);
+  set_options(connection.get(), server, deadline - std::chrono::steady_clock::now());
   const SqlPlace place = place_of(server);
   const bool by_path = is_socket_path(place.host);
-  const auto* made = ::mysql_real_connect(connection.get(), by_path ? nullptr : place.host.c_str(), server.user.c_str(),
-                                          password->c_str(), server.database.c_str(), by_path ? 0 : place.port,
+  const auto* made = ::mysql_real_connect(connection.get(), by_path ? nullptr : host.c_str(), server.user.c_str(),
+                                          password.c_str(), server.database.c_str(), by_path ? 0 : place.port,
                                           by_path ? place.host.c_str() : nullptr, 0);
   if (made == nullptr) return why_not_connected(connection.get(), server);
   auto session = std::make_unique<MysqlConnection>(std::move(connection), server);
   HOLDFAST_TRY(session->begin(server));
   return std::unique_ptr<SqlConnection>(std::move(session));
+}
+
+Result<std::unique_ptr<SqlConnection>> connect(const SqlServer& server) {
+  const Moment deadline = std::chrono::steady_clock::now() + server.connect_limit;
+  const auto password = SqlPassword::read(server.password_file);
+  if (!password.ok()) return password.error();
+  // The library checks the certificate against the host that it is given, so with TLS it has to pick the address.
+  if (server.tls != SqlTls::off) return connect_to(server, place_of(server).host, *password, deadline);
+  const auto all = addresses_of(server);
+  if (!all.ok()) return all.error();
+  return connect_to_writable(*all, deadline, [&](const std::string& address, Moment until) {
+    return connect_to(server, address, *password, until);
+  });
 }
 
 }  // namespace

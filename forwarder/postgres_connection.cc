@@ -5,13 +5,14 @@
 #include <poll.h>
 
 #include <cerrno>
-#include <cstring>
 #include <map>
 #include <utility>
 #include <vector>
 
+#include "crypto/plain_digest.h"
+#include "crypto/text.h"
 #include "forwarder/bounded_call.h"
-#include "forwarder/resolve.h"
+#include "forwarder/slowest_link.h"
 #include "forwarder/sql_refusal.h"
 #include "forwarder/sql_session.h"
 
@@ -37,12 +38,16 @@ SqlRefusal refusal_of(const PGresult* result) {
   refusal.column = field(result, PG_DIAG_COLUMN_NAME);
   refusal.constraint = field(result, PG_DIAG_CONSTRAINT_NAME);
   refusal.words = field(result, PG_DIAG_MESSAGE_PRIMARY).substr(0, kMostWords);
+  // Parameters are parsed as their column's type. Outside a function, only a column's default is narrowed from bigint.
+  const std::string source = field(result, PG_DIAG_SOURCE_FUNCTION);
+  refusal.generated_overflow = (source == "int84" || source == "int82") && field(result, PG_DIAG_CONTEXT).empty();
   return refusal;
 }
 
 SqlRows rows_of(const PGresult* result) {
   SqlRows rows;
   rows.tag = ::PQcmdStatus(const_cast<PGresult*>(result));
+  rows.affected = parse_decimal<std::size_t>(::PQcmdTuples(const_cast<PGresult*>(result))).value_or(0);
   const int columns = ::PQnfields(result);
   rows.rows.resize(static_cast<std::size_t>(::PQntuples(result)));
   for (int row = 0; row < ::PQntuples(result); ++row) {
@@ -59,21 +64,77 @@ SqlRows rows_of(const PGresult* result) {
   return rows;
 }
 
+// A query that applies the settings that a delivery depends on, to the session or to the current transaction only.
+// synchronous_commit is set even if it is sufficient, so that a reload cannot lower it. client_min_messages lets the
+// warning about an abandoned standby through. Sources: PostgreSQL, "Client Connection Defaults", "Write Ahead Log".
+std::string settings_query(Nanoseconds limit, Nanoseconds transfer, bool local, const std::string& more) {
+  return fmt::format(
+      "SELECT count(set_config(n,v,{})) FROM (VALUES ('statement_timeout','{}'),('lock_timeout','{}'),"
+      "('DateStyle','ISO,MDY'),('IntervalStyle','postgres'),('TimeZone','UTC'),('client_min_messages','warning'),"
+      "('synchronous_commit',coalesce(substring(current_setting('synchronous_commit'),'remote.*'),'on')),{}) s(n,v)",
+      local, milliseconds_of(limit + transfer), milliseconds_of(limit / 3), more);
+}
+
+// Another client of the pool may have left its search_path behind, so the user's default goes first. The session's
+// path follows, because the pooler itself may have set it. NULL resets a setting.
+constexpr const char* kPooledSearchPath = R"(('search_path',btrim(format('%2$s,%1$s',current_setting('search_path'),)"
+                                          R"(set_config('search_path',NULL,true)),',')))";
+
+// Values as libpq takes them.
+struct Parameters {
+  std::vector<const char*> texts;
+  std::vector<int> sizes, forms;
+
+  explicit Parameters(std::span<const SqlValue> values) {
+    for (const SqlValue& value : values) {
+      const ByteView view = value.view();
+      const bool null = value.form == SqlValue::Form::null;
+      texts.push_back(null ? nullptr : reinterpret_cast<const char*>(view.data()));
+      sizes.push_back(static_cast<int>(view.size()));
+      forms.push_back(value.form == SqlValue::Form::bytes ? 1 : 0);
+    }
+  }
+  int count() const { return static_cast<int>(texts.size()); }
+};
+
 using Connection = std::unique_ptr<PGconn, decltype(&::PQfinish)>;
 using Answer = std::unique_ptr<PGresult, decltype(&::PQclear)>;
 
 class PostgresConnection : public SqlConnection {
  public:
   PostgresConnection(Connection connection, const SqlServer& server)
-      : connection_(std::move(connection)), watch_(::PQsocket(connection_.get()), server) {
+      : connection_(std::move(connection)),
+        watch_(::PQsocket(connection_.get()), server),
+        limit_(server.statement_limit) {
     ::PQsetErrorVerbosity(connection_.get(), PQERRORS_DEFAULT);
     ::PQsetnonblocking(connection_.get(), 0);
     ::PQsetNoticeReceiver(connection_.get(), note, this);
   }
 
+  // A pooler announces a process ID of its own. The session is changed only if it belongs to this connection.
+  Result<void> begin() {
+    const std::string direct = fmt::format("pg_backend_pid() = {}", ::PQbackendPID(connection_.get()));
+    const auto answer = run(
+        fmt::format("{0} WHERE {1}; SELECT {1}, current_setting('transaction_read_only')",
+                    settings_query(limit_, Nanoseconds(0), false, "('default_transaction_isolation','read committed')"),
+                    direct),
+        {});
+    if (!answer.ok()) return answer.error();
+    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(SqlDialect::postgres, *refusal);
+    const auto& rows = std::get<SqlRows>(*answer).rows;
+    if (rows.size() != 1 || rows[0].size() != 2) return lost();
+    pooled_ = rows[0][0] != "t";
+    read_only_ = rows[0][1] == "on";
+    return {};
+  }
+
   Result<SqlAnswer> run(const std::string& statement, std::span<const SqlValue> values) override {
     doubtful_ = false;
-    const Answer answer = values.empty() ? ask(statement) : ask(statement, values);
+    const std::size_t bytes = wire_bytes(statement, values);
+    const auto call = watch_.call(bytes);
+    const Answer answer = values.empty() ? ask(statement)
+                          : pooled_      ? ask_pooled(statement, Parameters(values), bytes)
+                                         : ask(statement, Parameters(values));
     const ExecStatusType status = ::PQresultStatus(answer.get());
     if (!answer || ::PQstatus(connection_.get()) != CONNECTION_OK) return lost();
     if (status == PGRES_FATAL_ERROR) return SqlAnswer(refusal_of(answer.get()));
@@ -86,6 +147,8 @@ class PostgresConnection : public SqlConnection {
   void abort() override { watch_.abort(); }
   std::size_t max_statement() const override { return kMostMessage; }
   bool combines() const override { return true; }
+  bool read_only() const override { return read_only_; }
+  bool in_transaction() const override { return ::PQtransactionStatus(connection_.get()) != PQTRANS_IDLE; }
 
  private:
   // Without a receiver of ours the library writes them to standard error. A trigger may warn of anything; of a commit
@@ -96,29 +159,15 @@ class PostgresConnection : public SqlConnection {
       static_cast<PostgresConnection*>(self)->doubtful_ = true;
   }
 
-  Answer ask(const std::string& statement) {
-    const auto call = watch_.call();
-    return {::PQexec(connection_.get(), statement.c_str()), &::PQclear};
-  }
+  Answer ask(const std::string& statement) { return {::PQexec(connection_.get(), statement.c_str()), &::PQclear}; }
 
   // Prepared, and kept prepared: reading the text of a full batch costs the server as much as carrying it out.
-  Answer ask(const std::string& statement, std::span<const SqlValue> values) {
-    std::vector<const char*> texts;
-    std::vector<int> sizes, forms;
-    for (const SqlValue& value : values) {
-      const ByteView view = value.view();
-      const bool null = value.form == SqlValue::Form::null;
-      texts.push_back(null ? nullptr : reinterpret_cast<const char*>(view.data()));
-      sizes.push_back(static_cast<int>(view.size()));
-      forms.push_back(value.form == SqlValue::Form::bytes ? 1 : 0);
-    }
-    const int count = static_cast<int>(values.size());
+  Answer ask(const std::string& statement, const Parameters& values) {
     PGconn* const at = connection_.get();
-    const auto call = watch_.call();
     const bool known = prepared_.contains(statement);
     const bool sent = ::PQenterPipelineMode(at) == 1 && (known || prepare(statement)) &&
-                      ::PQsendQueryPrepared(at, prepared_.at(statement).c_str(), count, texts.data(), sizes.data(),
-                                            forms.data(), 0) == 1 &&
+                      ::PQsendQueryPrepared(at, prepared_.at(statement).c_str(), values.count(), values.texts.data(),
+                                            values.sizes.data(), values.forms.data(), 0) == 1 &&
                       ::PQpipelineSync(at) == 1;
     Answer answer = sent ? answer_before_sync(known ? 1 : 2) : nothing();
     // It may not be there, or no longer fit its table.
@@ -126,14 +175,35 @@ class PostgresConnection : public SqlConnection {
     return ::PQexitPipelineMode(at) == 1 ? std::move(answer) : nothing();
   }
 
+  // The next transaction may run in another session, so the statement is unnamed and the settings are local. All of it
+  // takes one round trip. The statement's timeout includes the transfer of its values here.
+  Answer ask_pooled(const std::string& statement, const Parameters& values, std::size_t bytes) {
+    PGconn* const at = connection_.get();
+    const bool nested = in_transaction();
+    const bool sent = ::PQenterPipelineMode(at) == 1 && (nested || send("BEGIN ISOLATION LEVEL read committed")) &&
+                      send(settings_query(limit_, time_on_slowest_link(bytes), true, kPooledSearchPath)) &&
+                      ::PQsendQueryParams(at, statement.c_str(), values.count(), nullptr, values.texts.data(),
+                                          values.sizes.data(), values.forms.data(), 0) == 1 &&
+                      (nested || send("COMMIT")) && ::PQpipelineSync(at) == 1;
+    Answer answer = sent ? answer_before_sync(1) : nothing();
+    if (!answer || ::PQexitPipelineMode(at) != 1) return nothing();
+    if (nested || !in_transaction()) return answer;
+    const bool refused = ::PQresultStatus(answer.get()) == PGRES_FATAL_ERROR;
+    return refused && ::PQresultStatus(ask("ROLLBACK").get()) == PGRES_COMMAND_OK ? std::move(answer) : nothing();
+  }
+
+  bool send(const std::string& statement) {
+    return ::PQsendQueryParams(connection_.get(), statement.c_str(), 0, nullptr, nullptr, nullptr, nullptr, 0) == 1;
+  }
+
   // The server's clock for a statement runs from its text to its answer, and again from when all values are there: so
   // there is a sync between the two, and a slow link costs no statement its time. Nobody waits for the answer to it.
   bool prepare(const std::string& statement) {
     PGconn* const at = connection_.get();
     if (prepared_.size() >= kMostPrepared) prepared_.clear();
-    const bool afresh =
-        !prepared_.empty() || ::PQsendQueryParams(at, "DEALLOCATE ALL", 0, nullptr, nullptr, nullptr, nullptr, 0) == 1;
-    const std::string name = "s" + std::to_string(prepared_.size());
+    const bool afresh = !prepared_.empty() || send("DEALLOCATE ALL");
+    // Named after its text: even in a session that is shared unnoticed, a name never means another statement.
+    const std::string name = to_hex(blake2b_256({as_bytes(statement)})).substr(0, 16);
     prepared_.emplace(statement, name);
     return afresh && ::PQsendPrepare(at, name.c_str(), statement.c_str(), 0, nullptr) == 1 && ::PQpipelineSync(at) == 1;
   }
@@ -149,7 +219,8 @@ class PostgresConnection : public SqlConnection {
       if (::PQresultStatus(next.get()) == PGRES_PIPELINE_SYNC) {
         --syncs;
       } else if (next && (!answer || ::PQresultStatus(answer.get()) != PGRES_FATAL_ERROR)) {
-        answer = std::move(next);
+        const bool is_commit = std::string_view(::PQcmdStatus(next.get())) == "COMMIT";  // see ask_pooled()
+        if (!is_commit) answer = std::move(next);
       }
     }
     return answer;
@@ -163,6 +234,9 @@ class PostgresConnection : public SqlConnection {
 
   Connection connection_;
   SqlWatch watch_;
+  const Nanoseconds limit_;
+  bool pooled_ = true;
+  bool read_only_ = false;
   std::map<std::string, std::string> prepared_;  // names by text; empty: none that counts
   bool doubtful_ = false;                        // what the last statement committed
   bool lost_ = false;
@@ -190,26 +264,6 @@ std::vector<std::pair<const char*, std::string>> parameters(const SqlServer& ser
       {"keepalives_interval", "10"},
       {"keepalives_count", "3"},
   };
-}
-
-// Where to: addresses of the host, or of connect_to; the name in `host` is what a certificate is compared with. One
-// empty one for a socket's path.
-Result<std::vector<std::string>> addresses(const SqlServer& server) {
-  constexpr std::size_t kMost = 8;
-  const SqlPlace place = place_of(server);
-  if (is_socket_path(place.host)) return std::vector<std::string>(1);
-  std::vector<Candidate> found;
-  NatsEndpoint endpoint;
-  endpoint.host = place.host;
-  endpoint.port = place.port;
-  resolve(endpoint, kMost, found);
-  if (found.empty()) return Error{ErrorKind::unavailable, "no address is known by the name"};
-  std::vector<std::string> literals;
-  for (const Candidate& candidate : found) {
-    const std::string& literal = candidate.literal;
-    literals.push_back(literal.starts_with('[') ? literal.substr(1, literal.size() - 2) : literal);
-  }
-  return literals;
 }
 
 Connection start(const SqlServer& server, const std::string& address, const SqlPassword& password) {
@@ -243,57 +297,46 @@ bool see_through(PGconn* connection, Moment deadline) {
   return wants == PGRES_POLLING_OK;
 }
 
-// The library tells no SQLSTATE of a connect, but puts it behind the severity when it is told to say nothing else.
+// The library tells no SQLSTATE of a connect, but puts it behind the severity when it is told to be verbose.
 Error why_not_connected(PGconn* connection, const SqlServer& server) {
   const std::string words = ::PQerrorMessage(connection);
   if (::PQconnectionNeedsPassword(connection) != 0)
     return {ErrorKind::unavailable, "credentials_refused: it wants a password"};
-  for (const char* state : {"28P01", "28000", "3D000", "42501", "53300", "57P03"}) {
-    if (words.find(std::string(":  ") + state) == std::string::npos) continue;
+  constexpr std::size_t kStateSize = 5;
+  for (std::size_t at = 0; (at = words.find(":  ", at)) != std::string::npos;) {
+    at += 3;
+    if (words.find_first_not_of("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ", at) != at + kStateSize) continue;
     SqlRefusal refusal;
-    refusal.state = std::strcmp(state, "42501") == 0 ? "28000" : state;  // may not CONNECT to the database
+    refusal.state = words.substr(at, kStateSize);
+    if (refusal.state == "42501") refusal.state = "28000";  // may not CONNECT to the database
+    // PgBouncer uses one SQLSTATE for all of its errors.
+    if (refusal.state == "08P01" && words.find("authentication failed") != std::string::npos) refusal.state = "28000";
+    if (refusal.state == "08P01" && words.find("no such database") != std::string::npos) refusal.state = "3D000";
     return session_error(SqlDialect::postgres, refusal);
   }
   return connect_error(server, words, "no connection to the server");
 }
 
-// Sources: PostgreSQL, "Client Connection Defaults", "Write Ahead Log".
-std::string settings(const SqlServer& server) {
-  return fmt::format(
-      "SET statement_timeout = {}; SET lock_timeout = {}; SET idle_in_transaction_session_timeout = {};"
-      "SET DateStyle = 'ISO'; SET TimeZone = 'UTC'; SET default_transaction_isolation = 'read committed';"
-      "SELECT pg_catalog.set_config('synchronous_commit', 'on', false)"
-      " WHERE pg_catalog.current_setting('synchronous_commit') IN ('off', 'local')",
-      milliseconds_of(server.statement_limit), milliseconds_of(server.statement_limit / 3),
-      milliseconds_of(kIdleInTransaction));
-}
-
-Result<std::unique_ptr<SqlConnection>> begin_session(Connection connection, const SqlServer& server) {
+Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& address,
+                                                  const SqlPassword& password, Moment deadline) {
+  Connection connection = start(server, address, password);
+  if (!connection) return Error{ErrorKind::unavailable, "no memory for a connection"};
+  ::PQsetErrorVerbosity(connection.get(), PQERRORS_VERBOSE);
+  if (!see_through(connection.get(), deadline)) return why_not_connected(connection.get(), server);
   auto session = std::make_unique<PostgresConnection>(std::move(connection), server);
-  const auto set = session->run(settings(server), {});
-  if (!set.ok()) return set.error();
-  if (const auto* refusal = std::get_if<SqlRefusal>(&*set)) return session_error(SqlDialect::postgres, *refusal);
+  HOLDFAST_TRY(session->begin());
   return std::unique_ptr<SqlConnection>(std::move(session));
 }
 
-// Address after address, each with an even share of the time that is left: one that is silent hides no other.
 Result<std::unique_ptr<SqlConnection>> connect(const SqlServer& server) {
   const Moment deadline = std::chrono::steady_clock::now() + server.connect_limit;
   const auto password = SqlPassword::read(server.password_file);
   if (!password.ok()) return password.error();
-  const auto all = addresses(server);
+  const auto all = addresses_of(server);
   if (!all.ok()) return all.error();
-  Error error{ErrorKind::unavailable, "no connection to the server"};
-  for (std::size_t i = 0; i < all->size(); ++i) {
-    Connection connection = start(server, (*all)[i], *password);
-    if (!connection) return Error{ErrorKind::unavailable, "no memory for a connection"};
-    ::PQsetErrorVerbosity(connection.get(), PQERRORS_SQLSTATE);
-    const Moment now = std::chrono::steady_clock::now();
-    const auto share = (deadline - now) / static_cast<std::int64_t>(all->size() - i);
-    if (see_through(connection.get(), now + share)) return begin_session(std::move(connection), server);
-    error = why_not_connected(connection.get(), server);
-  }
-  return error;
+  return connect_to_writable(*all, deadline, [&](const std::string& address, Moment until) {
+    return connect_to(server, address, *password, until);
+  });
 }
 
 }  // namespace

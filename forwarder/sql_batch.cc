@@ -8,6 +8,7 @@
 #include <set>
 #include <string_view>
 
+#include "crypto/text.h"
 #include "forwarder/slowest_link.h"
 #include "forwarder/sql_schema.h"
 #include "forwarder/sql_statement.h"
@@ -40,28 +41,43 @@ class Transaction {
         dialect_(batch.dialect),
         batch_(batch),
         table_(*batch.table),
-        inbox_(into_inbox(table_, batch.inbox_digest)),
+        layout_(*batch.layout),
+        inbox_(into_inbox(table_, layout_.inbox_digest)),
         rows_(batch.rows) {}
 
   Result<SqlCarried> run() {
     outcomes_.assign(rows_.size(), accepted());
     if (is_one_with_its_claims()) {
       const Result<void> done = claim_and_write();
-      if (done.ok()) return SqlCarried(std::move(outcomes_));
+      if (done.ok()) return committed(true);
       if (!refusal_) return done.error();
       HOLDFAST_TRY(roll_back());
       refusal_.reset();  // no verdict: behind a claim that was there no row would have been tried
     }
     const Result<void> done = is_one_statement() ? write() : carry();
-    if (done.ok()) return SqlCarried(std::move(outcomes_));
+    if (done.ok()) return committed(affected_ > 0);
+    if (discarded_) {
+      HOLDFAST_TRY(roll_back());
+      return SqlCarried(SqlMeaning{SqlBlame::one, with_detail(hold_lane("row_discarded"), "table " + table_.name)});
+    }
     if (!refusal_) return done.error();
-    SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_table(table_).columns);
+    SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_table(table_).columns, layout_.last_serial);
     if (meaning.blame == SqlBlame::session) return session_error(dialect_, *refusal_);
     HOLDFAST_TRY(roll_back());
     return SqlCarried(std::move(meaning));
   }
 
  private:
+  Result<SqlCarried> committed(bool wrote) {
+    if (connection_.in_transaction()) return not_known();
+    if (!wrote && batch_.guard == DuplicateGuard::replica_status) {
+      const auto acknowledged = replicas_acknowledge(connection_);
+      if (!acknowledged.ok()) return acknowledged.error();
+      if (!*acknowledged) outcomes_.assign(rows_.size(), retry("replica_behind"));
+    }
+    return SqlCarried(std::move(outcomes_));
+  }
+
   Result<void> carry() {
     HOLDFAST_TRY(ask(begin_statement(), {}));
     open_ = true;
@@ -83,10 +99,12 @@ class Transaction {
   static Error not_known() { return {ErrorKind::unavailable, "the outcome of the commit is not known"}; }
 
   bool is_one_with_its_claims() const {
+    if (layout_.count_rows) return false;
     if (!batch_.all_new || table_.mode != SqlMode::inbox || !connection_.combines()) return false;
     return fits_a_statement(inbox_.columns.size() + into_table(table_).columns.size());
   }
   bool is_one_statement() const {
+    if (layout_.count_rows) return false;
     if (table_.mode == SqlMode::inbox || !fits_a_statement(into_table(table_).columns.size())) return false;
     return table_.mode != SqlMode::upsert || turns().size() == 1;
   }
@@ -106,8 +124,7 @@ class Transaction {
     std::size_t bytes = 0;
     for (const SqlRow& row : rows_) bytes += row.bytes;
     const Nanoseconds way = time_on_slowest_link(bytes);
-    if (way == Nanoseconds(0)) return "BEGIN";
-    return fmt::format("BEGIN; SET LOCAL idle_in_transaction_session_timeout = {}",
+    return fmt::format("BEGIN ISOLATION LEVEL read committed; SET LOCAL idle_in_transaction_session_timeout = {}",
                        std::chrono::duration_cast<std::chrono::milliseconds>(kIdleInTransaction + way).count());
   }
 
@@ -141,9 +158,9 @@ class Transaction {
 
   // Only what was claimed now goes on to the effect. Another message may have had the effect already: its own is done.
   Result<void> claim_in_inbox(const Places& all) {
-    const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, batch_.inbox_digest);
+    const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
     if (!holdings.ok()) return holdings.error();
-    judge(*holdings, delivery_key, all, batch_.inbox_digest);
+    judge(*holdings, delivery_key, all, layout_.inbox_digest);
     Places fresh;
     for (const std::size_t place : all) {
       if (outcomes_[place].kind == OutcomeKind::delivered) fresh.push_back(place);
@@ -188,7 +205,7 @@ class Transaction {
   Result<void> upsert() {
     for (const Places& turn : turns()) {
       HOLDFAST_TRY(in_parts(turn, into_table(table_), [&](const Places& part) {
-        return ask(upsert_statement(dialect_, table_, part.size()), values_for_table(part));
+        return write_rows(upsert_statement(dialect_, table_, part.size(), layout_), part);
       }));
     }
     return {};
@@ -197,8 +214,38 @@ class Transaction {
   Result<void> insert(const Places& places) {
     const SqlInto into = into_table(table_);
     return in_parts(places, into, [&](const Places& part) {
-      return ask(insert_statement(dialect_, into, part.size()), values_for_table(part));
+      return write_rows(insert_statement(dialect_, into, part.size()), part);
     });
+  }
+
+  // Like ask(), for the data table. A trigger that routes a row elsewhere reports it as skipped, just like one that
+  // discards it; the difference is whether the transaction wrote to some other table. If only some rows were skipped,
+  // those writes cannot be attributed, and the caller finds out with smaller batches.
+  Result<void> write_rows(const std::string& statement, const Places& part) {
+    if (!layout_.count_rows) return ask(statement, values_for_table(part));
+    const auto before = rows_written_anywhere();
+    if (!before.ok()) return before.error();
+    HOLDFAST_TRY(ask(statement, values_for_table(part)));
+    if (rows_back_.affected >= part.size()) return {};
+    SqlRows answer = std::move(rows_back_);
+    std::size_t stored = answer.affected;
+    if (table_.effect_key) {
+      Holdings unused;
+      HOLDFAST_TRY(look(into_table(table_), table_.effect_column, effect_key, part, false, unused));
+      stored = std::max(stored, rows_back_.rows.size());
+    }
+    const auto after = rows_written_anywhere();
+    if (!after.ok()) return after.error();
+    const bool routed = stored == 0 && (part.size() == 1 ? *after > *before : *after == *before + part.size());
+    discarded_ = stored < part.size() && !routed;
+    if (discarded_) return Error{ErrorKind::unavailable, "a row was discarded"};
+    rows_back_ = std::move(answer);
+    return {};
+  }
+
+  Result<std::size_t> rows_written_anywhere() {
+    HOLDFAST_TRY(ask("SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables", {}));
+    return parse_decimal<std::size_t>(rows_back_.rows.at(0).at(0).value_or("")).value_or(0);
   }
 
   // Of several rows with one key the first goes; the others find it there.
@@ -221,7 +268,11 @@ class Transaction {
 
   Result<void> insert_unless_there(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part,
                                    bool digest, Holdings& holdings) {
-    HOLDFAST_TRY(ask(insert_new_statement(dialect_, into, key, part.size()), values_for(into, part)));
+    std::string statement = insert_new_statement(dialect_, into, key, part.size());
+    const bool is_claim = into.table != table_.name;
+    const bool finds_duplicates = is_claim || table_.mode != SqlMode::inbox;
+    if (finds_duplicates && batch_.guard == DuplicateGuard::log_message) statement = with_durable_duplicates(statement);
+    HOLDFAST_TRY(is_claim ? ask(statement, values_for_inbox(part)) : write_rows(statement, part));
     if (rows_back_.rows.size() == part.size()) return {};
     std::set<std::string, std::less<>> in;
     for (const auto& row : rows_back_.rows) in.insert(row.at(0).value_or(""));
@@ -288,7 +339,7 @@ class Transaction {
     std::vector<SqlValue> values;
     for (const std::size_t place : places) {
       values.push_back(lent_text(rows_[place].key));
-      if (batch_.inbox_digest) values.push_back(sql_bytes(rows_[place].digest));
+      if (layout_.inbox_digest) values.push_back(sql_bytes(rows_[place].digest));
     }
     return values;
   }
@@ -312,6 +363,7 @@ class Transaction {
       return Error{ErrorKind::unavailable, "refused"};
     }
     rows_back_ = std::get<SqlRows>(*std::move(answer));
+    affected_ += rows_back_.affected;
     if (dialect_ == SqlDialect::postgres && rows_back_.tag.empty()) return not_known();
     return {};
   }
@@ -320,11 +372,14 @@ class Transaction {
   const SqlDialect dialect_;
   const SqlBatch& batch_;
   const SqlTable& table_;
+  const SqlLayout& layout_;
   const SqlInto inbox_;
   const std::span<const SqlRow> rows_;
   std::vector<Outcome> outcomes_;
   SqlRows rows_back_;
   std::optional<SqlRefusal> refusal_;
+  std::size_t affected_ = 0;  // by all statements so far
+  bool discarded_ = false;    // a trigger or rule dropped a row
   bool open_ = false;  // a transaction that a refusal does not end
 };
 

@@ -15,15 +15,18 @@
 #include <vector>
 
 #include "forwarder/sql_connection.h"
+#include "forwarder/sql_durability.h"
 #include "forwarder/sql_refusal.h"
 #include "forwarder/sql_row.h"
+#include "forwarder/sql_schema.h"
 
 namespace holdfast {
 
 struct SqlBatch {
   SqlDialect dialect = SqlDialect::postgres;
   const SqlTable* table = nullptr;
-  bool inbox_digest = false;  // the inbox has the column
+  const SqlLayout* layout = nullptr;
+  DuplicateGuard guard = DuplicateGuard::none;
   bool all_new = false;       // as far as anybody can expect; a mistake costs sending them twice
   std::span<const SqlRow> rows;
 };

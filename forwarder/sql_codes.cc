@@ -19,6 +19,9 @@ constexpr Code kCodes[] = {
     {"contended", "others had the rows, or it took too long"},
     {"parent_missing", "a row that it refers to is not there"},
     {"no_partition", "no partition takes the row"},
+    {"sequence_exhausted", "a serial or AUTO_INCREMENT column has no numbers left; widen it"},
+    {"row_discarded", "a trigger or rule discards the row; change it, or set allow_discard", CodeKind::unfit},
+    {"replica_behind", "the row exists, but no semi-synchronous replica has acknowledged it"},
     {"raised", "a trigger or function there refuses the row"},
 };
 

@@ -55,12 +55,16 @@ struct SqlRefusal {
   std::string column;  // that it names, if it does; and a constraint, likewise
   std::string constraint;
   std::string words;  // its own, at most 1 KiB: only for Outcome::words
+  // PostgreSQL: a number that the table generated itself does not fit its column.
+  bool generated_overflow = false;
 };
 
 using SqlCell = std::optional<std::string>;
 struct SqlRows {
   std::vector<std::vector<SqlCell>> rows;
   std::string tag;  // PostgreSQL's word for what was done; empty: it is in doubt whether that was committed
+  // Rows that an INSERT wrote or changed.
+  std::size_t affected = 0;
 };
 
 using SqlAnswer = std::variant<SqlRows, SqlRefusal>;
@@ -76,6 +80,10 @@ class SqlConnection {
   virtual std::size_t max_statement() const = 0;
   // It takes several INSERTs as one statement, and that is worth while: it is far away, or it costs nothing.
   virtual bool combines() const = 0;
+  // The server was read-only when the connection was made.
+  virtual bool read_only() const = 0;
+  // According to the server's last response.
+  virtual bool in_transaction() const = 0;
 };
 
 // After that PostgreSQL ends a session that holds locks and says nothing.

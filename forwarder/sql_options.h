@@ -49,6 +49,8 @@ struct SqlColumn {
   std::string header;     // header
   bool required = false;  // a record without it is rejected; otherwise it is NULL
   std::string type;       // for the printed schema; empty: what fits the source
+  // The column may round a number or a time. Otherwise a record that would lose digits is rejected.
+  bool allow_rounding = false;
 };
 
 // The identity of the effect, which follows the business operation. Nothing in it: the delivery's own key.

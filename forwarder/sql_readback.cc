@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <map>
 
 #include "forwarder/certification_mark.h"
 #include "forwarder/sql_name.h"
@@ -79,7 +80,8 @@ class SqlReadback : public Readback {
 
   // The column as hexadecimal digits.
   std::string hexadecimal(const std::string& column, bool text) const {
-    if (dialect_ == SqlDialect::mysql) return "LOWER(HEX(" + name(column) + "))";
+    if (dialect_ == SqlDialect::mysql)
+      return "LOWER(HEX(" + (text ? "CONVERT(" + name(column) + " USING utf8mb4)" : name(column)) + "))";
     return text ? "encode(convert_to(" + name(column) + ", 'UTF8'), 'hex')" : "encode(" + name(column) + ", 'hex')";
   }
 
@@ -87,15 +89,19 @@ class SqlReadback : public Readback {
   Result<const SqlColumn*> payload_column(const SqlTable& table) {
     const auto column = std::ranges::find_if(table.columns, is_payload);
     if (column == table.columns.end()) return nullptr;
-    if (dialect_ == SqlDialect::mysql) return &*column;
-    const std::vector<SqlValue> values{sql_text(name(table.name)), sql_text(column->name)};
-    const auto rows =
-        run("SELECT 1 FROM pg_catalog.pg_attribute WHERE attrelid = to_regclass($1) AND attname = $2"
-            " AND atttypid IN ('text'::regtype, 'varchar'::regtype, 'bytea'::regtype)",
-            values);
-    if (!rows.ok()) return rows.error();
-    return rows->rows.empty() ? nullptr : &*column;
+    if (!payload_types_.contains(&*column)) {
+      const SqlQuestion question = table_question(dialect_, table.name);
+      const auto rows = run(question.statement, question.values);
+      if (!rows.ok()) return rows.error();
+      const auto facts = table_facts(dialect_, *rows);
+      const SqlColumnFact* fact = find_fact(dialect_, facts, column->name);
+      if (fact == nullptr) return nullptr;
+      payload_types_[&*column] = fact->type.kind;
+    }
+    return is_text(&*column) || payload_types_.at(&*column) == SqlType::Kind::binary ? &*column : nullptr;
   }
+
+  bool is_text(const SqlColumn* payload) const { return payload_types_.at(payload) == SqlType::Kind::text; }
 
   // Nothing: no table takes it, or none can have it.
   Result<std::optional<Place>> place_of(const Delivery& record, const SqlTable*& table) {
@@ -124,7 +130,7 @@ class SqlReadback : public Readback {
     Place place{table.inbox, equals(kInboxKey), sql_text(row.key)};
     place.by_claim = payload == nullptr || mark.empty();
     if (place.by_claim) return place;
-    const auto form = payload->source == ColumnSource::payload ? SqlValue::Form::bytes : SqlValue::Form::text;
+    const auto form = is_text(payload) ? SqlValue::Form::text : SqlValue::Form::bytes;
     place = {table.name, fmt::format("substr({}, 1, {}) =", name(payload->name), mark.size()), {form, mark, {}}};
     place.by_mark = true;
     return place;
@@ -137,7 +143,7 @@ class SqlReadback : public Readback {
       place.expected = to_hex(row.digest);
     }
     if (place.by_claim || payload == nullptr) return;
-    place.content = hexadecimal(payload->name, payload->source == ColumnSource::payload_text);
+    place.content = hexadecimal(payload->name, is_text(payload));
     place.expected = to_hex(record.record->envelope.payload);
   }
 
@@ -193,6 +199,7 @@ class SqlReadback : public Readback {
   const SqlTargetOptions options_;
   const OpenSql open_;
   std::unique_ptr<SqlConnection> connection_;
+  std::map<const SqlColumn*, SqlType::Kind> payload_types_;
 };
 
 }  // namespace

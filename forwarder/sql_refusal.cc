@@ -40,6 +40,7 @@ constexpr SqlRule kPostgres[] = {
     {"0A", 0, all, hold_lane, "statement_refused"},
     {"55000", 0, all, hold_lane, "statement_refused"},
     {"44", 0, one, rejected, "", Reason::rejected},  // WITH CHECK OPTION of a view
+    {"2200H", 0, all, hold_lane, "sequence_exhausted"},
     {"22", 0, one, rejected, "", Reason::rejected},
     {"23502", 0, one, rejected, "", Reason::rejected},
     {"23503", 0, one, retry, "parent_missing"},
@@ -80,9 +81,11 @@ constexpr SqlRule kMysql[] = {
     {"", 1041, all, retry, "no_resources"},
     {"", 1135, all, retry, "no_resources"},
     {"", 1206, all, retry, "no_resources"},  // locks
+    {"", 1461, all, retry, "no_resources"},  // prepared statements
     {"", 1290, all, hold_target, "read_only"},
     {"", 1792, all, hold_target, "read_only"},
     {"", 1836, all, hold_target, "read_only"},
+    {"", 1874, all, hold_target, "read_only"},  // innodb_read_only
     {"", 1020, all, retry, "contended"},
     {"", 1205, all, retry, "contended"},  // a lock that is not given
     {"", 1213, all, retry, "contended"},  // deadlock
@@ -99,6 +102,11 @@ constexpr SqlRule kMysql[] = {
     {"", 1364, all, hold_lane, "column_mismatch"},  // a column without a default, which gets no value from us
     {"", 1423, all, hold_lane, "column_mismatch"},
     {"", 1906, all, hold_lane, "column_mismatch"},  // the table makes the value itself
+    {"", 3105, all, hold_lane, "column_mismatch"},  // the same in Oracle MySQL
+    {"", 167, all, hold_lane, "sequence_exhausted"},
+    {"", 1467, all, hold_lane, "sequence_exhausted"},
+    {"", 4084, all, hold_lane, "sequence_exhausted"},
+    {"", 1665, all, hold_lane, "statement_refused"},  // binlog_format = STATEMENT
     {"", 1064, all, hold_lane, "statement_refused"},
     {"", 1136, all, hold_lane, "statement_refused"},
     {"", 1235, all, hold_lane, "statement_refused"},
@@ -118,6 +126,19 @@ constexpr SqlRule kMysql[] = {
     {"", 1526, one, retry, "no_partition"},  // one may still be made
     {"", 1690, one, rejected, "", Reason::rejected},
     {"", 3140, one, rejected, "", Reason::rejected},  // not JSON
+    {"", 3141, one, rejected, "", Reason::rejected},  // not JSON, in a generated column
+    {"", 3151, one, rejected, "", Reason::rejected},  // a JSON key is too long
+    {"", 3156, one, rejected, "", Reason::rejected},  // a JSON value cannot be cast
+    {"", 3157, one, rejected, "", Reason::rejected},  // JSON is nested too deeply
+    {"", 3751, one, rejected, "", Reason::rejected},  // does not fit a functional index
+    {"", 3752, one, rejected, "", Reason::rejected},  // out of range for one
+    {"", 3903, one, rejected, "", Reason::rejected},  // a JSON value cannot be cast for one
+    {"", 3904, one, rejected, "", Reason::rejected},  // a JSON value is out of range for one
+    {"", 3907, one, rejected, "", Reason::rejected},  // too long for one
+    {"", 3854, one, rejected, "", Reason::rejected},  // not in the column's character set
+    {"", 1977, one, rejected, "", Reason::rejected},  // the same in MariaDB
+    {"", 3988, one, rejected, "", Reason::rejected},  // the same, for a parameter
+    {"", 1365, one, rejected, "", Reason::rejected},  // division by zero in a generated column
     {"", 3819, one, rejected, "", Reason::rejected},  // CHECK
     {"", 4025, one, rejected, "", Reason::rejected},
     {"", 1062, one, rejected, "", Reason::exists_otherwise},
@@ -126,6 +147,7 @@ constexpr SqlRule kMysql[] = {
     {"", 1452, one, retry, "parent_missing"},
     {"", 1644, one, retry, "raised"},
     {"", 1118, one, rejected, "", Reason::oversize},
+    {"", 3150, one, rejected, "", Reason::oversize},  // a JSON value
     {"", 1139, one, rejected, "", Reason::rejected},
     {"", 1301, one, rejected, "", Reason::oversize},  // a result above max_allowed_packet
 };
@@ -144,14 +166,16 @@ bool is_written(const std::string& column, const std::vector<std::string>& writt
   return std::find(written.begin(), written.end(), column) != written.end();
 }
 
-}  // namespace
-
-std::span<const SqlRule> sql_rules(SqlDialect dialect) {
-  if (dialect == SqlDialect::postgres) return kPostgres;
-  return kMysql;
+// Oracle MySQL reports an exhausted AUTO_INCREMENT as a duplicate of its last number. For an upsert, see
+// mysql_update().
+bool is_exhausted_serial(const SqlRefusal& refusal, const std::string& last_serial) {
+  constexpr int kSubqueryHasSeveralRows = 1242;
+  if (last_serial.empty()) return refusal.generated_overflow;
+  if (refusal.number == kSubqueryHasSeveralRows) return true;
+  return refusal.number == kMysqlDuplicate && refusal.words.find("'" + last_serial + "'") != std::string::npos;
 }
 
-SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written) {
+SqlMeaning classify(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written) {
   const SqlRule* rule = find_rule(dialect, refusal);
   // Whatever it is, it may be one record's.
   if (rule == nullptr) return {one, holdfast::hold_lane("unknown_error")};
@@ -161,6 +185,23 @@ SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::
   if (refusal.state == "23514" && refusal.constraint.empty()) return {one, holdfast::retry("no_partition")};
   SqlMeaning meaning{rule->blame, {rule->kind, rule->reason, rule->code, std::nullopt, {}}};
   if (rule->kind == OutcomeKind::rejected) meaning.outcome.words = refusal.words;
+  return meaning;
+}
+
+}  // namespace
+
+std::span<const SqlRule> sql_rules(SqlDialect dialect) {
+  if (dialect == SqlDialect::postgres) return kPostgres;
+  return kMysql;
+}
+
+SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written,
+                      const std::string& last_serial) {
+  SqlMeaning meaning = is_exhausted_serial(refusal, last_serial)
+                           ? SqlMeaning{one, holdfast::hold_lane("sequence_exhausted")}
+                           : classify(dialect, refusal, written);
+  meaning.outcome.detail = dialect == SqlDialect::mysql ? "error " + std::to_string(refusal.number)
+                                                        : "SQLSTATE " + refusal.state.substr(0, 5);
   return meaning;
 }
 

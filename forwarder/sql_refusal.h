@@ -38,8 +38,9 @@ struct SqlMeaning {
 };
 
 // `written`: the columns that we give values. A column that must have a value and gets none from us is the table's
-// trouble, not the record's.
-SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written);
+// trouble, not the record's. `last_serial`: see SqlLayout. The outcome's detail is the SQLSTATE or error number.
+SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written,
+                      const std::string& last_serial = "");
 
 // Of one with SqlBlame::session, and of any refusal where no record is at stake.
 Error session_error(SqlDialect dialect, const SqlRefusal& refusal);

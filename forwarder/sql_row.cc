@@ -1,5 +1,7 @@
 #include "forwarder/sql_row.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "crypto/plain_digest.h"
@@ -35,23 +37,38 @@ std::string timestamp_text(SqlDialect dialect, std::int64_t ns_since_1970) {
   return text;
 }
 
+// A string that holds a serialized object or array is that document. Any other string stays a string, also "123".
+std::string field_as_json(FieldValue field) {
+  if (field.type != FieldType::string || field.text.starts_with('{') || field.text.starts_with('['))
+    return std::move(field.text);
+  std::string json = "\"";
+  for (const char c : field.text) {
+    if (c == '"' || c == '\\' || static_cast<unsigned char>(c) < 0x20) {
+      json += fmt::format("\\u{:04x}", static_cast<int>(c));
+    } else {
+      json += c;
+    }
+  }
+  return json + '"';
+}
+
 // MariaDB's boolean is a number.
 std::string field_text(SqlDialect dialect, FieldValue field) {
   if (dialect == SqlDialect::mysql && field.type == FieldType::boolean) return field.text == "true" ? "1" : "0";
   return std::move(field.text);
 }
 
-Value field_value(SqlDialect dialect, const FieldPath& path, const Envelope& envelope) {
+Value field_value(SqlDialect dialect, const FieldPath& path, const Envelope& envelope, bool as_json) {
   if (envelope.payload_omitted) return sql_null();
   auto found = find_field(path, envelope.payload);
-  if (auto* field = std::get_if<FieldValue>(&found)) return text_value(field_text(dialect, std::move(*field)));
+  if (auto* field = std::get_if<FieldValue>(&found))
+    return text_value(as_json ? field_as_json(std::move(*field)) : field_text(dialect, std::move(*field)));
   switch (std::get<Reason>(found)) {
-    case Reason::not_json:
     case Reason::field_missing:
     case Reason::field_null:
       return sql_null();
     case Reason::field_empty:
-      return sql_text("");
+      return sql_text(as_json ? "\"\"" : "");
     case Reason::identity_too_long:
       return Reason::oversize;
     default:
@@ -80,16 +97,17 @@ Value origin_value(SqlDialect dialect, ColumnSource source, const Origin& origin
   }
 }
 
-Value value_of(SqlDialect dialect, const SqlColumn& column, const std::string& site, const Delivery& delivery) {
+Value value_of(SqlDialect dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
+               const Delivery& delivery) {
   const DueRecord& record = *delivery.record;
   const Envelope& envelope = record.envelope;
   switch (column.source) {
     case ColumnSource::payload:
-      return payload_value(envelope, false);
+      return payload_value(envelope, type != nullptr && type->kind != SqlType::Kind::binary);
     case ColumnSource::payload_text:
       return payload_value(envelope, true);
     case ColumnSource::field:
-      return field_value(dialect, column.field, envelope);
+      return field_value(dialect, column.field, envelope, type != nullptr && type->kind == SqlType::Kind::json);
     case ColumnSource::header: {
       const auto header = find_header(envelope, column.header);
       return header ? text_value(*header) : Value(sql_null());
@@ -126,6 +144,21 @@ Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
   return column.source == ColumnSource::field ? Reason::field_missing : Reason::rejected;
 }
 
+// Whether a row still carries a record whose payload is not JSON. The field "payload" is the whole of such a payload.
+bool survives_without_fields(const SqlTable& table, const Envelope& envelope) {
+  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) {
+    if (column.source == ColumnSource::field) return column.field.text == "payload";
+    return envelope.payload.empty() || column.source == ColumnSource::payload ||
+           column.source == ColumnSource::payload_text;
+  });
+}
+
+// These two sources always have nanoseconds, so the type of their column is a choice of precision.
+bool may_round(const SqlColumn& column) {
+  return column.allow_rounding || column.source == ColumnSource::timestamp ||
+         column.source == ColumnSource::accepted_at;
+}
+
 // Who is asked why finds the column's name beside the record.
 Outcome refused(Reason reason, const std::string& column) {
   return rejected(reason, "column " + column);
@@ -134,7 +167,7 @@ Outcome refused(Reason reason, const std::string& column) {
 }  // namespace
 
 std::variant<SqlRow, Outcome> sql_row(SqlDialect dialect, const SqlTable& table, const std::string& site,
-                                      const Delivery& delivery, std::size_t place) {
+                                      const Delivery& delivery, std::size_t place, std::span<const SqlType> types) {
   const Envelope& envelope = delivery.record->envelope;
   SqlRow row;
   row.place = place;
@@ -151,11 +184,21 @@ std::variant<SqlRow, Outcome> sql_row(SqlDialect dialect, const SqlTable& table,
   row.bytes = row.key.size() + row.effect.size() + row.digest.size();
   row.values.reserve(table.columns.size());
   for (const SqlColumn& column : table.columns) {
-    Value value = value_of(dialect, column, site, delivery);
-    if (const Reason* why = std::get_if<Reason>(&value)) return refused(*why, column.name);
+    const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
+    Value value = value_of(dialect, column, type, site, delivery);
+    if (const Reason* why = std::get_if<Reason>(&value)) {
+      const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
+      if (!absent) return refused(*why, column.name);
+      value = sql_null();
+    }
     auto& made = std::get<SqlValue>(value);
     if (column.required && made.form == SqlValue::Form::null)
       return refused(reason_of_absence(column, envelope), column.name);
+    if (type != nullptr && !fit_value(dialect, *type, may_round(column), made)) {
+      return refused(Reason::rejected, fmt::format("{}: type {:.100} cannot store the value unchanged; change the "
+                                                   "type, or use allow_rounding if digits may be lost",
+                                                   column.name, type->declaration));
+    }
     row.bytes += made.view().size() + kAroundValue;
     row.values.push_back(std::move(made));
   }

@@ -14,37 +14,58 @@ namespace {
 
 // Sources: PostgreSQL, "System Catalogs"; MariaDB, "Information Schema Tables". An index that is partial, on an
 // expression, not valid, or checked only at the commit (deferrable) arbitrates nothing.
+//
+// `storage` holds the relations that can receive the table's rows: partitions, the children of a table with triggers,
+// and the tables behind a view. A BEFORE or INSTEAD OF trigger on inserted rows can skip one unless it only ever
+// returns NEW. A domain is reported as its base type.
 constexpr const char* kAskPostgres =
-    "SELECT a.attname,"
+    "WITH RECURSIVE storage(id) AS (SELECT to_regclass($1)::oid UNION SELECT n.id FROM storage s"
+    " JOIN pg_catalog.pg_class p ON p.oid = s.id, LATERAL (SELECT inhrelid FROM pg_catalog.pg_inherits"
+    " WHERE inhparent = p.oid AND (p.relkind = 'p' OR p.relhastriggers OR p.relhasrules)"
+    " UNION SELECT refobjid FROM pg_catalog.pg_rewrite r JOIN pg_catalog.pg_depend ON objid = r.oid"
+    " AND classid = r.tableoid AND refclassid = p.tableoid WHERE ev_class = p.oid AND p.relkind = 'v') n(id))"
+    " SELECT a.attname,"
     " CASE WHEN (t.typname = 'text' OR (t.typname = 'varchar' AND (a.atttypmod = -1 OR a.atttypmod >= 204)))"
     " AND coalesce(l.collisdeterministic, true) THEN 'y' ELSE 'n' END,"
     " CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid"
     " AND i.indimmediate AND i.indpred IS NULL AND i.indexprs IS NULL AND i.indnkeyatts = 1"
     " AND i.indkey[0] = a.attnum) THEN 'y' ELSE 'n' END,"
-    " CASE WHEN c.relpersistence = 'p' AND c.relkind IN ('r', 'p', 'v') THEN 'y' ELSE 'n' END,"
-    " 'n'"
+    " CASE WHEN c.relkind IN ('r', 'p', 'v') AND NOT EXISTS (SELECT FROM storage JOIN pg_catalog.pg_class ON oid = id"
+    " WHERE relkind = 'f' OR (relkind = 'r' AND relpersistence <> 'p')) THEN 'y' ELSE 'n' END,"
+    " 'n',"
+    " CASE WHEN EXISTS (SELECT FROM storage JOIN pg_catalog.pg_trigger ON tgrelid = id"
+    " WHERE tgenabled <> 'D' AND tgtype & 5 = 5 AND tgtype & 66 <> 0"
+    " AND pg_get_functiondef(tgfoid) ~* '[[:<:]]return[[:>:]](?![[:space:]]+new[[:space:]]*;)')"
+    " OR EXISTS (SELECT FROM storage JOIN pg_catalog.pg_rewrite ON ev_class = id WHERE ev_type = '3' AND is_instead)"
+    " THEN 'y' ELSE 'n' END,"
+    " 'n',"
+    " (WITH RECURSIVE d(id, m, n) AS (SELECT a.atttypid, a.atttypmod, 0 UNION ALL SELECT typbasetype, typtypmod, n + 1"
+    " FROM d JOIN pg_catalog.pg_type ON oid = id WHERE typtype = 'd')"
+    " SELECT format_type(id, m) FROM d ORDER BY n DESC LIMIT 1)"
     " FROM pg_catalog.pg_class c JOIN pg_catalog.pg_attribute a ON a.attrelid = c.oid"
     " JOIN pg_catalog.pg_type t ON t.oid = a.atttypid"
     " LEFT JOIN pg_catalog.pg_collation l ON l.oid = a.attcollation"
     " WHERE c.oid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped";
 
 // An index on the beginning of a column (SUB_PART) takes two keys for one. A number that the table gives itself
-// conflicts with nothing that is sent.
+// conflicts with nothing that is sent. MariaDB opens every table of the server unless each catalog table is
+// restricted by constants, so the schema and the name are repeated.
 constexpr const char* kAskMysql =
     "SELECT c.COLUMN_NAME,"
     " IF(c.CHARACTER_MAXIMUM_LENGTH >= 200 AND (c.DATA_TYPE = 'varbinary'"
     " OR (c.DATA_TYPE IN ('varchar', 'char') AND c.COLLATION_NAME LIKE '%\\_bin')), 'y', 'n'),"
-    " IF(EXISTS (SELECT 1 FROM information_schema.STATISTICS s WHERE s.TABLE_SCHEMA = c.TABLE_SCHEMA"
-    " AND s.TABLE_NAME = c.TABLE_NAME AND s.NON_UNIQUE = 0 GROUP BY s.INDEX_NAME HAVING COUNT(*) = 1"
+    " IF(EXISTS (SELECT 1 FROM information_schema.STATISTICS s WHERE s.TABLE_SCHEMA = COALESCE(?, DATABASE())"
+    " AND s.TABLE_NAME = ? AND s.NON_UNIQUE = 0 GROUP BY s.INDEX_NAME HAVING COUNT(*) = 1"
     " AND MAX(s.COLUMN_NAME) = c.COLUMN_NAME AND MAX(s.SUB_PART) IS NULL), 'y', 'n'),"
     " IF(e.TRANSACTIONS = 'YES', 'y', 'n'),"
     " IF(EXISTS (SELECT 1 FROM information_schema.STATISTICS s JOIN information_schema.COLUMNS o"
-    " ON o.TABLE_SCHEMA = s.TABLE_SCHEMA AND o.TABLE_NAME = s.TABLE_NAME AND o.COLUMN_NAME = s.COLUMN_NAME"
-    " WHERE s.TABLE_SCHEMA = c.TABLE_SCHEMA AND s.TABLE_NAME = c.TABLE_NAME AND s.NON_UNIQUE = 0"
+    " ON o.TABLE_SCHEMA = COALESCE(?, DATABASE()) AND o.TABLE_NAME = ? AND o.COLUMN_NAME = s.COLUMN_NAME"
+    " WHERE s.TABLE_SCHEMA = COALESCE(?, DATABASE()) AND s.TABLE_NAME = ? AND s.NON_UNIQUE = 0"
     " GROUP BY s.INDEX_NAME HAVING SUM(s.COLUMN_NAME = c.COLUMN_NAME) = 0"
-    " AND SUM(o.EXTRA LIKE '%auto_increment%') = 0), 'y', 'n')"
+    " AND SUM(o.EXTRA LIKE '%auto_increment%') = 0), 'y', 'n'),"
+    " 'n', IF(c.EXTRA LIKE '%auto_increment%', 'y', 'n'), c.COLUMN_TYPE"
     " FROM information_schema.COLUMNS c JOIN information_schema.TABLES t"
-    " ON t.TABLE_SCHEMA = c.TABLE_SCHEMA AND t.TABLE_NAME = c.TABLE_NAME"
+    " ON t.TABLE_SCHEMA = COALESCE(?, DATABASE()) AND t.TABLE_NAME = ?"
     " LEFT JOIN information_schema.ENGINES e ON e.ENGINE = t.ENGINE"
     " WHERE c.TABLE_SCHEMA = COALESCE(?, DATABASE()) AND c.TABLE_NAME = ?";
 
@@ -119,12 +140,12 @@ bool same_name(SqlDialect dialect, const std::string& a, const std::string& b) {
   return dialect == SqlDialect::mysql ? equal_ignoring_case(a, b) : a == b;
 }
 
+}  // namespace
+
 const SqlColumnFact* find_fact(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name) {
   const auto found = std::ranges::find_if(facts, [&](const auto& fact) { return same_name(dialect, fact.name, name); });
   return found == facts.end() ? nullptr : &*found;
 }
-
-}  // namespace
 
 std::string sql_schema(SqlDialect dialect, const std::vector<SqlTable>& tables) {
   std::set<std::string> made;
@@ -148,18 +169,21 @@ SqlQuestion table_question(SqlDialect dialect, const std::string& table) {
   }
   const SqlTableName name = split_table(table);
   question.statement = kAskMysql;
-  question.values.push_back(name.schema.empty() ? sql_null() : sql_text(name.schema));
-  question.values.push_back(sql_text(name.table));
+  for (auto pairs = std::ranges::count(question.statement, '?') / 2; pairs > 0; --pairs) {
+    question.values.push_back(name.schema.empty() ? sql_null() : sql_text(name.schema));
+    question.values.push_back(sql_text(name.table));
+  }
   return question;
 }
 
-std::vector<SqlColumnFact> table_facts(const SqlRows& answer) {
-  constexpr std::size_t kCells = 5;
+std::vector<SqlColumnFact> table_facts(SqlDialect dialect, const SqlRows& answer) {
+  constexpr std::size_t kCells = 8;
   std::vector<SqlColumnFact> facts;
   for (const auto& row : answer.rows) {
     if (row.size() != kCells || !row[0]) continue;
     const auto yes = [&row](std::size_t cell) { return row[cell] == "y"; };
-    facts.push_back({*row[0], yes(1), yes(2), yes(3), yes(4)});
+    facts.push_back(
+        {*row[0], yes(1), yes(2), yes(3), yes(4), yes(5), yes(6), parse_sql_type(dialect, row[7].value_or(""))});
   }
   return facts;
 }

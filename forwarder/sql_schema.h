@@ -12,6 +12,7 @@
 #include "forwarder/outcome.h"
 #include "forwarder/sql_connection.h"
 #include "forwarder/sql_options.h"
+#include "forwarder/sql_type.h"
 
 namespace holdfast {
 
@@ -35,8 +36,22 @@ struct SqlColumnFact {
   bool unique = false;        // by a constraint that is its own
   bool durable = false;       // the table's engine
   bool other_unique = false;  // the table has another unique constraint, which does not hold this column
+  bool may_skip = false;      // PostgreSQL: a trigger or rule of the table may skip a row without an error
+  bool serial = false;        // MySQL: AUTO_INCREMENT
+  SqlType type = {};
 };
-std::vector<SqlColumnFact> table_facts(const SqlRows& answer);
+std::vector<SqlColumnFact> table_facts(SqlDialect dialect, const SqlRows& answer);
+// Null if there is no such column.
+const SqlColumnFact* find_fact(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name);
+
+// What rows and statements need to know about the tables as they exist on the server.
+struct SqlLayout {
+  std::vector<SqlType> types;  // one per configured column
+  bool inbox_digest = false;   // the inbox has the digest column
+  bool text_version = false;   // the version column would compare as text
+  bool count_rows = false;     // verify that no trigger or rule discarded a row
+  std::string last_serial;     // MySQL: the largest value of an AUTO_INCREMENT column that the table fills itself
+};
 
 // Why a table with these facts cannot take rows of `written`; nothing: it can. `key`: the column that arbitrates, empty
 // where none does. `only_key`: no other constraint may.

@@ -1,6 +1,8 @@
 #include "forwarder/sql_session.h"
 
 #include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,6 +12,8 @@
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/bounded_call.h"
+#include "forwarder/resolve.h"
+#include "forwarder/slowest_link.h"
 #include "forwarder/tls_words.h"
 
 namespace holdfast {
@@ -25,6 +29,17 @@ struct Connecting {
   std::unique_ptr<SqlConnection> made;
   Error error{ErrorKind::unavailable, "the connect did not return"};
 };
+
+// Finds a dead link within a minute, however long a large statement may wait. Fails harmlessly on a Unix socket.
+void enable_keepalive(int fd) {
+  const auto set = [fd](int level, int option, int value) {
+    (void)::setsockopt(fd, level, option, &value, sizeof value);
+  };
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, 30);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, 10);
+  set(IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
 
 }  // namespace
 
@@ -51,6 +66,44 @@ Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, c
   return std::move(state->made);
 }
 
+Result<std::vector<std::string>> addresses_of(const SqlServer& server) {
+  constexpr std::size_t kMost = 8;
+  const SqlPlace place = place_of(server);
+  if (is_socket_path(place.host)) return std::vector<std::string>(1);
+  std::vector<Candidate> found;
+  NatsEndpoint endpoint;
+  endpoint.host = place.host;
+  endpoint.port = place.port;
+  resolve(endpoint, kMost, found);
+  if (found.empty()) return Error{ErrorKind::unavailable, "no address is known by the name"};
+  std::vector<std::string> literals;
+  for (const Candidate& candidate : found) {
+    const std::string& literal = candidate.literal;
+    literals.push_back(literal.starts_with('[') ? literal.substr(1, literal.size() - 2) : literal);
+  }
+  return literals;
+}
+
+Result<std::unique_ptr<SqlConnection>> connect_to_writable(const std::vector<std::string>& addresses, Moment deadline,
+                                                           const SqlConnectTo& connect) {
+  Error error{ErrorKind::unavailable, "no connection to the server"};
+  std::unique_ptr<SqlConnection> standby;
+  for (std::size_t i = 0; i < addresses.size(); ++i) {
+    const Moment now = steady_clock::now();
+    const std::size_t shares = addresses.size() - i + (standby ? 1 : 0);  // leaves time to return the standby
+    auto connected = connect(addresses[i], now + (deadline - now) / static_cast<std::int64_t>(shares));
+    if (!connected.ok()) {
+      error = connected.error();
+    } else if (!(*connected)->read_only()) {
+      return connected;
+    } else if (!standby) {
+      standby = *std::move(connected);
+    }
+  }
+  if (!standby) return error;
+  return standby;
+}
+
 Error connect_error(const SqlServer& server, std::string_view words, std::string text) {
   if (server.tls == SqlTls::off) return {ErrorKind::unavailable, std::move(text)};
   for (const std::string& file : {server.tls_ca, server.tls_cert, server.tls_key}) {
@@ -63,10 +116,26 @@ Error connect_error(const SqlServer& server, std::string_view words, std::string
 
 SqlWatch::SqlWatch(int fd, const SqlServer& server)
     : socket_(hold_socket(fd)),
+      limit_(server.statement_limit * 3 / 2),
       watch_(
-          server.statement_limit * 3 / 2, [this] { return socket_.bytes_acknowledged(); },
-          [this] { socket_.shut_down(); }) {
-  socket_.bound_sending(std::chrono::duration_cast<milliseconds>(server.statement_limit * 3 / 2));
+          limit_, [this] { return socket_.bytes_acknowledged(); },
+          [this] {
+            if (steady_clock::now() >= earliest_end_.load()) socket_.shut_down();
+          }) {
+  socket_.bound_sending(std::chrono::duration_cast<milliseconds>(limit_));
+  enable_keepalive(fd);
+}
+
+CallWatch::Call SqlWatch::call(std::size_t bytes) {
+  earliest_end_ = steady_clock::now() + limit_ + time_on_slowest_link(bytes);
+  return CallWatch::Call(watch_);
+}
+
+std::size_t wire_bytes(const std::string& statement, std::span<const SqlValue> values) {
+  constexpr std::size_t kFraming = 8;  // a value's length and type
+  std::size_t bytes = statement.size();
+  for (const SqlValue& value : values) bytes += value.view().size() + kFraming;
+  return bytes;
 }
 
 bool is_socket_path(const std::string& host) {

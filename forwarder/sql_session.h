@@ -2,6 +2,7 @@
 // a watch over every later call.
 #pragma once
 
+#include "forwarder/bounded_call.h"
 #include "forwarder/call_watch.h"
 #include "forwarder/own_socket.h"
 #include "forwarder/sql_connection.h"
@@ -17,24 +18,39 @@ using SqlConnect = std::function<Result<std::unique_ptr<SqlConnection>>()>;
 Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, const std::stop_token& stop,
                                                       SqlConnect connect);
 
+// The addresses of the host, or of connect_to, resolved anew. A single empty one for a socket's path.
+Result<std::vector<std::string>> addresses_of(const SqlServer& server);
+
+// Tries each address with an even share of the remaining time, so that a silent one hides no other. Returns the first
+// server that accepts writes, or else the first that is read-only.
+using SqlConnectTo = std::function<Result<std::unique_ptr<SqlConnection>>(const std::string& address, Moment deadline)>;
+Result<std::unique_ptr<SqlConnection>> connect_to_writable(const std::vector<std::string>& addresses, Moment deadline,
+                                                           const SqlConnectTo& connect);
+
 // Of a connect that failed before the server said why: the code of what is wrong with TLS, as far as its files and the
 // library's words tell, else `text`.
 Error connect_error(const SqlServer& server, std::string_view words, std::string text);
 
 // The session's socket. A call without an answer, and without a byte that reached the server's machine, is ended by
-// shutting it down: half as long again as the server itself waits.
+// shutting it down: half as long again as the server itself waits. A proxy or modem may acknowledge bytes long before
+// they arrive, so each call also gets the time that its bytes need on the slowest link.
 class SqlWatch {
  public:
   SqlWatch(int fd, const SqlServer& server);
 
-  CallWatch::Call call() { return CallWatch::Call(watch_); }
+  CallWatch::Call call(std::size_t bytes);
   void abort() const { socket_.shut_down(); }
   bool ended() const { return socket_.ended(); }
 
  private:
   const HeldSocket socket_;
+  const Nanoseconds limit_;
+  std::atomic<Moment> earliest_end_{Moment()};  // of the call in progress
   CallWatch watch_;
 };
+
+// An upper estimate of what a statement sends.
+std::size_t wire_bytes(const std::string& statement, std::span<const SqlValue> values);
 
 // Where to connect to.
 struct SqlPlace {

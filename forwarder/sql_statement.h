@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "forwarder/sql_options.h"
+#include "forwarder/sql_schema.h"
 
 namespace holdfast {
 
@@ -33,12 +34,15 @@ std::string insert_statement(SqlDialect dialect, const SqlInto& into, std::size_
 // Rows whose `key` is there already stay out. PostgreSQL: returns the keys of those that went in. MariaDB: fails as a
 // whole when one is there.
 std::string insert_new_statement(SqlDialect dialect, const SqlInto& into, const std::string& key, std::size_t rows);
+// PostgreSQL: wraps an insert_new_statement() so that its commit waits for the disk and the standbys even if every key
+// was already there.
+std::string with_durable_duplicates(const std::string& insert_new);
 // Claims as many rows in the inbox, writes them to the table, and commits; refused unless every claim is new. MariaDB
 // then has to be told to roll back. Its values are those of the claims, then those of the table.
 std::string claim_and_write_statement(SqlDialect dialect, const SqlInto& inbox, const SqlTable& table,
                                       std::size_t rows);
 // No two of the rows may have the same key.
-std::string upsert_statement(SqlDialect dialect, const SqlTable& table, std::size_t rows);
+std::string upsert_statement(SqlDialect dialect, const SqlTable& table, std::size_t rows, const SqlLayout& layout = {});
 // The keys that are there, of so many, and their digests in hexadecimal, if those are wanted.
 std::string existing_statement(SqlDialect dialect, const std::string& table, const std::string& key, bool digest,
                                std::size_t keys);

@@ -6,8 +6,7 @@
 
 #include "forwarder/mysql_connection.h"
 #include "forwarder/postgres_connection.h"
-#include "forwarder/sql_schema.h"
-#include "forwarder/sql_statement.h"
+#include "forwarder/sql_inspection.h"
 #include "spool/subject.h"
 
 namespace holdfast {
@@ -15,8 +14,6 @@ namespace {
 
 using std::chrono::steady_clock;
 
-// A table may lose its key while we are connected, and MariaDB would not say so.
-constexpr auto kLookAgain = std::chrono::seconds(60);
 // Records that were refused one by one, with none taken, before the rest of a batch is spared the same: what refuses
 // them is then hardly theirs.
 constexpr std::size_t kRefusedAlone = 16;
@@ -47,13 +44,16 @@ struct SqlTarget::Lot {
   std::size_t made = 0;  // of the places: into rows
   std::vector<SqlRow> next = {};
   std::optional<SqlRow> beyond = std::nullopt;  // made, and too large to go with the next
-  bool inbox_digest = false;
+  SqlLayout layout = {};
+  // Rejected for a column's type. They are reported once it is certain that the type has not changed.
+  std::vector<std::pair<std::size_t, Outcome>> misfits = {};
   // Of the batch that goes, or is being taken apart.
   bool expected_new = false;
   std::size_t refused_alone = 0;
   bool taken = false;
 
   void settle(std::span<const SqlRow> of, const Outcome& outcome) const;
+  void unmake();
 };
 
 // One delivery. What became of a batch is told while the next one is on its way: the forwarder settles and reads then,
@@ -71,6 +71,15 @@ struct SqlTarget::Round {
 
 void SqlTarget::Lot::settle(std::span<const SqlRow> of, const Outcome& outcome) const {
   for (const SqlRow& row : of) round.known.emplace_back(row.place, outcome);
+}
+
+// Returns the rows that were made but not sent to the pending places, in their original order.
+void SqlTarget::Lot::unmake() {
+  for (const SqlRow& row : std::exchange(next, {})) places[--made] = row.place;
+  if (beyond) places[--made] = beyond->place;
+  beyond.reset();
+  for (const auto& misfit : std::exchange(misfits, {})) places[--made] = misfit.first;
+  std::sort(places.begin() + static_cast<std::ptrdiff_t>(made), places.end());
 }
 
 OpenSql open_database(SqlDialect dialect, const SqlServer& server) {
@@ -105,8 +114,15 @@ Result<void> SqlTarget::begin() {
   return {};
 }
 
+// After a failover the address may lead to another server, which only a new connection finds.
+bool SqlTarget::must_reconnect() {
+  return refused_as_read_only_ || (connection_->read_only() && !retention().allows_discard());
+}
+
 Result<void> SqlTarget::end(Result<void> result) {
+  std::shared_ptr<SqlConnection> closed;  // destroyed after the lock is released
   const std::lock_guard lock(mutex_);
+  if (connection_ && must_reconnect()) closed = std::move(connection_);
   calling_ = false;
   if (std::exchange(interrupted_, false) && !result.ok()) return interrupted_error();
   return result;
@@ -123,6 +139,8 @@ Result<void> SqlTarget::connect() {
   }
   old.reset();
   looked_.clear();
+  retention().expire();
+  refused_as_read_only_ = false;
   all_new_ = false;
   auto opened = open_(stop);
   if (!opened.ok()) return opened.error();
@@ -173,14 +191,16 @@ void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
 }
 
 Result<void> SqlTarget::deliver_lot(Lot& lot) {
-  const auto trouble = look_at(lot.number);
-  if (!trouble.ok()) return trouble.error();
-  if (*trouble) {
-    while (lot.made < lot.places.size()) lot.round.known.emplace_back(lot.places[lot.made++], **trouble);
-    return {};
-  }
-  lot.inbox_digest = looked_.at(lot.number).inbox_digest;
-  for (make_batch(lot); !lot.next.empty();) {
+  while (!lot.next.empty() || lot.beyond || lot.made < lot.places.size() || !lot.misfits.empty()) {
+    const auto hold = refresh(lot);
+    if (!hold.ok()) return hold.error();
+    if (*hold) {
+      lot.unmake();
+      while (lot.made < lot.places.size()) lot.round.known.emplace_back(lot.places[lot.made++], **hold);
+      return {};
+    }
+    make_batch(lot);
+    if (lot.next.empty()) continue;
     const std::vector<SqlRow> rows = std::exchange(lot.next, {});
     lot.expected_new = std::exchange(all_new_, true);
     lot.refused_alone = 0;
@@ -188,6 +208,19 @@ Result<void> SqlTarget::deliver_lot(Lot& lot) {
     HOLDFAST_TRY(carry_part(lot, rows));
   }
   return {};
+}
+
+// Runs before each batch, because a delivery lasts as long as records keep coming. Returns why none may be sent.
+Result<std::optional<Outcome>> SqlTarget::refresh(Lot& lot) {
+  if (!lot.misfits.empty()) looked_.erase(lot.number);
+  auto hold = check_server();
+  if (hold.ok() && !*hold) hold = look_at(lot.number);
+  if (!hold.ok() || *hold) return hold;
+  const SqlLayout& layout = looked_.at(lot.number).layout;
+  if (layout.types != lot.layout.types) lot.unmake();
+  lot.layout = layout;
+  for (auto& misfit : std::exchange(lot.misfits, {})) lot.round.known.push_back(std::move(misfit));
+  return hold;
 }
 
 // The next one, unless it is made already.
@@ -203,11 +236,15 @@ void SqlTarget::make_batch(Lot& lot) {
   }
 }
 
-// Nothing: it is none, and has been reported.
-std::optional<SqlRow> SqlTarget::make_row(const Lot& lot, std::size_t place) {
-  auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place);
+// Nothing: it is none, and has been reported or added to the misfits.
+std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
+  auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
   if (auto* refused = std::get_if<Outcome>(&row)) {
-    lot.round.report(place, std::move(*refused));
+    if (std::holds_alternative<SqlRow>(sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place))) {
+      lot.misfits.emplace_back(place, std::move(*refused));
+    } else {
+      lot.round.report(place, std::move(*refused));
+    }
   } else if (std::get<SqlRow>(row).bytes > connection_->max_statement()) {
     lot.round.report(place, rejected(Reason::oversize));
   } else {
@@ -219,7 +256,7 @@ std::optional<SqlRow> SqlTarget::make_row(const Lot& lot, std::size_t place) {
 Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   if (interrupted()) return interrupted_error();
   const bool more_to_do = !lot.round.known.empty() || lot.made < lot.places.size();
-  auto carrying = start(more_to_do, [&, batch = SqlBatch{dialect_, &lot.table, lot.inbox_digest, lot.expected_new,
+  auto carrying = start(more_to_do, [&, batch = SqlBatch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new,
                                                          rows}] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));
@@ -240,6 +277,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   const auto& meaning = std::get<SqlMeaning>(*carried);
   all_new_ = lot.expected_new = false;
   if (meaning.blame == SqlBlame::all) looked_.erase(lot.number);
+  if (std::string_view(meaning.outcome.state) == "read_only") refused_as_read_only_ = true;
   const bool hardly_theirs = !lot.taken && lot.refused_alone >= kRefusedAlone;
   const bool verdict = meaning.outcome.kind == OutcomeKind::rejected;
   if (rows.size() == 1 || meaning.blame == SqlBlame::all || (hardly_theirs && !verdict)) {
@@ -251,44 +289,31 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   return carry_part(lot, rows.subspan(rows.size() / 2));
 }
 
+Result<std::optional<Outcome>> SqlTarget::check_server() {
+  // Not left to the server: MySQL lets an administrator write to a replica, from where no row reaches the primary.
+  if (must_reconnect()) return std::optional(hold_target("read_only"));
+  return retention().verify("server", system_clock(), [&]() -> Result<std::vector<RetentionFinding>> {
+    auto durability = read_durability(dialect_, *connection_);
+    if (!durability.ok()) return durability.error();
+    guard_ = durability->guard;
+    return std::move(durability->findings);
+  });
+}
+
 // Nothing: the table is as it must be.
 Result<std::optional<Outcome>> SqlTarget::look_at(std::size_t number) {
   const auto known = looked_.find(number);
   const Moment now = steady_clock::now();
-  if (known != looked_.end() && now - known->second.when < kLookAgain) return std::optional<Outcome>();
+  if (known != looked_.end() && now - known->second.when < retention().interval()) return std::optional<Outcome>();
   looked_.erase(number);
   const SqlTable& table = options_.tables[number];
-  Looked looked{now, false};
-  if (table.mode == SqlMode::inbox) {
-    auto facts = facts_of(table.inbox);
-    if (!facts.ok()) return facts.error();
-    if (auto* refused = std::get_if<Outcome>(&*facts)) return std::optional(std::move(*refused));
-    const auto& columns = std::get<std::vector<SqlColumnFact>>(*facts);
-    looked.inbox_digest = has_column(dialect_, columns, kDigestColumn);
-    const auto trouble = table_trouble(dialect_, columns, {kInboxKey}, kInboxKey, false);
-    if (trouble) return trouble;
-  }
-  auto facts = facts_of(table.name);
-  if (!facts.ok()) return facts.error();
-  if (auto* refused = std::get_if<Outcome>(&*facts)) return std::optional(std::move(*refused));
-  // MariaDB's ON DUPLICATE KEY UPDATE takes whichever constraint speaks first.
-  const bool only_key = dialect_ == SqlDialect::mysql && table.mode == SqlMode::upsert;
-  const auto trouble = table_trouble(dialect_, std::get<std::vector<SqlColumnFact>>(*facts), into_table(table).columns,
-                                     table.effect_key ? table.effect_column : "", only_key);
-  if (!trouble) looked_[number] = looked;
-  return trouble;
-}
-
-Result<std::variant<std::vector<SqlColumnFact>, Outcome>> SqlTarget::facts_of(const std::string& table) {
-  using Facts = std::variant<std::vector<SqlColumnFact>, Outcome>;
-  const SqlQuestion question = table_question(dialect_, table);
-  const auto answer = connection_->run(question.statement, question.values);
-  if (!answer.ok()) return answer.error();
-  if (const auto* rows = std::get_if<SqlRows>(&*answer)) return Facts(table_facts(*rows));
-  const SqlMeaning meaning = meaning_of(dialect_, std::get<SqlRefusal>(*answer), {});
-  if (meaning.blame == SqlBlame::session) return session_error(dialect_, std::get<SqlRefusal>(*answer));
-  // Nothing of any record was asked, so nothing is a verdict on one.
-  return Facts(meaning.outcome.kind == OutcomeKind::rejected ? hold_lane("unknown_error") : meaning.outcome);
+  auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
+  if (!inspection.ok()) return inspection.error();
+  const std::string destination = "table " + std::to_string(number);
+  retention().forget(destination);
+  if (inspection->hold) return inspection->hold;
+  looked_[number] = {steady_clock::now(), std::move(inspection->layout)};
+  return retention().verify(destination, system_clock(), [&] { return inspection->findings; });
 }
 
 Result<void> SqlTarget::probe() {
@@ -301,6 +326,9 @@ Result<void> SqlTarget::probe() {
     } else if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
       result = session_error(dialect_, *refusal);
     }
+  }
+  if (result.ok()) {
+    if (const auto checked = check_server(); !checked.ok()) result = checked.error();
   }
   return end(std::move(result));
 }

@@ -39,7 +39,7 @@ class SqlTarget : public Target {
  private:
   struct Looked {  // at a table
     Moment when;
-    bool inbox_digest = false;
+    SqlLayout layout;
   };
   struct Round;
   struct Lot;
@@ -51,10 +51,12 @@ class SqlTarget : public Target {
   void grow(Round& round, std::span<const Delivery> window);
   Result<void> deliver_lot(Lot& lot);
   void make_batch(Lot& lot);
-  std::optional<SqlRow> make_row(const Lot& lot, std::size_t place);
+  std::optional<SqlRow> make_row(Lot& lot, std::size_t place);
   Result<void> carry_part(Lot& lot, std::span<const SqlRow> rows);
   Result<std::optional<Outcome>> look_at(std::size_t table);
-  Result<std::variant<std::vector<struct SqlColumnFact>, Outcome>> facts_of(const std::string& table);
+  Result<std::optional<Outcome>> check_server();
+  Result<std::optional<Outcome>> refresh(Lot& lot);
+  bool must_reconnect();
   bool interrupted();
 
   const SqlDialect dialect_;
@@ -63,6 +65,8 @@ class SqlTarget : public Target {
   std::map<std::size_t, Looked> looked_;  // since the connection was made
   // The last batch was: so the next will be. Not behind a connect, where what was on its way comes again.
   bool all_new_ = false;
+  DuplicateGuard guard_ = DuplicateGuard::none;
+  bool refused_as_read_only_ = false;  // on this connection
 
   std::mutex mutex_;
   std::shared_ptr<SqlConnection> connection_;  // replaced by the calling thread only, under the mutex

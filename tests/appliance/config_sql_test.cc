@@ -116,8 +116,8 @@ const BadFile kBadFiles[] = {
      "h.toml:13: target.host: must be one host's name or address, or the absolute path of a socket\n"},
     {"NoTable", "[[target.table]]\nsubjects = [\"payments.refund\"]\ntable", "[[target.table]]\nname",
      "h.toml:18: target.table.table: is missing; it has no default\n"
-     "h.toml:19: target.table.name: is not a key of [target.table]; known are allow_duplicates, columns, "
-     "effect_column, "
+     "h.toml:19: target.table.name: is not a key of [target.table]; known are allow_duplicates, allow_rounding, "
+     "columns, effect_column, "
      "effect_key, inbox, mode, required, subjects, table, types, version_column\n"},
     {"TableOfAttack", "\"ledger.refunds\"", "\"refunds; DROP TABLE x\"",
      "h.toml:20: target.table.table: must be a name of letters, digits and '_', at most 63, like \"refunds\" or "
@@ -138,6 +138,8 @@ const BadFile kBadFiles[] = {
      "\"spool_sequence\", \"accepted_at\", \"clock\" or \"priority\"\n"},
     {"RequiredOfNothing", "required = [\"amount\"]", "required = [\"sum\"]",
      "h.toml:24: target.table.required: \"sum\" is none of the columns (columns: line 23)\n"},
+    {"RoundingOfUnknownColumn", "required = [\"amount\"]", "allow_rounding = [\"amount\", \"sum\"]",
+     "h.toml:24: target.table.allow_rounding: \"sum\" is none of the columns (columns: line 23)\n"},
     {"VersionOfNothing", "version_column = \"version\"", "version_column = \"newest\"",
      "h.toml:31: target.table.version_column: is none of the columns (columns: line 32)\n"},
     {"EffectColumnTwice", "effect_column = \"refund_id\"", "effect_column = \"amount\"",

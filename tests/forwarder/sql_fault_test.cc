@@ -99,6 +99,8 @@ TEST_P(SqlFaults, ATransaction_WaitsForNoAnswerOnItsWay) {
   const std::string large(200'000, 'x');  // on the slowest link longer on its way than a statement may take
   for (const SqlMode mode :
        {SqlMode::inbox, SqlMode::upsert, SqlMode::insert_ignore, SqlMode::insert, SqlMode::append}) {
+    // Oracle MySQL cannot write two tables in one statement.
+    if (mode == SqlMode::inbox && !scene->postgres() && DatabaseServer::is_oracle_mysql()) continue;
     auto table = scene->table("far" + std::to_string(static_cast<int>(mode)), mode,
                               {column_of("wire_key", ColumnSource::key), column_of("body", ColumnSource::payload)});
     table.inbox = table.name + "_inbox";

@@ -390,7 +390,7 @@ TEST_P(SqlTargetTest, Readback_FindsRowsOfACertification_WhereTheyHaveNoKey) {
     EXPECT_EQ(look()[0].copies, 1u) << kind;
     EXPECT_TRUE(look()[0].as_sent) << kind;
     EXPECT_EQ(look()[1].copies, 0u) << kind;
-    if (kind != "other" || !scene->postgres()) {
+    if (kind != "other" || (!scene->postgres() && !DatabaseServer::is_oracle_mysql())) {
       scene->query("INSERT INTO " + table.name + " SELECT * FROM " + table.name);
       EXPECT_EQ(look()[0].copies, 2u) << "rows count, and not the claim";
       if (bytes) {

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 
 #include <future>
+#include <map>
 
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
@@ -23,11 +24,16 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
  protected:
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
-    server_ = &shared_server(GetParam());
+    // Only a server that syncs is safe.
+    static std::map<SqlDialect, DatabaseServer> servers;
+    server_ =
+        &servers.try_emplace(GetParam(), DatabaseServerOptions{.dialect = GetParam(), .syncs = true}).first->second;
     static int tests = 0;
     prefix_ = fmt::format("t{}_", ++tests);
   }
 
+  void use_pooler() { pooler_ = std::make_unique<PgBouncer>(*server_, 4); }
+  int port() const { return pooler_ ? pooler_->port() : server_->port(); }
   bool postgres() const { return GetParam() == SqlDialect::postgres; }
   std::string table(const std::string& of) const { return prefix_ + of; }
   std::string query(const std::string& statements) const { return server_->query(statements); }
@@ -37,7 +43,7 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
     return Configuration(fmt::format("[[target]]\nname = \"ledger\"\ntype = \"{}\"\nhost = \"127.0.0.1\"\nport = {}\n"
                                      "database = \"{}\"\nuser = \"{}\"\npassword_file = \"{}\"\n"
                                      "[[target.table]]\ntable = \"{}\"\n{}\n",
-                                     postgres() ? "postgres" : "mysql", server_->port(), DatabaseServer::kDatabase,
+                                     postgres() ? "postgres" : "mysql", port(), DatabaseServer::kDatabase,
                                      DatabaseServer::kUser, server_->password_file(), table(of), more) +
                          route({"telemetry.>"}, {"ledger"}));
   }
@@ -54,6 +60,7 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
 
  private:
   DatabaseServer* server_ = nullptr;
+  std::unique_ptr<PgBouncer> pooler_;
   std::string prefix_;
 };
 INSTANTIATE_TEST_SUITE_P(Databases, CertifySql, testing::Values(SqlDialect::postgres, SqlDialect::mysql),
@@ -87,6 +94,20 @@ TEST_P(CertifySql, TablesAsTheyArePrinted_AreSafe_AndAreLeftAsTheyWere) {
   }
   EXPECT_EQ(refused_text, 1u) << "one of them has a column of text";
   for (const char* name : {"claims", "claims_inbox", "inserts", "states"}) EXPECT_EQ(rows(name), "0\n") << name;
+}
+
+class CertifyPooled : public CertifySql {};
+INSTANTIATE_TEST_SUITE_P(Postgres, CertifyPooled, testing::Values(SqlDialect::postgres));
+
+TEST_P(CertifyPooled, TableBehindPgBouncer_IsSafe) {
+  if (!PgBouncer::installed()) GTEST_SKIP() << "pgbouncer is not installed";
+  use_pooler();
+  const Configuration pooled = ledger("pooled", "columns = { body = \"payload\" }\ntypes = { body = \"text\" }");
+  query(schema(pooled));
+  const Certified certified = certify(pooled);
+  EXPECT_EQ(certified.answer["safety"].text(), "safe") << certified;
+  EXPECT_EQ(certified.with("passed"), kAll) << certified;
+  EXPECT_EQ(rows("pooled"), "0\n");
 }
 
 TEST_P(CertifySql, ATableThatKeepsEveryCopy_IsNotSafe) {

@@ -85,6 +85,22 @@ TEST_P(BoxAndDatabase, BoxAndServerKilledInTheMiddle_EachHasItsEffectOnce) {
   expect_each_once(3000);
 }
 
+TEST_P(BoxAndDatabase, WeakDurabilitySetting_IsNamedInStatus_AndRecordsAreDelivered) {
+  make_tables();
+  const bool postgres = GetParam() == SqlDialect::postgres;
+  server->query(postgres ? "ALTER SYSTEM SET fsync = off" : "SET GLOBAL innodb_flush_log_at_trx_commit = 0");
+  if (postgres) {
+    server->stop();
+    server->start();
+  }
+  publish(1, 5);
+  box->start();
+  expect_each_once(5);
+  const std::string status = pretty_json_text(box->status());
+  EXPECT_NE(status.find(postgres ? "fsync is off" : "innodb_flush_log_at_trx_commit is 0"), std::string::npos)
+      << status;
+}
+
 TEST_P(BoxAndDatabase, APasswordThatIsWrong_IsSaid) {
   make_tables();
   server->query(GetParam() == SqlDialect::postgres ? "ALTER ROLE box PASSWORD 'another'"

@@ -43,6 +43,11 @@ std::string find_program(const std::string& name) {
   return "";
 }
 
+std::string oracle_prefix() {
+  const char* prefix = std::getenv("HOLDFAST_MYSQL_DIR");
+  return prefix == nullptr ? "" : prefix;
+}
+
 bool is_postgres(const DatabaseServerOptions& options) {
   return options.dialect == SqlDialect::postgres;
 }
@@ -99,6 +104,10 @@ void write_file(const std::string& path, const std::string& text) {
 
 }  // namespace
 
+bool DatabaseServer::is_oracle_mysql() {
+  return !oracle_prefix().empty();
+}
+
 std::string DatabaseServer::why_none(SqlDialect dialect) {
   const bool postgres = dialect == SqlDialect::postgres;
   using Names = std::vector<std::string>;
@@ -121,6 +130,7 @@ DatabaseServer::DatabaseServer(DatabaseServerOptions options) : options_(std::mo
   }
   make_data();
   start();
+  if (options_.standby_of != nullptr) return;
   if (is_postgres(options_)) {
     query(
         fmt::format("CREATE ROLE {0} LOGIN PASSWORD '{1}'; GRANT CREATE, USAGE ON SCHEMA public TO {0};"
@@ -139,9 +149,22 @@ DatabaseServer::~DatabaseServer() {
 void DatabaseServer::make_data() const {
   const std::string log = directory_ / "setup.log";
   const std::string data = directory_ / "data";
+  if (const DatabaseServer* primary = options_.standby_of) {
+    run_to_the_end(
+        {find_program("pg_basebackup"), "-D", data, "-h", primary->socket(), "-p", std::to_string(primary->port()),
+         "-U", "postgres", "--write-recovery-conf", "--checkpoint=fast", "--no-sync"},
+        log);
+    return;
+  }
   if (is_postgres(options_)) {
     run_to_the_end({find_program("initdb"), "-D", data, "-U", "postgres", "--auth-local=trust",
                     "--auth-host=scram-sha-256", "--no-sync", "-E", "UTF8", "--locale=C"},
+                   log);
+    return;
+  }
+  if (is_oracle_mysql()) {
+    run_to_the_end({oracle_prefix() + "/bin/mysqld", "--no-defaults", "--initialize-insecure", "--datadir=" + data,
+                    "--tmpdir=" + directory_.path(), "--innodb-flush-method=nosync"},
                    log);
     return;
   }
@@ -191,7 +214,7 @@ std::vector<std::string> DatabaseServer::command() const {
     if (tls) set("ssl_cert_file=" + (directory_ / "server.pem"));
     if (tls) set("ssl_key_file=" + (directory_ / "server.key"));
   } else {
-    words = {find_program("mariadbd"),
+    words = {is_oracle_mysql() ? oracle_prefix() + "/bin/mysqld" : find_program("mariadbd"),
              "--no-defaults",
              "--datadir=" + data,
              "--socket=" + socket(),
@@ -203,6 +226,7 @@ std::vector<std::string> DatabaseServer::command() const {
              "--character-set-server=utf8mb4",
              "--pid-file=" + (directory_ / "mysqld.pid"),
              "--tmpdir=" + directory_.path()};
+    if (is_oracle_mysql()) words.emplace_back("--loose-mysqlx=OFF");  // it would listen on a fixed port
     if (!options_.syncs) words.emplace_back("--innodb-flush-method=nosync");
     if (tls) words.push_back("--ssl-cert=" + (directory_ / "server.pem"));
     if (tls) words.push_back("--ssl-key=" + (directory_ / "server.key"));
@@ -216,8 +240,9 @@ void DatabaseServer::start() {
   const std::string log = directory_ / "server.log";
   pid_ = launch(command(), log);
   const bool postgres = is_postgres(options_);
-  const std::string make = postgres ? fmt::format("CREATE DATABASE {}", kDatabase)
-                                    : fmt::format("CREATE DATABASE IF NOT EXISTS {}", kDatabase);
+  std::string make = postgres ? fmt::format("CREATE DATABASE {}", kDatabase)
+                              : fmt::format("CREATE DATABASE IF NOT EXISTS {}", kDatabase);
+  if (options_.standby_of != nullptr) make = "SELECT 1";
   const bool answers = eventually(
       [&] {
         int code = -1;
@@ -313,6 +338,28 @@ void DatabaseServer::thaw() {
   std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pid_));
   for (pid_t child = 0; children >> child;) ::kill(child, SIGCONT);
   ::kill(pid_, SIGCONT);
+}
+
+bool PgBouncer::installed() {
+  return !find_program("pgbouncer").empty();
+}
+
+PgBouncer::PgBouncer(const DatabaseServer& server, int pool_size) : port_(static_cast<std::uint16_t>(free_port())) {
+  const std::string users = directory_ / "users", settings = directory_ / "pgbouncer.ini", log = directory_ / "log";
+  write_file(users, fmt::format("\"{}\" \"{}\"\n", DatabaseServer::kUser, DatabaseServer::kPassword));
+  write_file(settings, fmt::format("[databases]\n{} = host=127.0.0.1 port={}\n"
+                                   "[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {}\nunix_socket_dir =\n"
+                                   "auth_type = scram-sha-256\nauth_file = {}\n"
+                                   "pool_mode = transaction\ndefault_pool_size = {}\n",
+                                   DatabaseServer::kDatabase, server.port(), port_, users, pool_size));
+  for (const std::string& path : {directory_.path(), users, settings}) give_away(path);
+  pid_ = launch({find_program("pgbouncer"), settings}, log);
+  CHECK(eventually([&] { return file_text(log).find("process up") != std::string::npos; }, kStartLimit));
+}
+
+PgBouncer::~PgBouncer() {
+  ::kill(pid_, SIGKILL);
+  ::waitpid(pid_, nullptr, 0);
 }
 
 DatabaseServer& shared_server(SqlDialect dialect) {

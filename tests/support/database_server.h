@@ -3,6 +3,8 @@
 //
 // Making one takes a second or two, so a program of tests makes one of a kind (shared_server) and each test its own
 // tables or database. Goes with the test: it is killed when the thread that started it ends.
+//
+// If HOLDFAST_MYSQL_DIR names the installation prefix of Oracle MySQL, that server takes MariaDB's place.
 #pragma once
 
 #include <sys/types.h>
@@ -15,12 +17,16 @@
 
 namespace holdfast {
 
+class DatabaseServer;
+
 struct DatabaseServerOptions {
   SqlDialect dialect = SqlDialect::postgres;
   std::string tls_cert = {};
   std::string tls_key = {};
   bool syncs = false;                   // its disk; a test that kills it needs no more than the page cache
   std::vector<std::string> extra = {};  // further options of its command line
+  // PostgreSQL: start as a streaming hot standby of this server.
+  const DatabaseServer* standby_of = nullptr;
 };
 
 class DatabaseServer {
@@ -36,6 +42,7 @@ class DatabaseServer {
 
   // Empty when there is such a server on this machine; else for GTEST_SKIP.
   static std::string why_none(SqlDialect dialect);
+  static bool is_oracle_mysql();
 
   SqlDialect dialect() const { return options_.dialect; }
   int port() const { return port_; }
@@ -64,6 +71,23 @@ class DatabaseServer {
   const DatabaseServerOptions options_;
   TemporaryDirectory directory_;
   int port_ = 0;
+  pid_t pid_ = -1;
+};
+
+// A real PgBouncer in transaction mode in front of a PostgreSQL server.
+class PgBouncer {
+ public:
+  PgBouncer(const DatabaseServer& server, int pool_size);
+  ~PgBouncer();
+  PgBouncer(const PgBouncer&) = delete;
+  PgBouncer& operator=(const PgBouncer&) = delete;
+
+  static bool installed();
+  std::uint16_t port() const { return port_; }
+
+ private:
+  TemporaryDirectory directory_;
+  std::uint16_t port_ = 0;
   pid_t pid_ = -1;
 };
 

@@ -1,0 +1,28 @@
+// Decides whether a numeric column keeps all digits of a number that is given as text. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace holdfast {
+
+// The magnitude of a number: digits * 10^exponent. `digits` has no leading or trailing zero, and is empty for 0.
+struct SqlNumber {
+  std::string digits;
+  std::int64_t exponent = 0;
+  bool operator==(const SqlNumber&) const = default;
+};
+
+// Accepts a sign, a decimal point and an exponent, but no white space.
+std::optional<SqlNumber> parse_sql_number(std::string_view text);
+
+bool fits_scale(const SqlNumber& number, int scale);
+// True if the nearest floating-point value prints as the same digits: 21.1 fits a float, 16777217 does not.
+bool fits_float(const SqlNumber& number);
+bool fits_double(const SqlNumber& number);
+// True if every number of a JSON text is a 64-bit integer or fits a double, which is how Oracle MySQL stores them.
+bool json_numbers_fit(std::string_view json);
+
+}  // namespace holdfast
