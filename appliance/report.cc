@@ -343,7 +343,7 @@ const char* verdict_word(const std::string& verdict) {
 std::string certify_report(const Json& answer) {
   std::string out = fmt::format("target {}: {}\n\n", answer["target"].text(), safety_headline(answer["safety"].text()));
   for (const Json& one : answer["properties"].list()) {
-    const std::string begin = fmt::format("{:<18}{:<11}", one["name"].text(), verdict_word(one["verdict"].text()));
+    const std::string begin = fmt::format("{:<17} {:<11}", one["name"].text(), verdict_word(one["verdict"].text()));
     out += begin + wrapped(one["reason"].text(), begin.size()) + '\n';
   }
   out += fmt::format("\n{} in run {}", records_text(answer["records"].count()), answer["run"].text());

@@ -55,7 +55,7 @@ packages_for() {
           zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev ;;
       demo) echo nats-server ;;
       test)
-        echo ccache mold libgtest-dev nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
+        echo ccache lld libgtest-dev nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
           swift-proxy swift-account swift-container swift-object openssl systemd patch python3 ;;
       deb) echo dpkg-dev fakeroot lintian ;;
       lint) echo clang-format clang-tidy shellcheck mypy ;;

@@ -2,9 +2,9 @@ find_package(GTest REQUIRED)
 pkg_check_modules(test_sodium REQUIRED IMPORTED_TARGET libsodium)
 
 # With a warm compiler cache, linking the test programs is most of the build.
-find_program(MOLD mold)
-if(MOLD)
-  add_link_options(-fuse-ld=mold)
+find_program(LLD ld.lld)
+if(LLD)
+  add_link_options(-fuse-ld=lld)
 endif()
 
 # What several tests share: the simulated file system and clock, processes, real servers.
@@ -32,7 +32,7 @@ set_property(SOURCE support/paths.cc PROPERTY COMPILE_DEFINITIONS
 set(sees_crypto holdfast_spool)
 set(sees_spool holdfast_spool)
 set(sees_forwarder holdfast_forwarder)
-set(sees_house holdfast_appliance)
+set(sees_house GTest::gtest)
 
 # What needs neither the program nor a server of ours: what the sanitizers are for.
 add_custom_target(room_tests)
@@ -64,7 +64,7 @@ foreach(case ${cases})
   set(shards 1)
   if(name STREQUAL spool_crash_test)
     set(shards 6)
-  elseif(name STREQUAL streams_back_test OR program MATCHES "^integration_certify_")
+  elseif(name STREQUAL streams_back_test OR program MATCHES "^integration_(certify_|nats_source)|sql_deployment")
     set(shards 3)
   endif()
   math(EXPR last "${shards} - 1")

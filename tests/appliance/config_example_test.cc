@@ -160,7 +160,7 @@ TEST(Example, NamesEveryKey) {
     if (section.text().find("[[target.table]]") != std::string::npos)
       known[section.type()].merge(known_in(sections, section, "[[target.table]]"));
   }
-  const std::set<std::string> of_all_targets{"required", "order", "window", "window_bytes"},
+  const std::set<std::string> of_all_targets{"required", "allow_discard", "order", "window", "window_bytes"},
       of_optional_ones{"backlog_records", "backlog_bytes"};
   for (const auto& [type, keys] : known) {
     EXPECT_GE(keys.size(), 1u) << type;
