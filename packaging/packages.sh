@@ -56,7 +56,9 @@ packages_for() {
       demo) echo nats-server ;;
       test)
         echo ccache lld libgtest-dev nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
-          swift-proxy swift-account swift-container swift-object openssl systemd patch python3 ;;
+          swift-proxy swift-account swift-container swift-object openssl systemd patch python3 xz-utils
+        # Not every Debian release has these. The tests of a missing one are skipped.
+        apt-cache show clickhouse-server influxdb victoria-metrics 2>/dev/null | sed -n 's/^Package: //p' || true ;;
       deb) echo dpkg-dev fakeroot lintian ;;
       lint) echo clang-format clang-tidy shellcheck mypy ;;
       fuzz) echo clang llvm ;;

@@ -1,0 +1,79 @@
+#!/usr/bin/env bash
+# Tests holdfast against servers that this Debian release does not package, on loopback, and prints a table.
+#
+#     tests/interop/run.sh [--no-install] [SERVER]...
+#
+# SERVER is nats-2.10, nats-newest, mysql or minio; the default is all of them. nats-server comes from Debian 13 and
+# unstable. Oracle MySQL and MinIO come from conda-forge, which needs micromamba, mamba or conda on PATH. The servers are
+# unpacked into a cache; delete its directory to get newer versions. --no-install leaves system packages alone.
+# The exit status is 0 only if every server could be tested and no test failed.
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+. packaging/packages.sh
+. tests/interop/servers.sh
+
+install=yes
+servers=()
+for argument in "$@"; do
+  case "$argument" in
+    --no-install) install=no ;;
+    nats-2.10 | nats-newest | mysql | minio) servers+=("$argument") ;;
+    -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
+    *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
+  esac
+done
+[ ${#servers[@]} -gt 0 ] || servers=(nats-2.10 nats-newest mysql minio)
+[ "$install" = no ] || install_packages build test
+export PATH="$PATH:/usr/sbin"
+
+# Downloads a server. Sets `version`, the test `programs`, and the `environment` that points them at the server.
+prepare() {
+  local directory suite=sid
+  case "$1" in
+    nats-*)
+      [ "$1" = nats-newest ] || suite=trixie
+      directory=$(unpack_from_debian "$suite" nats-server) || return
+      version=$("$directory/usr/sbin/nats-server" --version | sed 's/.* v//') || return
+      environment=("HOLDFAST_NATS_SERVER=$directory/usr/sbin/nats-server")
+      programs=(forwarder_nats_{upstream,target,bucket,connection}_test appliance_{nats_source,source_history}_test
+        integration_{nats_source,certify,fleet,format_v1}_test) ;;
+    mysql)
+      directory=$(install_from_conda_forge mysql-server mysql-client) || return
+      version=$("$directory/bin/mysqld" --version | sed -E 's/.* Ver ([^ ]+).*/\1/') || return
+      environment=("HOLDFAST_MYSQL_DIR=$directory" 'GTEST_FILTER=*Mariadb*:Mysql.*')
+      programs=(forwarder_sql_{value,deployment,target,fault}_test integration_certify_sql_test) ;;
+    minio)
+      directory=$(install_from_conda_forge minio-server) || return
+      version=$(basename "$directory"/conda-meta/minio-server-*.json | cut -d- -f3 | cut -d. -f1-3)
+      environment=("HOLDFAST_MINIO=$directory/bin/minio" 'GTEST_FILTER=Minio.*')
+      programs=(integration_http_endpoints_test) ;;
+  esac
+}
+
+row() { printf '%-13s %-12s %6s %6s %7s  %s\n' "$@"; }
+# count RESULT LOG: the test cases that ended with this result.
+count() { grep -cE "\[ +$1 +\] .* \([0-9]+ ms\)\$" "$2" || true; }
+
+cmake --preset dev >/dev/null
+mkdir -p build/interop
+status=0
+table=("$(row server version passed failed skipped result)")
+for server in "${servers[@]}"; do
+  if ! prepare "$server"; then
+    table+=("$(row "$server" - - - - 'NOT RUN: it could not be installed (see above)')")
+    status=1
+    continue
+  fi
+  cmake --build build/dev -j "$(build_jobs)" --target "${programs[@]}"
+  say "testing against $server $version"
+  log=build/interop/$server.log
+  result=ok
+  if ! env "${environment[@]}" ctest --test-dir build/dev --verbose --no-tests=error -j "$((4 * $(nproc)))" \
+    -R "^($(IFS='|' && echo "${programs[*]}"))" >"$log" 2>&1 || [ "$(count OK "$log")" -eq 0 ]; then
+    result="FAILED: see $log"
+    status=1
+  fi
+  table+=("$(row "$server" "$version" "$(count OK "$log")" "$(count FAILED "$log")" "$(count SKIPPED "$log")" "$result")")
+done
+printf '%s\n' '' "${table[@]}" '' "Logs, with the reason for each skip: build/interop. Servers: $(cache_dir)/interop."
+exit "$status"

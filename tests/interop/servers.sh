@@ -1,0 +1,44 @@
+# shellcheck shell=bash
+# Downloads servers that this Debian release does not package into the cache. Nothing is installed on the system.
+# Source it after packaging/packages.sh. Each function prints the directory that holds the unpacked files.
+
+# The Debian mirror that this machine already uses.
+debian_mirror() {
+  # shellcheck disable=SC2016  # apt expands the placeholder
+  apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' 'Identifier: Packages' | sed -n 1p
+}
+
+# unpack_from_debian SUITE PACKAGE...: apt verifies the signatures, using package lists of its own.
+unpack_from_debian() {
+  local suite=$1 directory package
+  shift
+  directory=$(cache_dir)/interop/$suite-$1
+  if [ ! -e "$directory/done" ]; then
+    rm -rf "$directory"
+    mkdir -p "$directory/apt/lists/partial"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) $suite main" \
+      >"$directory/apt/sources.list"
+    local apt=(apt-get -qq -o "Dir::Etc::SourceList=$directory/apt/sources.list" -o Dir::Etc::SourceParts=-
+      -o "Dir::State::Lists=$directory/apt/lists" -o "Dir::Cache=$directory/apt" -o Dir::State::Status=/dev/null
+      -o Acquire::Languages=none)
+    (cd "$directory/apt" && "${apt[@]}" update && "${apt[@]}" download "$@") >&2 || return
+    for package in "$directory"/apt/*.deb; do dpkg -x "$package" "$directory" || return; done
+    rm -rf "$directory/apt"
+    touch "$directory/done"
+  fi
+  echo "$directory"
+}
+
+# install_from_conda_forge PACKAGE...
+install_from_conda_forge() {
+  local directory installer
+  directory=$(cache_dir)/interop/$1
+  if [ ! -e "$directory/done" ]; then
+    installer=$(command -v micromamba || command -v mamba || command -v conda) ||
+      die "cannot install $1: it comes from conda-forge. Put micromamba, mamba or conda on PATH."
+    rm -rf "$directory"
+    "$installer" create -q -y -p "$directory" --override-channels -c conda-forge "$@" >&2 || return
+    touch "$directory/done"
+  fi
+  echo "$directory"
+}
