@@ -84,14 +84,21 @@ void read_rules(ConfigTable& in, std::string_view key, std::vector<HttpExpect>& 
 
 // Proxies and failing servers send these for records that were never stored.
 bool is_general_failure(int status) {
-  constexpr int kStatuses[] = {301, 302, 307, 308, 400, 401, 403, 404, 405, 407, 408, 413, 429, 431};
+  constexpr int kStatuses[] = {301, 302, 303, 307, 308, 400, 401, 403, 404, 405,
+                               407, 408, 410, 413, 414, 415, 421, 425, 429, 431};
   return status >= 500 || std::ranges::count(kStatuses, status) > 0;
 }
 
-void check_duplicate_rules(const KeyLines& lines, const std::vector<HttpExpect>& rules, Findings& findings) {
-  for (const HttpExpect& rule : rules) {
+void check_duplicate_rules(const KeyLines& lines, const HttpTargetOptions& http, Findings& findings) {
+  // A rule takes precedence over `expect`, so a bare 2xx would accept the responses that `expect` is there to catch.
+  const bool success_needs_pattern = !http.expect.header.empty() || !http.expect.body.empty();
+  const auto is_ambiguous = [&](int status) {
+    const bool success = status == 200 || std::ranges::count(http.expect.statuses, status) > 0;
+    return is_general_failure(status) || (success && success_needs_pattern);
+  };
+  for (const HttpExpect& rule : http.rules.duplicate) {
     if (!rule.header.empty() || rule.body.find_first_not_of('*') != std::string::npos) continue;
-    const auto status = std::ranges::find_if(rule.statuses, is_general_failure);
+    const auto status = std::ranges::find_if(rule.statuses, is_ambiguous);
     if (status == rule.statuses.end()) continue;
     findings.error(
         lines, "duplicate_on",
@@ -201,7 +208,7 @@ void check_http(const TargetConfig& target, const HttpTargetConfig& config, Find
       findings.error(lines, "headers", "names the header of the key, \"" + header.name + "\"", "key_header");
   }
   check_header_sources(lines, http, findings);
-  check_duplicate_rules(lines, http.rules.duplicate, findings);
+  check_duplicate_rules(lines, http, findings);
   if (http.client.window * http.batch > target.window)
     findings.warning(
         lines, "window",

@@ -240,6 +240,9 @@ TEST(ConfigHttp, Authorization_MayHaveAnyScheme) {
 TEST(ConfigHttp, UnsafeRulesAndConflictingHeaders_AreRefused) {
   for (const auto& [more, error] : {std::pair{"duplicate_on = { statuses = [409, 503] }", "would lose records"},
                                     {"duplicate_on = { statuses = [400], body = '*' }", "would lose records"},
+                                    {"duplicate_on = { statuses = [303] }", "would lose records"},
+                                    {"duplicate_on = { statuses = [425] }", "would lose records"},
+                                    {"duplicate_on.statuses = [200]\nexpect.body = 'ok'", "would lose records"},
                                     {"duplicate_on = [409]", "must be written as"},
                                     {"reject_on = { body = 'bad' }", "statuses: is missing"},
                                     {"header_files = { Host = '/a' }", "choose another"},
