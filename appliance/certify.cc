@@ -134,12 +134,14 @@ Result<CertificationOptions> read_options(const CertifyOptions& options, const C
 }
 
 int remove_earlier(const CertifyOptions& options, const TargetConfig& target, const CertificationOptions& meant) {
-  Result<void> removed;
+  Result<std::string> removed = std::string();
   run_interruptible(std::stop_source(), kStopping, [&] {
     removed = remove_certification_records(make_certified_target(target, meant.site, meant.subject), meant);
   });
   if (removed.ok()) {
-    say(fmt::format("holdfast: nothing of run {} is left at {}", meant.run, options.target));
+    say(removed->empty() ? fmt::format("holdfast: nothing of run {} is left at {}", meant.run, options.target)
+                         : fmt::format("holdfast: the records of run {} were deleted at {}, but {}", meant.run,
+                                       options.target, *removed));
     return kExitGood;
   }
   say("holdfast: " + removed.error().text);

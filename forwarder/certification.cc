@@ -41,9 +41,10 @@ class Certification {
   }
 
   // Only by their keys: they were made by another process.
-  Result<void> remove_earlier() {
+  Result<std::string> remove_earlier() {
     (void)trial_.make_records("removal", kMostRecords);
-    return remove_all();
+    HOLDFAST_TRY(remove_all());
+    return trial_.leftovers();
   }
 
  private:
@@ -130,6 +131,8 @@ class Certification {
     const Result<void> removed = remove_all();
     if (!removed.ok())
       return add("removal", {Proof::conditional, "its records may be left there: " + removed.error().text});
+    if (const std::string left = trial_.leftovers(); !left.empty())
+      return add("removal", {Proof::conditional, "its records were deleted, but " + left});
     report_.may_be_left = false;
     add("removal", {Proof::passed, "its records were removed"});
   }
@@ -141,7 +144,6 @@ class Certification {
       const TrialBatch part(from, from + static_cast<std::ptrdiff_t>(std::min(kRemovedAtOnce, made.size() - begun)));
       HOLDFAST_TRY(remove_until_gone(part));
     }
-    if (std::string left = trial_.leftovers(); !left.empty()) return Error{ErrorKind::unavailable, std::move(left)};
     return {};
   }
 
@@ -210,7 +212,7 @@ CertificationReport certify(CertifiedTarget target, const CertificationOptions& 
   return Certification(std::move(target), options).run();
 }
 
-Result<void> remove_certification_records(CertifiedTarget target, const CertificationOptions& options) {
+Result<std::string> remove_certification_records(CertifiedTarget target, const CertificationOptions& options) {
   if (!target.readback) return Error{ErrorKind::invalid, "what this target holds can be neither seen nor removed"};
   return Certification(std::move(target), options).remove_earlier();
 }

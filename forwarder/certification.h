@@ -68,7 +68,7 @@ struct CertificationReport {
 
 CertificationReport certify(CertifiedTarget target, const CertificationOptions& options);
 
-// Removes what an earlier run may have left.
-Result<void> remove_certification_records(CertifiedTarget target, const CertificationOptions& options);
+// Removes what an earlier run may have left. Returns Readback::leftovers().
+Result<std::string> remove_certification_records(CertifiedTarget target, const CertificationOptions& options);
 
 }  // namespace holdfast

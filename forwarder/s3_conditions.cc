@@ -9,6 +9,7 @@ namespace {
 Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
   options.conditional = S3Conditional::required;
   S3Target insisting(std::move(options));
+  insisting.retention().allow_discard(true);  // a lifecycle rule has no bearing on the condition
   const Delivery delivery{&record, wire_key(record.key)};
   std::optional<Outcome> said;
   for (int times = 0; times < 2; ++times) {

@@ -5,6 +5,8 @@
 #include <fmt/format.h>
 
 #include <functional>
+#include <mutex>
+#include <set>
 
 #include "tests/forwarder/worlds_s3.h"
 #include "tests/integration/certify_scene.h"
@@ -138,6 +140,37 @@ TEST(CertifySwift, ARealStoreWithoutTheCondition_IsAsItIsAccepted) {
   EXPECT_EQ(accepted.verdict("repeat"), "passed") << accepted;
   EXPECT_EQ(accepted.verdict("lost_answer"), "passed") << accepted;
   EXPECT_TRUE(swift.upstream().empty());
+}
+
+TEST_F(CertifyS3, RemoveFromAVersionedBucket_Succeeds_AndReportsRemainingVersions) {
+  stub_.first_ask([](const StubRequest& request) -> std::optional<StubAnswer> {
+    if (request.method != "DELETE") return std::nullopt;
+    return StubAnswer{204, {{"x-amz-delete-marker", "true"}}, ""};
+  });
+  const Certified removed = Configuration(store(stub_.url(), stub_.bucket(), directory_ / "credentials", ""))
+                                .certify({"--target", "store", "--remove", "0f1e2d3c-0000-4000-8000-000000000000"});
+  EXPECT_EQ(removed.code, 0) << removed;
+  EXPECT_NE(removed.talk.find("versions remain"), std::string::npos) << removed;
+}
+
+TEST_F(CertifyS3, DiscardingBucket_Fails_UnlessDiscardsAreAllowed) {
+  struct Stored {
+    std::mutex mutex;
+    std::set<std::string> names;
+  };
+  stub_.first_ask([stored = std::make_shared<Stored>()](const StubRequest& request) -> std::optional<StubAnswer> {
+    if (request.method != "PUT") return S3Stub::refusal(403, "AccessDenied");
+    const std::lock_guard lock(stored->mutex);
+    if (!stored->names.insert(request.path).second) return S3Stub::refusal(412, "PreconditionFailed");
+    return StubAnswer{200, {{"ETag", "1"}, {"x-amz-expiration", R"(expiry-date="Wed, 01 Jan 2020 00:00:00 GMT")"}}, ""};
+  });
+  const std::string settings = "conditional = 'if_supported'\ncompare = false\n";
+  const Certified held = certify([](Manners&) {}, settings);
+  EXPECT_EQ(held.code, 1) << held;
+  EXPECT_EQ(held.verdict("already_expired"), "failed") << held;
+  const Certified allowed = certify([](Manners&) {}, settings + "allow_discard = true");
+  EXPECT_EQ(allowed.code, 0) << allowed;
+  EXPECT_EQ(allowed.verdict("already_expired"), "conditional") << allowed;
 }
 
 }  // namespace
