@@ -244,7 +244,7 @@ class Transaction {
   }
 
   Result<std::size_t> rows_written_anywhere() {
-    HOLDFAST_TRY(ask("SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables", {}));
+    HOLDFAST_TRY(ask(kCountWrittenRows, {}));
     return parse_decimal<std::size_t>(rows_back_.rows.at(0).at(0).value_or("")).value_or(0);
   }
 

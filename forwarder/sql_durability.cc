@@ -16,6 +16,7 @@ using Settings = std::map<std::string, std::string>;
 constexpr const char* kAskPostgres =
     "SELECT n, current_setting(n) FROM unnest('{fsync,full_page_writes,synchronous_standby_names}'::text[]) n"
     " UNION ALL SELECT 'may_log', (has_function_privilege('pg_advisory_xact_lock(int,int)', 'EXECUTE')"
+    " AND has_function_privilege('hashtext(text)', 'EXECUTE')"
     " AND has_function_privilege(coalesce(to_regprocedure('pg_logical_emit_message(bool,text,text)'),"
     " to_regprocedure('pg_logical_emit_message(bool,text,text,bool)')), 'EXECUTE'))::text";
 
@@ -52,9 +53,10 @@ SqlDurability judge_postgres(Settings settings) {
   if (settings["may_log"] == "true") {
     durability.guard = DuplicateGuard::log_message;
   } else if (!settings["synchronous_standby_names"].empty()) {
-    durability.findings.push_back({Risk::weak, "duplicate_durability",
-                                   "duplicates cannot wait for the synchronous standby, so a failover can lose them; "
-                                   "grant the user EXECUTE on pg_logical_emit_message and pg_advisory_xact_lock"});
+    durability.findings.push_back(
+        {Risk::weak, "duplicate_durability",
+         "duplicates cannot wait for the synchronous standby, so a failover can lose them; "
+         "grant the user EXECUTE on pg_logical_emit_message, pg_advisory_xact_lock and hashtext"});
   }
   return durability;
 }

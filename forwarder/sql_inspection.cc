@@ -9,16 +9,41 @@ namespace {
 
 using Facts = std::vector<SqlColumnFact>;
 
+// PostgreSQL's insufficient_privilege.
+bool is_denied(const Result<SqlAnswer>& answer) {
+  const auto* refusal = answer.ok() ? std::get_if<SqlRefusal>(&*answer) : nullptr;
+  return refusal != nullptr && refusal->state == "42501";
+}
+
 struct Inspector {
   SqlDialect dialect;
   SqlConnection& connection;
   bool allow_discard;
   SqlInspection result = {};
 
+  void not_verified(const std::string& subject, const char* needed) {
+    result.findings.push_back(
+        {Risk::unverified, "table_definition", subject + " are not verified; grant the user access to " + needed});
+  }
+
+  // Asks for less if the server hides parts of its catalog.
+  Result<SqlAnswer> ask_catalog(const std::string& table) {
+    const auto ask = [&](SqlScope scope) {
+      const SqlQuestion question = table_question(dialect, table, scope);
+      return connection.run(question.statement, question.values);
+    };
+    if (auto answer = ask(SqlScope::triggers); !is_denied(answer)) return answer;
+    if (auto answer = ask(SqlScope::storage); !is_denied(answer)) {
+      not_verified("the triggers of table " + table, "pg_trigger and pg_get_functiondef");
+      return answer;
+    }
+    not_verified("the partitions and triggers of table " + table, "pg_inherits, pg_rewrite and pg_depend");
+    return ask(SqlScope::columns);
+  }
+
   // Sets result.hold if the table cannot take such rows.
   Result<Facts> read(const SqlInto& into, const std::string& key, bool only_key) {
-    const SqlQuestion question = table_question(dialect, into.table);
-    const auto answer = connection.run(question.statement, question.values);
+    const auto answer = ask_catalog(into.table);
     if (!answer.ok()) return answer.error();
     if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
       const SqlMeaning meaning = meaning_of(dialect, *refusal, {});
@@ -90,6 +115,13 @@ Result<SqlInspection> inspect_table(SqlDialect dialect, SqlConnection& connectio
   if (!facts.ok()) return facts.error();
   if (table.mode == SqlMode::insert) inspector.check_digest(table.name, *facts);
   if (!result.hold) inspector.describe(table, *facts);
+  if (!result.layout.count_rows) return result;
+  const auto counted = connection.run(kCountWrittenRows, {});
+  if (!counted.ok()) return counted.error();
+  if (is_denied(counted)) {
+    result.layout.count_rows = false;
+    inspector.not_verified("the triggers of table " + table.name, "pg_stat_xact_user_tables");
+  }
   return result;
 }
 

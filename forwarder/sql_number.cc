@@ -11,17 +11,17 @@
 namespace holdfast {
 namespace {
 
-template <typename Float>
-bool round_trips(const SqlNumber& number) {
-  constexpr std::int64_t kSafeExponent = 30;  // far from the limits of a float
+// True if the nearest double prints as the same digits.
+bool fits_double(const SqlNumber& number) {
+  constexpr std::int64_t kSafeExponent = 290;  // within the range of a double
   constexpr std::size_t kMaxDigits = 767;     // of the exact value of any double
   const std::size_t count = number.digits.size();
-  if (count <= std::numeric_limits<Float>::digits10 && std::abs(number.exponent) <= kSafeExponent) return true;
+  if (count <= std::numeric_limits<double>::digits10 && std::abs(number.exponent) <= kSafeExponent) return true;
   if (count > kMaxDigits) return false;
-  const auto nearest = parse_decimal<Float>(fmt::format("{}e{}", number.digits, number.exponent));
+  const auto nearest = parse_decimal<double>(fmt::format("{}e{}", number.digits, number.exponent));
   if (!nearest) return false;
   return parse_sql_number(fmt::format("{}", *nearest)) == number ||
-         parse_sql_number(fmt::format("{:.{}e}", static_cast<double>(*nearest), count - 1)) == number;
+         parse_sql_number(fmt::format("{:.{}e}", *nearest, count - 1)) == number;
 }
 
 }  // namespace
@@ -55,14 +55,6 @@ std::optional<SqlNumber> parse_sql_number(std::string_view text) {
 
 bool fits_scale(const SqlNumber& number, int scale) {
   return number.digits.empty() || -number.exponent <= scale;
-}
-
-bool fits_float(const SqlNumber& number) {
-  return round_trips<float>(number);
-}
-
-bool fits_double(const SqlNumber& number) {
-  return round_trips<double>(number);
 }
 
 bool json_numbers_fit(std::string_view json) {

@@ -19,9 +19,6 @@ struct SqlNumber {
 std::optional<SqlNumber> parse_sql_number(std::string_view text);
 
 bool fits_scale(const SqlNumber& number, int scale);
-// True if the nearest floating-point value prints as the same digits: 21.1 fits a float, 16777217 does not.
-bool fits_float(const SqlNumber& number);
-bool fits_double(const SqlNumber& number);
 // True if every number of a JSON text is a 64-bit integer or fits a double, which is how Oracle MySQL stores them.
 bool json_numbers_fit(std::string_view json);
 

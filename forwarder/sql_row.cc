@@ -153,7 +153,7 @@ bool survives_without_fields(const SqlTable& table, const Envelope& envelope) {
   });
 }
 
-// These two sources always have nanoseconds, so the type of their column is a choice of precision.
+// These two sources always have a time of day, so a date column is a deliberate choice.
 bool may_round(const SqlColumn& column) {
   return column.allow_rounding || column.source == ColumnSource::timestamp ||
          column.source == ColumnSource::accepted_at;

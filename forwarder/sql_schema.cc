@@ -14,17 +14,9 @@ namespace {
 
 // Sources: PostgreSQL, "System Catalogs"; MariaDB, "Information Schema Tables". An index that is partial, on an
 // expression, not valid, or checked only at the commit (deferrable) arbitrates nothing.
-//
-// `storage` holds the relations that can receive the table's rows: partitions, the children of a table with triggers,
-// and the tables behind a view. A BEFORE or INSTEAD OF trigger on inserted rows can skip one unless it only ever
-// returns NEW. A domain is reported as its base type.
+// A domain is reported as its base type.
 constexpr const char* kAskPostgres =
-    "WITH RECURSIVE storage(id) AS (SELECT to_regclass($1)::oid UNION SELECT n.id FROM storage s"
-    " JOIN pg_catalog.pg_class p ON p.oid = s.id, LATERAL (SELECT inhrelid FROM pg_catalog.pg_inherits"
-    " WHERE inhparent = p.oid AND (p.relkind = 'p' OR p.relhastriggers OR p.relhasrules)"
-    " UNION SELECT refobjid FROM pg_catalog.pg_rewrite r JOIN pg_catalog.pg_depend ON objid = r.oid"
-    " AND classid = r.tableoid AND refclassid = p.tableoid WHERE ev_class = p.oid AND p.relkind = 'v') n(id))"
-    " SELECT a.attname,"
+    "{storage} SELECT a.attname,"
     " CASE WHEN (t.typname = 'text' OR (t.typname = 'varchar' AND (a.atttypmod = -1 OR a.atttypmod >= 204)))"
     " AND coalesce(l.collisdeterministic, true) THEN 'y' ELSE 'n' END,"
     " CASE WHEN EXISTS (SELECT FROM pg_catalog.pg_index i WHERE i.indrelid = c.oid AND i.indisunique AND i.indisvalid"
@@ -33,11 +25,7 @@ constexpr const char* kAskPostgres =
     " CASE WHEN c.relkind IN ('r', 'p', 'v') AND NOT EXISTS (SELECT FROM storage JOIN pg_catalog.pg_class ON oid = id"
     " WHERE relkind = 'f' OR (relkind = 'r' AND relpersistence <> 'p')) THEN 'y' ELSE 'n' END,"
     " 'n',"
-    " CASE WHEN EXISTS (SELECT FROM storage JOIN pg_catalog.pg_trigger ON tgrelid = id"
-    " WHERE tgenabled <> 'D' AND tgtype & 5 = 5 AND tgtype & 66 <> 0"
-    " AND pg_get_functiondef(tgfoid) ~* '[[:<:]]return[[:>:]](?![[:space:]]+new[[:space:]]*;)')"
-    " OR EXISTS (SELECT FROM storage JOIN pg_catalog.pg_rewrite ON ev_class = id WHERE ev_type = '3' AND is_instead)"
-    " THEN 'y' ELSE 'n' END,"
+    " {may_skip},"
     " 'n',"
     " (WITH RECURSIVE d(id, m, n) AS (SELECT a.atttypid, a.atttypmod, 0 UNION ALL SELECT typbasetype, typtypmod, n + 1"
     " FROM d JOIN pg_catalog.pg_type ON oid = id WHERE typtype = 'd')"
@@ -46,6 +34,24 @@ constexpr const char* kAskPostgres =
     " JOIN pg_catalog.pg_type t ON t.oid = a.atttypid"
     " LEFT JOIN pg_catalog.pg_collation l ON l.oid = a.attcollation"
     " WHERE c.oid = to_regclass($1) AND a.attnum > 0 AND NOT a.attisdropped";
+
+// The relations that can receive the table's rows: partitions, the children of a table with triggers, and the tables
+// behind a view.
+constexpr const char* kAllStorage =
+    "WITH RECURSIVE storage(id) AS (SELECT to_regclass($1)::oid UNION SELECT n.id FROM storage s"
+    " JOIN pg_catalog.pg_class p ON p.oid = s.id, LATERAL (SELECT inhrelid FROM pg_catalog.pg_inherits"
+    " WHERE inhparent = p.oid AND (p.relkind = 'p' OR p.relhastriggers OR p.relhasrules)"
+    " UNION SELECT refobjid FROM pg_catalog.pg_rewrite r JOIN pg_catalog.pg_depend ON objid = r.oid"
+    " AND classid = r.tableoid AND refclassid = p.tableoid WHERE ev_class = p.oid AND p.relkind = 'v') n(id))";
+constexpr const char* kOwnStorage = "WITH storage(id) AS (SELECT to_regclass($1)::oid)";
+
+// A BEFORE or INSTEAD OF trigger on inserted rows can skip one unless it only ever returns NEW.
+constexpr const char* kMaySkip =
+    " CASE WHEN EXISTS (SELECT FROM storage JOIN pg_catalog.pg_trigger ON tgrelid = id"
+    " WHERE tgenabled <> 'D' AND tgtype & 5 = 5 AND tgtype & 66 <> 0"
+    " AND pg_get_functiondef(tgfoid) ~* '[[:<:]]return[[:>:]](?![[:space:]]+new[[:space:]]*;)')"
+    " OR EXISTS (SELECT FROM storage JOIN pg_catalog.pg_rewrite ON ev_class = id WHERE ev_type = '3' AND is_instead)"
+    " THEN 'y' ELSE 'n' END";
 
 // An index on the beginning of a column (SUB_PART) takes two keys for one. A number that the table gives itself
 // conflicts with nothing that is sent. MariaDB opens every table of the server unless each catalog table is
@@ -160,10 +166,12 @@ std::string sql_schema(SqlDialect dialect, const std::vector<SqlTable>& tables) 
   return out;
 }
 
-SqlQuestion table_question(SqlDialect dialect, const std::string& table) {
+SqlQuestion table_question(SqlDialect dialect, const std::string& table, SqlScope scope) {
   SqlQuestion question;
   if (dialect == SqlDialect::postgres) {
-    question.statement = kAskPostgres;
+    question.statement = fmt::format(fmt::runtime(kAskPostgres),
+                                     fmt::arg("storage", scope == SqlScope::columns ? kOwnStorage : kAllStorage),
+                                     fmt::arg("may_skip", scope == SqlScope::triggers ? kMaySkip : "'n'"));
     question.values.push_back(sql_text(quoted(dialect, table)));
     return question;
   }

@@ -27,7 +27,12 @@ struct SqlQuestion {
   std::string statement;
   std::vector<SqlValue> values;
 };
-SqlQuestion table_question(SqlDialect dialect, const std::string& table);
+// How much PostgreSQL is asked. Each scope includes those before it, and needs access to more of the catalog.
+enum class SqlScope : std::uint8_t { columns, storage, triggers };
+SqlQuestion table_question(SqlDialect dialect, const std::string& table, SqlScope scope = SqlScope::columns);
+// PostgreSQL: the rows that the current transaction has written to any table.
+inline constexpr const char* kCountWrittenRows =
+    "SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables";
 
 // What the answer says of one column.
 struct SqlColumnFact {

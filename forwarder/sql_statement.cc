@@ -30,9 +30,13 @@ void append_places(std::string& out, SqlDialect dialect, std::size_t first, std:
 }
 
 // Versions in a text column: two numbers compare as numbers, two RFC 3339 times as times, and all else as text.
-constexpr const char* kNumberPattern = "'^-?[0-9]{1,35}([.][0-9]{1,30})?$'";
+// The patterns match only what can be cast: a stored version that fails the cast would reject every later record.
+constexpr const char* kNumberPattern =
+    "'^-?([0-9]{1,35}([.][0-9]{1,30})?|[0-9]([.][0-9]{1,20})?[eE][+-]?[0-2]?[0-9])$'";
 constexpr const char* kTimePattern =
-    "'^[1-9][0-9]{3}-[01][0-9]-[0-3][0-9]T[0-2][0-9](:[0-5][0-9]){2}([.][0-9]{1,9})?(Z|[+-][01][0-9]:[0-5][0-9])$'";
+    "'^[12][0-9]([0-9]{2}-((0[1-9]|1[0-2])-(0[1-9]|1[0-9]|2[0-8])|(0[13-9]|1[0-2])-(29|30)|(0[13578]|1[02])-31)"
+    "|(0[48]|[2468][048]|[13579][26])-02-29)"
+    "T([01][0-9]|2[0-3])(:[0-5][0-9]){2}([.][0-9]{1,9})?(Z|[+-](0[0-9]|1[0-4]):[0-5][0-9])$'";
 
 std::string postgres_text_at_least(const std::string& sent, const std::string& held) {
   return fmt::format(

@@ -236,7 +236,7 @@ void SqlTarget::make_batch(Lot& lot) {
   }
 }
 
-// Nothing: it is none, and has been reported or added to the misfits.
+// Returns nothing for a rejected record, which is reported or added to the misfits.
 std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
   if (auto* refused = std::get_if<Outcome>(&row)) {

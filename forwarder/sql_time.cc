@@ -13,7 +13,7 @@ namespace {
 
 namespace chrono = std::chrono;
 
-constexpr int kFinestScale = 6;  // neither database keeps more than microseconds
+constexpr std::size_t kMaxFractionDigits = 9;
 constexpr std::string_view kDigits = "0123456789";
 
 struct TimeOfDay {
@@ -54,7 +54,7 @@ std::optional<TimeOfDay> take_time(std::string_view& text) {
   const auto minute = take_number(text, 2, 2);
   const bool has_second = !separated || take_one_of(text, ":");
   const auto second = has_second ? take_number(text, 2, 2) : 0U;
-  if (!hour || !minute || !second || *minute > 59 || *second > 59) return std::nullopt;
+  if (!hour || !minute || !second || *minute > 59 || *second > 60) return std::nullopt;  // 60: a leap second
   TimeOfDay time{chrono::hours(*hour) + chrono::minutes(*minute) + chrono::seconds(*second), {}};
   if (has_second && take_one_of(text, ".")) {
     const std::string_view digits = text.substr(0, text.find_first_not_of(kDigits));
@@ -77,12 +77,9 @@ std::optional<chrono::minutes> parse_offset(std::string_view text) {
   return west ? -offset : offset;
 }
 
-// Digits are cut here because some servers would round them and others cut them.
-std::optional<std::string> format_time_of_day(const SqlType& type, bool allow_rounding, const TimeOfDay& time) {
-  const int scale = type.scale.value_or(kFinestScale);
-  const auto kept = static_cast<std::size_t>(scale);
-  if (time.fraction.size() > kept && scale < kFinestScale && !allow_rounding) return std::nullopt;
-  const std::string_view fraction = time.fraction.substr(0, kept);
+// The server reduces the fraction to the column's precision.
+std::string format_time_of_day(const TimeOfDay& time) {
+  const std::string_view fraction = time.fraction.substr(0, kMaxFractionDigits);
   const auto seconds = time.seconds.count();
   return fmt::format("{:02}:{:02}:{:02}{}{}", seconds / 3600, seconds / 60 % 60, seconds % 60,
                      fraction.empty() ? "" : ".", fraction);
@@ -90,25 +87,24 @@ std::optional<std::string> format_time_of_day(const SqlType& type, bool allow_ro
 
 // "Fri, 02 Jan 2026 03:04:05 GMT": the name of a month and a full year leave no doubt about the order.
 bool is_spelled_out(std::string_view text) {
+  constexpr unsigned kMinYear = 1500;  // above every offset, such as -1200
   bool month = false, year = false;
   while (!text.empty()) {
-    const std::string_view word = text.substr(0, text.find_first_of(" ,"));
+    const std::string_view word = text.substr(0, text.find_first_of(" ,-"));
     text.remove_prefix(std::min(word.size() + 1, text.size()));
-    year = year || (word.size() == 4 && parse_decimal<unsigned>(word));
+    year = year || (word.size() == 4 && parse_decimal<unsigned>(word).value_or(0) >= kMinYear);
     for (const char* name : {"jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"})
       month = month || equal_ignoring_case(word.substr(0, 3), name);
   }
   return month && year;
 }
 
-std::optional<std::string> time_text(const SqlType& type, bool allow_rounding, std::string_view text) {
+std::optional<std::string> time_text(const SqlType& type, std::string_view text) {
   if (text.find(':') == std::string_view::npos) return std::nullopt;  // a plain number is no time
   const auto time = take_time(text);
   const auto offset = parse_offset(text);
   if (!time || !offset || (offset->count() != 0 && !type.zoned)) return std::nullopt;
-  auto formatted = format_time_of_day(type, allow_rounding, *time);
-  if (formatted && type.zoned) formatted->append(text);
-  return formatted;
+  return format_time_of_day(*time).append(type.zoned ? text : "");
 }
 
 std::optional<std::string> timestamp_text(const SqlType& type, bool allow_rounding, std::string_view text) {
@@ -117,27 +113,31 @@ std::optional<std::string> timestamp_text(const SqlType& type, bool allow_roundi
   const auto time = text.empty() ? TimeOfDay() : take_time(text);
   const auto offset = parse_offset(text);
   if (!date || !time || !offset || time->seconds > chrono::days(1)) return std::nullopt;
-  const chrono::sys_seconds utc = *date + time->seconds - *offset;
+  const bool only_date = type.kind == SqlType::Kind::date;  // an offset must not move it to another day
+  const chrono::sys_seconds utc = *date + time->seconds - (only_date ? chrono::minutes(0) : *offset);
   const auto midnight = chrono::floor<chrono::days>(utc);
   const chrono::year_month_day day(midnight);
   const std::string day_text = fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()),
                                            static_cast<unsigned>(day.month()), static_cast<unsigned>(day.day()));
-  if (type.kind == SqlType::Kind::date)
+  if (only_date)
     return allow_rounding || (utc == midnight && time->fraction.empty()) ? std::optional(day_text) : std::nullopt;
-  const auto rest = format_time_of_day(type, allow_rounding, {utc - midnight, time->fraction});
-  if (!rest) return std::nullopt;
-  return day_text + ' ' + *rest + (type.zoned ? "Z" : "");
+  return day_text + ' ' + format_time_of_day({utc - midnight, time->fraction}) + (type.zoned ? "Z" : "");
+}
+
+bool starts_with_iso_date(std::string_view text) {
+  return text.find('-') == 4 && take_date(text);
 }
 
 }  // namespace
 
 std::optional<std::string> sql_time_text(const SqlType& type, bool allow_rounding, std::string_view text) {
-  if (type.kind == SqlType::Kind::time) return time_text(type, allow_rounding, text);
-  auto converted = timestamp_text(type, allow_rounding, text);
-  // A timestamptz of full precision loses nothing, so PostgreSQL can read any unambiguous text itself.
-  const bool keeps_all = type.zoned && type.scale.value_or(kFinestScale) == kFinestScale;
-  if (keeps_all && (converted || is_spelled_out(text) || text.ends_with("infinity"))) return std::string(text);
-  return converted;
+  if (type.kind == SqlType::Kind::time) return time_text(type, text);
+  if (type.zoned && starts_with_iso_date(text)) return std::string(text);  // PostgreSQL also knows zone names
+  if (auto converted = timestamp_text(type, allow_rounding, text)) return converted;
+  // PostgreSQL reads these forms, but ignores their zone unless the type has one. MySQL refuses them.
+  const bool in_utc = type.kind == SqlType::Kind::timestamp && (text.ends_with(" GMT") || text.ends_with(" UTC"));
+  if (((type.zoned || in_utc) && is_spelled_out(text)) || text.ends_with("infinity")) return std::string(text);
+  return std::nullopt;
 }
 
 }  // namespace holdfast

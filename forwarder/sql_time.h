@@ -9,8 +9,8 @@
 
 namespace holdfast {
 
-// The text to send to a timestamp, date or time column, or nothing if `text` is ambiguous or the column would lose a
-// part of it. Accepts ISO 8601. An offset is converted to UTC, and no offset means UTC.
+// The text to send to a timestamp, date or time column, or nothing if `text` is ambiguous or the column would lose its
+// date, time or offset. Accepts ISO 8601. A timestamp is converted to UTC, and no offset means UTC.
 std::optional<std::string> sql_time_text(const SqlType& type, bool allow_rounding, std::string_view text);
 
 }  // namespace holdfast

@@ -39,8 +39,7 @@ Kind kind_of(SqlDialect dialect, const Declaration& type) {
   if (type.is({"bytea", "binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob"})) return Kind::binary;
   if (type.is({"tinyint", "smallint", "mediumint", "int", "integer", "bigint", "numeric", "decimal", "money"}))
     return Kind::decimal;
-  if (type.is({"real", "float"})) return Kind::float32;
-  if (type.is({"double"})) return Kind::float64;
+  if (type.is({"real", "float", "double"})) return Kind::floating;
   if (type.is({"timestamp", "datetime"})) return Kind::timestamp;
   if (type.is({"date"})) return Kind::date;
   if (type.is({"time"})) return Kind::time;
@@ -66,7 +65,6 @@ std::string_view trimmed(std::string_view text) {
 }
 
 bool fits_text(const SqlType& type, std::string_view text) {
-  if (type.padded && text.ends_with(' ')) return false;
   if (!type.length || text.size() <= *type.length) return true;
   const auto starts_character = [](char c) { return (static_cast<unsigned char>(c) & 0xc0) != 0x80; };
   return !type.length_in_bytes && std::cmp_less_equal(std::ranges::count_if(text, starts_character), *type.length);
@@ -79,10 +77,7 @@ bool fit_number(SqlDialect dialect, const SqlType& type, bool allow_rounding, Sq
   if (!number)
     return dialect == SqlDialect::postgres && type.declaration != "money" && text.find_first_of("0123456789") == npos;
   if (text.size() != value.view().size()) value = sql_text(std::string(text));
-  if (allow_rounding) return true;
-  if (type.scale && !fits_scale(*number, *type.scale)) return false;
-  if (type.kind == Kind::float32) return fits_float(*number);
-  return type.kind != Kind::float64 || fits_double(*number);
+  return allow_rounding || !type.scale || fits_scale(*number, *type.scale);
 }
 
 // MySQL would store the character codes of the digits.
@@ -107,18 +102,13 @@ SqlType parse_sql_type(SqlDialect dialect, const std::string& declaration) {
     case Kind::binary:
       type.length = parts.first ? static_cast<std::size_t>(*parts.first) : implied_bytes(dialect, parts);
       type.length_in_bytes = !parts.first;
-      type.padded = parts.is({"char", "binary"}) || declaration.starts_with("character(");
+      type.padded = parts.is({"binary"});
       break;
     case Kind::decimal:
       if (declaration != "numeric") type.scale = parts.is({"money"}) ? 2 : parts.second.value_or(0);
       break;
-    case Kind::float32:
-    case Kind::float64:
-      type.scale = parts.second;
-      break;
     case Kind::timestamp:
     case Kind::time:
-      type.scale = dialect == SqlDialect::mysql ? parts.first.value_or(0) : parts.first;
       type.zoned = declaration.ends_with("with time zone");
       break;
     default:
@@ -148,8 +138,7 @@ bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, Sql
       value.form = SqlValue::Form::bytes;  // in text, PostgreSQL would interpret backslashes
       return !type.padded || text.size() == type.length;
     case Kind::decimal:
-    case Kind::float32:
-    case Kind::float64:
+    case Kind::floating:
       return fit_number(dialect, type, allow_rounding, value);
     case Kind::timestamp:
     case Kind::date:

@@ -1,7 +1,8 @@
 // Column types, and the checks that keep a database from silently storing another value than it was sent.
 //
 // Both databases round numbers, drop time zone offsets and cut trailing spaces without an error, even in strict mode.
-// Only such cases are handled here. What the server refuses by itself (a range, a syntax) is left to it. Pure.
+// Only such cases are handled here. What the server refuses by itself (a range, a syntax) is left to it, and so is
+// the precision of floating-point numbers and of seconds. Pure.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +20,7 @@ struct SqlType {
     text,
     binary,
     decimal,  // includes integers
-    float32,
-    float64,
+    floating,
     timestamp,
     date,
     time,
@@ -30,10 +30,10 @@ struct SqlType {
     year,
   };
   Kind kind = Kind::other;
-  std::optional<int> scale;           // digits kept after the point, of a number or of seconds
+  std::optional<int> scale;           // digits that a decimal keeps after the point
   std::optional<std::size_t> length;  // of text and binary
   bool length_in_bytes = false;       // otherwise in characters
-  bool padded = false;                // CHAR(n), BINARY(n)
+  bool padded = false;                // BINARY(n)
   bool zoned = false;                 // PostgreSQL's "with time zone"
   std::string declaration;
   bool operator==(const SqlType&) const = default;

@@ -180,6 +180,26 @@ TEST_P(Postgres, DurabilitySettings_AreReportedWhileRecordsFlow) {
   EXPECT_EQ(findings(target), "not_verified durability;");
 }
 
+TEST_P(Postgres, HiddenCatalogs_AreReportedAndDoNotStopDelivery) {
+  const DatabaseServer server({});
+  const SqlTargetOptions options = table(server, SqlMode::inbox);
+  on_table(server, options,
+           "CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS"
+           " 'BEGIN IF NEW.n < 0 THEN RETURN NULL; END IF; RETURN NEW; END';"
+           "CREATE TRIGGER t BEFORE INSERT ON {0} FOR EACH ROW EXECUTE FUNCTION f()");
+  std::uint64_t n = 0;
+  for (const std::string hidden : {"pg_stat_xact_user_tables", "FUNCTION hashtext", "FUNCTION pg_get_functiondef",
+                                   "pg_trigger, pg_rewrite, pg_depend, pg_inherits"}) {
+    SCOPED_TRACE(hidden);
+    server.query("REVOKE ALL ON " + hidden + " FROM PUBLIC");
+    SqlTarget target(kDialect, options);
+    EXPECT_EQ(send(target, ++n), "delivered");
+    EXPECT_EQ(send(target, n), "duplicate");
+    EXPECT_NE(findings(target).find("not_verified table_definition"), std::string::npos);
+  }
+  EXPECT_EQ(on_table(server, options, "SELECT count(*) FROM {0}"), "4\n");
+}
+
 TEST_P(Postgres, UnloggedStorageBehindATable_HoldsTheLane) {
   const DatabaseServer& server = shared_server(kDialect);
   for (const std::string definition :

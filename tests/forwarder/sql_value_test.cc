@@ -87,7 +87,9 @@ std::vector<TypeCase> type_cases() {
   return {
       {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}}, {}},
       {"varchar(3)", "varchar(3)", {{"äöü", "äöü"}}, {"abcd", "abc "}},
-      {"char(3)", "char(3)", {{"abc", "abc"}}, {"abcd", "ab "}},
+      {"char(3)", "char(3)", {{"abc", "abc"}}, {"abcd"}},
+      {"char(3)", "", {{"ab ", "ab "}}, {}},
+      {"", "char(3)", {{"ab ", "ab"}}, {}},
       {"name", "tinytext", {{"a", "a"}}, {std::string(255, 'x') + " "}},
       {"", "text character set utf8mb3", {{"ä", "ä"}}, {"🚚"}},
       {"", "text character set latin1", {{"ä", "ä"}}, {"🚚"}},
@@ -103,13 +105,16 @@ std::vector<TypeCase> type_cases() {
       {"numeric", "", {{"1.00000000000000000001", "1.00000000000000000001"}, {"NaN", "NaN"}}, {"x"}},
       {"real",
        "float",
-       {{"21.5", "21.5"}, {"21.1", "21.1"}, {"21.100000381469727", "21.1"}},
-       {"16777217", "3.141592653589793", "1e-50", "1e50"}},
+       {{"21.5", "21.5"}, {"21.1", "21.1"}, {"21.100000381469727", "21.1"}, {"0.30000000000000004", "0.3"}},
+       {"1e50", "x"}},
+      {"real", "", {{"21.123456789", "21.123457"}}, {}},
       {"double precision",
        "double",
-       {{"3.141592653589793", "3.141592653589793"}, {"0.10000000000000001", "0.1"}},
-       {"9007199254740993", "1e-400"}},
-      {"", "double(6,2)", {{"1.25", "1.25"}}, {"1.255"}},
+       {{"3.141592653589793", "3.141592653589793"},
+        {"0.10000000000000001", "0.1"},
+        {"0.1000000000000000000001", "0.1"}},
+       {"1e400"}},
+      {"", "double(6,2)", {{"1.25", "1.25"}, {"1.256", "1.26"}}, {"10000"}},
       {"boolean", "", {{"0", "f"}, {"true", "t"}}, {"2", "x"}},
       {"", "boolean", {{"0", "0"}, {"1", "1"}}, {"0.5", "x"}},
       {"", "bit(8)", {{"1", "1"}, {"255", "255"}}, {"256", "x"}},
@@ -118,16 +123,33 @@ std::vector<TypeCase> type_cases() {
        {{"2026-01-02T03:04:05Z", utc},
         {"2026-01-02T05:04:05.000+02:00", utc},
         {"2026-01-01T23:34:05-0330", utc},
+        {"2026-01-02T03:04:05.123456789Z", utc},
+        {"2016-12-31T23:59:60Z", "2017-01-01 00:00:00"},
         {utc, utc}},
-       {"2026-01-02T03:04:05.6Z", "01/02/03", "01/02/2026", "now", "260102", "1701020304", "2026-02-30"}},
+       {"01/02/03", "01/02/2026", "now", "260102", "1701020304", "2026-02-30"}},
       {"timestamp", "datetime(6)", {{"2026-01-02T05:04:05.123456001+02:00", utc + ".123456"}}, {utc + " PST"}},
+      {"timestamp(3)", "datetime(3)", {{utc + ".123456789", utc + ".123"}}, {"02 Jan 2026 03:04:05 +0200"}},
+      {"timestamp", "", {{"Fri, 02 Jan 2026 03:04:05 GMT", utc}, {"infinity", "infinity"}}, {}},
+      {"", "datetime", {}, {"02 Jan 2026 03:04:05 GMT", "infinity"}},
+      {"timestamptz(0)",
+       "",
+       {{"2026-01-02 04:04:05.1 Europe/Berlin", utc + "+00"}, {"02-Jan-2026 03:04:05", utc + "+00"}},
+       {"02-Jan-26 03:04:05 -0500"}},
       {"", "timestamp null", {{"2026-01-02T03:04:05Z", utc}}, {"1960-01-02T03:04:05Z"}},
       {"timestamptz",
        "",
        {{utc, utc + "+00"}, {"2026-01-02T05:04:05+02:00", utc + "+00"}, {"Fri, 02 Jan 2026 03:04:05 GMT", utc + "+00"}},
        {"01/02/2026", "today"}},
-      {"date", "date", {{"2026-01-02", "2026-01-02"}, {"2026-01-02T00:00:00Z", "2026-01-02"}}, {utc, "01-02-03"}},
-      {"time(0)", "time", {{"03:04:05", "03:04:05"}}, {utc, "1013", "03:04:05.5", "03:04:05+02:00"}},
+      {"date",
+       "date",
+       {{"2026-01-02", "2026-01-02"},
+        {"2026-01-02T00:00:00Z", "2026-01-02"},
+        {"2026-01-02T00:00:00+02:00", "2026-01-02"}},
+       {utc, "01-02-03"}},
+      {"time(0)",
+       "time",
+       {{"03:04:05", "03:04:05"}, {"03:04:05.123456789", "03:04:05"}},
+       {utc, "1013", "03:04:05+02:00"}},
       {"", "year", {{"2026", "2026"}}, {"26", "2026.5"}},
       {"", "enum('a','b','c')", {{"b", "b"}}, {"2", "d"}},
       {"jsonb", "json", {{R"({"a": "ä"})", R"({"a": "ä"})"}}, {"{"}},
@@ -143,7 +165,8 @@ TEST_P(SqlValues, EverySourceIntoEveryType_IsStoredCorrectlyOrRefused) {
   const std::vector<ColumnSource> free_text{payload, payload_text, field, header};
   const std::vector<std::string> moment{
       "2024-05-01T12:00:00.750000000Z", "2024-05-01 12:00:00.750000", "2024-05-01 12:00:00.75",
-      "2024-05-01 12:00:00.75+00",      "2024-05-01 12:00:00",        "2024-05-01"};
+      "2024-05-01 12:00:00.75+00",      "2024-05-01 12:00:00",        "2024-05-01",
+      "2024-05-01 12:00:00.750",        "2024-05-01 12:00:01",        "2024-05-01 12:00:01+00"};
   // The other sources, each with the correct spellings of its value.
   const std::map<ColumnSource, std::vector<std::string>> fixed{
       {key, {"msg:7"}},
@@ -172,6 +195,10 @@ TEST_P(SqlValues, EverySourceIntoEveryType_IsStoredCorrectlyOrRefused) {
     for (const auto& [from, spellings] : fixed) {
       SCOPED_TRACE(fmt::format("source {} into {}", static_cast<int>(from), type));
       const std::string found = stored(from, "");
+      if (one.postgres == "real" && (from == stream_sequence || from == timestamp_ns)) {
+        EXPECT_NEAR(std::stod(found) / std::stod(spellings[0]), 1, 1e-5);  // MySQL prints six digits
+        continue;
+      }
       const bool takes_everything = one.postgres == "text" || one.postgres == "bytea";
       EXPECT_TRUE(found == kRefused ? !takes_everything : std::ranges::count(spellings, found) == 1) << found;
     }
@@ -217,9 +244,12 @@ TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
 
 TEST_P(SqlValues, VersionsInATextColumn_CompareByValue) {
   const std::vector<std::vector<std::string>> ascending{
-      {"null", "-10", "-2", "2", "9", "9.5", "10", "25", "9007199254740992", "9007199254740993"},
+      {"null", "-10", "-2", "2", "9", "9.5", "10", "25", R"("1e2")", "101", R"("1.5E+09")", "9007199254740992",
+       "9007199254740993"},
       {R"("2026-01-02T05:00:00+02:00")", R"("2026-01-02T03:04:05Z")", R"("2026-01-02T03:04:05.500000001Z")",
        R"("2026-01-02T03:04:05.500000002Z")", R"("2026-01-02T02:40:00-00:30")"},
+      {R"("2000-00-00T00:00:00Z")", R"("2026-02-29T00:00:00Z")", R"("2026-04-31T00:00:00Z")",
+       R"("2028-02-29T05:00:00+02:00")", R"("2028-02-29T04:00:00Z")"},
       {R"("a")", R"("ab")", R"("b🚚")"}};
   // The first is the type that `target schema` prints.
   for (const std::string type : {"", "varchar(40)", scene->postgres() ? "bytea" : "varbinary(40)"}) {
