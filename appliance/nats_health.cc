@@ -38,6 +38,8 @@ void NatsSource::note_denial(std::string subject) {
 
 // Every consumer that receives an acknowledgement replies to it, so a second reply comes from another site.
 void NatsSource::probe_ack_subject(NatsConnection& connection) {
+  // The alert is raised in any case, and the probe would cross the uplink of every site that has the default name.
+  if (leaf_network_ && consumer_ == kDefaultConsumer) return;
   std::string reply;
   {
     const Moment now = steady_clock::now();

@@ -16,6 +16,7 @@ namespace {
 
 // The server does not answer a request that it denies, so the first wait is short.
 constexpr Nanoseconds kWaits[] = {std::chrono::milliseconds(300), std::chrono::seconds(4)};
+constexpr int kNoResponders = 503;  // for example, the account imports only a part of the JetStream API
 constexpr std::size_t kSiteDigits = 4, kServerDigits = 8;
 
 std::string digits(std::string_view text, std::size_t count) {
@@ -45,6 +46,7 @@ Result<std::optional<std::string>> NatsSource::ask_if_permitted(NatsConnection& 
                                                                 const std::string& subject) {
   for (const Nanoseconds wait : kWaits) {
     auto reply = connection.request(subject, "", wait);
+    if (reply.ok() && reply->status == kNoResponders) return std::optional<std::string>();
     if (reply.ok()) return std::optional(std::move(reply->payload));
     const std::lock_guard lock(mutex_);
     const std::string denied = std::exchange(denied_request_, {});  // the client library may have truncated it
@@ -96,8 +98,16 @@ Result<void> NatsSource::choose_consumer(NatsConnection& connection, const Strea
     return {};
   }
 
+  // A leaf node connection drops a denied request silently. That must not stop a consumer that keeps its name anyway.
+  const bool renamable = plain != nullptr && plain->config.description == kRenamableDescription;
+  const bool can_continue = plain != nullptr && !renamable && consumer_ == kDefaultConsumer;
+  const auto unanswered = [&](const Error& error) -> Result<void> {
+    if (!can_continue) return error;
+    unique_name_denied_ = true;
+    return {};
+  };
   const auto names_reply = ask(consumer_names_subject(options_.stream));
-  if (!names_reply.ok()) return names_reply.error();
+  if (!names_reply.ok()) return unanswered(names_reply.error());
   may_list_consumers_ = names_reply->has_value();
   // A stream's creation time can change, so a name made from it can only be found again by listing.
   const bool by_time = may_list_consumers_ && stream.domain.empty();
@@ -113,11 +123,10 @@ Result<void> NatsSource::choose_consumer(NatsConnection& connection, const Strea
     if (exists) unique = *own;
   }
   const auto unique_reply = ask(consumer_info_subject(options_.stream, unique));
-  if (!unique_reply.ok()) return unique_reply.error();
+  if (!unique_reply.ok()) return unanswered(unique_reply.error());
   unique_name_denied_ = !*unique_reply;
   exists = exists || std::holds_alternative<ConsumerInfo>(parse_consumer_info(unique_reply->value_or("")));
 
-  const bool renamable = plain != nullptr && plain->config.description == kRenamableDescription;
   if (renamable && !unique_name_denied_) rename_to_ = unique;
   const bool use_unique = !renamable && (exists || (plain == nullptr && leaf_network_ && !unique_name_denied_));
   use_consumer(use_unique ? unique : kDefaultConsumer);
@@ -130,15 +139,21 @@ std::string NatsSource::replacement_name() const {
   return unique_name(options_.site, fmt::format("{} {}", consumer_, system_clock().wall().since_1970.count()));
 }
 
-// An interest stream needs a consumer at all times; a work queue does not allow two. If this is interrupted, the next
-// bind finds either the old consumer and starts over, or none and recreates it.
+// The old consumer holds the position, so it is removed last: after an interruption, the next bind starts over. Where
+// the stream allows no second consumer, the old one goes first, unless the stream would then discard its messages.
 bool NatsSource::rename_consumer(NatsConnection& connection, Found& found, Bind& end) {
   const std::uint64_t start = found.stream.work_queue ? 0 : first_unacknowledged(found);
-  const bool overlap = found.stream.by_interest;
-  if (!remove(connection, overlap ? rename_to_ : consumer_, end)) return false;
+  note_beginning(found);  // if both consumers are gone, the next one must not start at deliver_policy
   use_consumer(rename_to_);
-  auto made = make_consumer(connection, start, end);
-  if (!made || (overlap && !remove(connection, kDefaultConsumer, end))) return false;
+  std::optional<ConsumerInfo> made;
+  if (!found.stream.work_queue) {
+    if (!remove(connection, rename_to_, end)) return false;
+    made = make_consumer(connection, start, end);
+    if (!made && (found.stream.by_interest || end == Bind::failed)) return false;
+  }
+  if (!remove(connection, kDefaultConsumer, end)) return false;
+  if (!made) made = make_consumer(connection, start, end);
+  if (!made) return false;
   found.consumer = *std::move(made);
   const std::lock_guard lock(mutex_);
   note_find(fmt::format("the server joined a leaf node network; consumer {} was renamed to {} and keeps its position",

@@ -69,7 +69,8 @@ TEST_F(NatsSourceTest, TrickleOverTheEndOfRequests_ComesAtOnce) {
   EXPECT_EQ(source->status().reconnects, 0u);
 }
 
-TEST_F(NatsSourceTest, NotCallingPull_AsksForNoMoreThanTwoBatches) {
+// The third request follows at once where the server reports a completed batch (2.10), and otherwise within a second.
+TEST_F(NatsSourceTest, NotCallingPull_AsksForNoMoreThanThreeBatches) {
   JetStreamClient client(server_.url());
   client.make_stream("S", {"s.>"});
   client.publish_many("s.a", 1, 1000);
@@ -78,8 +79,8 @@ TEST_F(NatsSourceTest, NotCallingPull_AsksForNoMoreThanTwoBatches) {
     const auto consumer = client.consumer("S", "holdfast");
     return consumer ? consumer->delivered_sequence : 0;
   };
-  ASSERT_TRUE(eventually([&] { return handed_out() >= 128; }));
-  EXPECT_TRUE(stays([&] { return handed_out() == 128; }, milliseconds(500)));
+  ASSERT_TRUE(eventually([&] { return handed_out() >= 192; }));
+  EXPECT_TRUE(stays([&] { return handed_out() == 192; }, milliseconds(1500)));
 }
 
 TEST_F(NatsSourceTest, Paused_AsksForNothingMoreAndKeepsWhatCameAlive) {

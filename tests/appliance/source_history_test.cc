@@ -31,6 +31,11 @@ class StreamThatGoesBack : public NatsSourceTest {
     return eventually(
         [&] { return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence == floor; });
   }
+  // At startup, nats-server 2.15 moves a consumer that is ahead of its stream back to the stream's end.
+  bool server_rewound_consumer() {
+    return server_is_at_least(2, 11) &&
+           JetStreamClient(server_.url()).consumer("S", "holdfast")->delivered_sequence == 100;
+  }
   // All 150 are acknowledged; the copy has the first 100.
   void take_150_and_keep_100(NatsSource& source, const std::string& subject = "s.a") {
     JetStreamClient(server_.url()).publish_many(subject, 1, 100);
@@ -71,13 +76,14 @@ TEST_F(StreamThatGoesBack, WhileWeAreDownAndManyNewCame_NothingNewIsSkipped) {
   ASSERT_NO_FATAL_FAILURE(take_150_and_keep_100(*source));
   source.reset();
   go_back();
+  const bool rewound = server_rewound_consumer();
   // More than were lost: the numbers look right again.
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
   source = start(options());
   EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
   EXPECT_EQ(source->status().went_back, 1u);
   JetStreamClient client(server_.url());
-  EXPECT_EQ(client.consumer("S", "holdfast")->config.start_sequence, 101u);
+  EXPECT_EQ(client.consumer("S", "holdfast")->config.start_sequence, rewound ? 0u : 101u);
 }
 
 TEST_F(StreamThatGoesBack, WorkQueueWhileWeAreDown_NothingNewIsSkipped) {
@@ -178,8 +184,14 @@ TEST_F(StreamThatGoesBack, ConsumerOfOthers_IsHeldAndSaid) {
   ASSERT_NO_FATAL_FAILURE(take_150_and_keep_100(*source));
   source.reset();
   go_back();
+  const bool rewound = server_rewound_consumer();
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
   source = start(options());
+  if (rewound) {  // it skips nothing, so the rollback is only reported
+    EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
+    EXPECT_EQ(source->status().went_back, 1u);
+    return;
+  }
   ASSERT_TRUE(reaches(*source, SourceState::held));
   EXPECT_NE(source->status().why.find("went back"), std::string::npos) << source->status().why;
   EXPECT_TRUE(take(*source, 1, milliseconds(500)).empty());

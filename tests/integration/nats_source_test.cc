@@ -164,16 +164,17 @@ TEST_F(Leaves, LostSpoolAndRenamedServer_KeepTheConsumer) {
 }
 
 TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
-  for (const char* policy : {"limits", "workqueue", "interest"}) {
-    SCOPED_TRACE(policy);
-    Site site({}, retention(policy));
+  for (const std::string& settings :
+       {retention("limits"), retention("workqueue"), retention("interest"), std::string(R"("max_consumers":1,)")}) {
+    SCOPED_TRACE(settings);
+    Site site({}, settings);
     ASSERT_TRUE(site.starts());
     EXPECT_EQ(site.consumer(), "holdfast");
     site.publish(5);
     ASSERT_TRUE(site.accepts(5));
     EXPECT_TRUE(site.has_no_source_alert());
     ASSERT_EQ(site.box.terminate(), 0);
-    site.edge.options() = leaf(policy);
+    site.edge.options() = leaf(fmt::format("edge{}", site.edge.port()));
     site.restart_edge();
     site.publish(7);
     ASSERT_TRUE(site.starts());
@@ -197,6 +198,22 @@ TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
   EXPECT_TRUE(site.accepts(10));
   EXPECT_NE(site.consumer(), "holdfast");
   EXPECT_TRUE(site.has_no_source_alert());
+}
+
+TEST_F(Leaves, DefaultName_SendsNoProbeOverTheLink) {
+  Site site(leaf("a"));
+  site.add_consumer("");
+  std::atomic<int> probes = 0, acknowledgements = 0;
+  JetStreamClient other_site(hub_.url());
+  const auto count = [&](const NatsMessage& message) {
+    ++(message.subject().ends_with(".0.0.0") ? probes : acknowledgements);
+  };
+  ASSERT_TRUE(other_site.connection().subscribe("$JS.ACK.TELEMETRY.holdfast.>", count).ok());
+  ASSERT_TRUE(other_site.connection().flush(kLimit).ok() && linked(site.edge, hub_));
+  ASSERT_TRUE(site.starts());
+  site.publish(1);
+  ASSERT_TRUE(site.reaches([&] { return acknowledgements > 0; }));
+  EXPECT_EQ(probes, 0);
 }
 
 TEST_F(Leaves, BindMode_WaitsForTheDefaultName) {
@@ -272,6 +289,48 @@ TEST(SourcePermissions, ForTheDefaultNameOnly_KeepThatName) {
   ASSERT_TRUE(site.starts());
   EXPECT_TRUE(site.accepts(5));
   EXPECT_TRUE(site.alerts("source_consumer_shared", "named holdfast "));
+}
+
+constexpr const char* kNoConsumerList = R"(mappings { "$JS.API.CONSUMER.NAMES.TELEMETRY": "nowhere" })";
+
+TEST(SourcePermissions, ConsumerListHasNoResponders_MessagesFlow) {
+  Site site({.extra = kNoConsumerList});
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.accepts(5));
+}
+
+TEST(SourcePermissions, ConsumerListIsDroppedSilently_ExistingConsumerIsUsed) {
+  Site site({.domain = "edge", .extra = kNoConsumerList});
+  JetStreamClient silent(site.edge.url());
+  ASSERT_TRUE(silent.connection().subscribe("nowhere", [](const NatsMessage&) {}).ok());
+  ASSERT_TRUE(silent.connection().flush(kLimit).ok());
+  site.add_consumer("");
+  site.publish(5);
+  ASSERT_TRUE(site.starts());
+  EXPECT_TRUE(site.accepts(5));
+}
+
+// A denied request stops the rename at that step. The spool is new, so only the server knows the position.
+TEST(ConsumerRename, KilledHalfway_KeepsThePosition) {
+  for (const char* policy : {"limits", "interest"}) {
+    for (const std::string step : {"DURABLE.CREATE.TELEMETRY.*", "DELETE.TELEMETRY.holdfast"}) {
+      SCOPED_TRACE(policy + (" " + step));
+      Site site({.domain = "edge"}, retention(policy));
+      site.add_consumer(fmt::format(R"("description":"{}",)", kRenamableDescription));
+      restrict_user(site, "permissions: { publish: { deny: \"$JS.API.CONSUMER." + step + "\" } }");
+      site.publish(5);
+      site.box.start();
+      ASSERT_TRUE(site.reaches([&] { return file_text(site.edge.log_file()).find("Violation") != std::string::npos; }));
+      site.box.kill9();
+      ASSERT_TRUE(site.client().consumer(kStream, "holdfast"));
+      site.publish(5);
+      site.configure("deliver_policy = \"new\"");
+      ASSERT_TRUE(site.starts());
+      EXPECT_TRUE(site.accepts(10));
+      EXPECT_FALSE(site.client().consumer(kStream, "holdfast"));
+    }
+  }
 }
 
 void expect_flow(Site& site) {
