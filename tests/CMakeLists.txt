@@ -4,7 +4,8 @@ pkg_check_modules(test_sodium REQUIRED IMPORTED_TARGET libsodium)
 # With a warm compiler cache, linking the test programs is most of the build.
 find_program(LLD ld.lld)
 if(LLD)
-  add_link_options(-fuse-ld=lld)
+  # libstdc++ comes first, or lld takes std::string's members from support objects that need the whole project.
+  add_link_options(-fuse-ld=lld $<$<LINK_LANGUAGE:CXX>:-lstdc++>)
 endif()
 
 # What several tests share: the simulated file system and clock, processes, real servers.
