@@ -32,6 +32,7 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
     prefix_ = fmt::format("t{}_", ++tests);
   }
 
+  void use_server_that_does_not_sync() { server_ = &shared_server(GetParam()); }
   void use_pooler() { pooler_ = std::make_unique<PgBouncer>(*server_, 4); }
   int port() const { return pooler_ ? pooler_->port() : server_->port(); }
   bool postgres() const { return GetParam() == SqlDialect::postgres; }
@@ -94,6 +95,16 @@ TEST_P(CertifySql, TablesAsTheyArePrinted_AreSafe_AndAreLeftAsTheyWere) {
   }
   EXPECT_EQ(refused_text, 1u) << "one of them has a column of text";
   for (const char* name : {"claims", "claims_inbox", "inserts", "states"}) EXPECT_EQ(rows(name), "0\n") << name;
+}
+
+TEST_P(CertifySql, ServerThatDoesNotSync_IsSafeOnlyWithACondition) {
+  use_server_that_does_not_sync();
+  const Configuration weak = inbox("weak");
+  query(schema(weak));
+  const Certified certified = certify(weak);
+  EXPECT_EQ(certified.answer["safety"].text(), "safe_with_conditions") << certified;
+  const char* setting = postgres() ? "fsync" : "innodb_flush_log_at_trx_commit";
+  EXPECT_NE(pretty_json_text(certified.answer).find(setting), std::string::npos) << certified;
 }
 
 class CertifyPooled : public CertifySql {};
