@@ -1,5 +1,7 @@
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "appliance/appliance_status.h"
 #include "appliance/quantity.h"
 #include "forwarder/code.h"
@@ -107,15 +109,17 @@ void look_at_target(const TargetView& target, Nanoseconds now, std::vector<Atten
                    false});
 }
 
-void look_at_upstream(const ForwarderStatus& status, std::vector<Attention>& out) {
+void look_at_upstream(const ForwarderStatus& status, const SpoolStatus& spool, std::vector<Attention>& out) {
   const bool reported = status.state == ForwarderState::holding || status.state == ForwarderState::held_by_operator;
   if (!status.reached && !reported) {
+    const auto target = std::ranges::find(spool.targets, status.target, &TargetStatus::name);
+    const bool optional = target != spool.targets.end() && target->optional;
     const bool failed = *status.contact_code != '\0';
     out.push_back({"target_not_reached", status.target,
                    failed ? fmt::format("target {} has not been reached since holdfast started{}", status.target,
                                         because(status.contact_code))
                           : fmt::format("target {} has not been contacted yet", status.target),
-                   failed});
+                   failed && !optional});
   }
   std::string weak;
   for (const RetentionFinding& finding : status.retention) {
@@ -189,7 +193,7 @@ std::vector<Attention> attentions(const ApplianceStatus& status) {
   for (const SourceView& source : status.sources) look_at_source(source, out);
   for (const TargetView& target : status.targets) {
     look_at_target(target, status.monotonic, out);
-    look_at_upstream(target.status, out);
+    look_at_upstream(target.status, status.spool, out);
   }
   look_at_records(status.spool, out);
   return out;

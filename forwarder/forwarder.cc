@@ -16,6 +16,8 @@ constexpr int kRecallsPerStep = 64;
 // so many take an hour, so what comes after that time is settled at once.
 constexpr std::size_t kSettleTogether = 128;
 constexpr Nanoseconds kSettleWithin = std::chrono::seconds(2);
+// A failed login costs a handshake on a metered link, and no record is waiting for it.
+constexpr BackoffOptions kContactBackoff{.cap = std::chrono::minutes(15)};
 
 }  // namespace
 
@@ -134,8 +136,7 @@ void Forwarder::contact() {
   if (reached_) return;
   note_error(result.error());
   contact_.code = code_of(result.error());
-  contact_.until =
-      clock_.monotonic() + options_.window.backoff.first + contact_.backoff.next(options_.window.backoff, random_());
+  contact_.until = clock_.monotonic() + kContactBackoff.first + contact_.backoff.next(kContactBackoff, random_());
 }
 
 void Forwarder::probe(Nanoseconds now) {
@@ -203,7 +204,10 @@ void Forwarder::note_error(const Error& error) {
 }
 
 void Forwarder::note_outcome(const Outcome& outcome) {
-  if (outcome.kind != OutcomeKind::hold_target) reached_ = true;
+  // These outcomes can arise without any response.
+  const bool local = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::rejected ||
+                     outcome.state == std::string_view("no_answer");
+  if (!local) reached_ = true;
   if (*outcome.state == '\0') return;
   details_[outcome.state] = outcome.detail;
   if (!outcome.detail.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + outcome.detail)});

@@ -30,6 +30,14 @@ TEST(FirstContact, IdleTargetThatIsDown_IsNotOkUntilItIsReached) {
   EXPECT_TRUE(scene.box.target("hub")["reached"].flag());
 }
 
+TEST(FirstContact, OptionalTargetThatIsDown_IsAWarning) {
+  Scene scene;
+  scene.box.configure({nats_source(scene.edge.url(), kEdgeStream) + nats_target("hub", scene.hub.url()) +
+                       file_target("out", scene.box.directory() + "/out", "required = false")});
+  scene.box.start();
+  EXPECT_TRUE(status_says(scene.box, 0, "directory_missing"));
+}
+
 TEST(FirstContact, MissingDirectory_IsNamed) {
   for (const char* format : {"format = \"json\"", "format = \"ndjson\""}) {
     Scene scene;
