@@ -14,6 +14,8 @@ namespace {
 constexpr Nanoseconds kShortInterval = std::chrono::seconds(5);
 constexpr std::size_t kMaxLookups = 8;  // by subject; beyond that, listing all streams is cheaper
 constexpr int kMaxPages = 64;           // of 256 items each
+// Of one stream; further subjects share an entry.
+constexpr std::size_t kMaxDiscardedSubjects = 4096;
 
 std::string topic_of(const StreamId& address) {
   return address.domain + '.' + address.name;
@@ -41,6 +43,14 @@ auto list_streams(NatsApi& api, const std::string& domain) {
 }
 
 }  // namespace
+
+bool NatsCatalog::Stream::may_have_discarded(const std::string& subject, std::uint64_t sequence) const {
+  const auto covers = [&](const std::string& key) {
+    const auto entry = discarded_through.find(key);
+    return entry != discarded_through.end() && sequence <= entry->second;
+  };
+  return covers(subject) || covers("");
+}
 
 void NatsCatalog::connected(NatsApi& api) {
   api_ = &api;
@@ -85,6 +95,8 @@ Result<void> NatsCatalog::load(Stream& stream) {
     HOLDFAST_TRY(api_->watch("$JS.EVENT.ADVISORY.STREAM.*." + name));
     if (loaded.by_interest()) HOLDFAST_TRY(load_consumers(stream, loaded));
     stream.known = std::move(loaded);
+    const auto info = parse_stream_info(response->json);
+    if (const auto* state = std::get_if<StreamInfo>(&info)) stream.last_sequence = state->last_sequence;
   } else if (!response->transient) {
     stream.known.reset();
   }
@@ -96,7 +108,10 @@ Result<void> NatsCatalog::load(Stream& stream) {
   stream.missing = response->not_found;
   stream.transient = response->transient;
   stream.stale = stream.reported = false;
-  if (stream.missing) retention_.forget(topic_of(stream.address));
+  if (stream.missing) {
+    retention_.forget(topic_of(stream.address));
+    stream.discarded_through.clear();
+  }
   return {};
 }
 
@@ -168,6 +183,9 @@ std::optional<Outcome> NatsCatalog::check(Stream& stream, std::string_view subje
   auto hold = report(topic_of(stream.address), findings);
   if (!holds) return std::nullopt;
   stream.valid_until = Nanoseconds(0);  // the next attempt asks again
+  const bool has_space = stream.discarded_through.size() < kMaxDiscardedSubjects;
+  std::uint64_t& through = stream.discarded_through[std::string(has_space ? subject : "")];
+  through = std::max(through, stream.last_sequence);
   return hold;
 }
 

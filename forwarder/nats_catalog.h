@@ -27,6 +27,12 @@ class NatsCatalog {
     bool reported = false;
     Nanoseconds valid_until{0};
     std::optional<std::pair<std::string, std::size_t>> discarded;  // subject and size of a message it would not keep
+    std::uint64_t last_sequence = 0;
+    // By subject: last_sequence when the stream was last found to discard it. The empty subject stands for all.
+    std::map<std::string, std::uint64_t> discarded_through;
+
+    // A stream also remembers the ids of messages that it discarded, so a duplicate of such a message proves nothing.
+    bool may_have_discarded(const std::string& subject, std::uint64_t sequence) const;
   };
 
   NatsCatalog(RetentionCheck& retention, std::string domain) : retention_(retention), domain_(std::move(domain)) {}

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 #include <condition_variable>
-#include <deque>
+#include <map>
 #include <vector>
 
 #include "crypto/text.h"
@@ -32,6 +32,12 @@ bool confirms(const Outcome& outcome) {
   return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
 }
 
+// Of a confirmation, or 0. This runs once per record, so it avoids parsing the JSON again.
+std::uint64_t sequence_in(std::string_view json) {
+  json.remove_prefix(std::min(json.find_first_of("0123456789", json.find(R"("seq":)")), json.size()));
+  return parse_decimal<std::uint64_t>(json.substr(0, json.find_first_of(", }"))).value_or(0);
+}
+
 Error interrupted() {
   return {ErrorKind::unavailable, "interrupted"};
 }
@@ -45,6 +51,7 @@ struct NatsTarget::Link {
     std::optional<Outcome> outcome;                  // to a publish; nothing: not JetStream's
     std::optional<ApiReply<StoredContent>> content;  // to a look at what is there
     StreamId responder = {};
+    std::uint64_t sequence = 0;  // of a confirmation
   };
 
   std::string inbox;  // of publishes
@@ -70,7 +77,8 @@ struct NatsTarget::Link {
   void answered(const NatsMessage& message) {
     const auto number = number_in(message, inbox);
     const std::string_view json = as_text(message.payload());
-    if (number) add({*number, outcome_of_answer(message.status(), json), std::nullopt, parse_responder(json)});
+    if (!number) return;
+    add({*number, outcome_of_answer(message.status(), json), std::nullopt, parse_responder(json), sequence_in(json)});
   }
   void looked(const NatsMessage& message) {
     const auto number = number_in(message, looks);
@@ -156,7 +164,6 @@ struct NatsTarget::Round {
     if (std::exchange(slots[place].reported, true)) return;
     --open;
     if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
-    if (confirms(outcome)) target.discarded_.erase(window[place].wire_key);
     report(place, std::move(outcome));
   }
   // Answers to earlier rounds are dropped: those records are on their way again, or settled.
@@ -200,13 +207,13 @@ struct NatsTarget::Round {
     } else if (!answer.outcome) {
       fallbacks.try_emplace(place, hold_lane("not_a_stream"));
     } else if (confirms(*answer.outcome)) {
-      return hear_confirmation(place, step, answer);
+      return hear_confirmation(place, answer);
     } else {
       hear_error(place, step, answer);
     }
     return {};
   }
-  Result<void> hear_confirmation(std::size_t place, Step step, Link::Answer& answer) {
+  Result<void> hear_confirmation(std::size_t place, Link::Answer& answer) {
     const Slot& slot = slots[place];
     auto verdict = upstream.confirmed_by(answer.responder, slot.stream, slot.subject);
     if (!verdict.ok()) return verdict.error();
@@ -215,12 +222,15 @@ struct NatsTarget::Round {
       return {};
     }
     take_sample(answer);
-    const std::string& key = window[place].wire_key;
-    if (auto hold = upstream.catalog().check(*verdict->stream, slot.subject, slot.bytes)) {
-      ++target.discarded_[key];
+    NatsCatalog::Stream& stream = *verdict->stream;
+    stream.last_sequence = std::max(stream.last_sequence, answer.sequence);
+    if (auto hold = upstream.catalog().check(stream, slot.subject, slot.bytes)) {
       settle(place, *std::move(hold));
-    } else if (answer.outcome->kind == OutcomeKind::duplicate && step == first_put && target.discarded_.contains(key)) {
-      next.push_back({place, second_put});
+    } else if (answer.outcome->kind == OutcomeKind::duplicate &&
+               stream.may_have_discarded(slot.subject, answer.sequence)) {
+      settle(place, with_detail(hold_lane("in_progress"),
+                                "the stream remembers the id of a record that it may have discarded; the record is "
+                                "stored once the stream's duplicate_window has passed"));
     } else {
       settle(place, *std::move(answer.outcome));
     }
@@ -237,9 +247,6 @@ struct NatsTarget::Round {
                (slot.stream != nullptr || !doubt)) {
       fallbacks.insert_or_assign(place, error);
       look_up(place, in_domain(get_message_subject(answer.responder.name), domain));
-    } else if (step == first_put && std::string_view(error.state) == "in_progress" &&
-               target.discarded_.contains(window[place].wire_key)) {
-      next.push_back({place, second_put});  // nats-server 2.9 remembers a discarded id without a sequence
     } else if (doubt) {
       fallbacks.try_emplace(place, error);
     } else {
@@ -389,12 +396,10 @@ Result<void> NatsTarget::publish(Round& round) {
 Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool again) {
   const Delivery& delivery = round.window[place];
   const Bytes& payload = delivery.record->envelope.payload;
-  auto route = upstream_->route(wire.subject);
+  auto route = upstream_->route(wire.subject, delivery.record->envelope.origin.stream);
   if (!route.ok()) return route.error();
   if (!route->expect_stream) wire.stream.clear();
-  std::vector<Header> headers = wire_headers(delivery, options_.site, wire);
-  if (const auto discarded = discarded_.find(delivery.wire_key); again && discarded != discarded_.end())
-    std::ranges::find(headers, kIdHeader, &Header::name)->value += fmt::format("#{}", discarded->second);
+  const std::vector<Header> headers = wire_headers(delivery, options_.site, wire);
   Round::Slot& slot = round.slots[place];
   slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream};
 

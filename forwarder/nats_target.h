@@ -13,7 +13,6 @@
 // Errors of deliver and probe are `unavailable`; a refusal of the credentials begins with "credentials_refused".
 #pragma once
 
-#include <map>
 #include <memory>
 #include <mutex>
 #include <stop_token>
@@ -64,9 +63,6 @@ class NatsTarget : public Target {
 
   const NatsTargetOptions options_;
   const std::unique_ptr<NatsUpstream> upstream_;
-  // How often a stream has confirmed and discarded a pending record, by wire key. The stream remembers the id all the
-  // same, so its "duplicate" proves nothing. Only records that were in flight when a hold began get here.
-  std::map<std::string, unsigned> discarded_;
   // The most progress limits that bytes in flight add to a wait. Doubles when that was too short.
   std::size_t max_allowance_ = 32;
   std::shared_ptr<Link> link_;  // replaced by the calling thread only, under the mutex; read by interrupt

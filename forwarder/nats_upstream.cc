@@ -33,6 +33,11 @@ Outcome own_stream() {
                      "known to; create the upstream stream, and set the target's subject, stream or domain");
 }
 
+bool same_login(const NatsOptions& a, const NatsOptions& b) {
+  return a.url == b.url && a.connect_to == b.connect_to && a.creds_file == b.creds_file && a.nkey_file == b.nkey_file &&
+         a.tls_cert == b.tls_cert;
+}
+
 bool takes(const NatsCatalog::Stream& stream, std::string_view subject) {
   return stream.known && stream.known->settings.takes(subject);
 }
@@ -79,9 +84,9 @@ Result<void> NatsUpstream::begin_batch() {
   return {};
 }
 
-Result<NatsUpstream::Route> NatsUpstream::route(const std::string& subject) {
+Result<NatsUpstream::Route> NatsUpstream::route(const std::string& subject, const std::string& origin) {
   if (ambiguous_) return Route{nullptr, ambiguous_};
-  const auto stream = find_stream(subject);
+  const auto stream = find_stream(subject, origin);
   if (!stream.ok()) return stream.error();
   Route route{*stream};
   if (route.stream == nullptr) {
@@ -99,7 +104,7 @@ Result<NatsUpstream::Route> NatsUpstream::route(const std::string& subject) {
   return route;
 }
 
-Result<NatsCatalog::Stream*> NatsUpstream::find_stream(const std::string& subject) {
+Result<NatsCatalog::Stream*> NatsUpstream::find_stream(const std::string& subject, const std::string& origin) {
   NatsCatalog::Stream* const none = nullptr;
   for (NatsCatalog::Stream* stream : current_) {
     HOLDFAST_TRY(catalog_.refresh(*stream));
@@ -110,7 +115,14 @@ Result<NatsCatalog::Stream*> NatsUpstream::find_stream(const std::string& subjec
   if (name->empty()) return none;
   auto stream = catalog_.stream({*name, options_.to.domain});
   if (!stream.ok()) return stream;
-  if (!takes(**stream, subject) || is_source((*stream)->known->settings)) return none;
+  if (!takes(**stream, subject)) return none;
+  if (const StreamSettings& settings = (*stream)->known->settings; is_source(settings)) {
+    // A pipeline from one source's stream into another's. If it is a loop after all, that source acknowledges the
+    // record without forwarding it, which only a limits stream survives. Other kinds must be named.
+    const bool pipeline =
+        origin != *name && has_source_name(origin) && (settings.retention == "limits" || !named_.empty());
+    return pipeline ? *stream : none;
+  }
   if (in_use_.insert((*stream)->address).second) current_.push_back(*stream);
   return stream;
 }
@@ -120,8 +132,8 @@ Result<NatsCatalog::Stream*> NatsUpstream::find_stream(const std::string& subjec
 Result<std::optional<Outcome>> NatsUpstream::hold_unrouted(const std::string& subject) {
   HOLDFAST_TRY(read_greeting());
   refresh_sources();
-  if (!named_.empty() || catalog_.lookup_failed()) return std::optional<Outcome>();
-  const auto name = catalog_.name_for(subject);
+  if (named_.empty() && catalog_.lookup_failed()) return std::optional<Outcome>();
+  const auto name = named_.empty() ? catalog_.name_for(subject) : Result<std::string>(named_);
   if (!name.ok()) return name.error();
   if (name->empty()) {
     // On the source's own server, an empty result means that the target uses another account.
@@ -129,13 +141,17 @@ Result<std::optional<Outcome>> NatsUpstream::hold_unrouted(const std::string& su
       return one.on_leaf() && one.takes(subject) && !on_this_server(one);
     };
     if (std::ranges::none_of(sources_, loops)) return std::optional<Outcome>();
+    const auto linked = loops_back(subject);
+    if (!linked.ok()) return linked.error();
+    if (!*linked) return std::optional<Outcome>();
     return std::optional(with_detail(hold_lane("no_stream"),
                                      "no stream at the upstream takes the subject, and records could loop back into "
-                                     "the source's stream; create the upstream stream"));
+                                     "the source's stream; create the upstream stream, or set the target's domain if "
+                                     "url is not the hub"));
   }
   const auto stream = catalog_.stream({*name, options_.to.domain});
   if (!stream.ok()) return stream.error();
-  return (*stream)->known && is_source((*stream)->known->settings) ? std::optional(own_stream()) : std::nullopt;
+  return takes(**stream, subject) && is_source((*stream)->known->settings) ? std::optional(own_stream()) : std::nullopt;
 }
 
 Result<NatsUpstream::Route> NatsUpstream::confirmed_by(const StreamId& responder, NatsCatalog::Stream* routed,
@@ -178,17 +194,11 @@ Result<NatsUpstream::Route> NatsUpstream::admit(const StreamId& responder, const
   const auto source = std::ranges::find_if(
       sources_, [&](const SourceStream& one) { return one.takes(subject) && one.settings->id == responder; });
   if (source != sources_.end() && !local) return Route{nullptr, own_stream()};
-  if (!local && domain.empty()) {
-    const bool passes_on = options_.via_edge || !greeting_->jetstream ||
-                           std::ranges::any_of(sources_, [&](const SourceStream& one) { return on_this_server(one); });
-    // The sites of a fleet give their streams the same name, so that name does not identify the hub's.
-    if (named_.empty() || source_name) {
-      if (!passes_on) return wrong;
-      // What reaches this site's stream can reach another site's.
-      const auto loops = loops_back(subject);
-      if (!loops.ok()) return loops.error();
-      if (*loops) return Route{nullptr, own_stream()};
-    }
+  // The sites of a fleet give their streams the same name, so that name does not identify the hub's.
+  if (!local && domain.empty() && (named_.empty() || source_name)) {
+    auto hold = hold_other_domain(responder, subject);
+    if (!hold.ok()) return hold.error();
+    if (*hold) return Route{nullptr, *std::move(hold)};
   }
 
   const StreamId address{responder.name, local ? domain : responder.domain};
@@ -204,6 +214,32 @@ Result<NatsUpstream::Route> NatsUpstream::admit(const StreamId& responder, const
   if (source_name && stream.missing) return wrong;
   if (!stream.missing && in_use_.insert(address).second) current_.push_back(&stream);
   return Route{&stream};
+}
+
+// The responder is behind a leaf connection, and a client cannot see which end of that connection is the hub.
+Result<std::optional<Outcome>> NatsUpstream::hold_other_domain(const StreamId& responder, const std::string& subject) {
+  const bool passes_on = options_.via_edge || !greeting_->jetstream ||
+                         std::ranges::any_of(sources_, [&](const SourceStream& one) { return on_this_server(one); });
+  const bool may_be_a_site =
+      has_source_name(responder.name) ||
+      std::ranges::any_of(sources_, [](const SourceStream& one) { return !one.settings || one.on_leaf(); });
+  if (!passes_on && may_be_a_site) {
+    const std::string remedy = responder.domain.empty()
+                                   ? "set the target's stream, or connect to that stream's server"
+                                   : fmt::format("set domain = \"{}\" on the target", responder.domain);
+    return std::optional(with_detail(hold_lane("wrong_stream"),
+                                     fmt::format("{} confirmed, but may belong to another site; if it is the upstream, "
+                                                 "{}; otherwise create the upstream stream",
+                                                 describe(responder), remedy)));
+  }
+  // What reaches this site's stream can reach another site's.
+  const auto loops = loops_back(subject);
+  if (!loops.ok()) return loops.error();
+  if (*loops) return std::optional(own_stream());
+  if (!passes_on)
+    catalog_.report("domain", {{Risk::unverified, "domain",
+                                describe(responder) + " is assumed to be the upstream; set the target's domain"}});
+  return std::optional<Outcome>();
 }
 
 std::optional<Outcome> NatsUpstream::doubt_error(const StreamId& responder, const Outcome& error,
@@ -290,7 +326,10 @@ bool NatsUpstream::is_source(const StreamSettings& stream) {
   if (!has_source_name(stream.id.name)) return false;
   refresh_sources();
   return std::ranges::any_of(sources_, [&](const SourceStream& one) {
-    return one.settings && one.settings->id == stream.id && one.settings->created == stream.created;
+    // The source's server may refuse a further connection while the target is connected to it.
+    if (!one.settings)
+      return one.configured == StreamId{stream.id.name, options_.to.domain} && same_login(one.nats, options_.nats);
+    return one.settings->id == stream.id && one.settings->created == stream.created;
   });
 }
 

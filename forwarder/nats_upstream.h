@@ -29,7 +29,8 @@ class NatsUpstream {
 
   void connected(NatsApi& api);
   Result<void> begin_batch();
-  Result<Route> route(const std::string& subject);
+  // `origin` is the name of the stream that the record came from.
+  Result<Route> route(const std::string& subject, const std::string& origin);
   // Has a stream if the confirmation counts. Otherwise it has the hold that applies if no other confirmation arrives.
   Result<Route> confirmed_by(const StreamId& responder, NatsCatalog::Stream* routed, const std::string& subject);
   // The hold that applies if this error response may be another stream's and no other response arrives.
@@ -43,9 +44,10 @@ class NatsUpstream {
   NatsCatalog& catalog() { return catalog_; }
 
  private:
-  Result<NatsCatalog::Stream*> find_stream(const std::string& subject);
+  Result<NatsCatalog::Stream*> find_stream(const std::string& subject, const std::string& origin);
   Result<std::optional<Outcome>> hold_unrouted(const std::string& subject);
   Result<Route> admit(const StreamId& responder, const std::string& subject);
+  Result<std::optional<Outcome>> hold_other_domain(const StreamId& responder, const std::string& subject);
   Result<void> warn_about_copies(const NatsCatalog::Stream* stream);
   Result<void> read_greeting();
   Result<bool> loops_back(const std::string& subject);

@@ -180,15 +180,44 @@ TEST_F(NatsLeaf, ThroughALeafWithoutJetStream_NoSiteConfirms) {
   EXPECT_TRUE(held(deliver(target, records(1, 5)), "own_stream"));
 }
 
-TEST_F(NatsLeaf, ThroughALeafWithoutJetStream_DiscardedRecordsAreSentAgain) {
-  at_hub.make_stream({.name = "HUB", .subjects = {"up.>"}, .retention = "interest"});
+TEST_F(NatsLeaf, DiscardedRecords_AreStoredLaterUnderTheSameKey) {
+  at_hub.make_stream({.name = "HUB", .subjects = {"up.>"}, .retention = "interest", .duplicate_window = 3s});
   NatsServer gateway(without_jetstream());
   await_interest(hub, gateway);
-  NatsTarget target(via(gateway, "", "up.{subject}"));
-  EXPECT_TRUE(held(deliver(target, records(1, 5)), "no_interest"));
+  // The first target receives the confirmations. The second only sees the hold, as after a restart.
+  NatsTarget target(via(gateway, "", "up.{subject}")), restarted(via(hub, "", "up.{subject}"));
+  EXPECT_TRUE(held(deliver(target, records(1, 2)), "no_interest"));
+  EXPECT_TRUE(held(deliver(restarted, records(2, 1)), "no_interest"));
   add_consumer(at_hub, "reader", "up.>");
-  EXPECT_EQ(deliver(target, records(1, 5)).count(kDelivered), 5u);
-  EXPECT_EQ(at_hub.stream("HUB").messages, 5u);
+  bool first = false, second = false;
+  ASSERT_TRUE(eventually([&] {
+    first = first || is_accepted(deliver(target, records(1, 1)).outcomes[0]);
+    second = second || is_accepted(deliver(restarted, records(2, 1)).outcomes[0]);
+    return first && second;
+  }));
+  for (const DueRecord& record : records(1, 2)) {
+    const auto reply = at_hub.connection().request(get_message_subject("HUB"),
+                                                   last_message_request("up." + record.envelope.subject), 20s);
+    const auto stored = parse_stored_content(reply->payload);
+    ASSERT_TRUE(std::holds_alternative<StoredContent>(stored)) << record.key;
+    EXPECT_TRUE(is_same_message(std::get<StoredContent>(stored), {&record, wire_key(record.key)}));
+  }
+  EXPECT_TRUE(is_accepted(deliver(target, records(1, 1)).outcomes[0])) << "a true duplicate counts";
+}
+
+TEST_F(NatsLeaf, ThroughAnotherLeafWithJetStream_OnlyALeafSiteNeedsTheDomain) {
+  at_hub.make_stream("HUB", {"up.>"});
+  NatsServer gateway(leaf_options("gateway", port)), standalone;
+  JetStreamClient(standalone.url()).make_stream("TELEMETRY", {"telemetry.>"});
+  await_interest(hub, gateway);
+  NatsTargetOptions on_leaf = via(gateway, "", "up.{subject}"), alone = on_leaf, by_domain = on_leaf;
+  alone.sources[0].nats.url = standalone.url();
+  by_domain.to.domain = "hub";
+  NatsTarget ambiguous(on_leaf), assumed(alone), configured(by_domain);
+  EXPECT_TRUE(held(deliver(ambiguous, records(1, 2)), "wrong_stream", R"(set domain = "hub")"));
+  EXPECT_EQ(deliver(configured, records(3, 2)).count(kDelivered), 2u);
+  for (const std::uint64_t first : {5u, 7u}) EXPECT_EQ(deliver(assumed, records(first, 2)).count(kDelivered), 2u);
+  EXPECT_EQ(findings(assumed), "not_verified domain;");
 }
 
 TEST_F(NatsLeaf, HeaderThatPreventsALoop_WarnsAboutOldMirrors) {
@@ -239,9 +268,67 @@ TEST_F(NatsHub, UnlinkedSourceOfTheSameName_DoesNotStopDelivery) {
   for (const char* login : {"", "writer:p"}) {
     NatsTargetOptions options = options_for(server.port(), login);
     options.sources.push_back({options_for(edge.port()).nats, {"HUB", ""}});
-    NatsTarget same_name(options);
-    EXPECT_EQ(deliver(same_name, records(++sent, 1)).count(kDelivered), 1u) << login;
+    NatsTarget same_name(options), started_later(options);
+    const auto delivers = [&](NatsTarget& one) {
+      one.retention().set_interval(0s);
+      return deliver(one, records(++sent, 1)).count(kDelivered) == 1;
+    };
+    EXPECT_TRUE(delivers(same_name)) << login;
+    edge.stop();
+    EXPECT_TRUE(delivers(same_name)) << login;
+    EXPECT_TRUE(delivers(started_later)) << login;
+    edge.start();
+    EXPECT_TRUE(delivers(started_later)) << login;
   }
+}
+
+TEST_F(NatsHub, UnlinkedSourceWithADomain_DeliversThroughAMapping) {
+  NatsServer edge({.domain = "edge"});
+  JetStreamClient(edge.url()).make_stream("TELEMETRY", {"old.>"});
+  client.make_stream("HUB", {"telemetry.>"});
+  NatsTargetOptions options = options_for(server.port());
+  options.sources.push_back({options_for(edge.port()).nats, {"TELEMETRY", ""}});
+  NatsTarget mapped(options);
+  EXPECT_EQ(deliver(mapped, records(1, 2, "old.")).count(kDelivered), 2u);
+}
+
+TEST_F(NatsHub, PipelineOnTheSourcesServer_Delivers) {
+  client.make_stream("TELEMETRY", {"telemetry.>"});
+  client.make_stream("STAGE", {"up.>"});
+  NatsTargetOptions options = options_for(server.port());
+  options.to.subject = SubjectTemplate::parse("up.{subject}");
+  options.sources.push_back({options.nats, {"TELEMETRY", ""}});
+  std::uint64_t sent = 0;
+  const auto send_from = [&](const char* origin) {
+    NatsTarget pipeline(options);
+    std::vector<DueRecord> batch = records(++sent, 1);
+    batch[0].envelope.origin.stream = origin;
+    return deliver(pipeline, batch);
+  };
+  EXPECT_EQ(send_from("TELEMETRY").count(kDelivered), 1u);
+  options.sources.push_back({options.nats, {"STAGE", ""}});
+  EXPECT_EQ(send_from("TELEMETRY").count(kDelivered), 1u);
+  EXPECT_TRUE(held(send_from("STAGE"), "own_stream"));
+
+  client.delete_stream("STAGE");
+  client.make_stream({.name = "STAGE", .subjects = {"up.>"}, .retention = "workqueue"});
+  EXPECT_TRUE(held(send_from("TELEMETRY"), "own_stream"));
+  options.to.stream = "STAGE";
+  EXPECT_EQ(send_from("TELEMETRY").count(kDelivered), 1u);
+  EXPECT_TRUE(held(send_from("STAGE"), "own_stream"));
+  EXPECT_EQ(client.stream("STAGE").messages, 1u);
+}
+
+TEST(NatsOwnStream, ServerAtItsConnectionLimit_DoesNotConfirm) {
+  NatsServer edge({.extra = "max_connections: 2"});
+  JetStreamClient client(edge.url());
+  client.make_stream("TELEMETRY", {"telemetry.>"});
+  NatsTargetOptions options = options_for(edge.port());
+  options.sources.push_back({options.nats, {"TELEMETRY", ""}});
+  NatsTarget target(options);
+  ASSERT_TRUE(eventually([&] { return target.probe().ok(); }));
+  EXPECT_FALSE(is_accepted(deliver(target, records(1, 1)).outcomes[0]));
+  EXPECT_EQ(client.stream("TELEMETRY").messages, 0u);
 }
 
 TEST_F(NatsHub, InterestStream_GetsOnlySubjectsWithAConsumer) {
@@ -379,6 +466,32 @@ TEST_F(NatsHub, HeadersAddedByTheEdgeServer_AreRenamed) {
   ASSERT_EQ(deliver(target, {record}).count(kDelivered), 1u);
   const SeenMessage stored = client.read_all("HUB").at(0);
   for (const std::string& name : names) EXPECT_EQ(stored.header("Holdfast-" + name), "true") << name;
+}
+
+TEST_F(NatsHub, SourcedAndScheduledMessages_Arrive) {
+  if (!server_is_at_least(2, 12)) GTEST_SKIP() << "message schedules need nats-server 2.12";
+  client.make_stream("HUB", {"telemetry.>"});
+  NatsServer edge;
+  JetStreamClient at_edge(edge.url());
+  at_edge.make_stream("RAW", {"telemetry.raw"});
+  create(at_edge, "SOURCED", R"("sources":[{"name":"RAW"}])");
+  create(at_edge, "PLANNED", R"("subjects":["plan.>","telemetry.due"],"allow_msg_schedules":true)");
+  at_edge.publish("telemetry.raw", "x");
+  at_edge.publish("plan.1", "x",
+                  {{"Nats-Schedule", "@at 2020-01-01T00:00:00Z"}, {"Nats-Schedule-Target", "telemetry.due"}});
+  std::vector<DueRecord> batch{made_record(1, "x", "telemetry.raw"), made_record(2, "x", "telemetry.due")};
+  const auto copy_headers = [&](const char* stream, Envelope& to) {
+    const auto reply = at_edge.connection().request(get_message_subject(stream), last_message_request(to.subject), 20s);
+    const auto stored = parse_stored_content(reply->payload);
+    if (const auto* message = std::get_if<StoredContent>(&stored)) to.headers = message->headers;
+    return !to.headers.empty();
+  };
+  ASSERT_TRUE(eventually([&] { return copy_headers("SOURCED", batch[0].envelope); }));
+  ASSERT_TRUE(eventually([&] { return copy_headers("PLANNED", batch[1].envelope); }));
+  ASSERT_EQ(deliver(target, batch).count(kDelivered), 2u);
+  const std::vector<SeenMessage> stored = client.read_all("HUB");
+  EXPECT_TRUE(contains(stored.at(0).header("Holdfast-Stream-Source"), "RAW"));
+  EXPECT_EQ(stored.at(1).header("Holdfast-Scheduler"), "plan.1");
 }
 
 TEST(NatsReplicas, ClusterWithADomain_ConfirmsAndStatesItsSyncCondition) {
