@@ -56,7 +56,8 @@ Result<NatsApi::Response> NatsApi::request(const std::string& subject, std::stri
   if (!wait(kResponseLimit)) {
     const auto pong = connection_->ping(patience_(), [this] { return wait(Nanoseconds(0)); });
     if (!pong.ok()) return pong.error();
-    if (!wait(kResponseLimit)) return Response{"", "the JetStream API did not respond", true};
+    if (!wait(kResponseLimit))
+      return Response{.json = "", .failure = "the JetStream API did not respond", .transient = true, .timed_out = true};
   }
   const std::lock_guard lock(mutex_);
   return *std::move(response_);
@@ -74,7 +75,8 @@ void NatsApi::refused(const std::string& subject) {
   const std::lock_guard lock(mutex_);
   // The server removes its own domain from "$JS.<domain>.API..." before it checks the permission.
   const bool same = subject.starts_with("$JS.") && subject_.ends_with(subject.substr(subject.find('.')));
-  if (same && !response_) response_ = Response{"", "the user may not publish to " + subject};
+  if (same && !response_)
+    response_ = Response{.json = "", .failure = "the user may not publish to " + subject, .denied = true};
   answered_.notify_all();
 }
 

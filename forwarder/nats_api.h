@@ -24,6 +24,8 @@ class NatsApi {
     std::string failure;     // otherwise the reason, for status
     bool transient = false;  // for example, a cluster is electing a leader
     bool not_found = false;  // the stream does not exist
+    bool timed_out = false;  // transient, unless something on the way drops every request
+    bool denied = false;     // a permission is missing
   };
 
   // `patience` returns how long the connection may be silent, given the records in flight.

@@ -14,6 +14,7 @@ namespace {
 constexpr Nanoseconds kShortInterval = std::chrono::seconds(5);
 constexpr std::size_t kMaxLookups = 8;  // by subject; beyond that, listing all streams is cheaper
 constexpr int kMaxPages = 64;           // of 256 items each
+constexpr int kMinSilences = 3;         // before an API counts as unreachable
 // Of one stream; further subjects share an entry.
 constexpr std::size_t kMaxDiscardedSubjects = 4096;
 
@@ -21,15 +22,17 @@ std::string topic_of(const StreamId& address) {
   return address.domain + '.' + address.name;
 }
 
-// Nothing unless the list is complete.
+// Nothing unless the list is complete. Sets `transient` if a later attempt may succeed.
 template <typename Item>
 Result<std::optional<std::vector<Item>>> list(NatsApi& api, const std::string& subject,
-                                              std::optional<ApiPage<Item>> (*parse)(std::string_view)) {
+                                              std::optional<ApiPage<Item>> (*parse)(std::string_view),
+                                              bool* transient = nullptr) {
   std::vector<Item> items;
   for (int pages = 0; pages < kMaxPages; ++pages) {
     const auto response = api.request(subject, fmt::format(R"({{"offset":{}}})", items.size()));
     if (!response.ok()) return response.error();
     const auto page = parse(response->json);
+    if (transient != nullptr) *transient = response->transient || (page && page->incomplete);
     if (!page || page->incomplete) break;
     items.insert(items.end(), page->items.begin(), page->items.end());
     if (items.size() >= page->total) return std::optional(std::move(items));
@@ -44,10 +47,13 @@ auto list_streams(NatsApi& api, const std::string& domain) {
 
 }  // namespace
 
-bool NatsCatalog::Stream::may_have_discarded(const std::string& subject, std::uint64_t sequence) const {
+bool NatsCatalog::may_have_discarded(const Stream& stream, const std::string& subject, std::uint64_t sequence) const {
+  if (retention_.allows_discard()) return false;
+  if (stream.known && !stream.known->kept(subject, sequence, stream.address.domain != domain_ || lookup_failed_))
+    return true;
   const auto covers = [&](const std::string& key) {
-    const auto entry = discarded_through.find(key);
-    return entry != discarded_through.end() && sequence <= entry->second;
+    const auto entry = stream.discarded_through.find(key);
+    return entry != stream.discarded_through.end() && sequence <= entry->second;
   };
   return covers(subject) || covers("");
 }
@@ -63,6 +69,7 @@ void NatsCatalog::begin_batch(bool expire_lookups) {
   const Nanoseconds now = system_clock().monotonic();
   for (auto& [address, stream] : streams_) {
     if (now >= stream.valid_until || (expire_lookups && stream.missing)) stream.stale = true;
+    if (stream.transient && !stream.unreachable) stream.rechecked = false;
   }
   if (!expire_lookups) return;
   names_.clear();
@@ -90,24 +97,30 @@ Result<void> NatsCatalog::load(Stream& stream) {
   const auto& [name, domain] = stream.address;
   const auto response = api_->request(in_domain(stream_info_subject(name), domain));
   if (!response.ok()) return response.error();
+  const bool failed_before = std::exchange(stream.transient, response->transient);
+  stream.silent = response->timed_out;
+  stream.failure = response->failure.empty() ? "the response could not be read" : response->failure;
   if (auto settings = parse_stream_settings(response->json)) {
-    StreamRetention loaded{*std::move(settings), std::nullopt};
+    StreamRetention loaded{*std::move(settings), std::nullopt, parse_stream_history(response->json)};
     HOLDFAST_TRY(api_->watch("$JS.EVENT.ADVISORY.STREAM.*." + name));
     if (loaded.by_interest()) HOLDFAST_TRY(load_consumers(stream, loaded));
+    loaded.follow(stream.known);
+    stream.last_sequence = loaded.history.last_sequence;
     stream.known = std::move(loaded);
-    const auto info = parse_stream_info(response->json);
-    if (const auto* state = std::get_if<StreamInfo>(&info)) stream.last_sequence = state->last_sequence;
   } else if (!response->transient) {
     stream.known.reset();
   }
   // Only the first failure is retried early, or an API that never responds would keep delaying records.
-  const bool soon = response->transient ? !stream.transient : stream.known && stream.known->by_interest();
+  const bool soon = response->transient ? !failed_before : stream.known && stream.known->by_interest();
   stream.valid_until =
       system_clock().monotonic() + (soon ? std::min(kShortInterval, retention_.interval()) : retention_.interval());
-  stream.failure = response->failure.empty() ? "the response could not be read" : response->failure;
   stream.missing = response->not_found;
-  stream.transient = response->transient;
-  stream.stale = stream.reported = false;
+  stream.denied = response->denied;
+  stream.stale = stream.reported = stream.rechecked = false;
+  if (!stream.silent) {
+    stream.silences = 0;
+    stream.unreachable = false;
+  }
   if (stream.missing) {
     retention_.forget(topic_of(stream.address));
     stream.discarded_through.clear();
@@ -122,13 +135,37 @@ Result<void> NatsCatalog::load_consumers(Stream& stream, StreamRetention& loaded
     loaded.consumers.emplace();
     return {};
   }
-  auto consumers = list(*api_, in_domain("$JS.API.CONSUMER.LIST." + name, domain), parse_consumer_page);
+  bool transient = false;
+  auto consumers = list(*api_, in_domain("$JS.API.CONSUMER.LIST." + name, domain), parse_dated_consumers, &transient);
   if (!consumers.ok()) return consumers.error();
   loaded.consumers = *std::move(consumers);
   // A leader election must not release held records.
   if (!loaded.consumers && stream.known && stream.known->settings.consumers == loaded.settings.consumers)
     loaded.consumers = stream.known->consumers;
+  if (!loaded.consumers && transient) {
+    stream.transient = stream.silent = true;
+    stream.failure = "its consumers could not be listed";
+  }
   return {};
+}
+
+Result<std::optional<Outcome>> NatsCatalog::recheck(Stream& stream, Nanoseconds patience) {
+  const auto in_doubt = [&] {
+    return !stream.unreachable && (stream.known ? stream.transient && stream.known->by_interest() : !stream.denied);
+  };
+  if (in_doubt() && !stream.rechecked) {
+    HOLDFAST_TRY(load(stream));
+    stream.rechecked = true;
+    const Nanoseconds now = system_clock().monotonic();
+    if (stream.silent && stream.silences++ == 0) stream.silent_since = now;
+    stream.unreachable = stream.silences >= kMinSilences && now - stream.silent_since >= patience;
+    if (stream.unreachable && stream.known && stream.known->consumers) stream.known.reset();  // out of date
+  }
+  if (!in_doubt() || !stream.transient || retention_.allows_discard()) return std::optional<Outcome>();
+  return std::optional(
+      with_detail(hold_lane("in_progress"), fmt::format("the retention of stream {} is not known yet: {}; its cluster "
+                                                        "may be electing a leader, and records are retried",
+                                                        stream.address.name, stream.failure)));
 }
 
 Result<std::string> NatsCatalog::name_for(const std::string& subject) {

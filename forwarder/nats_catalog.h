@@ -23,6 +23,13 @@ class NatsCatalog {
     std::string failure;                   // why not
     bool missing = false;
     bool transient = false;  // the last request failed for a reason that will pass
+    bool silent = false;     // transient, but the server did not say so, and it may be permanent
+    bool denied = false;
+    bool rechecked = false;  // the last request followed a confirmation
+    // Consecutive requests that followed a confirmation and met silence.
+    int silences = 0;
+    Nanoseconds silent_since{0};
+    bool unreachable = false;  // the silence has outlasted any election
     bool stale = true;
     bool reported = false;
     Nanoseconds valid_until{0};
@@ -30,9 +37,6 @@ class NatsCatalog {
     std::uint64_t last_sequence = 0;
     // By subject: last_sequence when the stream was last found to discard it. The empty subject stands for all.
     std::map<std::string, std::uint64_t> discarded_through;
-
-    // A stream also remembers the ids of messages that it discarded, so a duplicate of such a message proves nothing.
-    bool may_have_discarded(const std::string& subject, std::uint64_t sequence) const;
   };
 
   NatsCatalog(RetentionCheck& retention, std::string domain) : retention_(retention), domain_(std::move(domain)) {}
@@ -48,6 +52,12 @@ class NatsCatalog {
   bool lookup_failed() const { return lookup_failed_; }
   // Whether a mirror or source of the stream is known that refuses Nats-Expected-Stream. Asks once per connection.
   Result<bool> has_strict_copy(const Stream& stream);
+
+  // Call when the stream has confirmed a record. Repeats a failed request, and returns a hold if the failure may still
+  // pass. An API that has been silent for `patience` counts as unreachable.
+  Result<std::optional<Outcome>> recheck(Stream& stream, Nanoseconds patience);
+  // A stream also remembers the ids of messages that it discarded, so a duplicate of such a message proves nothing.
+  bool may_have_discarded(const Stream& stream, const std::string& subject, std::uint64_t sequence) const;
 
   // Reports the stream's findings, and returns the hold if it would not keep this message.
   std::optional<Outcome> check(Stream& stream, std::string_view subject, std::size_t bytes);

@@ -1,7 +1,8 @@
-// The JSON of nats_settings.h.
+// The JSON of nats_settings.h and nats_history.h.
 #include <algorithm>
 #include <boost/json.hpp>
 
+#include "forwarder/nats_history.h"
 #include "forwarder/nats_limits.h"
 #include "forwarder/nats_settings.h"
 #include "spool/subject.h"
@@ -33,6 +34,11 @@ bool flag(const Value& value) {
 
 std::uint64_t count(const Value& value) {
   return value.is_int64() && value.get_int64() > 0 ? static_cast<std::uint64_t>(value.get_int64()) : 0;
+}
+
+std::optional<Nanoseconds> timestamp(const Value& value) {
+  const auto time = parse_time(text(value));
+  return time && *time > 0 ? std::optional(Nanoseconds(*time)) : std::nullopt;
 }
 
 std::span<const Value> elements(const Value& value) {
@@ -117,6 +123,25 @@ std::optional<ApiPage<StreamSettings>> parse_stream_page(std::string_view json) 
 
 std::optional<ApiPage<ConsumerInterest>> parse_consumer_page(std::string_view json) {
   return read_page(json, "consumers", read_consumer);
+}
+
+std::optional<ApiPage<DatedConsumer>> parse_dated_consumers(std::string_view json) {
+  return read_page<DatedConsumer>(json, "consumers", [](const Value& info) {
+    return DatedConsumer{read_consumer(info), timestamp(field(info, "created"))};
+  });
+}
+
+StreamHistory parse_stream_history(std::string_view json) {
+  const Value root = parse(json);
+  const Value& state = field(root, "state");
+  StreamHistory history;
+  history.messages = count(field(state, "messages"));
+  history.first_sequence = count(field(state, "first_seq"));
+  history.last_sequence = count(field(state, "last_seq"));
+  history.first_stored = timestamp(field(state, "first_ts")).value_or(Nanoseconds(0));
+  history.now = std::max(timestamp(field(root, "ts")), timestamp(field(state, "last_ts"))).value_or(Nanoseconds(0));
+  history.duplicate_window = Nanoseconds(count(field(field(root, "config"), "duplicate_window")));
+  return history;
 }
 
 std::optional<ServerGreeting> parse_greeting(std::string_view line) {

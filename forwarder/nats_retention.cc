@@ -56,13 +56,16 @@ std::string stored_subject(const StreamSettings& stream, std::string_view subjec
   return stored;
 }
 
+bool covers(const ConsumerInterest& consumer, const std::string& stored) {
+  const auto matches = [&](const std::string& filter) { return patterns_overlap(filter, stored); };
+  return consumer.filters.empty() || std::ranges::any_of(consumer.filters, matches);
+}
+
 bool has_interest(const StreamRetention& stream, std::string_view subject) {
   if (!stream.consumers) return true;
   const std::string stored = stored_subject(stream.settings, subject);
-  const auto covers = [&](const std::string& filter) { return patterns_overlap(filter, stored); };
-  return std::ranges::any_of(*stream.consumers, [&](const ConsumerInterest& consumer) {
-    return consumer.filters.empty() || std::ranges::any_of(consumer.filters, covers);
-  });
+  return std::ranges::any_of(*stream.consumers,
+                             [&](const ConsumerInterest& consumer) { return covers(consumer, stored); });
 }
 
 RetentionFinding finding(const StreamSettings& stream, Risk risk, const char* code, std::string_view text) {
@@ -119,6 +122,41 @@ std::optional<RetentionFinding> StreamRetention::discards(std::string_view subje
     return finding(settings, Risk::discards, "stream_too_small",
                    "cannot keep a record that is larger than its max_bytes; raise max_bytes");
   return std::nullopt;
+}
+
+void StreamRetention::follow(const std::optional<StreamRetention>& earlier) {
+  const bool continues = earlier && earlier->history.last_sequence <= history.last_sequence;
+  counted_at =
+      continues && earlier->settings.consumers == settings.consumers ? earlier->counted_at : history.last_sequence;
+  if (!consumers) return;
+  for (DatedConsumer& consumer : *consumers) {
+    consumer.seen_at = history.last_sequence;
+    if (!continues || !earlier->consumers) continue;
+    const auto same = std::ranges::find_if(*earlier->consumers, [&](const DatedConsumer& one) {
+      return one.created == consumer.created && one.filters == consumer.filters;
+    });
+    if (same != earlier->consumers->end()) consumer.seen_at = same->seen_at;
+  }
+}
+
+bool StreamRetention::kept(std::string_view subject, std::uint64_t sequence, bool sent_unchecked) const {
+  if (!by_interest()) return true;
+  const bool after_first = history.messages > 0 && sequence >= history.first_sequence;
+  const bool no_gaps = history.first_sequence + history.messages == history.last_sequence + 1;
+  if (after_first && no_gaps && sequence <= history.last_sequence) return true;
+  if (!consumers) return sequence > counted_at;
+
+  // Ids expire on a timer, and the server's clock may have been read after it reported the duplicate.
+  const Nanoseconds margin = std::min<Nanoseconds>(history.duplicate_window, std::chrono::seconds(30));
+  const std::string stored = stored_subject(settings, subject);
+  return std::ranges::any_of(*consumers, [&](const DatedConsumer& consumer) {
+    if (!covers(consumer, stored)) return false;
+    if (sequence > consumer.seen_at) return true;
+    // The server does not report when a filter was changed.
+    if (!consumer.created || (sent_unchecked && !consumer.filters.empty())) return false;
+    return history.now - *consumer.created - margin > history.duplicate_window ||
+           (after_first && *consumer.created < history.first_stored);
+  });
 }
 
 bool rechecks_expected_stream(const StreamSettings& stream) {

@@ -27,6 +27,9 @@ constexpr std::size_t kBytesPerLimit = 8u << 10;
 constexpr std::size_t kTlsRecord = 16u << 10;  // the server may need this much before it can read any of it
 constexpr int kStallLimits = 4;                // a full buffer on the path makes room in large steps
 constexpr std::size_t kMaxSamples = 64;        // batches during which a second response is still recognised
+constexpr int kElectionLimits =
+    3;  // progress limits within which a cluster elects a leader or reports that it has none
+constexpr auto kOverlapWait = std::chrono::milliseconds(500);  // for a source stream's response over a leaf connection
 
 bool confirms(const Outcome& outcome) {
   return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
@@ -143,6 +146,8 @@ struct NatsTarget::Round {
   std::vector<Slot> slots;
   std::map<std::size_t, Outcome> fallbacks;  // by place: the outcome if no better response arrives
   std::map<std::size_t, std::string> looks;  // by place: the API subject on which the stored message is requested
+  std::map<std::uint64_t, StreamId> bystanders;  // by number: a responder that did not settle the record
+  std::optional<std::size_t> confirmed;          // the place of the first record that the intended stream confirmed
   bool sampled = false;
   std::vector<Next> next;       // what the answers ask for
   std::size_t published = 0;
@@ -172,9 +177,11 @@ struct NatsTarget::Round {
       const auto sample = link.samples.find(answer.number);
       if (sample != link.samples.end() && answer.outcome && confirms(*answer.outcome))
         upstream.confirmed_twice(sample->second, answer.responder);
+      if (sample != link.samples.end()) upstream.also_responded(answer.responder);
       if (answer.number < first || answer.number - first >= window.size() * steps) continue;
       const auto place = static_cast<std::size_t>((answer.number - first) / steps);
       HOLDFAST_TRY(hear_one(place, static_cast<Step>((answer.number - first) % steps), answer));
+      if (!slots[place].reported) bystanders.try_emplace(answer.number, answer.responder);
     }
     for (const std::string& subject : refused) hear_refusal(subject);
     if (!answers.empty() || !refused.empty()) moved_at = steady_clock::now();
@@ -192,6 +199,21 @@ struct NatsTarget::Round {
     return std::min(std::min(total, largest + kTlsRecord) / kBytesPerLimit, target.max_allowance_);
   }
   Nanoseconds allowed_time() const { return options.progress_limit * static_cast<std::int64_t>(allowance()); }
+
+  // A source stream's response usually follows the upstream's, and would go unread until the next batch.
+  Result<void> await_overlap() {
+    if (!confirmed || !upstream.suspects_overlap(slots[*confirmed].subject)) return {};
+    const Moment deadline = steady_clock::now() + kOverlapWait;
+    while (!upstream.overlaps()) {
+      std::unique_lock lock(link.mutex);
+      link.changed.wait_until(lock, deadline, [&] { return !link.answers.empty() || link.lost || link.woken; });
+      if (link.answers.empty()) break;
+      auto answers = std::exchange(link.answers, {});
+      lock.unlock();
+      HOLDFAST_TRY(hear(std::move(answers), {}));
+    }
+    return {};
+  }
 
   void look_at_bytes() {
     const std::uint64_t now_arrived = link.connection->bytes_arrived();
@@ -222,12 +244,23 @@ struct NatsTarget::Round {
       return {};
     }
     take_sample(answer);
+    if (!confirmed) confirmed = place;
+    if (const auto other = bystanders.find(answer.number); other != bystanders.end())
+      upstream.also_responded(other->second);
     NatsCatalog::Stream& stream = *verdict->stream;
+    if (!options.to.bucket) {  // a bucket needs no consumer to keep a value
+      auto wait = upstream.catalog().recheck(stream, kElectionLimits * options.progress_limit);
+      if (!wait.ok()) return wait.error();
+      if (*wait) {
+        settle(place, **std::move(wait));
+        return {};
+      }
+    }
     stream.last_sequence = std::max(stream.last_sequence, answer.sequence);
     if (auto hold = upstream.catalog().check(stream, slot.subject, slot.bytes)) {
       settle(place, *std::move(hold));
     } else if (answer.outcome->kind == OutcomeKind::duplicate &&
-               stream.may_have_discarded(slot.subject, answer.sequence)) {
+               upstream.catalog().may_have_discarded(stream, slot.subject, answer.sequence)) {
       settle(place, with_detail(hold_lane("in_progress"),
                                 "the stream remembers the id of a record that it may have discarded; the record is "
                                 "stored once the stream's duplicate_window has passed"));
@@ -372,6 +405,7 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   if (result.ok()) result = drain(round);
   if (result.ok()) result = publish(round);
   if (result.ok()) result = collect(round);
+  if (result.ok()) result = round.await_overlap();
   if (!result.ok() && take_interruption()) return interrupted();
   return result;
 }

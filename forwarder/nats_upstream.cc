@@ -10,6 +10,7 @@ namespace holdfast {
 namespace {
 
 constexpr const char* kCopiesTopic = "copies";
+constexpr const char* kOverlapTopic = "overlap";
 
 bool is_valid(const StreamId& id) {
   return valid_api_name(id.name) && (id.domain.empty() || valid_api_name(id.domain));
@@ -57,6 +58,7 @@ void NatsUpstream::connected(NatsApi& api) {
   greeting_.reset();
   linked_.clear();
   ambiguous_.reset();
+  overlap_checked_ = false;
   valid_until_ = Nanoseconds(0);
   catalog_.connected(api);
 }
@@ -70,6 +72,7 @@ Result<void> NatsUpstream::begin_batch() {
     responders_.clear();
     std::erase_if(linked_, [](const auto& entry) { return !entry.second; });  // a loop is remembered for the connection
     retention_.forget(kCopiesTopic);
+    if (!std::exchange(overlaps_, false)) retention_.forget(kOverlapTopic);
   }
   current_.clear();
   admitted_.clear();
@@ -236,9 +239,10 @@ Result<std::optional<Outcome>> NatsUpstream::hold_other_domain(const StreamId& r
   const auto loops = loops_back(subject);
   if (!loops.ok()) return loops.error();
   if (*loops) return std::optional(own_stream());
-  if (!passes_on)
+  if (!options_.via_edge)
     catalog_.report("domain", {{Risk::unverified, "domain",
-                                describe(responder) + " is assumed to be the upstream; set the target's domain"}});
+                                describe(responder) + " is assumed to be the upstream because it confirms, but could "
+                                                      "be another site's; set the target's domain to the upstream's"}});
   return std::optional<Outcome>();
 }
 
@@ -271,6 +275,24 @@ void NatsUpstream::confirmed_twice(const StreamId& first, const StreamId& second
                                          describe(first), describe(second)));
 }
 
+void NatsUpstream::also_responded(const StreamId& other) {
+  if (!has_source_name(other.name) || std::exchange(overlaps_, true)) return;
+  catalog_.report(
+      kOverlapTopic,
+      {{Risk::weak, "subject_overlap",
+        fmt::format(
+            "source stream {} and the upstream's stream take the same subject over a leaf connection, so records loop "
+            "back to the source and the upstream can store each message twice; give the target and the upstream's "
+            "stream a subject that no edge stream takes, such as subject = \"up.{{subject}}\"",
+            other.name)}});
+}
+
+bool NatsUpstream::suspects_overlap(const std::string& subject) {
+  if (std::exchange(overlap_checked_, true) || overlaps_) return false;
+  refresh_sources();
+  return returns_to_source(subject);
+}
+
 void NatsUpstream::not_accepted(NatsCatalog::Stream* routed) {
   (routed == nullptr || !routed->known ? valid_until_ : routed->valid_until) = Nanoseconds(0);
 }
@@ -278,14 +300,19 @@ void NatsUpstream::not_accepted(NatsCatalog::Stream* routed) {
 Result<void> NatsUpstream::warn_about_copies(const NatsCatalog::Stream* stream) {
   const auto affected = stream == nullptr ? Result<bool>(false) : catalog_.has_strict_copy(*stream);
   if (!affected.ok()) return affected.error();
+  const char* remedy = "use a subject that no other stream takes";
+  if (stream == nullptr) {
+    const auto named = catalog_.stream({named_, options_.to.domain});
+    if (!named.ok()) return named.error();
+    const bool elsewhere = options_.to.domain.empty() && !(*named)->known && !(*named)->denied;
+    remedy = elsewhere ? "set the target's domain if url is not the hub" : "let the target read the stream's settings";
+  }
   warned_ = true;
   catalog_.report(kCopiesTopic,
                   {{*affected ? Risk::weak : Risk::note, "mirrors",
                     fmt::format("records carry Nats-Expected-Stream, so mirrors of stream {} before nats-server 2.11.5 "
                                 "and sources before 2.10.14 do not receive them; to avoid the header, {}",
-                                named_,
-                                stream == nullptr ? "let the target read the stream's settings"
-                                                  : "use a subject that no other stream takes")}});
+                                named_, remedy)}});
   return {};
 }
 

@@ -38,6 +38,11 @@ class NatsUpstream {
                                      const std::string& subject) const;
   // A second stream confirmed a publish that `first` had responded to.
   void confirmed_twice(const StreamId& first, const StreamId& second);
+  // `other` responded to a publish as well as the intended stream.
+  void also_responded(const StreamId& other);
+  // Whether to wait briefly for such a response from a source's stream. True at most once per connection.
+  bool suspects_overlap(const std::string& subject);
+  bool overlaps() const { return overlaps_; }
   // A record was not accepted, so what is cached about its stream may be out of date.
   void not_accepted(NatsCatalog::Stream* routed);
 
@@ -70,11 +75,13 @@ class NatsUpstream {
   std::string server_id_;
   std::optional<ServerGreeting> greeting_;
   std::optional<Outcome> ambiguous_;
+  bool overlap_checked_ = false;
 
   // Until valid_until_.
   Nanoseconds valid_until_{0};
   bool sources_current_ = false;
   bool warned_ = false;
+  bool overlaps_ = false;
   std::set<StreamId> responders_;               // that have a source's name
   std::map<const SourceStream*, bool> linked_;  // whether the target's messages reach it
 

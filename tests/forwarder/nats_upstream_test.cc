@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "forwarder/nats_conditions.h"
+#include "forwarder/nats_retention.h"
 #include "forwarder/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/certificates.h"
@@ -227,7 +228,47 @@ TEST_F(NatsLeaf, HeaderThatPreventsALoop_WarnsAboutOldMirrors) {
   options.to.stream = "HUB";
   NatsTarget target(options);
   EXPECT_EQ(deliver(target, records(1, 5)).count(kDelivered), 5u);
-  EXPECT_EQ(findings(target), server_is_at_least(2, 12) ? "note mirrors;" : "weak mirrors;");
+  EXPECT_EQ(findings(target),
+            server_is_at_least(2, 12) ? "weak subject_overlap;note mirrors;" : "weak mirrors;weak subject_overlap;");
+}
+
+TEST_F(NatsLeaf, SubjectOfBothStreams_WarnsWithTheFirstRecord) {
+  at_hub.make_stream("HUB", {"telemetry.>", "up.>"});
+  NatsTarget overlapping(via(hub)), separate(via(hub, "", "up.{subject}"));
+  EXPECT_EQ(deliver(overlapping, records(1, 1)).count(kDelivered), 1u);
+  EXPECT_EQ(findings(overlapping), "weak subject_overlap;");
+  EXPECT_EQ(deliver(separate, records(2, 1)).count(kDelivered), 1u);
+  EXPECT_EQ(findings(separate), "");
+}
+
+TEST_F(NatsLeaf, StreamBehindTheEdgeServer_SuggestsTheDomain) {
+  at_hub.make_stream("HUB", {"up.>"});
+  await_interest(hub, edge);
+  NatsTargetOptions options = via(edge, "", "up.{subject}");
+  NatsTarget inferred(options);
+  EXPECT_EQ(deliver(inferred, records(1, 1)).count(kDelivered), 1u);
+  ASSERT_EQ(findings(inferred), "not_verified domain;");
+  EXPECT_TRUE(contains(inferred.retention().findings()[0].text, "HUB in domain hub"));
+  options.to.stream = "HUB";
+  NatsTarget named(options);
+  EXPECT_EQ(deliver(named, records(2, 1)).count(kDelivered), 1u);
+  ASSERT_EQ(findings(named), "note mirrors;");
+  EXPECT_TRUE(contains(named.retention().findings()[0].text, "set the target's domain"));
+}
+
+TEST_F(NatsLeaf, DuplicateAfterARestart_CountsOnlyIfItWasKept) {
+  at_hub.make_stream({.name = "HUB", .subjects = {"up.>"}, .retention = "interest"});
+  await_interest(hub, edge);
+  const auto restart_and_send = [&](std::uint64_t number) {
+    NatsTarget target(via(edge, "", "up.{subject}"));
+    return deliver(target, records(number, 1));
+  };
+  EXPECT_TRUE(held(restart_and_send(1), "no_interest"));
+  add_consumer(at_hub, "reader", "up.>");
+  EXPECT_TRUE(held(restart_and_send(1), "in_progress"));
+  EXPECT_EQ(restart_and_send(2).count(kDelivered), 1u);
+  EXPECT_EQ(restart_and_send(2).count(OutcomeKind::duplicate), 1u);
+  EXPECT_TRUE(held(restart_and_send(1), "in_progress"));
 }
 
 class NatsLeafWithoutDomains : public NatsLeaf {
@@ -361,6 +402,68 @@ TEST_F(NatsHub, ConsumerFilters_ApplyToTheTransformedSubject) {
   add_consumer(client, "one", "in.1");
   EXPECT_EQ(deliver(target, records(1, 2)).kinds(), (Kinds{kDelivered, OutcomeKind::hold_lane}));
   EXPECT_EQ(client.stream("HUB").messages, 1u);
+}
+
+TEST(NatsDuplicates, ConsumedMessage_CountsIfTheConsumerPrecededIt) {
+  const auto reading = [](const std::string& created) {
+    const char* info = R"({"config":{"name":"HUB","subjects":["a.*"],"retention":"interest",
+      "duplicate_window":120000000000},"state":{"first_seq":10,"last_seq":9,"last_ts":"2026-01-01T12:00:00Z"}})";
+    const auto page = parse_dated_consumers(
+        R"({"total":1,"consumers":[{"config":{"filter_subject":"a.b"},"created":")" + created + "\"}]}");
+    StreamRetention stream{*parse_stream_settings(info), page->items, parse_stream_history(info)};
+    stream.follow(std::nullopt);
+    return stream;
+  };
+  const StreamRetention old = reading("2026-01-01T11:00:00Z"), recent = reading("2026-01-01T11:59:00Z");
+  EXPECT_TRUE(old.kept("a.b", 9, false));
+  EXPECT_FALSE(old.kept("a.c", 9, false));
+  EXPECT_FALSE(old.kept("a.b", 9, true)) << "the filter may have been changed";
+  StreamRetention later = recent;
+  later.history.last_sequence = 20;
+  later.follow(recent);
+  EXPECT_FALSE(later.kept("a.b", 9, false));
+  EXPECT_TRUE(later.kept("a.b", 10, true));
+}
+
+// A stream that confirms while its API fails. A real election cannot be kept in that state.
+class NatsElection : public testing::Test {
+ protected:
+  NatsElection() {
+    respond("telemetry.>", confirmation);
+    respond("$JS.API.STREAM.INFO.HUB", info);
+    EXPECT_TRUE(connection->flush(20s).ok());
+    options.progress_limit = 1s;
+  }
+  void respond(const std::string& subject, const std::atomic<const char*>& with) {
+    const auto reply = [&with, on = connection.get()](const NatsMessage& request) {
+      if (const char* text = with)
+        (void)on->publish(std::string(request.reply()), "", {}, as_bytes(std::string_view(text)));
+    };
+    EXPECT_TRUE(connection->subscribe(subject, reply).ok());
+  }
+
+  std::atomic<const char*> confirmation = R"({"stream":"HUB","seq":1})", info = nullptr;
+  NatsServer server{{.jetstream = false}};
+  NatsTargetOptions options = options_for(server.port());
+  std::unique_ptr<NatsConnection> connection = *NatsConnection::connect(options.nats);
+};
+
+TEST_F(NatsElection, TemporaryError_HoldsRecordsUntilTheSettingsAreKnown) {
+  NatsTarget target(options);
+  info = R"({"error":{"code":503,"err_code":10008}})";
+  for (int attempt = 0; attempt < 4; ++attempt)
+    EXPECT_TRUE(held(deliver(target, records(1, 2)), "in_progress", "electing"));
+  info = R"({"config":{"name":"HUB","subjects":["telemetry.>"],"retention":"interest"}})";
+  EXPECT_TRUE(held(deliver(target, records(1, 2)), "no_interest"));
+  EXPECT_EQ(findings(target), "discards no_interest;");
+}
+
+TEST_F(NatsElection, SilentApi_HoldsRecordsAtFirstAndThenDeliversUnverified) {
+  NatsTarget target(options);
+  for (int attempt = 0; attempt < 2; ++attempt)
+    EXPECT_TRUE(held(deliver(target, records(1, 2)), "in_progress", "did not respond"));
+  EXPECT_EQ(deliver(target, records(1, 2)).count(kDelivered), 2u);
+  EXPECT_EQ(findings(target), "not_verified retention;");
 }
 
 TEST_F(NatsHub, AllowDiscard_DeliversWithAWarning) {
@@ -511,6 +614,10 @@ TEST(NatsReplicas, ClusterWithADomain_ConfirmsAndStatesItsSyncCondition) {
   const auto conditions = ask_nats_conditions(options_for(cluster.member(0).port()), "telemetry.a");
   ASSERT_TRUE(conditions.ok());
   EXPECT_TRUE(contains(conditions->back().text, "sync_interval"));
+}
+
+TEST(NatsErrors, NoResponders_MentionsAnElection) {
+  EXPECT_TRUE(contains(outcome_of_answer(503, "")->detail, "electing a leader"));
 }
 
 TEST(NatsErrors, UnknownError_ShowsItsNumberButNotItsText) {
