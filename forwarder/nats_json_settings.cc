@@ -1,8 +1,7 @@
-// The JSON of nats_settings.h and nats_history.h.
+// The JSON of nats_settings.h and nats_settings.h.
 #include <algorithm>
 #include <boost/json.hpp>
 
-#include "forwarder/nats_history.h"
 #include "forwarder/nats_limits.h"
 #include "forwarder/nats_settings.h"
 #include "spool/subject.h"
@@ -119,10 +118,6 @@ std::optional<StreamSettings> parse_stream_settings(std::string_view json) {
 
 std::optional<ApiPage<StreamSettings>> parse_stream_page(std::string_view json) {
   return read_page(json, "streams", read_stream);
-}
-
-std::optional<ApiPage<ConsumerInterest>> parse_consumer_page(std::string_view json) {
-  return read_page(json, "consumers", read_consumer);
 }
 
 std::optional<ApiPage<DatedConsumer>> parse_dated_consumers(std::string_view json) {

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "forwarder/nats_history.h"
+#include "forwarder/nats_settings.h"
 #include "forwarder/retention.h"
 
 namespace holdfast {

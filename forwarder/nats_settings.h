@@ -40,6 +40,19 @@ struct ConsumerInterest {
   bool expires = false;              // the server deletes it when it is idle
 };
 
+// Times are by the server's clock.
+struct StreamHistory {
+  std::uint64_t messages = 0, first_sequence = 0, last_sequence = 0;
+  Nanoseconds first_stored{0};
+  Nanoseconds now{0};  // before nats-server 2.10, the time of the last message
+  Nanoseconds duplicate_window{0};
+};
+
+struct DatedConsumer : ConsumerInterest {
+  std::optional<Nanoseconds> created;
+  std::uint64_t seen_at = 0;  // the stream's last sequence when the target first saw the consumer with these filters
+};
+
 template <typename Item>
 struct ApiPage {
   std::vector<Item> items;
@@ -58,7 +71,8 @@ struct ServerGreeting {
 StreamId parse_responder(std::string_view json);
 std::optional<StreamSettings> parse_stream_settings(std::string_view json);
 std::optional<ApiPage<StreamSettings>> parse_stream_page(std::string_view json);
-std::optional<ApiPage<ConsumerInterest>> parse_consumer_page(std::string_view json);
+StreamHistory parse_stream_history(std::string_view json);
+std::optional<ApiPage<DatedConsumer>> parse_dated_consumers(std::string_view json);
 std::optional<ServerGreeting> parse_greeting(std::string_view line);
 
 }  // namespace holdfast

@@ -14,7 +14,7 @@ namespace {
 // True if the nearest double prints as the same digits.
 bool fits_double(const SqlNumber& number) {
   constexpr std::int64_t kSafeExponent = 290;  // within the range of a double
-  constexpr std::size_t kMaxDigits = 767;     // of the exact value of any double
+  constexpr std::size_t kMaxDigits = 767;      // of the exact value of any double
   const std::size_t count = number.digits.size();
   if (count <= std::numeric_limits<double>::digits10 && std::abs(number.exponent) <= kSafeExponent) return true;
   if (count > kMaxDigits) return false;
