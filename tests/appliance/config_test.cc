@@ -237,8 +237,9 @@ const BadFile kBadFiles[] = {
     {"KeyAtTheTop", "[appliance]", "verbose = true\n[appliance]",
      "h.toml:1: verbose: is not a key of this file; known are appliance, control, route, source, spool, target\n"},
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
-     "h.toml:25: target.url: is not a key of [target]; known are backlog_bytes, backlog_records, compression, "
-     "directory, format, layout, name, order, required, rotate_after, rotate_bytes, type, window, window_bytes\n"},
+     "h.toml:25: target.url: is not a key of [target]; known are allow_discard, backlog_bytes, backlog_records, "
+     "compression, directory, format, layout, name, order, required, rotate_after, rotate_bytes, type, window, "
+     "window_bytes\n"},
     {"NoSite", kSiteLine, "", "h.toml:1: appliance.site: is missing; it has no default\n"},
     {"EmptySite", kSiteLine, "site = \"\"",
      "h.toml:2: appliance.site: must be 1 to 64 printable ASCII characters without a space or '/', like "

@@ -103,7 +103,7 @@ TEST_P(CertifySql, ServerThatDoesNotSync_IsSafeOnlyWithACondition) {
   query(schema(weak));
   const Certified certified = certify(weak);
   EXPECT_EQ(certified.answer["safety"].text(), "safe_with_conditions") << certified;
-  const char* setting = postgres() ? "fsync" : "innodb_flush_log_at_trx_commit";
+  const char* setting = postgres() ? "fsync" : "innodb_flush_method";
   EXPECT_NE(pretty_json_text(certified.answer).find(setting), std::string::npos) << certified;
 }
 
