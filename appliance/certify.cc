@@ -17,6 +17,7 @@
 #include "crypto/secret.h"
 #include "forwarder/nats_connection.h"
 #include "forwarder/nats_messages.h"
+#include "forwarder/sql_target.h"
 #include "spool/file_system.h"
 #include "spool/path.h"
 #include "spool/subject.h"
@@ -97,6 +98,14 @@ const TargetConfig* find_target(const Config& config, const std::string& name) {
   const auto found = std::find_if(config.targets.begin(), config.targets.end(),
                                   [&](const auto& target) { return target.name == name; });
   return found == config.targets.end() ? nullptr : &*found;
+}
+
+// A SQL target takes only the subjects of its tables.
+std::string subject_for_tables(const TargetConfig& target, std::string subject) {
+  const auto* sql = std::get_if<SqlTargetConfig>(&target.settings);
+  if (sql == nullptr || sql->tables.empty() || table_for(sql->tables, subject)) return subject;
+  const std::vector<std::string>& patterns = sql->tables.front().subjects;
+  return patterns.empty() ? subject : without_wildcards(patterns.front());
 }
 
 std::string names_of(const Config& config) {
@@ -207,6 +216,7 @@ int run_certify(const CertifyOptions& options) {
   (void)std::signal(SIGPIPE, SIG_IGN);
   auto meant = read_options(options, loaded.config);
   if (!meant.ok()) return refuse(meant.error().text);
+  if (options.subject.empty()) meant->subject = subject_for_tables(*target, meant->subject);
   if (!options.remove.empty()) return remove_earlier(options, *target, *meant);
 
   say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));

@@ -117,6 +117,8 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   }
   if (info != nullptr) {
     found.consumer = *info;
+    const std::lock_guard lock(mutex_);
+    status_.pending = info->pending;  // also shown while the source is on hold
     return found;
   }
   const ApiError& error = std::get<ApiError>(*consumer);
@@ -136,8 +138,14 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   found.consumer = *std::move(made);
   const std::lock_guard lock(mutex_);
   if (!seen_.created.empty()) {
+    // After a restart, the earlier name is not known if holdfast chose it.
+    const std::string& earlier =
+        status_.consumer.empty() && consumer_ == options_.consumer.name ? consumer_ : status_.consumer;
     note_find(
-        fmt::format("consumer {} was gone; it hands out again {}{}", consumer_, start_text(start.value_or(0)),
+        fmt::format("{} was gone; created consumer {}, which reads {}{}",
+                    earlier.empty() ? "the previous consumer" : "consumer " + earlier, consumer_,
+                    found.stream.work_queue ? "the messages that remain in the work queue"
+                                            : "the stream " + start_text(start.value_or(0)),
                     found.stream.by_interest
                         ? "; this interest stream has discarded any messages that no other consumer was waiting for"
                         : ""));

@@ -38,12 +38,13 @@ void NatsSource::note_denial(std::string subject) {
 
 // Every consumer that receives an acknowledgement replies to it, so a second reply comes from another site.
 void NatsSource::probe_ack_subject(NatsConnection& connection) {
-  // The alert is raised in any case, and the probe would cross the uplink of every site that has the default name.
-  if (leaf_network_ && consumer_ == kDefaultConsumer) return;
   std::string reply;
   {
     const Moment now = steady_clock::now();
     const std::lock_guard lock(mutex_);
+    // The warning is raised in any case, and the probe would cross the uplink of every site that has the default name.
+    // A detected conflict is still probed, so that its alert can end.
+    if (leaf_network_ && consumer_ == kDefaultConsumer && !probe_.shared) return;
     if (now < probe_.next_at) return;
     if (probe_.replies == 1) probe_.shared = false;
     probe_.replies = 0;
@@ -115,7 +116,7 @@ std::vector<SourceAlert> NatsSource::alerts() const {
                    fmt::format("another site {} a consumer named {} on a stream named {}. Acknowledgements cross leaf "
                                "node connections, so messages are at risk of loss at both sites; {}",
                                probe_.shared ? "has" : "may have", consumer_, options_.stream, rename_advice_),
-                   false});
+                   probe_.shared});
   }
   if (!expiry_warning_.empty()) all.push_back({"source_consumer_expires", expiry_warning_, false});
   return all;

@@ -58,7 +58,7 @@ class Transaction {
     if (done.ok()) return committed(affected_ > 0);
     if (discarded_) {
       HOLDFAST_TRY(roll_back());
-      return SqlCarried(SqlMeaning{SqlBlame::one, with_detail(hold_lane("row_discarded"), "table " + table_.name)});
+      return SqlCarried(SqlMeaning{SqlBlame::one, explained(hold_lane("row_discarded"), "table " + table_.name)});
     }
     if (!refusal_) return done.error();
     SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_table(table_).columns, layout_.last_serial);

@@ -50,18 +50,23 @@ struct Inspector {
       if (meaning.blame == SqlBlame::session) return session_error(dialect, *refusal);
       // No record was sent, so none can be at fault.
       const bool rejects = meaning.outcome.kind == OutcomeKind::rejected;
-      result.hold = rejects ? with_detail(hold_lane("unknown_error"), meaning.outcome.detail) : meaning.outcome;
+      result.hold = rejects ? explained(hold_lane("unknown_error"), meaning.outcome.detail) : meaning.outcome;
       return Facts();
     }
     Facts facts = table_facts(dialect, std::get<SqlRows>(*answer));
-    std::string detail = "table " + into.table;
+    const std::string table = "table " + into.table;
     if (dialect == SqlDialect::postgres && !facts.empty() && !facts.front().durable) {
-      detail += " stores rows in an UNLOGGED or foreign table, which a crash can empty; use logged tables";
-      if (allow_discard) result.findings.push_back({Risk::discards, "table_not_transactional", detail});
-      for (SqlColumnFact& fact : facts) fact.durable = allow_discard;
+      const std::string detail =
+          table + " stores rows in an UNLOGGED or foreign table, which a crash can empty; use logged tables";
+      if (!allow_discard) {
+        result.hold = with_detail(hold_lane("table_not_transactional"), detail);
+        return facts;
+      }
+      result.findings.push_back({Risk::discards, "table_not_transactional", detail});
+      for (SqlColumnFact& fact : facts) fact.durable = true;
     }
     if (const auto trouble = table_trouble(dialect, facts, into.columns, key, only_key))
-      result.hold = with_detail(*trouble, detail);
+      result.hold = explained(*trouble, table);
     return facts;
   }
 

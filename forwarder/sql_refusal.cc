@@ -4,6 +4,8 @@
 #include <iterator>
 #include <string_view>
 
+#include "forwarder/code.h"
+
 namespace holdfast {
 namespace {
 
@@ -200,9 +202,17 @@ SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::
   SqlMeaning meaning = is_exhausted_serial(refusal, last_serial)
                            ? SqlMeaning{one, holdfast::hold_lane("sequence_exhausted")}
                            : classify(dialect, refusal, written);
-  meaning.outcome.detail = dialect == SqlDialect::mysql ? "error " + std::to_string(refusal.number)
-                                                        : "SQLSTATE " + refusal.state.substr(0, 5);
+  meaning.outcome =
+      explained(std::move(meaning.outcome), dialect == SqlDialect::mysql ? "error " + std::to_string(refusal.number)
+                                                                         : "SQLSTATE " + refusal.state.substr(0, 5));
   return meaning;
+}
+
+Outcome explained(Outcome outcome, std::string context) {
+  const std::string_view code = outcome.state;
+  if (const std::string_view text = code_text(code); !text.empty()) context.append(": ").append(text);
+  if (code == "unknown_error" || code == "no_resources") context += "; see the server's log";
+  return with_detail(std::move(outcome), std::move(context));
 }
 
 Error session_error(SqlDialect dialect, const SqlRefusal& refusal) {

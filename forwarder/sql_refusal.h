@@ -38,7 +38,7 @@ struct SqlMeaning {
 };
 
 // `written`: the columns that we give values. A column that must have a value and gets none from us is the table's
-// trouble, not the record's. `last_serial`: see SqlLayout. The outcome's detail is the SQLSTATE or error number.
+// trouble, not the record's. `last_serial`: see SqlLayout. The outcome's detail has the SQLSTATE or error number.
 SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written,
                       const std::string& last_serial = "");
 
@@ -47,5 +47,8 @@ Error session_error(SqlDialect dialect, const SqlRefusal& refusal);
 
 // A unique constraint refused a row.
 bool is_unique_violation(SqlDialect dialect, const SqlRefusal& refusal);
+
+// A detail is shown in place of the code's text, so this sets both: "table x: <meaning and remedy>".
+Outcome explained(Outcome outcome, std::string context);
 
 }  // namespace holdfast

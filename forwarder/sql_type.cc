@@ -1,6 +1,7 @@
 #include "forwarder/sql_type.h"
 
 #include <algorithm>
+#include <cctype>
 #include <initializer_list>
 #include <utility>
 
@@ -70,9 +71,22 @@ bool fits_text(const SqlType& type, std::string_view text) {
   return !type.length_in_bytes && std::cmp_less_equal(std::ranges::count_if(text, starts_character), *type.length);
 }
 
+// Accepts the words that PostgreSQL does.
+bool fit_boolean(SqlValue& value) {
+  std::string word(trimmed(as_text(value.view())));
+  for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  for (const auto& [yes, no] : {std::pair("true", "false"), {"t", "f"}, {"yes", "no"}, {"y", "n"}, {"on", "off"}}) {
+    if (word != yes && word != no) continue;
+    value = sql_text(word == yes ? "1" : "0");
+    return true;
+  }
+  return false;
+}
+
 bool fit_number(SqlDialect dialect, const SqlType& type, bool allow_rounding, SqlValue& value) {
   const std::string_view text = trimmed(as_text(value.view()));
   const auto number = parse_sql_number(text);
+  if (!number && type.declaration.starts_with("tinyint(1)")) return fit_boolean(value);  // MySQL's BOOLEAN
   // PostgreSQL knows NaN and Infinity, and refuses other words. Its money type reads almost any text as an amount.
   if (!number)
     return dialect == SqlDialect::postgres && type.declaration != "money" && text.find_first_of("0123456789") == npos;
@@ -151,7 +165,7 @@ bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, Sql
     case Kind::json:
       return dialect == SqlDialect::postgres || allow_rounding || json_numbers_fit(text);
     case Kind::bits:
-      return fit_bits(value);
+      return fit_bits(value) || (type.declaration == "bit(1)" && fit_boolean(value) && fit_bits(value));
     case Kind::choice:  // a number that is not a member would select one by its position
       return !parse_sql_number(trimmed(text)) || type.declaration.find('\'' + std::string(text) + '\'') != npos;
     case Kind::year:  // 26 would become 2026

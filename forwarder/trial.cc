@@ -48,11 +48,17 @@ std::string why_not(const Attempt& attempt) {
     if (is_accepted(outcome) || !outcome) continue;
     if (outcome->kind == OutcomeKind::rejected)
       return fmt::format("it rejects a record ({})", reason_text(outcome->reason));
+    if (std::string_view(outcome->state) == "no_table_for_subject")
+      return fmt::format("{}, or choose another with --subject ({})", code_text(outcome->state), outcome->state);
     return fmt::format("{} ({})", outcome->detail.empty() ? code_text(outcome->state) : outcome->detail,
                        outcome->state);
   }
   if (attempt.result.ok()) return "it said nothing of some records";
-  return fmt::format("{} ({})", code_text(code_of(attempt.result.error())), code_of(attempt.result.error()));
+  const std::string_view code = code_of(attempt.result.error());
+  const std::string& text = attempt.result.error().text;
+  if (!text.starts_with(code)) return fmt::format("{} ({})", text.empty() ? code_text(code) : text, code);
+  const std::string rest = text.substr(code.size());  // empty, or ": <cause>"
+  return fmt::format("{}{} ({})", code_text(code), rest.ends_with(code_text(code)) ? "" : rest, code);
 }
 
 bool would_discard(Target& target, std::string_view code) {

@@ -2,6 +2,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "appliance/json.h"
 #include "tests/appliance/source_scene.h"
 #include "tests/support/tcp_relay.h"
 
@@ -269,7 +270,15 @@ class SkippedMessages : public NatsSourceTest {
     auto source = start(options());
     ASSERT_EQ(take(*source, 100), numbers(1, 100));
     source.reset();
+    // Until the server notices the closed connection, it would deliver into that source's open pull requests.
+    ASSERT_TRUE(eventually([&] { return consumer_is_idle(); }));
     client_.publish_many("s.a", 101, 50);
+  }
+  bool consumer_is_idle() {
+    const auto reply = client_.connection().request(consumer_info_subject("S", "holdfast"), "", seconds(5));
+    const auto info = reply.ok() ? parse_json(reply->payload) : std::nullopt;
+    return info && (*info)["name"].text() == "holdfast" && (*info)["num_waiting"].count() == 0 &&
+           (*info)["num_ack_pending"].count() == 0;
   }
   void make_foreign(const std::string& policy, std::uint64_t start_sequence = 0) {
     client_.delete_consumer("S", "holdfast");

@@ -249,6 +249,7 @@ TEST_P(Postgres, RowThatARuleDiscards_IsHeld) {
   on_table(server, options, "CREATE RULE r AS ON INSERT TO {0} DO INSTEAD NOTHING");
   SqlTarget target(kDialect, options);
   EXPECT_EQ(send(target, 1), "row_discarded");
+  EXPECT_TRUE(deliver(target, {record(1)}).outcomes[0].value().detail.ends_with("change it, or set allow_discard"));
 }
 
 TEST_P(Postgres, RefusedLogin_HasItsCode) {
@@ -422,7 +423,8 @@ TEST_P(SqlDeployment, UnknownError_ShowsItsCodeButNotItsText) {
   const Delivered one = deliver(target, {record(1)});
   ASSERT_EQ(one.kinds(), Kinds{hold_lane});
   EXPECT_STREQ(one.outcomes[0]->state, "unknown_error");
-  EXPECT_EQ(one.outcomes[0]->detail, scene->postgres() ? "SQLSTATE ZZ123" : "error 9876");
+  EXPECT_EQ(one.outcomes[0]->detail, std::string(scene->postgres() ? "SQLSTATE ZZ123" : "error 9876") +
+                                         ": the server gave an error that is not known here; see the server's log");
 }
 
 TEST_P(SqlDeployment, DocumentedPrivileges_AreSufficient) {

@@ -187,9 +187,19 @@ TEST_P(CertifySql, ATableThatKeepsSomethingElse_IsNotSafe) {
 }
 
 TEST_P(CertifySql, WithoutItsTables_ItIsNotProven) {
-  const Certified certified = certify(inbox("missing"));
+  const Configuration missing = ledger(
+      "missing", fmt::format("subjects = [\"telemetry.a.>\"]\ninbox = \"{}\"\ncolumns = {{ body = \"payload\" }}",
+                             table("missing_inbox")));
+  auto other = std::async(std::launch::async, [&] {
+    return missing.certify({"--target", "ledger", "--subject", "b"});
+  });
+  const Certified certified = certify(missing);
+  EXPECT_EQ(certified.answer["subject"].text(), "telemetry.a.certify");
+  EXPECT_NE(other.get().property("delivery")["reason"].text().find("--subject"), std::string::npos);
   EXPECT_EQ(certified.code, 75) << certified;
   EXPECT_NE(certified.property("delivery")["reason"].text().find("no_table"), std::string::npos) << certified;
+  for (const char* part : {"missing_inbox: the table is not there", "create it"})
+    EXPECT_NE(certified.property("delivery")["reason"].text().find(part), std::string::npos) << certified;
 }
 
 }  // namespace

@@ -191,6 +191,7 @@ TEST(Certify, WhatCannotBeReached_IsNotProven) {
   EXPECT_EQ(down.code, 75) << down;
   EXPECT_EQ(down.answer["safety"].text(), "unproven") << down;
   EXPECT_NE(down.property("delivery")["reason"].text().find("unreachable"), std::string::npos) << down;
+  EXPECT_NE(down.property("delivery")["reason"].text().find("cannot connect to " + nowhere), std::string::npos) << down;
 
   NatsServer hub;  // without a stream
   const Certified streamless = Configuration(hub_tables(hub.url())).certify({"--target", "hub"});

@@ -193,10 +193,13 @@ TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
   ASSERT_TRUE(site.starts());
   ASSERT_TRUE(site.accepts(5));
   EXPECT_TRUE(site.alerts("source_consumer_shared", "`nats consumer rm TELEMETRY holdfast`"));
+  EXPECT_EQ(site.box.command({"status"}).code, 0);
   site.client().delete_consumer(kStream, "holdfast");
   site.publish(5);
   EXPECT_TRUE(site.accepts(10));
   EXPECT_NE(site.consumer(), "holdfast");
+  const std::string found = site.source()["last_find"].text();
+  EXPECT_TRUE(found.starts_with("consumer holdfast was gone; created consumer " + site.consumer())) << found;
   EXPECT_TRUE(site.has_no_source_alert());
 }
 
@@ -234,6 +237,7 @@ TEST_F(Leaves, EqualConfiguredNames_RaiseAnAlertAtBothSites) {
   EXPECT_TRUE(a.has_no_source_alert());
   ASSERT_TRUE(b.starts());
   for (Site* site : {&a, &b}) EXPECT_TRUE(site->alerts("source_consumer_shared", "site has a consumer named uplink"));
+  EXPECT_EQ(a.box.command({"status"}).code, 1);
 }
 
 std::string documented_permissions() {
@@ -378,6 +382,7 @@ TEST(PullLimits, PausedConsumer_HoldsTheSourceUntilItIsResumed) {
   site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", R"({"pause_until":"2200-01-01T00:00:00Z"})");
   site.publish(20);
   EXPECT_TRUE(site.alerts("source_on_hold", "pause_until"));
+  EXPECT_TRUE(site.reaches([&] { return site.source()["pending"].count() == 20; }));
   site.request("CONSUMER.PAUSE.TELEMETRY.holdfast", "{}");
   EXPECT_TRUE(site.accepts(20));
 }
