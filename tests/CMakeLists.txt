@@ -82,6 +82,12 @@ foreach(case ${cases})
   endforeach()
 endforeach()
 
+# This case measures startup time, so it must not compete with the other tests.
+set(timed_case Start.OfAnEmptySpool_IsReadyAtOnce)
+set_property(TEST integration_life_test APPEND PROPERTY ENVIRONMENT GTEST_FILTER=-${timed_case})
+add_test(NAME integration_startup_time COMMAND integration_life_test --gtest_filter=${timed_case})
+set_tests_properties(integration_startup_time PROPERTIES LABELS integration TIMEOUT 900 RUN_SERIAL ON)
+
 add_subdirectory(fuzz)
 add_subdirectory(bench)
 add_subdirectory(powercut)
