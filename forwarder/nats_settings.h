@@ -15,7 +15,7 @@ namespace holdfast {
 struct StreamId {
   std::string name;
   std::string domain;
-  friend auto operator<=>(const StreamId&, const StreamId&) = default;
+  friend auto operator<=>(const StreamId&, const StreamId&) = default;  // NOLINT(modernize-use-nullptr)
 };
 
 struct StreamSettings {
