@@ -22,7 +22,14 @@ add_custom_target(package_documents ALL DEPENDS ${compressed})
 install(FILES holdfast.toml DESTINATION /etc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES debian/sysusers.conf DESTINATION lib/sysusers.d RENAME holdfast.conf COMPONENT debian EXCLUDE_FROM_ALL)
-install(FILES debian/copyright ${CMAKE_SOURCE_DIR}/README.md DESTINATION share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES debian/copyright DESTINATION share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+# The manual keeps its relative paths, so that its links work.
+file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/*.md ${CMAKE_SOURCE_DIR}/*/*.md
+     ${CMAKE_SOURCE_DIR}/docs/*/*.md)
+foreach(page ${pages})
+  get_filename_component(folder ${page} DIRECTORY)
+  install(FILES ${CMAKE_SOURCE_DIR}/${page} DESTINATION share/doc/holdfast/${folder} COMPONENT debian EXCLUDE_FROM_ALL)
+endforeach()
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_NAME holdfast)

@@ -44,6 +44,7 @@ complete() {
 -rw-r--r-- root/root .* ./usr/share/man/man1/holdfast.1.gz
 -rw-r--r-- root/root .* ./usr/share/man/man5/holdfast.toml.5.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/copyright
+-rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/targets/nats.md
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/changelog.gz
 LINES
   if grep -vE ' \./(usr|etc)/' "$scratch/contents" | grep .; then fail "the package has something outside /usr and /etc"; fi
