@@ -1,4 +1,4 @@
-// How a program of ours ends (README, "Operate it").
+// How a program of ours ends (docs/operations.md).
 #pragma once
 
 namespace holdfast {

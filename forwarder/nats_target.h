@@ -2,7 +2,7 @@
 // nats_bucket.h what a value in a bucket is).
 //
 // `delivered` means that the intended stream (nats_upstream.h) has acknowledged that very record (a single server may
-// acknowledge before its disk has it: the README says so). Connects when first needed, and keeps the connection until
+// acknowledge before its disk has it: the manual says so). Connects when first needed, and keeps the connection until
 // it fails or nothing moves on it for the progress limit.
 //
 // In a bucket a record is created: put on the condition that its key has no value. Where it has one the server says so,

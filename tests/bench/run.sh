@@ -8,7 +8,7 @@
 # with --quick only commits, servers, backlog and device.
 #
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
-# on. --quick: smaller counts, within 50 s. What each name means, and what it must reach: ARCHITECTURE.md.
+# on. --quick: smaller counts, within 50 s. What each name means, and what it must reach: docs/performance.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh

@@ -271,7 +271,7 @@ TEST(SqlRefusal, EveryRule_HasItsText_AndItsRowInTheTable) {
       const std::string code = rejects ? std::string(reason_text(rule.reason)) : *rule.code ? rule.code : "unreachable";
       EXPECT_TRUE(rejects || !code_text(code).empty()) << code;
       EXPECT_TRUE(!ends || code_of(Error{ErrorKind::unavailable, code + ": x"}) == code) << code;
-      const char* outcome = ends                                    ? "nothing known"
+      const char* outcome = ends                                    ? "outcome unknown"
                             : rejects                               ? "rejected"
                             : rule.kind == OutcomeKind::hold_lane   ? "hold the lane"
                             : rule.kind == OutcomeKind::hold_target ? "hold the target"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# What an operator does after the installation, as the README has it, on a machine of its own that check_boot.sh has booted.
+# What an operator does after the installation, as docs/install.md has it, on a machine of its own that check_boot.sh has booted.
 # Prints "ok: ..." or "FAIL: ..." for each thing that must hold, and turns the machine off.
 export PATH=/usr/sbin:/usr/bin
 # shellcheck source=tests/support/eventually.sh
