@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <filesystem>
 #include <optional>
 
 #include "appliance/commands.h"
@@ -17,6 +18,7 @@
 #include "appliance/service.h"
 #include "appliance/surroundings.h"
 #include "appliance/systemd.h"
+#include "crypto/text.h"
 #include "forwarder/sql_schema.h"
 
 namespace holdfast {
@@ -219,6 +221,12 @@ int target_schema(const CommonOptions& options, const std::string& name) {
 void be_patient() {
   const sched_param none{};
   (void)::sched_setscheduler(0, SCHED_BATCH, &none);
+  // The spool's thread pools are running already.
+  std::error_code error;
+  for (std::filesystem::directory_iterator task("/proc/self/task", error), end; task != end; task.increment(error)) {
+    if (const auto id = parse_decimal<pid_t>(task->path().filename().string()))
+      (void)::sched_setscheduler(*id, SCHED_BATCH, &none);
+  }
 }
 
 int run(const CommonOptions& options) {
@@ -230,7 +238,6 @@ int run(const CommonOptions& options) {
     log.warning("configuration", {{"what", OwnWords{finding_text(options.config, finding)}}});
 
   if (!guard_secrets()) return kExitTemporary;
-  be_patient();
   const auto refuse = [&](const Error& error) {
     log.error("cannot start", {{"error", error}});
     return start_code(error);
@@ -240,6 +247,8 @@ int run(const CommonOptions& options) {
   notify_status("opening the spool");
   auto custody = open_custody(config, *key);
   if (!custody) return refuse(custody.error());
+  // Not earlier: on a busy machine, every sync during recovery would also wait for a time slice.
+  be_patient();
   return run_service(config, std::move(*custody), log);
 }
 

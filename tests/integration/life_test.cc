@@ -1,6 +1,7 @@
 // From start to stop: ready at once, gone within the time that was promised, and nothing in between that a service
 // manager would not understand.
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <signal.h>
 
 #include <algorithm>
@@ -38,6 +39,13 @@ TEST(Start, OfAnEmptySpool_IsReadyAtOnce) {
     EXPECT_FALSE(box.status().is_null()) << "ready means that the control socket answers";
   }
   EXPECT_LT(best, kReady) << std::chrono::duration<double>(best).count() << " s";
+}
+
+TEST(Start, EveryThread_UsesBatchScheduling) {
+  Scene scene;
+  scene.box.start();
+  for (const auto& task : std::filesystem::directory_iterator("/proc/" + std::to_string(scene.box.pid()) + "/task"))
+    EXPECT_NE(::sched_getscheduler(std::stoi(task.path().filename())), SCHED_OTHER) << file_text(task.path() / "comm");
 }
 
 TEST(Start, WithNeitherServerThere_IsReadyAllTheSame) {
