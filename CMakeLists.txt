@@ -44,7 +44,7 @@ find_path(NATS_INCLUDE nats/nats.h REQUIRED)
 # One library per room. An arrow is a PUBLIC link; there is no other way to include a room's headers
 # than from the root, and tests/tidy_test.cc refuses the arrows that are not here.
 function(holdfast_room name)
-  file(GLOB sources CONFIGURE_DEPENDS ${name}/*.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   add_library(holdfast_${name} STATIC ${sources})
   target_include_directories(holdfast_${name} PUBLIC ${CMAKE_SOURCE_DIR})
@@ -66,7 +66,7 @@ target_compile_definitions(holdfast_appliance PRIVATE HOLDFAST_VERSION="${PROJEC
 target_link_libraries(holdfast_appliance PUBLIC holdfast_forwarder
                       PRIVATE PkgConfig::systemd Boost::headers Boost::json spdlog::spdlog fmt::fmt Threads::Threads)
 
-add_executable(holdfast appliance/main.cc)
+add_executable(holdfast appliance/cli/main.cc)
 target_link_libraries(holdfast PRIVATE holdfast_appliance)
 
 include(GNUInstallDirs)

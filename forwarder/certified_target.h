@@ -1,5 +1,5 @@
 // A target as certification needs it: how to make it anew, led through a proxy or not, and how to see what its upstream
-// holds. Every kind of target is described by one of these (appliance/certified_endpoints.h), and nothing else of
+// holds. Every kind of target is described by one of these (appliance/service/certified_endpoints.h), and nothing else of
 // certification knows a kind.
 #pragma once
 

@@ -6,7 +6,7 @@
 #include <span>
 #include <string_view>
 
-#include "spool/result.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 

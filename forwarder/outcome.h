@@ -7,8 +7,8 @@
 #include <string>
 #include <utility>
 
-#include "spool/clock.h"
-#include "spool/reason.h"
+#include "spool/base/clock.h"
+#include "spool/record/reason.h"
 
 namespace holdfast {
 

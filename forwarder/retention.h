@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "forwarder/outcome.h"
-#include "spool/clock.h"
-#include "spool/result.h"
+#include "spool/base/clock.h"
+#include "spool/base/result.h"
 
 namespace holdfast {
 

@@ -7,13 +7,13 @@
 #include <string>
 
 #include "crypto/digest.h"
-#include "spool/clock.h"
-#include "spool/envelope.h"
-#include "spool/identity.h"
-#include "spool/index.h"
-#include "spool/manifest.h"
-#include "spool/priority.h"
-#include "spool/reason.h"
+#include "spool/base/clock.h"
+#include "spool/format/manifest.h"
+#include "spool/index/index.h"
+#include "spool/record/envelope.h"
+#include "spool/record/identity.h"
+#include "spool/record/priority.h"
+#include "spool/record/reason.h"
 #include "spool/spool_status.h"
 
 namespace holdfast {

@@ -6,10 +6,10 @@
 #include <string>
 
 #include "crypto/digest.h"
-#include "spool/envelope.h"
-#include "spool/index.h"
-#include "spool/priority.h"
-#include "spool/reason.h"
+#include "spool/index/index.h"
+#include "spool/record/envelope.h"
+#include "spool/record/priority.h"
+#include "spool/record/reason.h"
 
 namespace holdfast {
 

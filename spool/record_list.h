@@ -7,12 +7,12 @@
 #include <vector>
 
 #include "crypto/digest.h"
-#include "spool/envelope.h"
-#include "spool/identity.h"
-#include "spool/index.h"
-#include "spool/manifest.h"
-#include "spool/priority.h"
-#include "spool/reason.h"
+#include "spool/format/manifest.h"
+#include "spool/index/index.h"
+#include "spool/record/envelope.h"
+#include "spool/record/identity.h"
+#include "spool/record/priority.h"
+#include "spool/record/reason.h"
 
 namespace holdfast {
 

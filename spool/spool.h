@@ -26,9 +26,9 @@
 #include <vector>
 
 #include "spool/arrival.h"
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 #include "spool/due.h"
-#include "spool/file_system.h"
+#include "spool/fs/file_system.h"
 #include "spool/record_list.h"
 #include "spool/spool_options.h"
 #include "spool/spool_status.h"

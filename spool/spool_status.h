@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "spool/clock.h"
-#include "spool/index.h"
+#include "spool/base/clock.h"
+#include "spool/index/index.h"
 
 namespace holdfast {
 

@@ -30,21 +30,23 @@ const std::vector<std::string> kRooms = {"crypto", "spool", "forwarder", "applia
 const std::map<std::string, Names> kDoors = {
     {"fmt/", {"spool/", "forwarder/", "appliance/"}},
     {"sodium.h", {"crypto/"}},
-    {"sqlite3.h", {"spool/database.cc", "spool/database_vfs.cc"}},
-    {"nats/", {"forwarder/nats_connection"}},
-    {"curl/", {"forwarder/http_client.cc"}},
-    {"libpq-fe.h", {"forwarder/postgres_connection.cc"}},
-    {"mysql.h", {"forwarder/mysql_connection.cc"}},
-    {"zlib.h", {"forwarder/gzip.cc"}},
-    {"zstd.h", {"forwarder/zstd.cc"}},
-    {"toml++/", {"appliance/config_table.cc"}},
-    {"CLI/", {"appliance/command_line.cc"}},
-    {"spdlog/", {"appliance/log.cc"}},
-    {"systemd/", {"appliance/systemd.cc"}},
-    {"boost/json", {"spool/payload_field.cc", "forwarder/nats_json", "forwarder/http_json.cc", "appliance/json.cc"}},
-    {"boost/asio", {"appliance/control_"}},
-    {"boost/beast", {"appliance/control_"}},
-    {"boost/unordered/", {"spool/journal_records.h"}},
+    {"sqlite3.h", {"spool/sqlite/database.cc", "spool/sqlite/database_vfs.cc"}},
+    {"nats/", {"forwarder/clients/nats/nats_connection"}},
+    {"curl/", {"forwarder/clients/http/http_client.cc"}},
+    {"libpq-fe.h", {"forwarder/targets/sql/postgres_connection.cc"}},
+    {"mysql.h", {"forwarder/targets/sql/mysql_connection.cc"}},
+    {"zlib.h", {"forwarder/encoding/gzip.cc"}},
+    {"zstd.h", {"forwarder/encoding/zstd.cc"}},
+    {"toml++/", {"appliance/config/config_table.cc"}},
+    {"CLI/", {"appliance/cli/command_line.cc"}},
+    {"spdlog/", {"appliance/base/log.cc"}},
+    {"systemd/", {"appliance/base/systemd.cc"}},
+    {"boost/json",
+     {"spool/record/payload_field.cc", "forwarder/clients/nats/nats_json", "forwarder/targets/http/http_json.cc",
+      "appliance/base/json.cc"}},
+    {"boost/asio", {"appliance/control/control_"}},
+    {"boost/beast", {"appliance/control/control_"}},
+    {"boost/unordered/", {"spool/journal/journal_records.h"}},
 };
 
 // What is there without a library: C++'s own headers (no dot, no slash), those of the C library and the kernel, and the
@@ -226,7 +228,7 @@ TEST(Tidy, OnlyTheProcessSpeaks) {
   auto files = room_sources();
   // The two places that say why the program stops at a bug; and the appliance is the process.
   std::erase_if(files, [](const std::string& file) {
-    return file.starts_with("appliance/") || file == "crypto/require.h" || file == "spool/result.cc";
+    return file.starts_with("appliance/") || file == "crypto/require.h" || file == "spool/base/result.cc";
   });
   expect_none(lines_that_match(files, "std::(cout|cerr|clog)\\b|\\b(std::)?(printf|fprintf|puts|fputs|syslog)\\s*\\("),
               "rooms report upward; they do not print or log");

@@ -1,4 +1,4 @@
-#include "appliance/acknowledged_mark.h"
+#include "appliance/sources/nats/acknowledged_mark.h"
 
 #include <gtest/gtest.h>
 

@@ -1,13 +1,13 @@
 // What `holdfast certify` makes of the configuration, and how it says what it found.
-#include "appliance/certify.h"
+#include "appliance/cli/certify.h"
 
 #include <gtest/gtest.h>
 
 #include <sstream>
 
-#include "appliance/certified_endpoints.h"
-#include "appliance/config_file.h"
-#include "appliance/report.h"
+#include "appliance/cli/report.h"
+#include "appliance/config/config_file.h"
+#include "appliance/service/certified_endpoints.h"
 
 namespace holdfast {
 namespace {

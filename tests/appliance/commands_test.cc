@@ -1,8 +1,8 @@
-#include "appliance/commands.h"
+#include "appliance/control/commands.h"
 
 #include <gtest/gtest.h>
 
-#include "appliance/report.h"
+#include "appliance/cli/report.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

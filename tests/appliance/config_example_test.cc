@@ -7,7 +7,7 @@
 #include <set>
 #include <sstream>
 
-#include "appliance/config_file.h"
+#include "appliance/config/config_file.h"
 #include "tests/support/paths.h"
 
 namespace holdfast {

@@ -1,7 +1,7 @@
 // What a target of type "file" may be told, and what is said of what it may not.
 #include <gtest/gtest.h>
 
-#include "appliance/config_file.h"
+#include "appliance/config/config_file.h"
 
 namespace holdfast {
 namespace {

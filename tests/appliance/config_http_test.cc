@@ -2,8 +2,8 @@
 
 #include <fstream>
 
-#include "appliance/config_file.h"
-#include "appliance/surroundings.h"
+#include "appliance/config/config_file.h"
+#include "appliance/config/surroundings.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 // come.
 #include <gtest/gtest.h>
 
-#include "appliance/config_file.h"
+#include "appliance/config/config_file.h"
 
 namespace holdfast {
 namespace {

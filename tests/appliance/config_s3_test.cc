@@ -2,9 +2,9 @@
 
 #include <fstream>
 
-#include "appliance/config_file.h"
-#include "appliance/endpoints.h"
-#include "appliance/surroundings.h"
+#include "appliance/config/config_file.h"
+#include "appliance/config/surroundings.h"
+#include "appliance/service/endpoints.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

@@ -1,7 +1,7 @@
 // [[target]] of type postgres or mysql, and its tables.
 #include <gtest/gtest.h>
 
-#include "appliance/config_file.h"
+#include "appliance/config/config_file.h"
 
 namespace holdfast {
 namespace {

@@ -3,9 +3,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/config_file.h"
-#include "appliance/config_rules.h"
-#include "appliance/consumer_fit.h"
+#include "appliance/config/config_file.h"
+#include "appliance/config/config_rules.h"
+#include "appliance/sources/nats/consumer_fit.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "appliance/consumer_fit.h"
+#include "appliance/sources/nats/consumer_fit.h"
 
 #include <gtest/gtest.h>
 

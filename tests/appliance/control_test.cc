@@ -9,9 +9,9 @@
 #include <mutex>
 #include <thread>
 
-#include "appliance/control_client.h"
-#include "appliance/control_server.h"
-#include "appliance/progress.h"
+#include "appliance/base/progress.h"
+#include "appliance/control/control_client.h"
+#include "appliance/control/control_server.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

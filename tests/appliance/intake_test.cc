@@ -1,4 +1,4 @@
-#include "appliance/intake.h"
+#include "appliance/intake/intake.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "appliance/json.h"
+#include "appliance/base/json.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "appliance/key_file.h"
+#include "appliance/config/key_file.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

@@ -3,7 +3,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "appliance/log.h"
+#include "appliance/base/log.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

@@ -1,8 +1,8 @@
-#include "appliance/pull_credit.h"
+#include "appliance/sources/nats/pull_credit.h"
 
 #include <gtest/gtest.h>
 
-#include "appliance/in_hand.h"
+#include "appliance/sources/nats/in_hand.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "appliance/quantity.h"
+#include "appliance/config/quantity.h"
 
 #include <gtest/gtest.h>
 

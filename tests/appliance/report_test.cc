@@ -1,10 +1,10 @@
-#include "appliance/report.h"
+#include "appliance/cli/report.h"
 
 #include <gtest/gtest.h>
 
 #include <sstream>
 
-#include "appliance/status_answer.h"
+#include "appliance/status/status_answer.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "appliance/route_reach.h"
+#include "appliance/config/route_reach.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "appliance/router.h"
+#include "appliance/intake/router.h"
 
 #include <gtest/gtest.h>
 

@@ -2,7 +2,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "appliance/json.h"
+#include "appliance/base/json.h"
 #include "tests/appliance/source_scene.h"
 #include "tests/support/tcp_relay.h"
 

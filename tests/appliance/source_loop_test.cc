@@ -1,4 +1,4 @@
-#include "appliance/source_loop.h"
+#include "appliance/service/source_loop.h"
 
 #include <gtest/gtest.h>
 

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <set>
 
-#include "appliance/nats_source.h"
+#include "appliance/sources/nats/nats_source.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
 

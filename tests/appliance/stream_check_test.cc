@@ -1,4 +1,4 @@
-#include "appliance/stream_check.h"
+#include "appliance/sources/nats/stream_check.h"
 
 #include <gtest/gtest.h>
 

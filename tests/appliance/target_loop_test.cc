@@ -1,4 +1,4 @@
-#include "appliance/target_loop.h"
+#include "appliance/service/target_loop.h"
 
 #include <gtest/gtest.h>
 

@@ -1,9 +1,9 @@
-#include "appliance/watch.h"
+#include "appliance/status/watch.h"
 
 #include <gtest/gtest.h>
 
-#include "appliance/progress.h"
-#include "appliance/rate_meter.h"
+#include "appliance/base/progress.h"
+#include "appliance/base/rate_meter.h"
 
 namespace holdfast {
 namespace {

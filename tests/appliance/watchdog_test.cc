@@ -1,4 +1,4 @@
-#include "appliance/watchdog.h"
+#include "appliance/service/watchdog.h"
 
 #include <gtest/gtest.h>
 

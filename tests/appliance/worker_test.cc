@@ -1,10 +1,10 @@
-#include "appliance/worker.h"
+#include "appliance/base/worker.h"
 
 #include <gtest/gtest.h>
 
 #include <atomic>
 
-#include "appliance/progress.h"
+#include "appliance/base/progress.h"
 
 namespace holdfast {
 namespace {

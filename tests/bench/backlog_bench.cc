@@ -2,7 +2,7 @@
 // what a start costs, and in what memory.
 #include <fmt/format.h>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/meter.h"

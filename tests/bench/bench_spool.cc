@@ -4,8 +4,8 @@
 
 #include <filesystem>
 
-#include "appliance/key_file.h"
-#include "spool/check.h"
+#include "appliance/config/key_file.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

@@ -7,7 +7,7 @@
 #include <cstdio>
 #include <fstream>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
 #include "tests/support/loop_disk.h"

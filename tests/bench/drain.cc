@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
 #include "tests/support/jetstream_client.h"

@@ -7,8 +7,8 @@
 #include <memory>
 #include <string>
 
-#include "forwarder/fault_proxy.h"
-#include "forwarder/sql_options.h"
+#include "forwarder/certify/fault_proxy.h"
+#include "forwarder/targets/sql/sql_options.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
 #include "tests/support/nats_server.h"

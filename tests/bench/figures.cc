@@ -4,8 +4,8 @@
 #include <cmath>
 #include <cstdio>
 
-#include "appliance/json.h"
-#include "spool/check.h"
+#include "appliance/base/json.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 

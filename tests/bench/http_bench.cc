@@ -2,8 +2,8 @@
 // same requests in the same window; and what the number of requests at once is worth, near and far.
 #include <fmt/format.h>
 
-#include "forwarder/http_target.h"
-#include "spool/check.h"
+#include "forwarder/targets/http/http_target.h"
+#include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/plain_http.h"
 #include "tests/support/nginx_server.h"

@@ -4,8 +4,8 @@
 
 #include <filesystem>
 
-#include "spool/check.h"
-#include "spool/ledger.h"
+#include "spool/base/check.h"
+#include "spool/ledger/ledger.h"
 #include "tests/bench/figures.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"

@@ -7,8 +7,8 @@
 #include <cstdint>
 #include <functional>
 
-#include "spool/check.h"
-#include "spool/clock.h"
+#include "spool/base/check.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 

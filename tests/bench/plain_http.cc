@@ -5,7 +5,7 @@
 #include <memory>
 #include <vector>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/bench/meter.h"
 
 namespace holdfast {

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <span>
 
-#include "forwarder/http_client.h"
+#include "forwarder/clients/http/http_client.h"
 
 namespace holdfast {
 

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <string_view>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/bench/meter.h"
 
 namespace holdfast {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "crypto/bytes.h"
-#include "spool/envelope.h"
+#include "spool/record/envelope.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

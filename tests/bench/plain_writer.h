@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "crypto/bytes.h"
-#include "spool/crew.h"
+#include "spool/base/crew.h"
 
 namespace holdfast {
 

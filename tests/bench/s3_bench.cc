@@ -5,9 +5,9 @@
 
 #include <fstream>
 
-#include "forwarder/s3_bucket.h"
-#include "forwarder/s3_object.h"
-#include "spool/check.h"
+#include "forwarder/targets/s3/s3_bucket.h"
+#include "forwarder/targets/s3/s3_object.h"
+#include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/plain_http.h"
 #include "tests/support/http_stub.h"

@@ -6,8 +6,8 @@
 #include <fstream>
 #include <sstream>
 
-#include "appliance/consumer_fit.h"
-#include "forwarder/nats_wire.h"
+#include "appliance/sources/nats/consumer_fit.h"
+#include "forwarder/targets/nats/nats_wire.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/meter.h"
 #include "tests/bench/plain_nats.h"

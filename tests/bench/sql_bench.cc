@@ -7,9 +7,9 @@
 #include <array>
 #include <memory>
 
-#include "forwarder/sql_schema.h"
-#include "forwarder/sql_statement.h"
-#include "spool/check.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_statement.h"
+#include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/meter.h"
 #include "tests/support/database_server.h"

@@ -1,5 +1,5 @@
 // An archive: its lines, its keys, and what is in it after anything has gone wrong.
-#include "forwarder/archive_target.h"
+#include "forwarder/targets/file/archive_target.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <map>
 #include <set>
 
-#include "forwarder/archive_segment.h"
+#include "forwarder/targets/file/archive_segment.h"
 #include "tests/forwarder/simulated_directory.h"
 #include "tests/support/mutation.h"
 #include "tests/support/simulated_clock.h"

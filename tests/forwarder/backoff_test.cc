@@ -1,5 +1,5 @@
 // Waits after failures: capped, fully jittered after the cap, reset by success, and never shorter than was asked for.
-#include "forwarder/backoff.h"
+#include "forwarder/net/backoff.h"
 
 #include <gtest/gtest.h>
 

@@ -6,7 +6,7 @@
 #include <functional>
 #include <set>
 
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/sql_scene.h"
 #include "tests/forwarder/worlds_http.h"
 #include "tests/forwarder/worlds_s3.h"

@@ -1,6 +1,6 @@
 // Certification, over an upstream behind a real socket that is safe, or unsafe in one way each: what is unsafe must
 // fail, and at the property that it breaks.
-#include "forwarder/certification.h"
+#include "forwarder/certify/certification.h"
 
 #include <gtest/gtest.h>
 

@@ -7,8 +7,8 @@
 #include <optional>
 #include <vector>
 
-#include "forwarder/flight.h"
-#include "spool/identity.h"
+#include "forwarder/delivery/flight.h"
+#include "spool/record/identity.h"
 
 namespace holdfast {
 

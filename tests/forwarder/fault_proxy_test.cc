@@ -1,5 +1,5 @@
 // The fault proxy, between real sockets: what passes, what does not, and when.
-#include "forwarder/fault_proxy.h"
+#include "forwarder/certify/fault_proxy.h"
 
 #include <arpa/inet.h>
 #include <gtest/gtest.h>

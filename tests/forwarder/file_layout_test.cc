@@ -3,8 +3,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "forwarder/compression.h"
-#include "spool/path.h"
+#include "forwarder/encoding/compression.h"
+#include "spool/fs/path.h"
 #include "tests/forwarder/simulated_directory.h"
 #include "tests/support/mutation.h"
 #include "tests/support/temporary_directory.h"

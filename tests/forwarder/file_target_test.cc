@@ -1,5 +1,5 @@
 // A directory as a target: names, contents, and what is in it after anything has gone wrong.
-#include "forwarder/file_target.h"
+#include "forwarder/targets/file/file_target.h"
 
 #include <gtest/gtest.h>
 #include <sys/mount.h>
@@ -10,7 +10,7 @@
 #include <fstream>
 #include <set>
 
-#include "forwarder/file_name.h"
+#include "forwarder/targets/file/file_name.h"
 #include "tests/forwarder/simulated_directory.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/loop_disk.h"

@@ -6,8 +6,8 @@
 
 #include <cstdio>
 
-#include "forwarder/archive_line.h"
-#include "forwarder/archive_target.h"
+#include "forwarder/targets/file/archive_line.h"
+#include "forwarder/targets/file/archive_target.h"
 #include "tests/forwarder/target_worlds.h"
 #include "tests/support/temporary_directory.h"
 

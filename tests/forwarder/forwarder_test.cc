@@ -1,5 +1,5 @@
 // A spool, a forwarder and a target that fails in every way it can: everything that was acknowledged arrives once.
-#include "forwarder/forwarder.h"
+#include "forwarder/delivery/forwarder.h"
 
 #include <gtest/gtest.h>
 

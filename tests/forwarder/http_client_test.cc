@@ -1,4 +1,4 @@
-#include "forwarder/http_client.h"
+#include "forwarder/clients/http/http_client.h"
 
 #include <gtest/gtest.h>
 

@@ -9,7 +9,7 @@
 #include <mutex>
 #include <thread>
 
-#include "forwarder/http_client.h"
+#include "forwarder/clients/http/http_client.h"
 #include "tests/support/http_stub.h"
 #include "tests/support/patience.h"
 

@@ -1,4 +1,4 @@
-#include "forwarder/http_readback.h"
+#include "forwarder/targets/http/http_readback.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "forwarder/http_target.h"
+#include "forwarder/targets/http/http_target.h"
 
 #include <gtest/gtest.h>
 

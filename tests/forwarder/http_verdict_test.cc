@@ -1,9 +1,9 @@
-#include "forwarder/http_verdict.h"
+#include "forwarder/targets/http/http_verdict.h"
 
 #include <gtest/gtest.h>
 
-#include "forwarder/retry_after.h"
-#include "forwarder/wildcard.h"
+#include "forwarder/clients/http/retry_after.h"
+#include "forwarder/targets/http/wildcard.h"
 #include "tests/forwarder/documented_answers.h"
 
 namespace holdfast {

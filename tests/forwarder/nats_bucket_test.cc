@@ -1,13 +1,13 @@
 // A key-value bucket as a target: its keys, its policies, and what a real server's bucket has afterwards. Templates,
 // and the stream that is expected.
-#include "forwarder/nats_bucket.h"
+#include "forwarder/targets/nats/nats_bucket.h"
 
 #include <gtest/gtest.h>
 
 #include <atomic>
 #include <set>
 
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/certificates.h"
 #include "tests/support/jetstream_client.h"

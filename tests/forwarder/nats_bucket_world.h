@@ -1,7 +1,7 @@
 // A key-value bucket of a real server as a world of the contract.
 #pragma once
 
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/target_worlds.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"

@@ -1,5 +1,5 @@
 // What a stream's own description says about its safety, and how a server's words about streams are read.
-#include "forwarder/nats_conditions.h"
+#include "forwarder/targets/nats/nats_conditions.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "forwarder/nats_connection.h"
+#include "forwarder/clients/nats/nats_connection.h"
 
 #include <gtest/gtest.h>
 #include <sodium.h>
@@ -10,8 +10,8 @@
 #include <thread>
 
 #include "crypto/nkey.h"
+#include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/code.h"
-#include "forwarder/nats_limits.h"
 #include "tests/support/certificates.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"

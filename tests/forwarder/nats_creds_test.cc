@@ -4,7 +4,7 @@
 #include <fstream>
 #include <string>
 
-#include "forwarder/nats_connection.h"
+#include "forwarder/clients/nats/nats_connection.h"
 #include "tests/support/nats_server.h"
 #include "tests/support/temporary_directory.h"
 

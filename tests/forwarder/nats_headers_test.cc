@@ -1,5 +1,5 @@
 // Header blocks as producers send them.
-#include "forwarder/nats_headers.h"
+#include "forwarder/clients/nats/nats_headers.h"
 
 #include <gtest/gtest.h>
 

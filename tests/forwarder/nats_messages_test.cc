@@ -1,12 +1,12 @@
-#include "forwarder/nats_messages.h"
+#include "forwarder/clients/nats/nats_messages.h"
 
 #include <gtest/gtest.h>
 
 #include <random>
 
 #include "crypto/text.h"
-#include "forwarder/nats_limits.h"
-#include "forwarder/nats_url.h"
+#include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/net/nats_url.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 
 #include <gtest/gtest.h>
 
@@ -6,10 +6,10 @@
 #include <map>
 #include <thread>
 
+#include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/code.h"
-#include "forwarder/nats_limits.h"
-#include "forwarder/nats_wire.h"
-#include "spool/identity.h"
+#include "forwarder/targets/nats/nats_wire.h"
+#include "spool/record/identity.h"
 #include "tests/forwarder/documented_answers.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"

@@ -6,9 +6,9 @@
 #include <csignal>
 #include <fstream>
 
-#include "forwarder/nats_conditions.h"
-#include "forwarder/nats_retention.h"
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_conditions.h"
+#include "forwarder/targets/nats/nats_retention.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/certificates.h"
 #include "tests/support/jetstream_client.h"

@@ -3,8 +3,8 @@
 
 #include <gtest/gtest.h>
 
-#include "forwarder/file_readback.h"
-#include "forwarder/nats_readback.h"
+#include "forwarder/targets/file/file_readback.h"
+#include "forwarder/targets/nats/nats_readback.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/worlds_s3.h"
 #include "tests/support/certificates.h"

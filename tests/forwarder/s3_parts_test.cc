@@ -6,12 +6,12 @@
 #include <set>
 
 #include "crypto/digest.h"
-#include "forwarder/s3_bucket.h"
-#include "forwarder/s3_credentials.h"
-#include "forwarder/s3_error.h"
-#include "forwarder/s3_key.h"
-#include "forwarder/s3_object.h"
-#include "forwarder/sigv4.h"
+#include "forwarder/targets/s3/s3_bucket.h"
+#include "forwarder/targets/s3/s3_credentials.h"
+#include "forwarder/targets/s3/s3_error.h"
+#include "forwarder/targets/s3/s3_key.h"
+#include "forwarder/targets/s3/s3_object.h"
+#include "forwarder/targets/s3/sigv4.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/paths.h"
 #include "tests/support/simulated_clock.h"

@@ -1,13 +1,13 @@
 // The S3 target against a store with the documented semantics (s3_stub.h) and a real one (swift_server.h), and what is
 // in the bucket after anything has gone wrong.
-#include "forwarder/s3_target.h"
+#include "forwarder/targets/s3/s3_target.h"
 
 #include <gtest/gtest.h>
 
 #include <set>
 
 #include "crypto/digest.h"
-#include "forwarder/s3_error.h"
+#include "forwarder/targets/s3/s3_error.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/worlds_s3.h"
 #include "tests/support/certificates.h"

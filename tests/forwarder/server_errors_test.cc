@@ -2,7 +2,7 @@
 // real forwarder: few requests are paid for, nothing is lost, status says why, and no other target waits.
 #include <gtest/gtest.h>
 
-#include "forwarder/forwarder.h"
+#include "forwarder/delivery/forwarder.h"
 #include "tests/forwarder/worlds_http.h"
 #include "tests/forwarder/worlds_s3.h"
 #include "tests/support/scripted_target.h"

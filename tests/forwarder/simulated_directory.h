@@ -4,8 +4,8 @@
 #include <map>
 #include <set>
 
-#include "forwarder/file_name.h"
-#include "forwarder/file_target.h"
+#include "forwarder/targets/file/file_name.h"
+#include "forwarder/targets/file/file_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/simulated_file_system.h"

@@ -2,8 +2,8 @@
 // and nothing is sent twice.
 #include <gtest/gtest.h>
 
-#include "forwarder/link_room.h"
-#include "forwarder/nats_target.h"
+#include "forwarder/clients/http/link_room.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/sql_scene.h"
 #include "tests/forwarder/worlds_http.h"
 #include "tests/support/jetstream_client.h"

@@ -4,9 +4,9 @@
 
 #include <future>
 
+#include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
-#include "forwarder/fault_proxy.h"
-#include "forwarder/sql_session.h"
+#include "forwarder/targets/sql/sql_session.h"
 #include "tests/forwarder/sql_scene.h"
 #include "tests/support/patience.h"
 

@@ -8,8 +8,8 @@
 #include <fstream>
 #include <thread>
 
+#include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
-#include "forwarder/fault_proxy.h"
 #include "tests/forwarder/sql_scene.h"
 #include "tests/support/certificates.h"
 #include "tests/support/odd_peer.h"

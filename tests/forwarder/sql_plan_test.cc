@@ -5,11 +5,11 @@
 #include <fstream>
 
 #include "forwarder/code.h"
-#include "forwarder/sql_name.h"
-#include "forwarder/sql_refusal.h"
-#include "forwarder/sql_row.h"
-#include "forwarder/sql_schema.h"
-#include "forwarder/sql_statement.h"
+#include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_statement.h"
 #include "tests/support/paths.h"
 
 namespace holdfast {

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/sql_schema.h"
-#include "forwarder/sql_target.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/support/database_server.h"
 #include "tests/support/tcp_relay.h"

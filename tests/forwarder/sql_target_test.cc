@@ -2,7 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "forwarder/certification_mark.h"
-#include "forwarder/sql_readback.h"
+#include "forwarder/targets/sql/sql_readback.h"
 #include "tests/forwarder/sql_scene.h"
 #include "tests/support/patience.h"
 

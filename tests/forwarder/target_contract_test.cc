@@ -8,9 +8,9 @@
 #include <set>
 #include <thread>
 
-#include "forwarder/file_name.h"
-#include "forwarder/file_target.h"
-#include "forwarder/nats_target.h"
+#include "forwarder/targets/file/file_name.h"
+#include "forwarder/targets/file/file_target.h"
+#include "forwarder/targets/nats/nats_target.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/file_worlds.h"
 #include "tests/forwarder/nats_bucket_world.h"

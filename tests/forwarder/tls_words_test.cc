@@ -1,5 +1,5 @@
 // As libpq, libmariadb, libnats and OpenSSL put it; sql_fault_test and nats_connection_test have it from real servers.
-#include "forwarder/tls_words.h"
+#include "forwarder/net/tls_words.h"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 
 #include <gtest/gtest.h>
 
-#include "forwarder/window.h"
+#include "forwarder/delivery/window.h"
 
 namespace holdfast {
 

@@ -1,5 +1,5 @@
 // What one target is given, when, and what is made of its answers: without a spool and without a target.
-#include "forwarder/window.h"
+#include "forwarder/delivery/window.h"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // The worlds of the HTTP target: an endpoint that knows records by their keys, and three ways to send to it.
 #pragma once
 
-#include "forwarder/http_target.h"
+#include "forwarder/targets/http/http_target.h"
 #include "tests/forwarder/target_worlds.h"
 #include "tests/support/http_inbox.h"
 

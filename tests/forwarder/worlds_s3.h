@@ -4,7 +4,7 @@
 
 #include <fstream>
 
-#include "forwarder/s3_target.h"
+#include "forwarder/targets/s3/s3_target.h"
 #include "tests/forwarder/target_worlds.h"
 #include "tests/support/s3_stub.h"
 #include "tests/support/swift_server.h"

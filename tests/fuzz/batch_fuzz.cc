@@ -4,9 +4,9 @@
 // leaves one out before, bit 14 goes to the next segment.
 #include <array>
 
-#include "spool/batch.h"
-#include "spool/check.h"
-#include "spool/journal.h"
+#include "spool/base/check.h"
+#include "spool/journal/batch.h"
+#include "spool/journal/journal.h"
 #include "tests/fuzz/authentic.h"
 #include "tests/fuzz/fuzz_case.h"
 #include "tests/support/simulated_file_system.h"

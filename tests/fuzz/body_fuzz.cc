@@ -2,10 +2,10 @@
 // the same bytes.
 #include <algorithm>
 
-#include "spool/check.h"
-#include "spool/envelope.h"
-#include "spool/identity.h"
-#include "spool/note.h"
+#include "spool/base/check.h"
+#include "spool/format/note.h"
+#include "spool/record/envelope.h"
+#include "spool/record/identity.h"
 #include "tests/fuzz/fuzz_case.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

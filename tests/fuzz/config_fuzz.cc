@@ -1,10 +1,10 @@
 // Any bytes as a configuration file, as a key file, and as the words of which one is made.
-#include "appliance/config_file.h"
-#include "appliance/quantity.h"
+#include "appliance/config/config_file.h"
+#include "appliance/config/quantity.h"
 #include "crypto/key_slot.h"
 #include "crypto/secret.h"
-#include "spool/check.h"
-#include "spool/subject.h"
+#include "spool/base/check.h"
+#include "spool/record/subject.h"
 #include "tests/fuzz/fuzz_case.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <array>
 
-#include "spool/check.h"
-#include "spool/identity.h"
-#include "spool/payload_field.h"
-#include "spool/plain_decimal.h"
+#include "spool/base/check.h"
+#include "spool/record/identity.h"
+#include "spool/record/payload_field.h"
+#include "spool/record/plain_decimal.h"
 #include "tests/fuzz/fuzz_case.h"
 
 namespace holdfast {

@@ -2,8 +2,8 @@
 #include <algorithm>
 
 #include "crypto/frame.h"
-#include "spool/check.h"
-#include "spool/done_list.h"
+#include "spool/base/check.h"
+#include "spool/format/done_list.h"
 #include "tests/fuzz/authentic.h"
 #include "tests/fuzz/fuzz_case.h"
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
-#include "spool/check.h"
-#include "spool/manifest.h"
+#include "spool/base/check.h"
+#include "spool/format/manifest.h"
 #include "tests/fuzz/fuzz_case.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

@@ -1,8 +1,8 @@
 // Any bytes as what a NATS server says: the reply subject of a message, the acknowledgement of a publish, the answers
 // of the API.
-#include "forwarder/nats_messages.h"
-#include "forwarder/nats_url.h"
-#include "spool/check.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/net/nats_url.h"
+#include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

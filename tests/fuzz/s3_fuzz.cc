@@ -1,9 +1,9 @@
 // Any bytes as what an object store says in a refusal, and as a file of credentials.
 #include <algorithm>
 
-#include "forwarder/s3_credentials.h"
-#include "forwarder/s3_error.h"
-#include "spool/check.h"
+#include "forwarder/targets/s3/s3_credentials.h"
+#include "forwarder/targets/s3/s3_error.h"
+#include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

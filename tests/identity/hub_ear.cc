@@ -1,6 +1,6 @@
 #include "tests/identity/hub_ear.h"
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {

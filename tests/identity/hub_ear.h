@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/nats_connection.h"
+#include "forwarder/clients/nats/nats_connection.h"
 
 namespace holdfast {
 

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/jetstream_client.h"
 #include "tests/support/nats_server.h"
 #include "tests/support/patience.h"

@@ -3,7 +3,7 @@
 // start goes on, and nothing that was acknowledged is missing.
 #include <gtest/gtest.h>
 
-#include "appliance/exit_code.h"
+#include "appliance/base/exit_code.h"
 #include "tests/integration/scene.h"
 #include "tests/support/loop_disk.h"
 #include "tests/support/paths.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "appliance/json.h"
+#include "appliance/base/json.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
 #include "tests/support/temporary_directory.h"

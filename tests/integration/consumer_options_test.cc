@@ -2,7 +2,7 @@
 // when and how often it hands something out again. And that this holds when the consumer is lost.
 #include <gtest/gtest.h>
 
-#include "forwarder/utc_time.h"
+#include "forwarder/encoding/utc_time.h"
 #include "tests/integration/scene.h"
 
 namespace holdfast {

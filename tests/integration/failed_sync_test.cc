@@ -2,7 +2,7 @@
 // 75 and says why, and what was acknowledged is there.
 #include <gtest/gtest.h>
 
-#include "appliance/exit_code.h"
+#include "appliance/base/exit_code.h"
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
 

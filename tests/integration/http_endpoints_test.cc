@@ -9,7 +9,7 @@
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
-#include "forwarder/s3_bucket.h"
+#include "forwarder/targets/s3/s3_bucket.h"
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
 #include "tests/support/http_stub.h"

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/consumer_fit.h"
+#include "appliance/sources/nats/consumer_fit.h"
 #include "tests/integration/scene.h"
 
 namespace holdfast {

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 
 #include <gtest/gtest.h>
 #include <sys/timex.h>

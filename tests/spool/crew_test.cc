@@ -1,5 +1,5 @@
 // The work of one call, shared: every piece is done once, whoever does it.
-#include "spool/crew.h"
+#include "spool/base/crew.h"
 
 #include <gtest/gtest.h>
 #include <sys/resource.h>

@@ -1,6 +1,6 @@
 // What the database promises: transactions are whole, durable ones outlive a power cut at any step, nothing is believed
 // or retried after a failure, and damage is found.
-#include "spool/database.h"
+#include "spool/sqlite/database.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // The body of a record: what was put in comes out, and nothing else is taken for a body.
-#include "spool/envelope.h"
+#include "spool/record/envelope.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "spool/fair_mutex.h"
+#include "spool/base/fair_mutex.h"
 
 #include <gtest/gtest.h>
 #include <sched.h>

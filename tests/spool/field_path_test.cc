@@ -1,5 +1,5 @@
 // A path is read as it was meant, or refused with what is wrong.
-#include "spool/field_path.h"
+#include "spool/record/field_path.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // One contract for every FileSystem: what file_system.h promises is asked of the real one and of the simulated one.
 // tests/spool/posix_file_system_test.cc runs the real one again as on an old kernel.
-#include "spool/file_system.h"
+#include "spool/fs/file_system.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

@@ -1,6 +1,6 @@
 // Identity keys are a contract with every upstream that recomputes them: the vectors of spool/IDENTITY.md hold, and no
 // two different origins share a key.
-#include "spool/identity.h"
+#include "spool/record/identity.h"
 
 #include <gtest/gtest.h>
 
@@ -12,7 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "spool/derived_key.h"
+#include "spool/record/derived_key.h"
 #include "tests/support/document.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"

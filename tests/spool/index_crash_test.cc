@@ -4,8 +4,8 @@
 
 #include <set>
 
-#include "spool/index.h"
-#include "spool/reserve.h"
+#include "spool/fs/reserve.h"
+#include "spool/index/index.h"
 #include "tests/spool/index_records.h"
 
 namespace holdfast {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <vector>
 
-#include "spool/index.h"
+#include "spool/index/index.h"
 #include "tests/support/simulated_file_system.h"
 
 namespace holdfast {

@@ -1,13 +1,13 @@
 // What the index promises: counts are what a recount would give; what is due comes in order and at a price that the
 // backlog does not raise. index_crash_test.cc strikes it.
-#include "spool/index.h"
+#include "spool/index/index.h"
 
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <map>
 
-#include "spool/reserve.h"
+#include "spool/fs/reserve.h"
 #include "tests/spool/index_records.h"
 #include "tests/support/temporary_directory.h"
 

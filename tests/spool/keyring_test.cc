@@ -1,4 +1,4 @@
-#include "spool/keyring.h"
+#include "spool/format/keyring.h"
 
 #include <gtest/gtest.h>
 

@@ -1,6 +1,6 @@
 // What the ledger promises: what was remembered is found, with its content, until it is pruned; nothing else is; a
 // rolled back transaction and a power cut leave it as it was before or after.
-#include "spool/ledger.h"
+#include "spool/ledger/ledger.h"
 
 #include <gtest/gtest.h>
 
@@ -8,8 +8,8 @@
 #include <limits>
 #include <map>
 
-#include "spool/id_ledger.h"
-#include "spool/position_ledger.h"
+#include "spool/ledger/id_ledger.h"
+#include "spool/ledger/position_ledger.h"
 #include "tests/support/simulated_file_system.h"
 
 namespace holdfast {

@@ -1,6 +1,6 @@
 // The manifest: whatever happens to one of its copies, or to the power while it is saved, the old facts or the new ones
 // are there, whole.
-#include "spool/manifest.h"
+#include "spool/format/manifest.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
 // A spool that 0.1.0 left: its record files lie elsewhere, and its index is another release's.
 #include <gtest/gtest.h>
 
-#include "spool/path.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/spool_world.h"
 

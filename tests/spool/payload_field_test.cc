@@ -1,5 +1,5 @@
 // One field of a payload: what is found, and every reason for which nothing is.
-#include "spool/payload_field.h"
+#include "spool/record/payload_field.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // All spellings of one number have one text, and no two numbers share it.
-#include "spool/plain_decimal.h"
+#include "spool/record/plain_decimal.h"
 
 #include <fmt/format.h>
 #include <gtest/gtest.h>

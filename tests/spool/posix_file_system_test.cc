@@ -20,7 +20,7 @@
 #include <initializer_list>
 #include <vector>
 
-#include "spool/posix_file.h"
+#include "spool/fs/posix_file.h"
 #include "tests/support/loop_disk.h"
 #include "tests/support/temporary_directory.h"
 

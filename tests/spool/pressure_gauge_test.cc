@@ -1,5 +1,5 @@
 // When the intake must pause, and when it may go on.
-#include "spool/pressure_gauge.h"
+#include "spool/engine/pressure_gauge.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Priorities: the words that producers and routes use, and the ranks that frame headers hold.
-#include "spool/priority.h"
+#include "spool/record/priority.h"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Reasons are on disk by number and in --json by name: neither may change, neither may be missing.
-#include "spool/reason.h"
+#include "spool/record/reason.h"
 
 #include <gtest/gtest.h>
 

@@ -1,8 +1,8 @@
 // The directories of record files: which there are, what belongs there, when they go.
 #include <gtest/gtest.h>
 
-#include "spool/path.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/spool_world.h"
 

@@ -1,5 +1,5 @@
 // The bits over a route: who waits, who must have it, who may go without.
-#include "spool/route.h"
+#include "spool/format/route.h"
 
 #include <gtest/gtest.h>
 

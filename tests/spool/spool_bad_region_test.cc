@@ -2,9 +2,9 @@
 // on with the rest, says what is gone, and the account balances (I3, I6).
 #include <gtest/gtest.h>
 
-#include "spool/path.h"
-#include "spool/record_files.h"
-#include "spool/unread_starts.h"
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
+#include "spool/journal/unread_starts.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

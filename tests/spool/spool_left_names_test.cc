@@ -3,8 +3,8 @@
 
 #include <algorithm>
 
-#include "spool/journal.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/journal/journal.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/spool_world.h"
 

@@ -2,7 +2,7 @@
 // what is there. And what a box does for as long as a disk is full, which may be weeks.
 #include <gtest/gtest.h>
 
-#include "spool/reserve.h"
+#include "spool/fs/reserve.h"
 #include "tests/support/faulty_file_system.h"
 #include "tests/support/spool_world.h"
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "spool/batch.h"
+#include "spool/journal/batch.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

@@ -1,7 +1,7 @@
 // A data key seals so many bytes and no more, in a spool that is never stopped.
 #include <gtest/gtest.h>
 
-#include "spool/manifest.h"
+#include "spool/format/manifest.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

@@ -6,8 +6,8 @@
 #include <map>
 #include <thread>
 
-#include "spool/path.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

@@ -5,8 +5,8 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include "spool/path.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

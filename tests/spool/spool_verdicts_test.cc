@@ -1,8 +1,8 @@
 // What a message is taken for when its identity is known: wherever the spool knows it from.
 #include <gtest/gtest.h>
 
-#include "spool/keyring.h"
-#include "spool/record_files.h"
+#include "spool/files/record_files.h"
+#include "spool/format/keyring.h"
 #include "tests/support/spool_world.h"
 
 namespace holdfast {

@@ -1,5 +1,5 @@
 // Subjects and patterns mean here what they mean to the server.
-#include "spool/subject.h"
+#include "spool/record/subject.h"
 
 #include <gtest/gtest.h>
 

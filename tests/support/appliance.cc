@@ -10,9 +10,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/control_client.h"
-#include "spool/check.h"
-#include "spool/file_system.h"
+#include "appliance/control/control_client.h"
+#include "spool/base/check.h"
+#include "spool/fs/file_system.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
 

@@ -12,8 +12,8 @@
 #include <string>
 #include <vector>
 
-#include "appliance/json.h"
-#include "spool/clock.h"
+#include "appliance/base/json.h"
+#include "spool/base/clock.h"
 #include "tests/support/program.h"
 
 namespace holdfast {

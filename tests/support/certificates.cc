@@ -5,7 +5,7 @@
 #include <cstdlib>
 #include <fstream>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

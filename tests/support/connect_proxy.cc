@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "crypto/text.h"
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

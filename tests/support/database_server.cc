@@ -20,7 +20,7 @@
 #include <memory>
 #include <sstream>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/nats_server.h"
 #include "tests/support/patience.h"
 #include "tests/support/program.h"

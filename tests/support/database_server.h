@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/sql_options.h"
+#include "forwarder/targets/sql/sql_options.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

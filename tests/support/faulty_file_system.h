@@ -5,7 +5,7 @@
 #include <functional>
 #include <optional>
 
-#include "spool/file_system.h"
+#include "spool/fs/file_system.h"
 
 namespace holdfast {
 

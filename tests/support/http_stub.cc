@@ -10,8 +10,8 @@
 #include <algorithm>
 #include <optional>
 
-#include "spool/ascii.h"
-#include "spool/check.h"
+#include "spool/base/ascii.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

@@ -11,7 +11,7 @@
 #include <thread>
 #include <vector>
 
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 

@@ -6,7 +6,7 @@
 #include <atomic>
 #include <mutex>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

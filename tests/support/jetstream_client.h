@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/nats_connection.h"
-#include "forwarder/nats_messages.h"
-#include "forwarder/nats_stream.h"
+#include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/clients/nats/nats_stream.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

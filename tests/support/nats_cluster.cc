@@ -4,9 +4,9 @@
 
 #include <boost/json.hpp>
 
-#include "forwarder/nats_connection.h"
-#include "forwarder/nats_messages.h"
-#include "spool/check.h"
+#include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "spool/base/check.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {

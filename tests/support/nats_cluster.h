@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "forwarder/nats_stream.h"
+#include "forwarder/clients/nats/nats_stream.h"
 #include "tests/support/nats_server.h"
 
 namespace holdfast {

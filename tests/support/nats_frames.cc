@@ -4,7 +4,7 @@
 #include <charconv>
 #include <vector>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

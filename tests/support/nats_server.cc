@@ -17,7 +17,7 @@
 #include <fstream>
 #include <thread>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
 

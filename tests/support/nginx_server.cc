@@ -9,7 +9,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/nats_server.h"
 #include "tests/support/patience.h"
 

@@ -11,7 +11,7 @@
 #include <cstring>
 #include <string_view>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

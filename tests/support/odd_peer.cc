@@ -9,7 +9,7 @@
 
 #include <vector>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 

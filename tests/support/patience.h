@@ -3,7 +3,7 @@
 
 #include <functional>
 
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 

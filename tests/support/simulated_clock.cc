@@ -1,6 +1,6 @@
 #include "tests/support/simulated_clock.h"
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 

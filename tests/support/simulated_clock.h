@@ -5,7 +5,7 @@
 
 #include <mutex>
 
-#include "spool/clock.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 

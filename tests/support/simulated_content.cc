@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 

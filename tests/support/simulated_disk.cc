@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
-#include "spool/path.h"
+#include "spool/fs/path.h"
 
 namespace holdfast {
 

@@ -24,7 +24,7 @@
 #include <string_view>
 #include <vector>
 
-#include "spool/file_system.h"
+#include "spool/fs/file_system.h"
 #include "tests/support/simulated_loss.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 #include <algorithm>
 #include <set>
 
-#include "spool/path.h"
+#include "spool/fs/path.h"
 #include "tests/support/simulated_disk.h"
 
 namespace holdfast {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "spool/file_system.h"
+#include "spool/fs/file_system.h"
 #include "tests/support/simulated_content.h"
 
 namespace holdfast {

@@ -16,7 +16,7 @@
 #include <fstream>
 #include <vector>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/nats_server.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"

@@ -12,7 +12,7 @@
 #include <cerrno>
 #include <utility>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

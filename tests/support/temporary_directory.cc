@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 #include "tests/support/remove_tree.h"
 
 namespace holdfast {

@@ -11,7 +11,7 @@
 #include <charconv>
 #include <optional>
 
-#include "spool/check.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {

@@ -1,0 +1,235 @@
+#include "appliance/cli/certify.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <csignal>
+#include <cstdio>
+
+#include "appliance/base/exit_code.h"
+#include "appliance/cli/report.h"
+#include "appliance/config/config_file.h"
+#include "appliance/config/quantity.h"
+#include "appliance/control/interruptible.h"
+#include "appliance/service/certified_endpoints.h"
+#include "appliance/service/target_options.h"
+#include "crypto/secret.h"
+#include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/targets/sql/sql_target.h"
+#include "spool/fs/file_system.h"
+#include "spool/fs/path.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMostPayload = 1u << 20;  // a target is tried with small records
+constexpr Nanoseconds kShortest = std::chrono::seconds(1);
+constexpr Nanoseconds kLongest = std::chrono::hours(1);
+constexpr const char* kStopping = "holdfast: stopping; what was sent is removed (once more, and it is left there)";
+
+void say(const std::string& text) {
+  fmt::print(stderr, "{}\n", text);
+}
+
+int refuse(const std::string& text) {
+  say("holdfast: " + text);
+  return kExitUsage;
+}
+
+// 122 random bits, as RFC 9562 writes them (version 4).
+std::string new_run() {
+  const SecretKey random = SecretKey::random();
+  std::string hex = to_hex(random.bytes().first(16));
+  hex[12] = '4';
+  hex[16] = "89ab"[static_cast<std::size_t>(hex[16]) % 4];
+  for (const std::size_t at : {20u, 16u, 12u, 8u}) hex.insert(at, "-");
+  return hex;
+}
+
+bool is_run(const std::string& text) {
+  return text.size() == 36 && text.find_first_not_of("0123456789abcdef-") == std::string::npos;
+}
+
+std::string without_wildcards(std::string_view pattern) {
+  std::string subject;
+  while (!pattern.empty()) {
+    const std::size_t dot = pattern.find('.');
+    const std::string_view token = pattern.substr(0, dot);
+    if (!subject.empty()) subject += '.';
+    subject += token == "*" || token == ">" ? "certify" : token;
+    pattern.remove_prefix(dot == std::string_view::npos ? pattern.size() : dot + 1);
+  }
+  return subject;
+}
+
+Result<std::string> subject_of_stream(const SourceConfig& source) {
+  const NatsOptions options = nats_options(source.address, source.name);
+  const auto connection = NatsConnection::connect(options);
+  if (!connection.ok()) return connection.error();
+  const auto reply =
+      (*connection)->request(in_domain(stream_info_subject(source.stream), source.domain), "", options.connect_limit);
+  if (!reply.ok()) return reply.error();
+  const auto parsed = parse_stream_info(reply->payload);
+  const auto* info = std::get_if<StreamInfo>(&parsed);
+  if (info == nullptr || info->subjects.empty())
+    return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
+  return without_wildcards(info->subjects.front());
+}
+
+// Without routes and filters the target receives everything in the sources' streams, so their subjects will do.
+Result<std::string> choose_subject(const CertifyOptions& options, const Config& config) {
+  if (!options.subject.empty()) return options.subject;
+  if (auto subject = certification_subject(config, options.target)) return *std::move(subject);
+  std::string why = "no route or source names a subject that goes to the target";
+  if (config.routes.empty()) {
+    for (const SourceConfig& source : config.sources) {
+      auto subject = subject_of_stream(source);
+      if (subject.ok()) return subject;
+      why += fmt::format("; asking source {} failed ({})", source.name, subject.error().text);
+    }
+  }
+  return Error{ErrorKind::invalid, why + "; say one with --subject"};
+}
+
+const TargetConfig* find_target(const Config& config, const std::string& name) {
+  const auto found = std::find_if(config.targets.begin(), config.targets.end(),
+                                  [&](const auto& target) { return target.name == name; });
+  return found == config.targets.end() ? nullptr : &*found;
+}
+
+// A SQL target takes only the subjects of its tables.
+std::string subject_for_tables(const TargetConfig& target, std::string subject) {
+  const auto* sql = std::get_if<SqlTargetConfig>(&target.settings);
+  if (sql == nullptr || sql->tables.empty() || table_for(sql->tables, subject)) return subject;
+  const std::vector<std::string>& patterns = sql->tables.front().subjects;
+  return patterns.empty() ? subject : without_wildcards(patterns.front());
+}
+
+std::string names_of(const Config& config) {
+  std::string names;
+  for (const TargetConfig& target : config.targets) names += (names.empty() ? "" : ", ") + target.name;
+  return names;
+}
+
+Result<Bytes> read_payload(const std::string& path) {
+  const auto directory = open_posix_file_system(path.find('/') == std::string::npos ? "." : parent_path(path));
+  if (!directory.ok()) return directory.error();
+  return read_file(**directory, path.substr(path.rfind('/') + 1), kMostPayload);
+}
+
+// The words of the command line as what they mean; or why they mean nothing.
+Result<CertificationOptions> read_options(const CertifyOptions& options, const Config& config) {
+  const auto invalid = [](std::string text) { return Error{ErrorKind::invalid, std::move(text)}; };
+  CertificationOptions read;
+  read.site = config.appliance.site;
+  read.run = options.remove.empty() ? new_run() : options.remove;
+  read.keep = options.keep;
+  if (!is_run(read.run)) return invalid("--remove takes the run as it was printed, like 0f1e2d3c-...");
+  const auto subject = choose_subject(options, config);
+  if (!subject.ok()) return subject.error();
+  if (!valid_subject(*subject)) return invalid("--subject takes a subject without wildcards, like telemetry.certify");
+  read.subject = *subject;
+  const auto limit = parse_duration(options.timeout);
+  if (!limit || *limit < kShortest || *limit > kLongest) return invalid("--timeout takes 1s to 1h");
+  read.limit = *limit;
+  if (options.payload.empty()) return read;
+  auto payload = read_payload(options.payload);
+  if (!payload.ok()) return invalid("--payload: " + payload.error().text);
+  read.payload = *std::move(payload);
+  return read;
+}
+
+int remove_earlier(const CertifyOptions& options, const TargetConfig& target, const CertificationOptions& meant) {
+  Result<std::string> removed = std::string();
+  run_interruptible(std::stop_source(), kStopping, [&] {
+    removed = remove_certification_records(make_certified_target(target, meant.site, meant.subject), meant);
+  });
+  if (removed.ok()) {
+    say(removed->empty() ? fmt::format("holdfast: nothing of run {} is left at {}", meant.run, options.target)
+                         : fmt::format("holdfast: the records of run {} were deleted at {}, but {}", meant.run,
+                                       options.target, *removed));
+    return kExitGood;
+  }
+  say("holdfast: " + removed.error().text);
+  return removed.error().kind == ErrorKind::invalid ? kExitUsage : kExitTemporary;
+}
+
+int exit_code(Safety safety) {
+  switch (safety) {
+    case Safety::safe:
+    case Safety::safe_with_conditions:
+      return kExitGood;
+    case Safety::not_safe:
+      return kExitFailed;
+    case Safety::unproven:
+      return kExitTemporary;
+  }
+  return kExitTemporary;
+}
+
+}  // namespace
+
+std::optional<std::string> certification_subject(const Config& config, const std::string& target) {
+  for (const RouteConfig& route : config.routes) {
+    const bool leads = std::find(route.targets.begin(), route.targets.end(), target) != route.targets.end();
+    if (leads && !route.subjects.empty()) return without_wildcards(route.subjects.front());
+  }
+  if (!config.routes.empty()) return std::nullopt;
+  for (const SourceConfig& source : config.sources) {
+    if (!source.consumer.subjects.empty()) return without_wildcards(source.consumer.subjects.front());
+  }
+  return std::nullopt;
+}
+
+Json certification_answer(const CertificationReport& report, const CertificationOptions& options,
+                          const std::string& target) {
+  Json properties{Json::List()};
+  for (const Property& property : report.properties) {
+    Json one;
+    one.set("name", property.name);
+    one.set("verdict", proof_text(property.verdict));
+    one.set("reason", property.reason);
+    properties.add(std::move(one));
+  }
+  Json answer;
+  answer.set("target", target);
+  answer.set("safety", safety_text(report.safety));
+  answer.set("run", options.run);
+  answer.set("subject", options.subject);
+  answer.set("records", report.records);
+  answer.set("may_be_left", report.may_be_left);
+  answer.set("properties", std::move(properties));
+  return answer;
+}
+
+int run_certify(const CertifyOptions& options) {
+  const LoadedConfig loaded = load_config(options.config);
+  for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
+  if (!loaded.ok()) return kExitUsage;
+  const TargetConfig* target = find_target(loaded.config, options.target);
+  if (target == nullptr)
+    return refuse(fmt::format("no target is called {}; there are {}", options.target, names_of(loaded.config)));
+  if (!init_crypto()) return refuse("there is no source of random numbers");
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  auto meant = read_options(options, loaded.config);
+  if (!meant.ok()) return refuse(meant.error().text);
+  if (options.subject.empty()) meant->subject = subject_for_tables(*target, meant->subject);
+  if (!options.remove.empty()) return remove_earlier(options, *target, *meant);
+
+  say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));
+  std::stop_source stop;
+  meant->stop = stop.get_token();
+  meant->on_begin = [](std::string_view property) { say(fmt::format("  trying: {}", property)); };
+  CertificationReport report;
+  run_interruptible(stop, kStopping,
+                    [&] { report = certify(make_certified_target(*target, meant->site, meant->subject), *meant); });
+  const Json answer = certification_answer(report, *meant, options.target);
+  fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : report_text("certify", answer));
+  std::fflush(stdout);
+  return exit_code(report.safety);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,69 @@
+#include "appliance/config/config_finding.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+std::vector<Finding> by_line(std::vector<Finding> findings) {
+  std::stable_sort(findings.begin(), findings.end(),
+                   [](const Finding& a, const Finding& b) { return a.line < b.line; });
+  return findings;
+}
+
+std::string path_of(const KeyLines& lines, std::string_view key) {
+  return lines.table + '.' + std::string(key);
+}
+
+}  // namespace
+
+int KeyLines::of(std::string_view key) const {
+  const auto found = keys.find(key);
+  return found == keys.end() ? line : found->second;
+}
+
+std::string KeyLines::beside(std::string_view key) const {
+  const auto found = keys.find(key);
+  return found == keys.end() ? "" : " (" + found->first + ": line " + std::to_string(found->second) + ')';
+}
+
+std::string KeyLines::elsewhere(std::string_view key) const {
+  return " (" + path_of(*this, key) + ": line " + std::to_string(of(key)) + ')';
+}
+
+void Findings::error(int line, std::string key, std::string text) {
+  if (errors_.size() == kMost) {
+    ++left_out_;
+    return;
+  }
+  errors_.push_back({std::max(1, line), std::move(key), std::move(text)});
+}
+
+void Findings::warning(int line, std::string key, std::string text) {
+  if (warnings_.size() < kMost) warnings_.push_back({std::max(1, line), std::move(key), std::move(text)});
+}
+
+void Findings::error(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other) {
+  error(lines.of(key), path_of(lines, key), text + lines.beside(other));
+}
+
+void Findings::warning(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other) {
+  warning(lines.of(key), path_of(lines, key), text + lines.beside(other));
+}
+
+std::vector<Finding> Findings::errors() const {
+  return by_line(errors_);
+}
+
+std::vector<Finding> Findings::warnings() const {
+  return by_line(warnings_);
+}
+
+std::string finding_text(const std::string& file, const Finding& finding) {
+  std::string text = file + ':' + std::to_string(finding.line) + ": ";
+  if (!finding.key.empty()) text += finding.key + ": ";
+  return text + finding.text;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,218 @@
+#include "appliance/config/config_http.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "forwarder/clients/http/http_url.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint64_t kMostInFlight = 256;  // a connection each with HTTP/1.1
+constexpr std::uint64_t kMostInBatch = 10'000;
+constexpr std::size_t kMostPattern = 1024;
+
+// What the exchange itself is made of, and the credentials, which have files of their own.
+constexpr std::string_view kReserved[] = {
+    "Authorization", "Connection",          "Content-Length",   "Content-Type", "Expect",  "Host",
+    "Keep-Alive",    "Proxy-Authorization", "Proxy-Connection", "TE",           "Trailer", "Transfer-Encoding",
+    "Upgrade",
+};
+
+bool is_reserved(std::string_view name) {
+  const bool ours = name.size() >= 9 && equal_ignoring_case(name.substr(0, 9), "Holdfast-");
+  return ours || std::ranges::any_of(kReserved, [&](auto reserved) { return equal_ignoring_case(name, reserved); });
+}
+
+const char* header_name_rule(std::string_view value) {
+  if (value.empty() || value.size() > 100 || !std::ranges::all_of(value, is_http_token_character))
+    return "must be the name of a header, like \"X-Fleet\"";
+  return is_reserved(value) ? "is a header that the request has of itself; choose another" : nullptr;
+}
+
+const char* extra_header_name_rule(std::string_view value) {
+  return equal_ignoring_case(value, "Authorization") ? nullptr : header_name_rule(value);
+}
+
+const char* header_value_rule(std::string_view value) {
+  return value.size() <= 8192 && http_header_fits({"Name", std::string(value)})
+             ? nullptr
+             : "must be the value of a header: no control characters, no space at either end";
+}
+
+const char* media_type_rule(std::string_view value) {
+  return !value.empty() && value.find('/') != std::string_view::npos ? header_value_rule(value)
+                                                                     : "must be a media type, like \"text/plain\"";
+}
+
+const char* pattern_of_answer_rule(std::string_view value) {
+  return !value.empty() && value.size() <= kMostPattern ? nullptr : "must be 1 to 1024 bytes; '*' stands for any bytes";
+}
+
+// "Name", or "Name: pattern".
+const char* expected_header_rule(std::string_view value) {
+  const std::size_t colon = value.find(':');
+  const std::string_view name = value.substr(0, colon);
+  const bool named = !name.empty() && std::ranges::all_of(name, is_http_token_character);
+  const bool right = named && (colon == std::string_view::npos || value.size() > colon + 1);
+  return right && value.size() <= kMostPattern ? nullptr : "must be like \"X-Ingest\" or \"X-Ingest: fleet-*\"";
+}
+
+void read_response_pattern(ConfigTable& in, HttpExpect& pattern, int highest_status) {
+  in.counts("statuses", pattern.statuses, 200, highest_status);
+  std::string header;
+  in.text("header", header, expected_header_rule);
+  const std::size_t colon = std::min(header.find(':'), header.size());
+  pattern.header = header.substr(0, colon);
+  const std::size_t value = header.find_first_not_of(' ', std::min(colon + 1, header.size()));
+  if (value != std::string::npos) pattern.header_value = header.substr(value);
+  in.text("body", pattern.body, pattern_of_answer_rule);
+}
+
+// One table, or an array of tables.
+void read_rules(ConfigTable& in, std::string_view key, std::vector<HttpExpect>& rules) {
+  const auto read = [&](ConfigTable& rule) {
+    if (!rule.has("statuses")) rule.complain("statuses", "is missing; list the HTTP statuses, like [409]");
+    read_response_pattern(rule, rules.emplace_back(), 599);
+  };
+  if (!in.inner(key, read)) in.each(key, read);
+}
+
+// Proxies and failing servers send these for records that were never stored.
+bool is_general_failure(int status) {
+  constexpr int kStatuses[] = {301, 302, 303, 307, 308, 400, 401, 403, 404, 405,
+                               407, 408, 410, 413, 414, 415, 421, 425, 429, 431};
+  return status >= 500 || std::ranges::count(kStatuses, status) > 0;
+}
+
+void check_duplicate_rules(const KeyLines& lines, const HttpTargetOptions& http, Findings& findings) {
+  // A rule takes precedence over `expect`, so a bare 2xx would accept the responses that `expect` is there to catch.
+  const bool success_needs_pattern = !http.expect.header.empty() || !http.expect.body.empty();
+  const auto is_ambiguous = [&](int status) {
+    const bool success = status == 200 || std::ranges::count(http.expect.statuses, status) > 0;
+    return is_general_failure(status) || (success && success_needs_pattern);
+  };
+  for (const HttpExpect& rule : http.rules.duplicate) {
+    if (!rule.header.empty() || rule.body.find_first_not_of('*') != std::string::npos) continue;
+    const auto status = std::ranges::find_if(rule.statuses, is_ambiguous);
+    if (status == rule.statuses.end()) continue;
+    findings.error(
+        lines, "duplicate_on",
+        fmt::format(
+            "would lose records, because status {} is also sent when nothing was stored; add a body or header pattern",
+            *status));
+  }
+}
+
+void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, Findings& findings) {
+  const auto count = [](const std::vector<Header>& headers, std::string_view name) {
+    return std::ranges::count_if(headers, [&](const Header& one) { return equal_ignoring_case(one.name, name); });
+  };
+  const bool has_login = !http.bearer_file.empty() || !http.basic_file.empty();
+  constexpr const char* kTwoLogins = "sets Authorization, and so does bearer_file or basic_file; keep one of them";
+  if (has_login && count(http.header_files, "Authorization") > 0) findings.error(lines, "header_files", kTwoLogins);
+  if (count(http.headers, "Authorization") > 0) {
+    if (has_login) findings.error(lines, "headers", kTwoLogins);
+    findings.warning(lines, "headers", "shows Authorization to everyone who can read this file; use header_files");
+  }
+  for (const Header& header : http.header_files) {
+    if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
+        equal_ignoring_case(header.name, http.key_header))
+      findings.error(lines, "header_files", "sets \"" + header.name + "\", which is already set; keep one of them");
+  }
+}
+
+const char* proxy_rule(std::string_view value) {
+  const auto url = parse_http_url(value);
+  const bool known = url && (url->scheme == "http" || url->scheme == "https" || url->scheme == "socks5h");
+  return known && (url->rest.empty() || url->rest == "/")
+             ? nullptr
+             : "must be like \"http://proxy:3128\", \"https://proxy:3128\" or \"socks5h://proxy:1080\", without a "
+               "login";
+}
+
+}  // namespace
+
+const char* http_url_rule(std::string_view value) {
+  const auto url = parse_http_url(value);
+  if (!url || (url->scheme != "http" && url->scheme != "https"))
+    return "must be like \"https://host/path\", without a login or a fragment";
+  if (url->scheme == "http" && !url->is_loopback()) return "must begin with https:// where it leaves this machine";
+  return nullptr;
+}
+
+void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {
+  in.count("in_flight", client.window, 1, kMostInFlight);
+  in.duration("timeout", client.deadline, 1s, 1h);
+  in.duration("connect_timeout", client.connect_limit, 100ms, 5min);
+  in.text("tls_ca", client.tls_ca, path_rule);
+  in.text("tls_cert", client.tls_cert, path_rule);
+  in.text("tls_key", client.tls_key, path_rule);
+  in.text("proxy", client.proxy, proxy_rule);
+  in.text("proxy_login_file", proxy_login_file, path_rule);
+}
+
+void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
+                       const std::string& url, const char* key, Findings& findings) {
+  check_tls_pair(lines, client.tls_cert, client.tls_key, findings);
+  if (!proxy_login_file.empty() && client.proxy.empty())
+    findings.error(lines, "proxy_login_file", "says nothing without proxy");
+  // What is in the clear because it stays here would leave.
+  if (!client.proxy.empty() && !is_on_this_machine(client.proxy) && is_on_this_machine(url))
+    findings.error(lines, "proxy", fmt::format("must be on this machine where {} is", key), key);
+}
+
+HttpTargetConfig read_http(ConfigTable& in) {
+  HttpTargetConfig config;
+  HttpTargetOptions& http = config.options;
+  in.required_text("url", http.url, http_url_rule);
+  in.choice<std::string>("method", http.method, {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}});
+  in.text("key_header", http.key_header, header_name_rule);
+  in.choice<HttpBody>("body", http.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
+  if (in.has("content_type") && http.body == HttpBody::envelope)
+    in.complain("content_type", "is that of raw bodies; an envelope has its own", "body");
+  in.text("content_type", http.content_type, media_type_rule);
+  ConfigTable::Pairs headers;
+  if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
+  for (const auto& [name, value] : headers) http.headers.push_back({name, value});
+  ConfigTable::Pairs header_files;
+  in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
+  for (const auto& [name, path] : header_files) http.header_files.push_back({name, path});
+  in.count("batch", http.batch, 1, kMostInBatch);
+  in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, http.expect, 299); });
+  read_rules(in, "duplicate_on", http.rules.duplicate);
+  read_rules(in, "reject_on", http.rules.reject);
+  read_http_client(in, http.client, http.proxy_login_file);
+  in.bytes("response_bytes", http.client.response_bytes, 1u << 10, 64u << 20);
+  in.text("bearer_file", http.bearer_file, path_rule);
+  in.text("basic_file", http.basic_file, path_rule);
+  in.text("verify_url", config.verify_url, http_url_rule);
+  http.client.https_only = !is_http_in_the_clear(http.url);
+  return config;
+}
+
+void check_http(const TargetConfig& target, const HttpTargetConfig& config, Findings& findings) {
+  const HttpTargetOptions& http = config.options;
+  const KeyLines& lines = target.lines;
+  if (!http.bearer_file.empty() && !http.basic_file.empty())
+    findings.error(lines, "basic_file", "cannot be used together with bearer_file; keep one of them", "bearer_file");
+  check_http_client(lines, http.client, http.proxy_login_file, http.url, "url", findings);
+  if (http.batch > 1 && http.body == HttpBody::raw)
+    findings.error(lines, "batch", "needs body = \"envelope\": raw bodies go one by one", "body");
+  for (const Header& header : http.headers) {
+    if (equal_ignoring_case(header.name, http.key_header))
+      findings.error(lines, "headers", "names the header of the key, \"" + header.name + "\"", "key_header");
+  }
+  check_header_sources(lines, http, findings);
+  check_duplicate_rules(lines, http, findings);
+  if (http.client.window * http.batch > target.window)
+    findings.warning(
+        lines, "window",
+        "is less than in_flight times batch: fewer requests will go side by side" + lines.beside("in_flight"), "batch");
+}
+
+}  // namespace holdfast

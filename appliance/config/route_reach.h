@@ -1,0 +1,26 @@
+// What can get where, by subjects alone: from a source to a route, and to a target. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "appliance/config/config.h"
+
+namespace holdfast {
+
+// Every subject that matches `subject` matches one of the patterns: several may share it between them.
+bool take_all(const std::vector<std::string>& patterns, std::string_view subject);
+// Some subject matches both `subject` and one of them.
+bool take_some(const std::vector<std::string>& patterns, std::string_view subject);
+
+// What a source may hand out: its subjects, or whatever its stream has.
+std::vector<std::string> subjects_of(const SourceConfig& source);
+
+// Some message that the source may hand out is taken by the route, which is one of the configuration's, and by none
+// before it.
+bool reaches(const Config& config, const SourceConfig& source, const RouteConfig& route);
+// Likewise for some route that leads to the target, or without routes.
+bool reaches(const Config& config, const SourceConfig& source, const TargetConfig& target);
+
+}  // namespace holdfast

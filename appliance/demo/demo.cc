@@ -1,0 +1,420 @@
+#include "appliance/demo/demo.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <chrono>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <thread>
+
+#include "appliance/base/exit_code.h"
+#include "appliance/base/json.h"
+#include "appliance/control/control_client.h"
+#include "appliance/control/interruptible.h"
+#include "appliance/demo/child_process.h"
+#include "appliance/demo/demo_stream.h"
+#include "crypto/secret.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMessageBytes = 1024;
+constexpr Nanoseconds kStageLimit = std::chrono::minutes(3);  // for any one stage: beyond it the demo has failed
+constexpr Nanoseconds kAskLimit = std::chrono::seconds(30);
+constexpr const char* kEdgeStream = "TELEMETRY";
+constexpr const char* kSubject = "telemetry.>";
+
+// A claim of the final table.
+struct Claim {
+  std::string text;
+  bool holds = false;
+};
+
+std::string random_marker() {
+  const SecretKey random = SecretKey::random();
+  return "marker-" + to_hex(random.bytes().first(12));
+}
+
+// Where files survive long enough and syncs are real: not /tmp, which may be memory.
+std::string make_directory() {
+  std::string path = "/var/tmp/holdfast-demo.XXXXXX";
+  return ::mkdtemp(path.data()) == nullptr ? std::string() : path;
+}
+
+class Demo {
+ public:
+  Demo(const DemoOptions& options, std::string nats_server, std::string directory, std::stop_token stop)
+      : options_(options),
+        nats_server_(std::move(nats_server)),
+        directory_(std::move(directory)),
+        stop_(std::move(stop)) {}
+
+  Result<void> play();
+  bool stopped() const { return stop_.stop_requested(); }
+  const std::vector<Claim>& claims() const { return claims_; }
+  double seconds() const { return std::chrono::duration<double>(std::chrono::steady_clock::now() - began_).count(); }
+  Json figures() const;
+  void finish_line();
+
+ private:
+  Result<void> set_the_stage();
+  Result<void> connected();
+  Result<void> cut_off();
+  Result<void> back_again();
+  Result<void> prove();
+
+  Result<void> start_server(ChildProcess& server, const std::string& name, int port);
+  Result<std::unique_ptr<DemoStream>> open_hub() const;
+  Result<void> start_appliance();
+  Result<void> run_command(const std::vector<std::string>& arguments, const std::string& output_file);
+  Result<void> wait_for(const std::string& what, const std::function<bool()>& condition);
+  Json status();
+  std::uint64_t taken() { return status()["accounting"]["taken"].count(); }
+  std::uint64_t on_the_hub();
+  std::uint64_t record_files() const;
+  std::uint64_t files_with_marker() const;
+  void say(const std::string& text);
+  bool progress(const std::string& text);  // whether to go on
+
+  const DemoOptions options_;
+  const std::string nats_server_;
+  const std::string directory_;
+  const std::stop_token stop_;
+  const std::uint64_t first_part_ = options_.messages * 2 / 5;  // while connected
+  const std::uint64_t backlog_ = options_.messages - first_part_;
+  const std::string marker_ = random_marker();
+  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+  const bool terminal_ = ::isatty(STDERR_FILENO) != 0;
+  bool line_open_ = false;
+  int edge_port_ = 0, hub_port_ = 0;
+  ChildProcess edge_server_, hub_server_, appliance_;
+  std::unique_ptr<DemoStream> edge_, hub_;
+  std::uint64_t backlog_files_ = 0;
+  std::uint64_t missing_ = 0, twice_ = 0, foreign_ = 0;
+  std::vector<Claim> claims_;
+};
+
+void Demo::say(const std::string& text) {
+  if (stopped()) return;
+  finish_line();
+  std::fprintf(stderr, "%6.1f s  %s\n", seconds(), text.c_str());
+}
+
+bool Demo::progress(const std::string& text) {
+  if (stopped() || !terminal_) return !stopped();
+  std::fprintf(stderr, "\r\033[K%6.1f s  %s", seconds(), text.c_str());
+  std::fflush(stderr);
+  line_open_ = true;
+  return true;
+}
+
+void Demo::finish_line() {
+  if (line_open_) std::fputs("\r\033[K", stderr);
+  line_open_ = false;
+}
+
+Result<void> Demo::wait_for(const std::string& what, const std::function<bool()>& condition) {
+  const bool over = wait_until([&] { return stopped() || condition(); }, kStageLimit);
+  if (over && !stopped()) return {};
+  return Error{ErrorKind::unavailable, "waited in vain: " + what};
+}
+
+Result<void> Demo::start_server(ChildProcess& server, const std::string& name, int port) {
+  const std::string configuration = directory_ + "/" + name + ".conf";
+  std::ofstream(configuration) << fmt::format("host: 127.0.0.1\nport: {}\njetstream {{ store_dir: \"{}/{}\" }}\n", port,
+                                              directory_, name);
+  return server.start({nats_server_, "-c", configuration}, directory_ + "/" + name + ".log");
+}
+
+// With room for a third of the backlog, until it is told to take everything.
+Result<std::unique_ptr<DemoStream>> Demo::open_hub() const {
+  return DemoStream::open(fmt::format("nats://127.0.0.1:{}", hub_port_), "ARCHIVE", kSubject,
+                          first_part_ + backlog_ / 3);
+}
+
+// Runs this very program, as a user would.
+Result<void> Demo::run_command(const std::vector<std::string>& arguments, const std::string& output_file) {
+  ChildProcess command;
+  std::vector<std::string> argv{"/proc/self/exe"};
+  argv.insert(argv.end(), arguments.begin(), arguments.end());
+  HOLDFAST_TRY(command.start(argv, output_file));
+  return wait_for(arguments[0], [&] { return !command.running(); });
+}
+
+Result<void> Demo::start_appliance() {
+  const std::string log = directory_ + "/holdfast.log";
+  HOLDFAST_TRY(appliance_.start({"/proc/self/exe", "run", "--config", directory_ + "/holdfast.toml"}, log));
+  const auto ready = [&] {
+    return !appliance_.running() || ControlClient::connect(directory_ + "/run/control.sock").ok();
+  };
+  HOLDFAST_TRY(wait_for("the appliance's control socket", ready));
+  if (!appliance_.running()) return Error{ErrorKind::unavailable, "the appliance left at its start; see " + log};
+  return {};
+}
+
+Json Demo::status() {
+  auto client = ControlClient::connect(directory_ + "/run/control.sock");
+  if (!client) return {};
+  const auto status = (*client)->ask("status", Json(Json::Fields{}), kAskLimit);
+  return status ? *status : Json();
+}
+
+std::uint64_t Demo::on_the_hub() {
+  const auto messages = hub_->messages();
+  return messages ? *messages : 0;
+}
+
+std::uint64_t Demo::record_files() const {
+  std::uint64_t files = 0;
+  std::error_code gone;
+  for (auto at = std::filesystem::recursive_directory_iterator(directory_ + "/state/spool/records", gone);
+       at != std::filesystem::recursive_directory_iterator(); at.increment(gone)) {
+    if (gone) break;
+    files += at->path().extension() == ".rec" ? 1u : 0u;
+  }
+  return files;
+}
+
+std::uint64_t Demo::files_with_marker() const {
+  std::uint64_t found = 0;
+  std::error_code gone;
+  for (auto at = std::filesystem::recursive_directory_iterator(directory_ + "/state", gone);
+       at != std::filesystem::recursive_directory_iterator(); at.increment(gone)) {
+    if (gone) break;
+    if (!at->is_regular_file(gone)) continue;
+    std::ifstream file(at->path(), std::ios::binary);
+    const std::string content{std::istreambuf_iterator<char>(file), {}};
+    found += content.find(marker_) != content.npos ? 1u : 0u;
+  }
+  return found;
+}
+
+Result<void> Demo::set_the_stage() {
+  say(fmt::format("two nats-servers on loopback, an edge and a hub, in {}", directory_));
+  edge_port_ = free_loopback_port();
+  hub_port_ = free_loopback_port();
+  HOLDFAST_TRY(start_server(edge_server_, "edge", edge_port_));
+  HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
+  auto edge = DemoStream::open(fmt::format("nats://127.0.0.1:{}", edge_port_), kEdgeStream, kSubject);
+  if (!edge) return edge.error();
+  edge_ = *std::move(edge);
+  auto hub = open_hub();
+  if (!hub) return hub.error();
+  hub_ = *std::move(hub);
+
+  std::filesystem::create_directories(directory_ + "/state");
+  std::filesystem::create_directories(directory_ + "/run");
+  HOLDFAST_TRY(run_command({"keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
+  // The demo kills processes, not power, so any file system will do. A short ack_wait: what a kill leaves
+  // unacknowledged comes again soon.
+  std::ofstream(directory_ + "/holdfast.toml") << fmt::format(
+      "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
+      "[spool]\nkey_file = \"{0}/spool.key\"\nmin_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\nallow_unsafe_fs = "
+      "true\n\n"
+      "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{1}\"\nstream = \"{3}\"\nconsumer = "
+      "\"holdfast\"\nack_wait = \"2s\"\n\n"
+      "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{2}\"\n\n"
+      "[control]\nsocket = \"{0}/run/control.sock\"\n",
+      directory_, edge_port_, hub_port_, kEdgeStream);
+  return start_appliance();
+}
+
+Result<void> Demo::connected() {
+  say(fmt::format("the uplink is there: {} messages of {} bytes are published at the edge", first_part_,
+                  kMessageBytes));
+  HOLDFAST_TRY(edge_->publish(1, first_part_, kMessageBytes, marker_,
+                              [&](std::uint64_t n) { return progress(fmt::format("{} published", n)); }));
+  HOLDFAST_TRY(wait_for("delivery while connected", [&] {
+    progress(fmt::format("{} of {} on the hub", on_the_hub(), first_part_));
+    return on_the_hub() >= first_part_;
+  }));
+  say(fmt::format("all {} are on the hub; {} record files were needed", first_part_, record_files()));
+  return {};
+}
+
+// The last third is published only after the kill, and the hub has no room for more than a third of the backlog before
+// the second one: so both fall in the middle, however fast the machine.
+Result<void> Demo::cut_off() {
+  const std::uint64_t third = backlog_ / 3;
+  hub_.reset();
+  hub_server_.stop();
+  say(fmt::format("the uplink is cut (the hub is stopped); {} more are published", backlog_));
+  std::atomic<std::uint64_t> published{0};
+  std::atomic<bool> killed{false};
+  const auto publish = [&](std::uint64_t first, std::uint64_t count) {
+    return edge_->publish(first + 1, count, kMessageBytes, marker_, [&](std::uint64_t n) {
+      published = first - first_part_ + n;
+      return !stopped();
+    });
+  };
+  Result<void> publishing;
+  std::thread publisher([&] {
+    publishing = publish(first_part_, backlog_ - third);
+    killed.wait(false);
+    if (publishing) publishing = publish(options_.messages - third, third);
+  });
+  const auto in_the_middle = wait_for("a third of the intake", [&] {
+    progress(fmt::format("{} published, {} taken into custody", published.load(), taken()));
+    return taken() >= first_part_ + third;
+  });
+  appliance_.kill();
+  say(fmt::format("kill -9 in the middle of the intake, {} published so far", published.load()));
+  killed = true;
+  killed.notify_all();
+  const auto restarted = start_appliance();
+  publisher.join();
+  HOLDFAST_TRY(in_the_middle);
+  HOLDFAST_TRY(restarted);
+  HOLDFAST_TRY(publishing);
+  HOLDFAST_TRY(wait_for("the whole backlog in files", [&] {
+    progress(fmt::format("{} taken into custody, {} record files", taken(), record_files()));
+    return taken() >= options_.messages && record_files() >= backlog_;
+  }));
+  const std::uint64_t after = status()["verdicts"]["accepted"].count();  // in this life
+  claims_.push_back({fmt::format("the first kill fell in the middle of the intake: {} of {} came before it",
+                                 backlog_ - std::min(after, backlog_), backlog_),
+                     after > 0 && after < backlog_});
+  backlog_files_ = record_files();
+  say(fmt::format("the backlog lies in {} encrypted files", backlog_files_));
+  claims_.push_back({"the marker is in no file while the backlog waits", files_with_marker() == 0});
+  return {};
+}
+
+Result<void> Demo::back_again() {
+  HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
+  auto hub = open_hub();
+  if (!hub) return hub.error();
+  hub_ = *std::move(hub);
+  say("the uplink is back: the backlog drains");
+  HOLDFAST_TRY(wait_for("the drain", [&] {
+    progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
+    return on_the_hub() >= first_part_ + backlog_ / 3;
+  }));
+  appliance_.kill();
+  const std::uint64_t before = on_the_hub() - first_part_;
+  say(fmt::format("kill -9 in the middle of the drain, {} on the hub", first_part_ + before));
+  claims_.push_back(
+      {fmt::format("the second kill fell in the middle of the drain: {} of {} came before it", before, backlog_),
+       before > 0 && before < backlog_});
+  HOLDFAST_TRY(hub_->take_everything());
+  HOLDFAST_TRY(start_appliance());
+  HOLDFAST_TRY(wait_for("the rest of the drain", [&] {
+    progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
+    return on_the_hub() >= options_.messages && record_files() == 0;
+  }));
+  say("drained");
+  return {};
+}
+
+Result<void> Demo::prove() {
+  const auto counts = hub_->count_by_content(options_.messages);
+  if (!counts) return counts.error();
+  foreign_ = (*counts)[0];
+  for (std::uint64_t number = 1; number <= options_.messages; ++number) {
+    missing_ += (*counts)[number] == 0 ? 1u : 0u;
+    twice_ += (*counts)[number] > 1 ? 1u : 0u;
+  }
+  claims_.push_back({fmt::format("all {} published messages are on the hub ({} missing)", options_.messages, missing_),
+                     missing_ == 0});
+  claims_.push_back(
+      {fmt::format("none is there twice, counted by content ({} are)", twice_), twice_ == 0 && foreign_ == 0});
+
+  auto client = ControlClient::connect(directory_ + "/run/control.sock");
+  if (!client) return client.error();
+  const auto audit = (*client)->ask("audit", Json(Json::Fields{}), kAskLimit);
+  if (!audit) return audit.error();
+  const bool balanced = (*audit)["balanced"].flag() && (*audit)["lost"].count() == 0;
+  claims_.push_back({fmt::format("the audit balances: taken {} = delivered {} + in custody {} + quarantined {}",
+                                 (*audit)["taken"].count(), (*audit)["delivered"].count(),
+                                 (*audit)["in_custody"].count(), (*audit)["quarantined"].count()),
+                     balanced});
+  claims_.push_back({"the marker is in no file of the state directory", files_with_marker() == 0});
+  claims_.push_back({fmt::format("a backlog of {} records lay in files", backlog_files_), backlog_files_ > 0});
+  const int left = appliance_.stop();
+  claims_.push_back({fmt::format("the appliance stops cleanly when told (exit {})", left), left == 0});
+  return {};
+}
+
+Result<void> Demo::play() {
+  HOLDFAST_TRY(set_the_stage());
+  HOLDFAST_TRY(connected());
+  HOLDFAST_TRY(cut_off());
+  HOLDFAST_TRY(back_again());
+  return prove();
+}
+
+Json Demo::figures() const {
+  Json json;
+  json.set("messages", options_.messages);
+  json.set("seconds", seconds());
+  json.set("missing", missing_);
+  json.set("twice", twice_);
+  json.set("backlog_files", backlog_files_);
+  bool all = true;
+  Json claims{Json::List{}};
+  for (const Claim& claim : claims_) {
+    Json one;
+    one.set("claim", claim.text);
+    one.set("holds", claim.holds);
+    claims.add(std::move(one));
+    all = all && claim.holds;
+  }
+  json.set("claims", std::move(claims));
+  json.set("ok", all);
+  return json;
+}
+
+// Whether every claim held.
+bool play(Demo& demo, const DemoOptions& options) {
+  const auto played = demo.play();
+  demo.finish_line();
+  if (demo.stopped()) return false;
+  bool good = played.ok();
+  if (!played) std::fprintf(stderr, "holdfast demo: %s\n", played.error().text.c_str());
+  std::FILE* table = options.json ? stderr : stdout;
+  std::fprintf(table, "\n");
+  for (const Claim& claim : demo.claims()) {
+    std::fprintf(table, "  %s  %s\n", claim.holds ? "yes" : "NO ", claim.text.c_str());
+    good = good && claim.holds;
+  }
+  std::fprintf(table, "\n  %s in %.1f s\n", good ? "Everything held" : "Not everything held", demo.seconds());
+  Json figures = demo.figures();
+  figures.set("ok", good);
+  if (options.json) std::printf("%s\n", json_text(figures).c_str());
+  return good;
+}
+
+int refuse(const char* why, int code) {
+  std::fprintf(stderr, "holdfast demo: %s\n", why);
+  return code;
+}
+
+}  // namespace
+
+int run_demo(const DemoOptions& options) {
+  if (options.messages < 100)
+    return refuse("--messages: at least 100, so that there is a middle to be killed in", kExitUsage);
+  const std::string nats_server = find_program("nats-server");
+  if (nats_server.empty()) return refuse("nats-server is not installed (Debian's package nats-server)", kExitFailed);
+  const std::string directory = make_directory();
+  if (!init_crypto() || directory.empty()) return refuse("no directory can be made in /var/tmp", kExitFailed);
+  bool good = false;
+  std::stop_source stop;
+  run_interruptible(stop, "\nholdfast demo: stopping; nothing of it stays", [&] {
+    Demo demo(options, nats_server, directory, stop.get_token());
+    good = play(demo, options);
+  });
+  if (options.keep || !(good || stop.stop_requested())) {
+    std::fprintf(stderr, "  Left behind: %s\n", directory.c_str());
+  } else {
+    std::error_code ignored;
+    std::filesystem::remove_all(directory, ignored);
+  }
+  return good ? kExitGood : kExitFailed;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,293 @@
+#include "appliance/intake/intake.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "appliance/sources/nats/source_own_output.h"
+
+namespace holdfast {
+namespace {
+
+// Beyond what a source waits for by itself: its own deadlines (connect, acknowledge) are some seconds.
+constexpr Nanoseconds kSourceBound = std::chrono::minutes(1);
+// Of messages that a full quarantine shuts out. With so many, or so much, in hand nothing more is pulled: a few never
+// stand in the way of the others, and they take no more memory than a target's window and a batch.
+constexpr std::size_t kMostShutOut = 256;
+constexpr std::size_t kMostBytesShutOut = 16u << 20;
+constexpr Nanoseconds kOfferAgain = std::chrono::seconds(1);  // for an operator to have made room
+constexpr Nanoseconds kLoopAlertLasts = std::chrono::minutes(10);  // longer than a target waits between attempts
+constexpr std::size_t kLoopPasses = 8;  // more than any chain of appliances that share a site name
+
+// The key that a message has though it is refused, as it would have travelled; empty: none. Of what cannot be read
+// nothing is known that could name it.
+std::string key_of_refused(const IntakeRules& rules, const Router& router, const Arrival& arrival) {
+  if (arrival.refused == Reason::undecodable_headers) return "";
+  const auto routed = router.route(arrival.envelope);
+  const Routed* way = std::get_if<Routed>(&routed);
+  const IdentityRule& rule = way != nullptr && way->identity != nullptr ? *way->identity : rules.identity;
+  const auto identified = identify(rule, rules.site, arrival.envelope);
+  const Identity* identity = std::get_if<Identity>(&identified);
+  return identity == nullptr ? "" : wire_key(identity->key);
+}
+
+}  // namespace
+
+Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable) {
+  Arrival arrival;
+  arrival.refused = unreadable;
+  const IdentityRule* rule = &rules.identity;
+  const auto routed = router.route(envelope);
+  if (const Routed* way = std::get_if<Routed>(&routed)) {
+    arrival.route = way->route;
+    arrival.priority = way->priority;
+    if (way->identity != nullptr) rule = way->identity;
+  } else if (arrival.refused == Reason::none) {
+    arrival.refused = std::get<Reason>(routed);
+  }
+  if (arrival.refused == Reason::none) {
+    auto identified = identify(*rule, rules.site, envelope);
+    if (Identity* identity = std::get_if<Identity>(&identified)) {
+      arrival.identity = std::move(*identity);
+    } else {
+      arrival.refused = std::get<Reason>(identified);
+    }
+  }
+  arrival.on_conflict = rules.on_conflict;
+  arrival.on_duplicate = rules.on_duplicate;
+  if (arrival.refused == Reason::none && encoded_size(arrival.identity.key, envelope) > rules.max_record_bytes)
+    arrival.refused = Reason::too_large;
+  if (arrival.refused != Reason::none) arrival.identity = {refused_key(rules.site, envelope), rule->strategy};
+  arrival.envelope = std::move(envelope);
+  return arrival;
+}
+
+Intake::Intake(Source& source, Spool& spool, const Router& router, DeadLetters& dead_letters, IntakeRules rules,
+               Progress& progress)
+    : source_(source),
+      spool_(spool),
+      router_(router),
+      dead_letters_(dead_letters),
+      rules_(std::move(rules)),
+      progress_(progress) {}
+
+Result<IntakeRound> Intake::step(Nanoseconds now, Nanoseconds wait) {
+  const bool paused = spool_.pressure().paused();
+  progress_.begin(wait + kSourceBound);
+  source_.pause(paused || held());
+  if (paused) return IntakeRound::paused;
+  if (arrivals_.empty() && !shut_out_.empty() && now >= offer_again_at_) {
+    receive(std::exchange(shut_out_, {}));
+  } else if (arrivals_.empty()) {
+    if (held()) return IntakeRound::paused;
+    auto pulled = source_.pull(rules_.batch, wait);
+    if (!pulled) return IntakeRound::paused;
+    if (pulled->empty()) return IntakeRound::idle;
+    receive(std::move(*pulled));
+    HOLDFAST_TRY(skip_own_output(now));
+  }
+  // Also of a batch that had no room before.
+  HOLDFAST_TRY(publish_dead_letters());
+  return arrivals_.empty() ? Result<IntakeRound>(IntakeRound::took) : commit(now);
+}
+
+void Intake::receive(std::vector<Incoming> pulled) {
+  incoming_ = std::move(pulled);
+  arrivals_.reserve(incoming_.size());
+  for (Incoming& one : incoming_)
+    arrivals_.push_back(make_arrival(rules_, router_, std::move(one.envelope), one.unreadable));
+  count_hand();
+}
+
+bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {
+  const OwnOutput& own = *rules_.own_output;
+  const auto claim = own.claim(message);
+  if (!claim) return false;
+  if (claim->passes >= kLoopPasses) loop_alert_until_ = now + kLoopAlertLasts;
+  if (!own.would_loop(*claim, message, router_)) return false;
+  if (own.remembers(*claim, message)) return true;
+  // Published by an earlier run, or long ago: compare it with the original, if that was committed and is still stored.
+  if (claim->stream != message.origin.stream || claim->stream_sequence >= message.origin.sequence) return false;
+  progress_.begin(kSyncBound);
+  const auto committed = spool_.last_committed(message.origin.stream, claim->stream_sequence);
+  if (!committed || committed->empty() || committed->front().sequence != claim->stream_sequence) return false;
+  const auto in_key = [&](const StreamPosition& one) { return claim->key.ends_with(std::to_string(one.timestamp_ns)); };
+  if (claim->key.starts_with("seq:") && std::ranges::none_of(*committed, in_key)) return false;  // saves a request
+  progress_.begin(kSourceBound);
+  auto original = source_.stored(claim->stream_sequence);
+  if (!original || original->subject != claim->subject || original->payload != message.payload) return false;
+  if (std::ranges::count(*committed, original->origin.timestamp_ns, &StreamPosition::timestamp_ns) == 0) return false;
+  return wire_key(make_arrival(rules_, router_, *std::move(original), Reason::none).identity.key) == claim->key;
+}
+
+Result<void> Intake::skip_own_output(Nanoseconds now) {
+  if (rules_.own_output == nullptr) return {};
+  std::vector<const Arrival*> own;
+  for (const Arrival& arrival : arrivals_) {
+    if (is_own_output(arrival.envelope, now)) own.push_back(&arrival);
+  }
+  if (own.empty()) return {};
+  // Without their positions, the next bind would take them for messages that the consumer had missed.
+  progress_.begin(kSyncBound);
+  if (auto remembered = spool_.remember_places(own); !remembered && remembered.error().kind == ErrorKind::io)
+    return remembered;
+  std::vector<Incoming> skipped, incoming;
+  std::vector<Arrival> arrivals;
+  for (std::size_t i = 0; i < arrivals_.size(); ++i) {
+    if (skipped.size() < own.size() && own[skipped.size()] == &arrivals_[i]) {
+      skipped.push_back(std::move(incoming_[i]));
+    } else {
+      incoming.push_back(std::move(incoming_[i]));
+      arrivals.push_back(std::move(arrivals_[i]));
+    }
+  }
+  incoming_ = std::move(incoming);
+  arrivals_ = std::move(arrivals);
+  loop_alert_until_ = now + kLoopAlertLasts;
+  own_output_ += skipped.size();
+  progress_.begin(kSourceBound);
+  (void)source_.acknowledge(skipped);
+  count_hand();
+  return {};
+}
+
+void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
+  status.own_output = own_output_;
+  if (now >= loop_alert_until_.load()) return;
+  status.alerts.push_back({"source_loop",
+                           fmt::format("holdfast's own output loops back into the source stream ({} skipped so far); "
+                                       "give the NATS target a `subject` that this stream does not capture",
+                                       status.own_output),
+                           false});
+}
+
+// What is stored there is acknowledged at once, and has no part in the fate of its batch.
+Result<void> Intake::publish_dead_letters() {
+  std::vector<std::size_t> places;
+  std::vector<DeadLetter> letters;
+  for (std::size_t place = 0; place < arrivals_.size(); ++place) {
+    if (!dead_letters_.takes(arrivals_[place])) continue;
+    // One that was published before is for the spool to recognise: the server forgets its id in minutes.
+    const auto known = spool_.knows_place(arrivals_[place]);
+    if (!known && known.error().kind == ErrorKind::io) return known.error();
+    if (known && *known) continue;
+    places.push_back(place);
+    letters.push_back({&arrivals_[place], key_of_refused(rules_, router_, arrivals_[place])});
+  }
+  if (places.empty()) return {};
+  progress_.begin(kSourceBound);
+  const std::vector<bool> stored = dead_letters_.publish(letters);
+  std::vector<const Arrival*> gone;
+  for (std::size_t i = 0; i < letters.size(); ++i) {
+    if (stored[i]) gone.push_back(letters[i].refused);
+  }
+  if (gone.empty()) return {};
+  // They answer for the stream, as everything that was taken. Without room they do not: no reason to keep them.
+  progress_.begin(kSyncBound);
+  if (auto remembered = spool_.remember_places(gone); !remembered && remembered.error().kind == ErrorKind::io)
+    return remembered;
+  tally_published(gone);
+  std::vector<Incoming> published;
+  for (std::size_t i = 0; i < places.size(); ++i) {
+    if (!stored[i]) continue;
+    const auto place = static_cast<std::ptrdiff_t>(places[i] - published.size());
+    published.push_back(std::move(*(incoming_.begin() + place)));
+    incoming_.erase(incoming_.begin() + place);
+    arrivals_.erase(arrivals_.begin() + place);
+  }
+  (void)source_.acknowledge(published);
+  count_hand();
+  return {};
+}
+
+Result<IntakeRound> Intake::commit(Nanoseconds now) {
+  progress_.begin(kSyncBound);
+  const auto verdicts = spool_.put_batch(arrivals_);
+  if (!verdicts) {
+    if (verdicts.error().kind == ErrorKind::io) return verdicts.error();
+    return IntakeRound::paused;
+  }
+  CHECK(verdicts->size() == arrivals_.size());
+  tally(*verdicts);
+  const std::size_t taken = acknowledge(*verdicts);
+  if (!shut_out_.empty() && now >= offer_again_at_) offer_again_at_ = now + kOfferAgain;
+  return taken > 0 ? IntakeRound::took : IntakeRound::idle;
+}
+
+void Intake::tally(std::span<const Verdict> verdicts) {
+  std::size_t not_published = 0;
+  const std::lock_guard lock(tallies_mutex_);
+  for (std::size_t place = 0; place < verdicts.size(); ++place) {
+    const Verdict& verdict = verdicts[place];
+    VerdictTally& tally = tallies_[static_cast<std::size_t>(arrivals_[place].identity.strategy)];
+    count(verdict, tally.counts);
+    if (verdict.kind == VerdictKind::duplicate) tally.last_duplicate = verdict.id;
+    if (verdict.kind == VerdictKind::conflict) tally.last_conflict = verdict.id;
+    if (verdict.kind != VerdictKind::refused) continue;
+    tally.last_refused = verdict.id;
+    tally.last_reason = verdict.reason;
+    if (dead_letters_.takes(arrivals_[place])) ++not_published;
+  }
+  dead_letters_.note_quarantined(not_published);
+}
+
+void Intake::tally_published(std::span<const Arrival* const> published) {
+  const std::lock_guard lock(tallies_mutex_);
+  for (const Arrival* arrival : published) {
+    VerdictTally& tally = tallies_[static_cast<std::size_t>(arrival->identity.strategy)];
+    ++tally.counts.refused;
+    tally.last_refused = {};
+    tally.last_reason = arrival->refused;
+  }
+}
+
+VerdictTallies Intake::tallies() const {
+  const std::lock_guard lock(tallies_mutex_);
+  return tallies_;
+}
+
+// What was taken; how many. A failure is none of ours: what was not acknowledged comes again and is recognised.
+std::size_t Intake::acknowledge(std::span<const Verdict> verdicts) {
+  std::size_t taken = 0;
+  for (std::size_t place = 0; place < incoming_.size(); ++place) {
+    Incoming& one = incoming_[place];
+    one.envelope = std::move(arrivals_[place].envelope);
+    if (!verdicts[place].taken()) {
+      keep(std::move(one));
+    } else if (const std::size_t to = taken++; to != place) {
+      incoming_[to] = std::move(one);
+    }
+  }
+  incoming_.resize(taken);
+  progress_.begin(kSourceBound);
+  if (taken > 0) (void)source_.acknowledge(incoming_);
+  incoming_.clear();
+  arrivals_.clear();
+  count_hand();
+  return taken;
+}
+
+// Once: a redelivery takes the place of the earlier delivery.
+void Intake::keep(Incoming message) {
+  const Origin& origin = message.envelope.origin;
+  const auto earlier =
+      std::ranges::find_if(shut_out_, [&](const Incoming& one) { return one.envelope.origin == origin; });
+  if (earlier == shut_out_.end()) {
+    shut_out_.push_back(std::move(message));
+  } else {
+    *earlier = std::move(message);
+  }
+}
+
+void Intake::count_hand() {
+  in_hand_.store(arrivals_.size() + shut_out_.size(), std::memory_order_relaxed);
+  if (!arrivals_.empty()) return;  // they may be those, offered again
+  std::size_t bytes = 0;
+  for (const Incoming& one : shut_out_) bytes += encoded_size("", one.envelope);
+  shut_out_count_.store(shut_out_.size(), std::memory_order_relaxed);
+  held_.store(shut_out_.size() >= kMostShutOut || bytes >= kMostBytesShutOut, std::memory_order_relaxed);
+}
+
+}  // namespace holdfast

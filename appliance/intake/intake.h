@@ -1,0 +1,109 @@
+// From a source into the spool: pull, name, route, commit, and only then acknowledge (I1).
+//
+// What the spool refuses to take now (`full`, `unavailable`) is kept and offered again; the source keeps it alive
+// meanwhile. So are single messages that are shut out by a full quarantine, while the others go their way; with many of
+// them in hand nothing more is pulled from this source (I9). A message that cannot be delivered (no identity, no
+// route, unreadable) is committed too, as one to set aside, and acknowledged like the rest: it blocks nothing (I6).
+// Where the source has a dead-letter subject, it is published there instead, and acknowledged once that is stored.
+// The appliance's own output is acknowledged and not committed (source_own_output.h).
+//
+// Threads: one calls step; status may be asked by any.
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <mutex>
+#include <string>
+#include <vector>
+
+#include "appliance/base/progress.h"
+#include "appliance/intake/dead_letters.h"
+#include "appliance/intake/router.h"
+#include "appliance/intake/source.h"
+#include "crypto/frame.h"
+#include "spool/spool.h"
+
+namespace holdfast {
+
+class OwnOutput;
+
+struct IntakeRules {
+  std::string site;       // the one in keys
+  IdentityRule identity;  // where the route has none of its own
+  std::size_t batch = 256;
+  OnConflict on_conflict = OnConflict::quarantine;
+  OnDuplicate on_duplicate = OnDuplicate::skip;
+  std::uint64_t max_record_bytes = kMaxFrameBody;
+  const OwnOutput* own_output = nullptr;  // none: there is no NATS target
+};
+
+// What became of a source's messages that one strategy named: how many, and which was the last of those that somebody
+// may ask about. Refused are also those that were published aside: of them there is no id.
+struct VerdictTally {
+  VerdictCounts counts;
+  RecordId last_duplicate, last_conflict, last_refused;
+  Reason last_reason = Reason::none;  // of the last that was refused
+};
+using VerdictTallies = std::array<VerdictTally, kStrategies>;  // by strategy
+
+// How a message arrives under these rules: its identity and route, or why it is set aside. Its identity's strategy is
+// the one that named it, or that was to.
+Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable);
+
+enum class IntakeRound : std::uint8_t {
+  took,    // a batch was committed
+  idle,    // nothing came, or nothing that there is room for
+  paused,  // the spool takes nothing now; come again in a moment
+};
+
+class Intake {
+ public:
+  // All must outlive it. `progress` is told of every call that could hang.
+  Intake(Source& source, Spool& spool, const Router& router, DeadLetters& dead_letters, IntakeRules rules,
+         Progress& progress);
+
+  // One round; `now` is monotonic. `io`: this life is over. Nothing else comes out: a source without a connection is a
+  // round without messages.
+  Result<IntakeRound> step(Nanoseconds now, Nanoseconds wait);
+
+  // Messages pulled that the spool has not taken yet.
+  std::size_t in_hand() const { return in_hand_.load(std::memory_order_relaxed); }
+  // Of those: that a full quarantine has no room for.
+  std::size_t shut_out() const { return shut_out_count_.load(std::memory_order_relaxed); }
+  // They are so many that nothing more is pulled.
+  bool held() const { return held_.load(std::memory_order_relaxed); }
+  VerdictTallies tallies() const;
+  // Adds the count of skipped own output, and an alert if there was a loop shortly before `now`.
+  void report_loop(SourceStatus& status, Nanoseconds now) const;
+
+ private:
+  void receive(std::vector<Incoming> pulled);
+  Result<void> skip_own_output(Nanoseconds now);
+  bool is_own_output(const Envelope& message, Nanoseconds now);
+  Result<void> publish_dead_letters();
+  Result<IntakeRound> commit(Nanoseconds now);
+  void tally(std::span<const Verdict> verdicts);
+  void tally_published(std::span<const Arrival* const> published);
+  std::size_t acknowledge(std::span<const Verdict> verdicts);
+  void keep(Incoming message);
+  void count_hand();
+
+  Source& source_;
+  Spool& spool_;
+  const Router& router_;
+  DeadLetters& dead_letters_;
+  const IntakeRules rules_;
+  Progress& progress_;
+  std::vector<Incoming> incoming_;  // their envelopes are in arrivals_ until these are committed
+  std::vector<Arrival> arrivals_;
+  std::vector<Incoming> shut_out_;
+  Nanoseconds offer_again_at_{0};  // these
+  std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};
+  std::atomic<bool> held_{false};
+  std::atomic<std::uint64_t> own_output_{0};
+  std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()};
+  mutable std::mutex tallies_mutex_;
+  VerdictTallies tallies_;
+};
+
+}  // namespace holdfast

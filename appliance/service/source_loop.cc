@@ -1,0 +1,85 @@
+#include "appliance/service/source_loop.h"
+
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr Nanoseconds kPullWait = 1s;       // how long one pull waits for a message
+constexpr Nanoseconds kPausedRest = 100ms;  // before the spool is asked again
+constexpr Nanoseconds kIdleRest = 50ms;     // after a pull that did not wait: there is no connection
+constexpr Nanoseconds kKeepAlive = 1s;
+constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of some seconds
+
+}  // namespace
+
+SourceLoop::SourceLoop(std::unique_ptr<Source> source, std::unique_ptr<DeadLetters> dead_letters, Spool& spool,
+                       const Router& router, IntakeRules rules, EndOfLife end)
+    : source_(std::move(source)),
+      dead_letters_(std::move(dead_letters)),
+      intake_(*source_, spool, router, *dead_letters_, std::move(rules), progress_),
+      end_(std::move(end)),
+      took_at_(Progress::now().count()),
+      keeper_("keep-alive",
+              [this]() -> std::optional<Nanoseconds> {
+                keeper_progress_.begin(kKeepAliveBound);
+                source_->keep_alive();
+                keeper_progress_.end();
+                return kKeepAlive;
+              }),
+      worker_("intake", [this] { return step(); }) {}
+
+std::optional<Nanoseconds> SourceLoop::step() {
+  const Nanoseconds began = Progress::now();
+  const auto round = intake_.step(began, kPullWait);
+  progress_.end();
+  if (!round) {
+    end_(round.error());
+    return std::nullopt;
+  }
+  paused_.store(*round == IntakeRound::paused, std::memory_order_relaxed);
+  if (*round == IntakeRound::paused) return kPausedRest;
+  const Nanoseconds now = Progress::now();
+  if (*round == IntakeRound::idle) return now - began < kPullWait / 2 ? kIdleRest : 0s;
+  took_at_.store(now.count(), std::memory_order_relaxed);
+  return 0s;
+}
+
+void SourceLoop::stop() {
+  worker_.stop();
+  source_->interrupt();
+  dead_letters_->interrupt();
+}
+
+bool SourceLoop::ended_by(Nanoseconds deadline) {
+  if (!worker_.ended_by(deadline)) return false;
+  keeper_.stop();
+  return keeper_.ended_by(deadline);
+}
+
+bool SourceLoop::idle_for(Nanoseconds time, Nanoseconds now) const {
+  const bool at_rest = intake_.in_hand() == intake_.shut_out() || paused_.load(std::memory_order_relaxed);
+  return at_rest && now.count() - took_at_.load(std::memory_order_relaxed) >= time.count();
+}
+
+SourceView SourceLoop::look(Nanoseconds now) {
+  per_second_.store(meter_.note(now, source_->status().acknowledged), std::memory_order_relaxed);
+  return view();
+}
+
+SourceView SourceLoop::view() const {
+  SourceStatus status = source_->status();
+  intake_.report_loop(status, Progress::now());
+  return {.status = std::move(status),
+          .in_hand = intake_.in_hand(),
+          .shut_out = intake_.shut_out(),
+          .held_by_quarantine = intake_.held(),
+          .per_second = per_second_.load(std::memory_order_relaxed),
+          .hung = overdue(Progress::now()),
+          .verdicts = intake_.tallies(),
+          .dead_letters = dead_letters_->counts()};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,30 @@
+// For which loop the process leaves, when one hangs. Pure.
+//
+// For the upkeep, the watch or a source at once: nothing else would mend it, and a restart is the best-tested path. A
+// target that hangs hangs alone, and is only said to (`status`), until leaving disturbs nobody: no source takes
+// anything in, and the process is no younger than kLeaveForTarget. Where it alone could make room in a full spool, that
+// is what mends it.
+#pragma once
+
+#include <span>
+#include <string_view>
+
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+enum class LoopKind : std::uint8_t { upkeep, watch, source, target };
+
+struct LoopSeen {
+  LoopKind kind;
+  std::string_view name;  // of the source or target
+  bool hangs = false;
+  bool takes = false;  // a source: messages come in
+};
+
+inline constexpr Nanoseconds kLeaveForTarget = std::chrono::minutes(15);
+
+// None: the watchdog is fed.
+const LoopSeen* leave_for(std::span<const LoopSeen> loops, Nanoseconds uptime);
+
+}  // namespace holdfast

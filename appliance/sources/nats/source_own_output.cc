@@ -1,0 +1,91 @@
+#include "appliance/sources/nats/source_own_output.h"
+
+#include <algorithm>
+#include <functional>
+
+#include "crypto/text.h"
+#include "forwarder/encoding/utc_time.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kRemembered = std::size_t{1} << 17;  // twice the largest window; 1 MiB
+constexpr std::string_view kSiteHeader = "Holdfast-Site";
+constexpr std::string_view kSubjectHeader = "Holdfast-Subject";
+
+// Not cryptographic: a producer that forges a match only suppresses its own message.
+std::uint64_t fingerprint(std::int64_t accepted_ns, std::string_view key, std::string_view subject, ByteView payload) {
+  constexpr std::uint64_t kOddMultiplier = 0x9e3779b97f4a7c15;
+  auto sum = static_cast<std::uint64_t>(accepted_ns);
+  for (const std::string_view part : {key, subject, as_text(payload)})
+    sum = sum * kOddMultiplier + std::hash<std::string_view>()(part);
+  return sum;
+}
+
+std::optional<RouteNumber> route_of(const Router& router, std::string_view subject) {
+  Envelope envelope;
+  envelope.subject = subject;
+  const auto routed = router.route(envelope);
+  const Routed* way = std::get_if<Routed>(&routed);
+  return way == nullptr ? std::nullopt : std::optional(way->route);
+}
+
+}  // namespace
+
+OwnOutput::OwnOutput(std::string site, std::vector<NatsDestination> destinations)
+    : site_(std::move(site)), destinations_(std::move(destinations)), fingerprints_(kRemembered) {}
+
+void OwnOutput::note(const DueRecord& record) {
+  fingerprints_[record.sequence % kRemembered] =
+      fingerprint(record.accepted_wall_ns, wire_key(record.key), record.envelope.subject, record.envelope.payload);
+}
+
+// Each appliance puts its headers in front of those it received, and its Holdfast-Subject before its Holdfast-Site.
+std::optional<OwnOutput::Claim> OwnOutput::claim(const Envelope& message) const {
+  const auto& headers = message.headers;
+  const auto site = std::ranges::find(headers, kSiteHeader, &Header::name);
+  if (site == headers.end() || site->value != site_) return std::nullopt;
+  const auto value = [&](std::string_view name) { return find_header(message, name).value_or(""); };
+  const auto spool_sequence = parse_decimal<Sequence>(value("Holdfast-Spool-Sequence"));  // a dead letter has none
+  const auto accepted = parse_time(value("Holdfast-Accepted-At"));
+  if (!spool_sequence || !accepted) return std::nullopt;
+  const auto subject = std::ranges::find(headers.begin(), site, kSubjectHeader, &Header::name);
+  return Claim{.key = value(kIdHeader),
+               .subject = subject == site ? message.subject : subject->value,
+               .stream = value("Holdfast-Stream"),
+               .stream_sequence = parse_decimal<std::uint64_t>(value("Holdfast-Sequence")).value_or(0),
+               .spool_sequence = *spool_sequence,
+               .accepted_wall_ns = *accepted,
+               .passes = static_cast<std::size_t>(std::ranges::count(headers, *site))};
+}
+
+bool OwnOutput::would_loop(const Claim& claim, const Envelope& message, const Router& router) const {
+  if (message.subject == claim.subject) return true;
+  DueRecord record;
+  record.envelope.subject = claim.subject;
+  record.envelope.origin.stream = claim.stream;
+  const Delivery delivery{&record, std::string(claim.key)};
+  const bool our_subject = std::ranges::any_of(destinations_, [&](const NatsDestination& to) {
+    const auto wire = wire_for(delivery, to, site_);
+    return wire && wire->subject == message.subject;
+  });
+  const auto route = route_of(router, message.subject);
+  if (!our_subject || !route) return false;
+  if (route == route_of(router, claim.subject)) return true;
+  // A cycle through several routes. One earlier pass is no proof: it may have been through another appliance.
+  std::size_t earlier = 0;
+  for (std::size_t i = 1; i < message.headers.size(); ++i) {
+    const Header& subject = message.headers[i - 1];
+    const Header& site = message.headers[i];
+    const bool ours = subject.name == kSubjectHeader && site.name == kSiteHeader && site.value == site_;
+    if (ours && route_of(router, subject.value) == route) ++earlier;
+  }
+  return earlier > 1;
+}
+
+bool OwnOutput::remembers(const Claim& claim, const Envelope& message) const {
+  return fingerprints_[claim.spool_sequence % kRemembered] ==
+         fingerprint(claim.accepted_wall_ns, claim.key, claim.subject, message.payload);
+}
+
+}  // namespace holdfast

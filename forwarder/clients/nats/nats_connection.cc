@@ -1,0 +1,597 @@
+#include "forwarder/clients/nats/nats_connection.h"
+
+#include <fmt/format.h>
+#include <nats/nats.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <limits>
+#include <map>
+#include <mutex>
+
+#include "crypto/text.h"
+#include "forwarder/clients/nats/nats_greeting.h"
+#include "forwarder/clients/nats/nats_life.h"
+#include "forwarder/clients/nats/nkey_file.h"
+#include "forwarder/net/bounded_call.h"
+#include "forwarder/net/call_watch.h"
+#include "forwarder/net/guarded_connect.h"
+#include "forwarder/net/nats_url.h"
+#include "forwarder/net/own_socket.h"
+#include "forwarder/net/tls_words.h"
+
+namespace holdfast {
+namespace {
+
+using std::chrono::duration_cast;
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+using std::chrono::steady_clock;
+
+constexpr auto kCloseLimit = seconds(5);       // for the library to close; then it is left to itself
+constexpr auto kGreetingLimit = seconds(3);    // to explain a failed TLS connect; two satellite round trips
+constexpr auto kUnacknowledged = seconds(30);  // until the kernel gives a silent peer up
+constexpr int kUnansweredPings = 2;
+constexpr int kSignAgain = 2;
+constexpr std::string_view kCredentialsRefused = "credentials_refused";
+constexpr std::string_view kFileUnusable = "file_unusable";
+
+Error unavailable(std::string text) {
+  return {ErrorKind::unavailable, std::move(text)};
+}
+
+std::int64_t whole_milliseconds(Nanoseconds time) {
+  return std::max<std::int64_t>(1, duration_cast<milliseconds>(time).count());
+}
+
+// Why a connect failed, in words of ours. The library's own text can hold the server's.
+const char* connect_failure(natsStatus status) {
+  switch (status) {
+    case NATS_CONNECTION_AUTH_FAILED:
+      return "the server does not take the credentials";
+    case NATS_NO_SERVER:
+      return "nothing accepts connections there";
+    case NATS_TIMEOUT:
+      return "no answer in time";
+    case NATS_SECURE_CONNECTION_REQUIRED:
+      return "the server wants TLS (tls://)";
+    case NATS_SECURE_CONNECTION_WANTED:
+      return "the server has no TLS";
+    case NATS_SSL_ERROR:
+      return "TLS failed (certificate, name or CA)";
+    case NATS_PROTOCOL_ERROR:
+    case NATS_CONNECTION_CLOSED:
+    case NATS_IO_ERROR:
+    case NATS_CONNECTION_DISCONNECTED:
+      return "the connection was ended before it was ready";
+    default:
+      return "it cannot be connected to";
+  }
+}
+
+// The library reports these causes alike. The server's greeting tells them apart.
+const char* tls_failure(natsStatus status, const Candidate& to, Moment deadline) {
+  constexpr std::array kUnexplained = {NATS_PROTOCOL_ERROR,          NATS_CONNECTION_CLOSED, NATS_IO_ERROR,
+                                       NATS_CONNECTION_DISCONNECTED, NATS_SSL_ERROR,         NATS_TIMEOUT};
+  if (std::ranges::count(kUnexplained, status) == 0) return connect_failure(status);
+  constexpr auto kWorthTrying = milliseconds(500);
+  const Moment now = steady_clock::now();
+  const auto greeting = deadline - now < kWorthTrying
+                            ? std::nullopt
+                            : read_greeting(to.address, std::min(deadline, now + kGreetingLimit));
+  if (!greeting)
+    return "no answer in time; if the server's tls block has handshake_first: true, change it to \"auto\"; on a slow "
+           "link, raise its timeout";
+  if (greeting->wants_client_certificate)
+    return "TLS failed: the server requires a client certificate, so check tls_cert and tls_key; on a slow link, also "
+           "raise timeout in the server's tls block";
+  return "TLS failed: the server ended the handshake, probably at its TLS timeout (2 s by default); on a slow link, "
+         "raise timeout in the server's tls block";
+}
+
+// What the error of a connect begins with; mostly nothing.
+std::string_view code_of_failure(natsStatus status) {
+  if (status == NATS_CONNECTION_AUTH_FAILED) return kCredentialsRefused;
+  const char* words = status == NATS_SSL_ERROR ? nats_GetLastError(&status) : nullptr;
+  return words == nullptr ? "" : code_of_tls_words(words);
+}
+
+Error send_error(natsStatus status) {
+  if (status == NATS_MAX_PAYLOAD) return {ErrorKind::invalid, "larger than the server takes"};
+  if (status == NATS_INVALID_SUBJECT || status == NATS_INVALID_ARG) {
+    return {ErrorKind::invalid, "a subject or header that cannot be sent"};
+  }
+  return unavailable("the connection is lost");
+}
+
+struct Subscriber {
+  Gate gate;
+  NatsConnection::Callback callback;
+  natsSubscription* subscription = nullptr;
+};
+
+// Subscribers whom the library may still call. The library says when it will not any more.
+struct Callable {
+  std::mutex mutex;
+  std::map<void*, std::shared_ptr<Subscriber>> subscribers;
+};
+Callable& callable() {
+  static Callable* const the = new Callable;  // never destroyed: the library's threads may outlive main
+  return *the;
+}
+
+void call_subscriber(natsConnection*, natsSubscription*, natsMsg* message, void* closure) {
+  auto* subscriber = static_cast<Subscriber*>(closure);
+  subscriber->gate.pass([&] { subscriber->callback(NatsMessage(message)); });
+  natsMsg_Destroy(message);
+}
+
+void forget_subscriber(void* closure) {
+  std::shared_ptr<Subscriber> last;  // goes after the lock
+  const std::lock_guard lock(callable().mutex);
+  const auto at = callable().subscribers.find(closure);
+  if (at == callable().subscribers.end()) return;
+  last = std::move(at->second);
+  callable().subscribers.erase(at);
+}
+
+std::shared_ptr<NatsLife> life_of(void* closure) {
+  return find_life(reinterpret_cast<std::uintptr_t>(closure));
+}
+
+void on_ended(natsConnection*, void* closure) {
+  if (const auto life = life_of(closure)) life->lost();
+}
+
+// `Permissions Violation for Publish to "some.subject"`: the only way the library tells which.
+void on_error(natsConnection* connection, natsSubscription*, natsStatus status, void* closure) {
+  constexpr std::string_view kBefore = "for Publish to \"";
+  constexpr std::size_t kLongest = 256;  // of the library's text
+  if (status != NATS_NOT_PERMITTED) return;
+  const auto life = life_of(closure);
+  const char* said = nullptr;
+  (void)natsConnection_GetLastError(connection, &said);
+  if (!life || said == nullptr) return;
+  const std::string text(said, ::strnlen(said, kLongest));
+  const std::size_t before = text.find(kBefore);
+  if (before == std::string::npos) return;
+  const std::size_t begin = before + kBefore.size();
+  life->refused(text.substr(begin, text.find('"', begin) - begin));
+}
+
+// The first setting that was refused, in our words; every call's status is looked at, or a CA that failed to load would
+// be ignored.
+class Settings {
+ public:
+  explicit Settings(natsOptions* options) : options_(options) {}
+  template <typename Call, typename... Arguments>
+  void set(const char* what, Call call, Arguments... arguments) {
+    if (refused_ == nullptr && call(options_, arguments...) != NATS_OK) refused_ = what;
+  }
+  void refuse(const char* what) {
+    if (refused_ == nullptr) refused_ = what;
+  }
+  const char* refused() const { return refused_; }
+
+ private:
+  natsOptions* options_;
+  const char* refused_ = nullptr;
+};
+
+void set_identity(Settings& settings, const NatsOptions& options) {
+  if (!options.creds_file.empty()) {
+    settings.set("the credentials file cannot be used", natsOptions_SetUserCredentialsFromFiles,
+                 options.creds_file.c_str(), nullptr);
+  }
+  if (options.nkey_file.empty()) return;
+  const auto key = public_key_of_seed_file(options.nkey_file);
+  if (!key) return settings.refuse("the nkey file holds no seed of a user");
+  settings.set("the nkey file cannot be used", natsOptions_SetNKeyFromSeed, key->c_str(), options.nkey_file.c_str());
+}
+
+// The login is kept out of the library's URL, because only some versions of the library decode it there.
+void set_login(Settings& settings, std::string_view login, bool decode) {
+  if (login.empty()) return;
+  const auto prepare = [&](std::string_view part) {
+    if (!decode) return std::string(part);
+    std::string escaped;  // the library puts it into JSON unchanged
+    for (const char c : decode_login(part)) {
+      const bool special = c == '"' || c == '\\' || static_cast<unsigned char>(c) < ' ';
+      escaped += special ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
+    }
+    return escaped;
+  };
+  const std::size_t colon = login.find(':');
+  const std::string user = prepare(login.substr(0, colon));
+  const std::string password = colon == std::string_view::npos ? "" : prepare(login.substr(colon + 1));
+  if (password.empty()) return settings.set("the token cannot be used", natsOptions_SetToken, user.c_str());
+  settings.set("the login cannot be used", natsOptions_SetUserInfo, user.c_str(), password.c_str());
+}
+
+void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint& endpoint) {
+  if (!endpoint.tls) return;
+  settings.set("TLS cannot be turned on", natsOptions_SetSecure, true);
+  settings.set("TLS cannot be turned on", natsOptions_SetExpectedHostname, endpoint.host.c_str());
+  if (!options.tls_ca.empty()) {
+    settings.set("the file of tls_ca cannot be used", natsOptions_LoadCATrustedCertificates, options.tls_ca.c_str());
+  }
+  if (!options.tls_cert.empty()) {
+    settings.set("the files of tls_cert and tls_key cannot be used", natsOptions_LoadCertificatesChain,
+                 options.tls_cert.c_str(), options.tls_key.c_str());
+  }
+}
+
+// Nothing of the library's own reconnecting: a fresh connection is bounded by us, a mended one is not. No write
+// deadline: after one the library forgets the rest of what it was sending and goes on in the middle of it (CallWatch
+// ends the connection instead).
+const char* configure(natsOptions* raw, const NatsOptions& options, const Candidate& to, Nanoseconds limit, void* life,
+                      bool decode) {
+  constexpr const char* kRefused = "the client library refuses its settings";
+  const std::string url = fmt::format("nats://{}:{}", to.literal, to.port);
+  Settings settings(raw);
+  settings.set(kRefused, natsOptions_SetURL, url.c_str());
+  settings.set(kRefused, natsOptions_SetName, options.client_name.c_str());
+  settings.set(kRefused, natsOptions_SetTimeout, whole_milliseconds(limit));
+  settings.set(kRefused, natsOptions_SetPingInterval, whole_milliseconds(options.ping_interval));
+  settings.set(kRefused, natsOptions_SetMaxPingsOut,
+               options.pings_time_out ? kUnansweredPings : std::numeric_limits<int>::max());
+  settings.set(kRefused, natsOptions_SetAllowReconnect, false);
+  settings.set(kRefused, natsOptions_SetMaxReconnect, 0);
+  settings.set(kRefused, natsOptions_SetReconnectBufSize, 0);
+  settings.set(kRefused, natsOptions_SetRetryOnFailedConnect, false, nullptr, nullptr);
+  settings.set(kRefused, natsOptions_SetIgnoreDiscoveredServers, true);
+  settings.set(kRefused, natsOptions_SetDisconnectedCB, on_ended, life);
+  settings.set(kRefused, natsOptions_SetClosedCB, on_ended, life);
+  settings.set(kRefused, natsOptions_SetErrorHandler, on_error, life);
+  set_tls(settings, options, to.endpoint);
+  set_login(settings, to.endpoint.login, decode);
+  set_identity(settings, options);
+  return settings.refused();
+}
+
+struct Library {
+  explicit Library(natsConnection* the) : connection(the) {}
+  Library(const Library&) = delete;
+  Library& operator=(const Library&) = delete;
+  ~Library() { natsConnection_Destroy(connection); }
+  natsConnection* const connection;
+};
+
+// What one connect leaves: a connection, or why there is none.
+struct Attempt {
+  NatsOptions options;
+  std::uintptr_t life = 0;
+  std::shared_ptr<Library> client;
+  HeldSocket socket;
+  PeerAddress peer;
+  std::string failure = "no time was left";
+  std::string_view code;  // that the error begins with
+
+  bool run(const Candidate& to, Nanoseconds share) {
+    const Moment deadline = steady_clock::now() + share;
+    const char* why = connect(to, share);
+    // A password may contain what looks like an escape.
+    if (why != nullptr && code == kCredentialsRefused && to.endpoint.login.find_first_of("%\\") != std::string::npos)
+      why = connect(to, deadline - steady_clock::now(), false);
+    // Of some hundred greetings the library leaves one unsigned (seen with 3.4.1); the next has another nonce.
+    const bool signs = !options.nkey_file.empty() || !options.creds_file.empty();
+    for (int again = 0; why != nullptr && code == kCredentialsRefused && signs && again < kSignAgain; ++again) {
+      const Nanoseconds left = deadline - steady_clock::now();
+      if (left <= Nanoseconds(0)) break;
+      why = connect(to, left);
+    }
+    nats_ReleaseThreadMemory();
+    if (why != nullptr) failure = fmt::format("cannot connect to {}: {}", place_of(to.endpoint), why);
+    return why == nullptr;
+  }
+
+ private:
+  const char* connect(const Candidate& to, Nanoseconds share, bool decode = true) {
+    const Moment deadline = steady_clock::now() + share;
+    natsOptions* raw = nullptr;
+    if (natsOptions_Create(&raw) != NATS_OK) return "no memory";
+    const std::unique_ptr<natsOptions, decltype(&natsOptions_Destroy)> owner(raw, &natsOptions_Destroy);
+    if (const char* why = configure(raw, options, to, share, reinterpret_cast<void*>(life), decode)) return why;
+    natsConnection* connection = nullptr;
+    const natsStatus status = natsConnection_Connect(&connection, raw);
+    code = code_of_failure(status);
+    if (status != NATS_OK && to.endpoint.tls && code.empty()) return tls_failure(status, to, deadline);
+    if (status != NATS_OK) return connect_failure(status);
+    auto made = std::make_shared<Library>(connection);
+    socket = hold_socket_to(to.address);
+    if (!socket) return connect_failure(NATS_CONNECTION_CLOSED);
+    client = std::move(made);
+    peer = to.address;
+    return nullptr;
+  }
+};
+
+// The library says of a file that it cannot use no more than that there is no connection.
+std::optional<std::string> unusable_file(const NatsOptions& options) {
+  const std::pair<const char*, const std::string&> files[] = {{"creds_file", options.creds_file},
+                                                              {"nkey_file", options.nkey_file},
+                                                              {"tls_ca", options.tls_ca},
+                                                              {"tls_cert", options.tls_cert},
+                                                              {"tls_key", options.tls_key}};
+  for (const auto& [key, file] : files) {
+    if (file.empty()) continue;
+    if (::access(file.c_str(), R_OK) != 0)
+      return fmt::format("{} ({}) cannot be read: {}", file, key, std::strerror(errno));
+    std::error_code error;
+    if (!std::filesystem::is_regular_file(file, error)) return fmt::format("{} ({}) is not a file", file, key);
+  }
+  if (!options.creds_file.empty() && !holds_credentials(options.creds_file))
+    return options.creds_file + " holds no user's credentials";
+  if (!options.nkey_file.empty() && !public_key_of_seed_file(options.nkey_file))
+    return options.nkey_file + " holds no seed of a user";
+  return std::nullopt;
+}
+
+Error connect_error(ConnectEnd end, const Attempt& attempt, const NatsEndpoint& first) {
+  const auto cannot = [&](const char* why) {
+    return unavailable(fmt::format("cannot connect to {}: {}", place_of(first), why));
+  };
+  if (end == ConnectEnd::unresolved) return cannot("its name is not known");
+  if (end == ConnectEnd::busy) return cannot("another connection to it is being made");
+  if (end == ConnectEnd::left_behind) return cannot("it hangs, and was left behind");
+  return unavailable(attempt.code.empty() ? attempt.failure : fmt::format("{}: {}", attempt.code, attempt.failure));
+}
+
+}  // namespace
+
+struct NatsConnection::Parts {
+  Parts(std::shared_ptr<NatsLife> its_life, Attempt& made)
+      : life(std::move(its_life)),
+        number(made.life),
+        client(std::move(made.client)),
+        socket(std::move(made.socket)),
+        peer(made.peer),
+        stall_limit(made.options.stall_limit) {
+    socket.bound_sending(kUnacknowledged);
+    natsInbox* name = nullptr;
+    CHECK(natsInbox_Create(&name) == NATS_OK);
+    inbox = name;
+    natsInbox_Destroy(name);
+  }
+
+  const std::shared_ptr<NatsLife> life;
+  const std::uintptr_t number;
+  std::shared_ptr<Library> client;
+  const HeldSocket socket;
+  const PeerAddress peer;
+  const Nanoseconds stall_limit;
+  std::string inbox;
+
+  std::mutex mutex;
+  std::vector<std::shared_ptr<Subscriber>> subscribers;
+  std::uint64_t last_number = 0;  // of inboxes and requests
+  std::string replies;            // the inbox for replies, once there is one
+
+  std::mutex ping_mutex;
+  std::optional<BoundedCall> ping;  // the latest; at most one is outstanding, because each occupies a thread
+
+  void abort() {
+    life->end();
+    socket.shut_down();
+  }
+  CallWatch watch{stall_limit, [this] { return socket.bytes_moved(); }, [this] { abort(); }};
+  Result<void> sent(natsStatus status) {
+    if (status == NATS_OK) return {};
+    Error error = send_error(status);
+    if (error.kind == ErrorKind::unavailable) abort();  // it may have sent a part
+    return error;
+  }
+};
+
+NatsConnection::NatsConnection(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+
+Result<std::unique_ptr<NatsConnection>> NatsConnection::connect(const NatsOptions& options, NatsEvents events,
+                                                                std::stop_token stop) {
+  auto endpoints = parse_nats_url(options.url);
+  if (!endpoints) return Error{ErrorKind::invalid, "the url is not nats://host:port or tls://host:port"};
+  if (const auto why = unusable_file(options)) return unavailable(fmt::format("{}: {}", kFileUnusable, *why));
+  const auto life = std::make_shared<NatsLife>(std::move(events));
+  const auto attempt = std::make_shared<Attempt>();
+  attempt->options = options;
+  attempt->life = add_life(life);
+  for (NatsEndpoint& endpoint : *endpoints) endpoint.through = options.connect_to;
+  const ConnectEnd end =
+      connect_guarded(options.connect_to.empty() ? options.url : options.connect_to, *endpoints, options.connect_limit,
+                      stop, [attempt](const Candidate& to, Nanoseconds share) { return attempt->run(to, share); });
+  if (end == ConnectEnd::returned && attempt->client) {
+    return std::unique_ptr<NatsConnection>(new NatsConnection(std::make_unique<Parts>(life, *attempt)));
+  }
+  remove_life(attempt->life);
+  return connect_error(end, *attempt, endpoints->front());
+}
+
+NatsConnection::~NatsConnection() {
+  Parts& parts = *parts_;
+  parts.life->shut();
+  for (const auto& subscriber : parts.subscribers) subscriber->gate.shut();
+  parts.abort();
+  remove_life(parts.number);
+  auto close = [client = std::move(parts.client), subscribers = std::move(parts.subscribers)]() mutable {
+    natsConnection_Close(client->connection);
+    for (const auto& subscriber : subscribers) natsSubscription_Destroy(subscriber->subscription);
+    client.reset();
+    nats_ReleaseThreadMemory();
+  };
+  if (auto call = BoundedCall::start(std::move(close))) call->wait_until(steady_clock::now() + kCloseLimit);
+}
+
+bool NatsConnection::alive() const {
+  return parts_->life->alive();
+}
+
+void NatsConnection::abort() {
+  parts_->abort();
+}
+
+Result<void> NatsConnection::subscribe(const std::string& subject, Callback callback) {
+  const auto subscriber = std::make_shared<Subscriber>();
+  subscriber->callback = std::move(callback);
+  {
+    const std::lock_guard lock(callable().mutex);
+    callable().subscribers[subscriber.get()] = subscriber;
+  }
+  const CallWatch::Call call(parts_->watch);
+  const natsStatus status = natsConnection_Subscribe(&subscriber->subscription, parts_->client->connection,
+                                                     subject.c_str(), call_subscriber, subscriber.get());
+  if (status != NATS_OK) {
+    forget_subscriber(subscriber.get());
+    return parts_->sent(status);
+  }
+  const std::lock_guard lock(parts_->mutex);
+  parts_->subscribers.push_back(subscriber);
+  constexpr int kNoLimit = -1;
+  const bool set =
+      natsSubscription_SetPendingLimits(subscriber->subscription, kNoLimit, kNoLimit) == NATS_OK &&
+      natsSubscription_SetOnCompleteCB(subscriber->subscription, forget_subscriber, subscriber.get()) == NATS_OK;
+  if (!set) return unavailable("the connection is lost");
+  return {};
+}
+
+std::string NatsConnection::new_inbox() {
+  const std::lock_guard lock(parts_->mutex);
+  return fmt::format("{}.{}", parts_->inbox, ++parts_->last_number);
+}
+
+Result<void> NatsConnection::publish(const std::string& subject, const std::string& reply,
+                                     std::span<const Header> headers, ByteView payload) {
+  if (!alive()) return unavailable("the connection is lost");
+  constexpr std::size_t kMostBytes = 1u << 30;  // the library counts in int
+  if (payload.size() > kMostBytes) return send_error(NATS_MAX_PAYLOAD);
+  natsConnection* connection = parts_->client->connection;
+  const auto size = static_cast<int>(payload.size());
+  const char* reply_to = reply.empty() ? nullptr : reply.c_str();
+  const CallWatch::Call call(parts_->watch);
+  if (headers.empty()) {
+    const natsStatus sent =
+        reply_to == nullptr
+            ? natsConnection_Publish(connection, subject.c_str(), payload.data(), size)
+            : natsConnection_PublishRequest(connection, subject.c_str(), reply_to, payload.data(), size);
+    return parts_->sent(sent);
+  }
+  natsMsg* raw = nullptr;
+  natsStatus status = natsMsg_Create(&raw, subject.c_str(), reply_to, as_text(payload).data(), size);
+  const std::unique_ptr<natsMsg, decltype(&natsMsg_Destroy)> message(raw, &natsMsg_Destroy);
+  // For each header the library allocates five times, and loses the order. It writes a name as it stands: so all of
+  // them go as the name of the last.
+  std::string name;
+  for (const Header& header : headers.first(headers.size() - 1))
+    name.append(header.name).append(": ").append(header.value).append("\r\n");
+  name.append(headers.back().name);
+  if (status == NATS_OK) status = natsMsgHeader_Add(raw, name.c_str(), headers.back().value.c_str());
+  if (status == NATS_OK) status = natsConnection_PublishMsg(connection, raw);
+  return parts_->sent(status);
+}
+
+Result<NatsReply> NatsConnection::request(const std::string& subject, std::string_view payload, Nanoseconds limit,
+                                          std::span<const Header> headers) {
+  const Moment deadline = steady_clock::now() + limit;
+  HOLDFAST_TRY(listen_for_replies());
+  std::uint64_t number = 0;
+  std::string reply_to;
+  {
+    const std::lock_guard lock(parts_->mutex);
+    number = ++parts_->last_number;
+    reply_to = fmt::format("{}.{}", parts_->replies, number);
+  }
+  parts_->life->expect(number);
+  const auto sent = publish(subject, reply_to, headers, as_bytes(payload));
+  auto reply = parts_->life->await(number, sent.ok() ? deadline : Moment{});
+  if (!sent.ok()) return sent.error();
+  if (reply) return *std::move(reply);
+  return unavailable(alive() ? "no answer in time" : "the connection is lost");
+}
+
+Result<void> NatsConnection::listen_for_replies() {
+  std::string inbox;
+  {
+    const std::lock_guard lock(parts_->mutex);
+    if (!parts_->replies.empty()) return {};
+    parts_->replies = inbox = parts_->inbox + ".replies";
+  }
+  return subscribe(inbox + ".*", [life = parts_->life.get(), prefix = inbox.size() + 1](const NatsMessage& message) {
+    const std::string_view digits = message.subject().substr(std::min(prefix, message.subject().size()));
+    const auto number = parse_decimal<std::uint64_t>(digits);
+    if (number) life->answer(*number, {message.status(), std::string(as_text(message.payload()))});
+  });
+}
+
+Result<void> NatsConnection::flush(Nanoseconds limit) {
+  const Moment deadline = steady_clock::now() + limit;
+  auto status = std::make_shared<std::atomic<natsStatus>>(NATS_TIMEOUT);
+  auto call = BoundedCall::start([client = parts_->client, status, limit] {
+    *status = natsConnection_FlushTimeout(client->connection, whole_milliseconds(limit));
+    nats_ReleaseThreadMemory();
+  });
+  // The library says ok as well when it could not even ask: then we have shut the socket down, or it is not connected
+  // any more.
+  const bool said_ok = call && call->wait_until(deadline) && *status == NATS_OK;
+  if (said_ok && alive() && parts_->socket.connected()) return {};
+  abort();
+  return unavailable("what was sent is not known to have arrived");
+}
+
+Result<bool> NatsConnection::ping(Nanoseconds limit, const std::function<bool()>& unneeded) {
+  constexpr auto kPoll = milliseconds(20);
+  constexpr auto kLibraryLimit = std::chrono::hours(24);  // the pong or the end of the connection comes first
+  constexpr std::uint64_t kProgress = 1024;               // bytes; far more than keep-alive pings move
+  auto status = std::make_shared<std::atomic<natsStatus>>(NATS_TIMEOUT);
+  const std::lock_guard lock(parts_->ping_mutex);
+  Moment deadline = steady_clock::now() + limit;
+  std::uint64_t moved = parts_->socket.bytes_moved();
+  for (bool sent = false; alive() && steady_clock::now() < deadline;) {
+    if (!parts_->ping || parts_->ping->wait_until(steady_clock::now() + kPoll)) {
+      if (std::exchange(sent, true)) break;
+      parts_->ping = BoundedCall::start([client = parts_->client, status, wait = whole_milliseconds(kLibraryLimit)] {
+        *status = natsConnection_FlushTimeout(client->connection, wait);
+        nats_ReleaseThreadMemory();
+      });
+    }
+    if (unneeded()) return false;
+    if (parts_->socket.bytes_moved() < moved + kProgress) continue;
+    moved = parts_->socket.bytes_moved();
+    deadline = steady_clock::now() + limit;
+  }
+  if (*status == NATS_OK && alive() && parts_->socket.connected()) return true;
+  const bool lost = !alive();
+  abort();
+  if (lost) return unavailable("the connection is lost");
+  return unavailable(fmt::format("the server stopped responding and did not answer a ping within {} s",
+                                 duration_cast<seconds>(limit).count()));
+}
+
+std::string NatsConnection::server_id() const {
+  std::array<char, 256> id{};
+  const CallWatch::Call call(parts_->watch);
+  const natsStatus status = natsConnection_GetConnectedServerId(parts_->client->connection, id.data(), id.size());
+  return status == NATS_OK ? id.data() : "";
+}
+
+std::optional<ServerGreeting> NatsConnection::greeting(Nanoseconds limit) const {
+  return read_greeting(parts_->peer, steady_clock::now() + limit, [this] { return !alive(); });
+}
+
+std::uint64_t NatsConnection::bytes_arrived() const {
+  return parts_->socket.bytes_acknowledged();
+}
+
+std::size_t NatsConnection::max_payload() const {
+  const CallWatch::Call call(parts_->watch);
+  const std::int64_t most = natsConnection_GetMaxPayload(parts_->client->connection);
+  return most < 0 ? 0 : static_cast<std::size_t>(most);
+}
+
+bool credentials_refused(const Error& error) {
+  return error.text.starts_with(kCredentialsRefused);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,150 @@
+// The JSON of nats_settings.h and nats_settings.h.
+#include <algorithm>
+#include <boost/json.hpp>
+
+#include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/clients/nats/nats_settings.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+using Value = boost::json::value;
+
+// Null if the text is not JSON.
+Value parse(std::string_view text) {
+  boost::system::error_code error;
+  return boost::json::parse({text.data(), text.size()}, error);
+}
+
+const Value& field(const Value& object, const char* name) {
+  static const Value absent;
+  const Value* found = object.is_object() ? object.get_object().if_contains(name) : nullptr;
+  return found == nullptr ? absent : *found;
+}
+
+std::string text(const Value& value) {
+  return value.is_string() ? std::string(value.get_string().data(), value.get_string().size()) : std::string();
+}
+
+bool flag(const Value& value) {
+  return value.is_bool() && value.get_bool();
+}
+
+std::uint64_t count(const Value& value) {
+  return value.is_int64() && value.get_int64() > 0 ? static_cast<std::uint64_t>(value.get_int64()) : 0;
+}
+
+std::optional<Nanoseconds> timestamp(const Value& value) {
+  const auto time = parse_time(text(value));
+  return time && *time > 0 ? std::optional(Nanoseconds(*time)) : std::nullopt;
+}
+
+std::span<const Value> elements(const Value& value) {
+  if (!value.is_array()) return {};
+  return {value.get_array().data(), value.get_array().size()};
+}
+
+StreamSettings read_stream(const Value& info) {
+  const Value& config = field(info, "config");
+  StreamSettings stream;
+  stream.id = {text(field(config, "name")), text(field(info, "domain"))};
+  stream.created = text(field(info, "created"));
+  for (const Value& subject : elements(field(config, "subjects"))) stream.subjects.push_back(text(subject));
+  stream.retention = text(field(config, "retention"));
+  stream.transform_source = text(field(field(config, "subject_transform"), "src"));
+  stream.transform_destination = text(field(field(config, "subject_transform"), "dest"));
+  for (const Value& source : elements(field(config, "sources"))) stream.origins.push_back(text(field(source, "name")));
+  if (const Value& mirror = field(config, "mirror"); mirror.is_object())
+    stream.origins.push_back(text(field(mirror, "name")));
+  stream.server_version = text(field(field(config, "metadata"), "_nats.ver"));
+  stream.in_memory = text(field(config, "storage")) == "memory";
+  stream.async_persist = text(field(config, "persist_mode")) == "async";
+  stream.no_ack = flag(field(config, "no_ack"));
+  stream.discard_new = text(field(config, "discard")) == "new";
+  stream.discard_new_per_subject = flag(field(config, "discard_new_per_subject"));
+  stream.max_messages = count(field(config, "max_msgs"));
+  stream.max_messages_per_subject = count(field(config, "max_msgs_per_subject"));
+  stream.max_bytes = count(field(config, "max_bytes"));
+  stream.max_age = Nanoseconds(count(field(config, "max_age")));
+  stream.consumers = count(field(field(info, "state"), "consumer_count"));
+  return stream;
+}
+
+ConsumerInterest read_consumer(const Value& info) {
+  const Value& config = field(info, "config");
+  ConsumerInterest consumer;
+  for (const Value& filter : elements(field(config, "filter_subjects"))) consumer.filters.push_back(text(filter));
+  if (std::string filter = text(field(config, "filter_subject")); !filter.empty())
+    consumer.filters.push_back(std::move(filter));
+  consumer.expires = text(field(config, "durable_name")).empty() || count(field(config, "inactive_threshold")) > 0;
+  return consumer;
+}
+
+template <typename Item>
+std::optional<ApiPage<Item>> read_page(std::string_view json, const char* name, Item (*read)(const Value&)) {
+  const Value root = parse(json);
+  if (!field(root, "error").is_null() || !field(root, "total").is_number()) return std::nullopt;
+  ApiPage<Item> page;
+  for (const Value& item : elements(field(root, name))) page.items.push_back(read(item));
+  page.total = count(field(root, "total"));
+  page.incomplete = !elements(field(root, "missing")).empty();
+  return page;
+}
+
+}  // namespace
+
+bool StreamSettings::takes(std::string_view subject) const {
+  return std::ranges::any_of(subjects, [&](const std::string& pattern) { return subject_matches(pattern, subject); });
+}
+
+StreamId parse_responder(std::string_view json) {
+  // This runs once per record, so the usual form of a confirmation is read without the JSON parser.
+  constexpr std::string_view kStream = R"({"stream":")", kDomain = R"("domain":")";
+  if (json.starts_with(kStream) && json.find('\\') == std::string_view::npos) {
+    const auto quoted = [&](std::size_t at) { return std::string(json.substr(at, json.find('"', at) - at)); };
+    const std::size_t domain = json.find(kDomain);
+    return {quoted(kStream.size()), domain == std::string_view::npos ? "" : quoted(domain + kDomain.size())};
+  }
+  const Value root = parse(json);
+  return {text(field(root, "stream")), text(field(root, "domain"))};
+}
+
+std::optional<StreamSettings> parse_stream_settings(std::string_view json) {
+  StreamSettings stream = read_stream(parse(json));
+  if (!valid_api_name(stream.id.name)) return std::nullopt;
+  return stream;
+}
+
+std::optional<ApiPage<StreamSettings>> parse_stream_page(std::string_view json) {
+  return read_page(json, "streams", read_stream);
+}
+
+std::optional<ApiPage<DatedConsumer>> parse_dated_consumers(std::string_view json) {
+  return read_page<DatedConsumer>(json, "consumers", [](const Value& info) {
+    return DatedConsumer{read_consumer(info), timestamp(field(info, "created"))};
+  });
+}
+
+StreamHistory parse_stream_history(std::string_view json) {
+  const Value root = parse(json);
+  const Value& state = field(root, "state");
+  StreamHistory history;
+  history.messages = count(field(state, "messages"));
+  history.first_sequence = count(field(state, "first_seq"));
+  history.last_sequence = count(field(state, "last_seq"));
+  history.first_stored = timestamp(field(state, "first_ts")).value_or(Nanoseconds(0));
+  history.now = std::max(timestamp(field(root, "ts")), timestamp(field(state, "last_ts"))).value_or(Nanoseconds(0));
+  history.duplicate_window = Nanoseconds(count(field(field(root, "config"), "duplicate_window")));
+  return history;
+}
+
+std::optional<ServerGreeting> parse_greeting(std::string_view line) {
+  constexpr std::string_view kVerb = "INFO ";
+  if (!line.starts_with(kVerb)) return std::nullopt;
+  const Value root = parse(line.substr(kVerb.size()));
+  if (!root.is_object()) return std::nullopt;
+  return ServerGreeting{flag(field(root, "jetstream")), text(field(root, "domain")), flag(field(root, "tls_verify"))};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,278 @@
+#include "forwarder/delivery/forwarder.h"
+
+#include <algorithm>
+
+#include "forwarder/code.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kLongestSleep = std::chrono::minutes(1);
+constexpr Nanoseconds kSpoolPause = std::chrono::seconds(1);  // the spool is out of descriptors or memory
+// What one step reads at most, so that it ends in its time however much of it is set aside.
+constexpr int kReadsPerStep = 16;
+constexpr int kRecallsPerStep = 64;
+// Settled, and replaced, while the flight goes on: what a crash in a long flight can cost in duplicates. On a slow link
+// so many take an hour, so what comes after that time is settled at once.
+constexpr std::size_t kSettleTogether = 128;
+constexpr Nanoseconds kSettleWithin = std::chrono::seconds(2);
+// A failed login costs a handshake on a metered link, and no record is waiting for it.
+constexpr BackoffOptions kContactBackoff{.cap = std::chrono::minutes(15)};
+
+}  // namespace
+
+const char* forwarder_state_text(ForwarderState state) {
+  switch (state) {
+    case ForwarderState::idle:
+      return "idle";
+    case ForwarderState::flowing:
+      return "flowing";
+    case ForwarderState::retrying:
+      return "retrying";
+    case ForwarderState::holding:
+      return "holding";
+    case ForwarderState::held_by_operator:
+      return "held_by_operator";
+  }
+  return "unknown";
+}
+
+Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, ForwarderOptions options, std::uint64_t seed)
+    : spool_(spool),
+      target_(target),
+      clock_(clock),
+      options_(std::move(options)),
+      window_(options_.window, seed),
+      reached_(!options_.contact_at_start),
+      random_(seed) {
+  target_.let_grow([this] { return window_.grow(clock_.monotonic()); });
+  status_.target = options_.name;
+  status_.reached = reached_;
+  status_.since = clock_.monotonic();
+}
+
+Result<Nanoseconds> Forwarder::step() {
+  obey();
+  settled_ = false;
+  Nanoseconds sleep = kLongestSleep;
+  if (!held_ && until_contact() == Nanoseconds(0)) {
+    // A step of its own: an interrupt that ends the contact must not be followed by a delivery.
+    contact();
+    sleep = Nanoseconds(0);
+  } else if (!held_) {
+    const Nanoseconds now = clock_.monotonic();
+    const Result<void> recalled = recall(now);
+    const Result<bool> more = recalled.ok() ? read(kReadsPerStep) : Result<bool>(recalled.error());
+    if (!more.ok() && more.error().kind == ErrorKind::io) return more.error();
+    const auto read_up_to = window_.cursor().after;
+    probe(now);
+    const Result<void> delivered = deliver();
+    if (!delivered.ok() && delivered.error().kind == ErrorKind::io) return delivered.error();
+    // On, while a long flight made room; or back, to the first record of a lane that is well again.
+    const bool moved = window_.cursor().after != read_up_to;
+    const bool read_on = more.ok() && (*more || moved) && window_.room().records > 0;
+    sleep = read_on ? Nanoseconds(0) : window_.next() - std::min(clock_.monotonic(), window_.next());
+    sleep = std::min(sleep, until_contact());
+    if (!more.ok()) sleep = std::max(sleep, pause(more.error()));
+    if (!delivered.ok()) sleep = std::max(sleep, pause(delivered.error()));
+  }
+  publish();
+  const std::lock_guard lock(mutex_);
+  status_.step_entered.reset();
+  return std::min(sleep, kLongestSleep);
+}
+
+void Forwarder::obey() {
+  bool kick = false;
+  {
+    const std::lock_guard lock(mutex_);
+    status_.step_entered = clock_.monotonic();
+    held_ = hold_ordered_;
+    kick = std::exchange(kick_ordered_, false);
+  }
+  if (!kick) return;
+  window_.kick();
+  contact_.until = Nanoseconds(0);
+}
+
+// True: there may be more than there was room or time for.
+Result<bool> Forwarder::read(int turns) {
+  for (int turn = 0; turn < turns; ++turn) {
+    const Window::Room room = window_.room();
+    if (room.records == 0) return true;
+    const auto before = window_.cursor().after;
+    auto due = spool_.due(options_.number, options_.window.drain, window_.cursor(), room.records, room.bytes);
+    if (!due.ok()) return due.error();
+    if (options_.on_read) std::ranges::for_each(*due, options_.on_read);
+    for (DueRecord& record : *due) window_.offer(std::move(record));
+    // Records that cannot be opened are passed over: only a cursor that stands still says that there is nothing.
+    if (due->empty() && window_.cursor().after == before) return false;
+  }
+  return true;
+}
+
+Result<void> Forwarder::recall(Nanoseconds now) {
+  for (int turn = 0; turn < kRecallsPerStep; ++turn) {
+    const std::optional<Recall> recall = window_.recall(now);
+    if (!recall) return {};
+    DueCursor cursor = window_.recall_cursor(*recall);
+    auto due = spool_.due(options_.number, options_.window.drain, cursor, 1, options_.window.bytes);
+    if (!due.ok()) return due.error();
+    if (options_.on_read) std::ranges::for_each(*due, options_.on_read);
+    window_.recalled(*recall, due->empty() ? std::nullopt : std::optional(std::move(due->front())));
+  }
+  return {};
+}
+
+// While records are pending, their delivery attempts take the place of further contacts.
+Nanoseconds Forwarder::until_contact() const {
+  if (reached_ || window_.next() != Nanoseconds::max()) return Nanoseconds::max();
+  return std::max(contact_.until - clock_.monotonic(), Nanoseconds(0));
+}
+
+void Forwarder::contact() {
+  const Result<void> result = target_.contact();
+  reached_ = result.ok();
+  if (reached_) return;
+  note_error(result.error());
+  contact_.code = code_of(result.error());
+  contact_.until = clock_.monotonic() + kContactBackoff.first + contact_.backoff.next(kContactBackoff, random_());
+}
+
+void Forwarder::probe(Nanoseconds now) {
+  if (!window_.wants_probe(now)) return;
+  publish();
+  const Result<void> result = target_.probe();
+  if (!result.ok()) note_error(result.error());
+  window_.probed(result, clock_.monotonic());
+}
+
+Result<void> Forwarder::deliver() {
+  const std::span<const Delivery> flight = window_.take(clock_.monotonic());
+  if (flight.empty()) return {};
+  publish();
+  Result<void> spool_goes_on;
+  Nanoseconds went_on = clock_.monotonic();
+  const Report report = [&](std::size_t place, Outcome outcome) {
+    note_outcome(outcome);
+    window_.report(place, std::move(outcome));
+    if (window_.unsettled() == 0 || !spool_goes_on.ok()) return;
+    const Nanoseconds now = clock_.monotonic();
+    if (window_.unsettled() < kSettleTogether && now - went_on < kSettleWithin) return;
+    went_on = now;
+    spool_goes_on = go_on();
+  };
+  const Result<void> result = target_.deliver(flight, report);
+  if (!result.ok()) note_error(result.error());
+  window_.land(result, clock_.monotonic());
+  const Result<void> rest = settle();
+  return spool_goes_on.ok() ? rest : spool_goes_on;
+}
+
+// In the middle of a flight. What was reported is settled before anything is read, or it would be read again.
+Result<void> Forwarder::go_on() {
+  HOLDFAST_TRY(settle());
+  const Result<bool> more = read(1);
+  if (!more.ok() && more.error().kind == ErrorKind::io) return more.error();
+  return {};
+}
+
+// A spool that had no room to write it down has it in memory; should it not, the records are read, and delivered,
+// again: after a pause.
+Result<void> Forwarder::settle() {
+  const std::vector<Settlement> settlements = window_.settlements();
+  if (settlements.empty()) return {};
+  const Result<void> settled = spool_.settle(options_.number, settlements);
+  if (!settled.ok()) {
+    for (const Settlement& settlement : settlements) window_.read_again(settlement.sequence);
+    return settled;
+  }
+  settled_ = true;
+  publish();
+  return {};
+}
+
+Nanoseconds Forwarder::pause(const Error& error) {
+  note_error(error);
+  return kSpoolPause;
+}
+
+void Forwarder::note_error(const Error& error) {
+  const std::lock_guard lock(mutex_);
+  status_.last_error = error.text;
+  status_.last_error_at = clock_.monotonic();
+}
+
+void Forwarder::note_outcome(const Outcome& outcome) {
+  // These outcomes can arise without any response.
+  const bool local = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::rejected ||
+                     outcome.state == std::string_view("no_answer");
+  if (!local) reached_ = true;
+  if (*outcome.state == '\0') return;
+  details_[outcome.state] = outcome.detail;
+  if (!outcome.detail.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + outcome.detail)});
+}
+
+ForwarderState Forwarder::state_of(const WindowStatus& window) const {
+  if (held_) return ForwarderState::held_by_operator;
+  if (window.standing == StandingKind::cut_off) return ForwarderState::holding;
+  const bool in_doubt = window.standing == StandingKind::doubted;
+  if (!in_doubt && (settled_ || window.records > window.refused)) return ForwarderState::flowing;
+  if (window.refused > 0) return ForwarderState::retrying;
+  return in_doubt || window.lanes_held + window.apart > 0 ? ForwarderState::holding : ForwarderState::idle;
+}
+
+void Forwarder::publish() {
+  const WindowStatus window = window_.status();
+  const ForwarderState state = state_of(window);
+  const Nanoseconds now = clock_.monotonic();
+  const Nanoseconds next = window_.next();
+  const std::lock_guard lock(mutex_);
+  // A trouble lasts through the tries in it, until something is settled.
+  const bool troubled = state == ForwarderState::retrying || state == ForwarderState::holding;
+  if (settled_ || state == ForwarderState::idle) trouble_began_.reset();
+  if (troubled && !trouble_began_) trouble_began_ = now;
+  if (state != status_.state) status_.since = troubled ? *trouble_began_ : now;
+  status_.state = state;
+  status_.window = window;
+  const auto detail = details_.find(window.code);
+  status_.detail = detail == details_.end() ? "" : detail->second;
+  status_.reached = reached_;
+  status_.contact_code = contact_.code;
+  status_.next_attempt = held_ || next == Nanoseconds::max() ? std::nullopt : std::optional(std::max(next, now));
+  if (settled_) status_.last_settled = now;
+}
+
+ForwarderStatus Forwarder::status() const {
+  const std::lock_guard lock(mutex_);
+  ForwarderStatus status = status_;
+  status.retention = target_.retention().findings();
+  return status;
+}
+
+void Forwarder::hold() {
+  {
+    const std::lock_guard lock(mutex_);
+    hold_ordered_ = true;
+  }
+  if (wake_) wake_();
+}
+
+void Forwarder::resume() {
+  {
+    const std::lock_guard lock(mutex_);
+    hold_ordered_ = false;
+    kick_ordered_ = true;
+  }
+  if (wake_) wake_();
+}
+
+void Forwarder::kick() {
+  {
+    const std::lock_guard lock(mutex_);
+    kick_ordered_ = true;
+  }
+  if (wake_) wake_();
+}
+
+}  // namespace holdfast

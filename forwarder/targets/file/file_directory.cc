@@ -1,0 +1,36 @@
+#include "forwarder/targets/file/file_directory.h"
+
+#include <fmt/format.h>
+
+#include "forwarder/targets/file/disk_failure.h"
+
+namespace holdfast {
+namespace {
+
+std::vector<RetentionFinding> findings_of(const Result<SpaceInfo>& space) {
+  if (!space.ok()) return {{Risk::unverified, "file_system", "the type of the directory's file system cannot be read"}};
+  if (space->safe) return {};
+  if (space->type == "tmpfs")
+    return {{Risk::weak, "file_system",
+             fmt::format("the directory is on {}, so a reboot loses delivered files; use a directory on a disk",
+                         space->type)}};
+  return {{Risk::unverified, "file_system",
+           fmt::format("the directory is on {}, where a sync may not protect files against power loss", space->type)}};
+}
+
+}  // namespace
+
+Result<void> contact_directory(const OpenDirectory& open) {
+  const auto directory = open();
+  if (directory.ok()) return {};
+  Error error = disk_failed("open", directory.error());
+  if (const auto outcome = outcome_of_disk(directory.error()))
+    error.text = fmt::format("{}: {}", outcome->state, error.text);
+  return error;
+}
+
+void check_file_system(FileSystem& directory, RetentionCheck& retention) {
+  (void)retention.verify("", system_clock(), [&] { return findings_of(directory.space()); });
+}
+
+}  // namespace holdfast

@@ -1,0 +1,31 @@
+// What a target of type "http" is told: values, for the configuration and the target (http_target.h).
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "forwarder/clients/http/http_client.h"
+#include "forwarder/targets/http/http_request.h"
+#include "forwarder/targets/http/http_verdict.h"
+
+namespace holdfast {
+
+struct HttpTargetOptions {
+  std::string site;
+  std::string url;
+  std::string method = "POST";
+  std::string key_header = "Idempotency-Key";
+  HttpBody body = HttpBody::raw;
+  std::string content_type = "application/octet-stream";  // of raw bodies
+  std::vector<Header> headers;                            // with every request
+  std::vector<Header> header_files;                       // likewise; each value is the path of a secret file
+  HttpExpect expect;
+  HttpRules rules;
+  std::size_t batch = 1;         // records in a request; above 1 they are lines of the envelope
+  std::string bearer_file;       // a token
+  std::string basic_file;        // "user:password"
+  std::string proxy_login_file;  // likewise
+  HttpClientOptions client;
+};
+
+}  // namespace holdfast

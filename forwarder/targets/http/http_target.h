@@ -1,0 +1,38 @@
+// An HTTP endpoint as a target: each record is a request to one URL, under its key (http_request.h has the contract,
+// http_verdict.h what an answer means).
+//
+// `delivered` means that the endpoint has answered for that very record with a status that counts as success, and with
+// all of what was expected; in batches, that its verdict names the record. Requests go side by side, in no order. A
+// batch that is refused as a whole for its content is cut in halves, so that one bad record is found and the others go.
+//
+// What says something about the target and not about a record ends the delivery: what was not sent yet waits with it.
+// Credentials, certificates and keys are read again when their files were renewed.
+//
+// Errors are `unavailable`. Threads: as Target.
+#pragma once
+
+#include "forwarder/clients/http/http_client.h"
+#include "forwarder/target.h"
+#include "forwarder/targets/http/http_credentials.h"
+#include "forwarder/targets/http/http_options.h"
+
+namespace holdfast {
+
+class HttpTarget : public Target {
+ public:
+  explicit HttpTarget(HttpTargetOptions options);
+
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
+  // Ends the delivery in progress, or the next one if there is none.
+  void interrupt() override { client_.interrupt(); }
+
+ private:
+  class Round;  // one deliver
+
+  const HttpTargetOptions options_;
+  HttpCredentials credentials_;
+  HttpClient client_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,65 @@
+// What an HTTP answer means for a record: the table of docs/targets/http.md. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "forwarder/clients/http/http_client.h"
+#include "forwarder/outcome.h"
+
+namespace holdfast {
+
+// What an answer must be for its status to count as success: a captive portal and a wrong server say 200, too.
+struct HttpExpect {
+  std::vector<int> statuses = {200, 201, 202, 204};
+  std::string header;        // its name; none: not looked at
+  std::string header_value;  // a pattern (wildcard.h); none: it need only be there
+  std::string body;          // a pattern of the whole body; none: not looked at
+};
+
+// Responses that the configuration declares final for a record: duplicate_on and reject_on.
+struct HttpRules {
+  std::vector<HttpExpect> duplicate;
+  std::vector<HttpExpect> reject;
+};
+
+// Nothing if no rule matches or the response is incomplete. A rule with a header or body takes precedence over one with
+// statuses alone. Among equals a rejection wins, because it keeps the record.
+std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const HttpRules& rules);
+
+// Adds the HTTP status, and the server's error code if there is one, to a retry or a hold.
+Outcome with_http_status(Outcome outcome, int status, std::string_view error_code = {});
+
+// Turns a retry or a hold into a hold of the whole target if the response has a Retry-After that is not about this
+// record alone.
+Outcome apply_retry_after(Outcome outcome, const HttpResponse& response);
+
+// Whether it is a success by its status, and is what was expected.
+bool is_expected(const HttpResponse& response, const HttpExpect& expect);
+
+// Of an exchange that brought a status. What is not known is a hold, with its code.
+Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect);
+
+// Of one that brought none, where that says something: the request surely did not arrive, and what is wrong is not the
+// record. Nothing: nothing is known.
+std::optional<Outcome> outcome_of_fault(const HttpResponse& response);
+
+// The server wants less of everything, not only of this record: nothing else is to go before then.
+bool asks_for_less(const HttpResponse& response);
+
+// One record of a batch, as the answer has it.
+struct HttpVerdict {
+  std::string key;
+  Outcome outcome;
+};
+struct HttpVerdicts {
+  bool present = false;  // the answer has verdicts, or should have had: it is JSON that cannot be read
+  std::vector<HttpVerdict> verdicts;
+};
+// {"verdicts":[{"key":..,"verdict":..,"retry_after":<seconds>},..]}; verdicts: accepted, duplicate, conflict, rejected,
+// too_large, retry. Another word is a hold, `unknown_verdict`.
+HttpVerdicts parse_http_verdicts(const HttpResponse& response);
+
+}  // namespace holdfast

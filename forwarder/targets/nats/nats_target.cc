@@ -1,0 +1,567 @@
+#include "forwarder/targets/nats/nats_target.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <condition_variable>
+#include <map>
+#include <vector>
+
+#include "crypto/text.h"
+#include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/net/bounded_call.h"
+#include "forwarder/targets/nats/nats_upstream.h"
+#include "forwarder/targets/nats/nats_wire.h"
+
+namespace holdfast {
+namespace {
+
+using std::chrono::steady_clock;
+
+constexpr auto kLook = std::chrono::milliseconds(250);  // how often a wait looks for bytes that moved
+constexpr std::size_t kPublishesBetweenLooks = 64;      // at what has been answered
+constexpr auto kProbeLimit = std::chrono::seconds(5);
+// A proxy can acknowledge bytes long before it has passed them on. This many earn one more progress limit: by default,
+// 1 KiB a second.
+constexpr std::size_t kBytesPerLimit = 8u << 10;
+constexpr std::size_t kTlsRecord = 16u << 10;  // the server may need this much before it can read any of it
+constexpr int kStallLimits = 4;                // a full buffer on the path makes room in large steps
+constexpr std::size_t kMaxSamples = 64;        // batches during which a second response is still recognised
+constexpr int kElectionLimits =
+    3;  // progress limits within which a cluster elects a leader or reports that it has none
+constexpr auto kOverlapWait = std::chrono::milliseconds(500);  // for a source stream's response over a leaf connection
+
+bool confirms(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
+}
+
+// Of a confirmation, or 0. This runs once per record, so it avoids parsing the JSON again.
+std::uint64_t sequence_in(std::string_view json) {
+  json.remove_prefix(std::min(json.find_first_of("0123456789", json.find(R"("seq":)")), json.size()));
+  return parse_decimal<std::uint64_t>(json.substr(0, json.find_first_of(", }"))).value_or(0);
+}
+
+Error interrupted() {
+  return {ErrorKind::unavailable, "interrupted"};
+}
+
+}  // namespace
+
+// What the library's threads bring, and the connection that they bring it from. A number is given to one request, ever.
+struct NatsTarget::Link {
+  struct Answer {
+    std::uint64_t number = 0;
+    std::optional<Outcome> outcome;                  // to a publish; nothing: not JetStream's
+    std::optional<ApiReply<StoredContent>> content;  // to a look at what is there
+    StreamId responder = {};
+    std::uint64_t sequence = 0;  // of a confirmation
+  };
+
+  std::string inbox;  // of publishes
+  std::string looks;  // at a key's last message
+  std::uint64_t next_number = 1;
+  NatsApi api;
+  const Round* round = nullptr;
+  std::map<std::uint64_t, StreamId> samples;  // who responded to one publish of each recent batch
+
+  std::mutex mutex;
+  std::condition_variable changed;
+  std::vector<Answer> answers;
+  std::vector<std::string> refused;  // subjects that the user may not publish to
+  bool lost = false;
+  bool woken = false;
+
+  std::unique_ptr<NatsConnection> connection;  // last: goes first, and no callback runs after
+
+  static std::optional<std::uint64_t> number_in(const NatsMessage& message, const std::string& before) {
+    const std::string_view subject = message.subject();
+    return parse_decimal<std::uint64_t>(subject.substr(std::min(before.size() + 1, subject.size())));
+  }
+  void answered(const NatsMessage& message) {
+    const auto number = number_in(message, inbox);
+    const std::string_view json = as_text(message.payload());
+    if (!number) return;
+    add({*number, outcome_of_answer(message.status(), json), std::nullopt, parse_responder(json), sequence_in(json)});
+  }
+  void looked(const NatsMessage& message) {
+    const auto number = number_in(message, looks);
+    if (!number) return;
+    // Nobody there to ask says as much as an answer that is none.
+    add({*number, std::nullopt,
+         message.status() == 0 ? parse_stored_content(as_text(message.payload()))
+                               : ApiReply<StoredContent>(ApiError{})});
+  }
+  void wake() {
+    const std::lock_guard lock(mutex);
+    woken = true;
+    changed.notify_all();
+  }
+
+ private:
+  void add(Answer answer) {
+    const std::lock_guard lock(mutex);
+    answers.push_back(std::move(answer));
+    if (answers.size() == 1) changed.notify_all();
+  }
+};
+
+// What became of each record of the window so far.
+struct NatsTarget::Round {
+  // A record is put; where a bucket has its key already, that is looked at, and it may be put once more. Each step of
+  // each place has a number of its own.
+  enum Step : std::uint64_t { first_put, look, second_put, steps };
+  struct Next {
+    std::size_t place = 0;
+    Step step = look;
+    std::optional<std::uint64_t> revision = {};  // to be put on
+  };
+  struct Slot {
+    bool reported = false;
+    std::string subject;  // as published
+    std::size_t bytes = 0;
+    NatsCatalog::Stream* stream = nullptr;
+  };
+
+  Round(std::span<const Delivery> records, const Report& to, Link& on, NatsTarget& owner)
+      : report(to),
+        link(on),
+        target(owner),
+        upstream(*owner.upstream_),
+        options(owner.options_),
+        first(on.next_number) {
+    grow(records);
+    link.round = this;
+  }
+  ~Round() { link.round = nullptr; }
+  Round(const Round&) = delete;
+  Round& operator=(const Round&) = delete;
+
+  std::span<const Delivery> window;
+  const Report& report;
+  Link& link;
+  NatsTarget& target;
+  NatsUpstream& upstream;
+  const NatsTargetOptions& options;
+  const std::uint64_t first;  // the number of the first record's publish
+  std::vector<Slot> slots;
+  std::map<std::size_t, Outcome> fallbacks;  // by place: the outcome if no better response arrives
+  std::map<std::size_t, std::string> looks;  // by place: the API subject on which the stored message is requested
+  std::map<std::uint64_t, StreamId> bystanders;  // by number: a responder that did not settle the record
+  std::optional<std::size_t> confirmed;          // the place of the first record that the intended stream confirmed
+  bool sampled = false;
+  std::vector<Next> next;       // what the answers ask for
+  std::size_t published = 0;
+  std::size_t open = 0;
+  Moment moved_at = steady_clock::now();
+  std::uint64_t arrived = 0;
+
+  std::uint64_t number(std::size_t place, Step step) const { return first + place * steps + step; }
+
+  void grow(std::span<const Delivery> records) {
+    const std::size_t more = records.size() - window.size();
+    window = records;
+    open += more;
+    link.next_number += more * steps;
+    slots.resize(records.size());
+  }
+
+  void settle(std::size_t place, Outcome outcome) {
+    if (std::exchange(slots[place].reported, true)) return;
+    --open;
+    if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
+    report(place, std::move(outcome));
+  }
+  // Answers to earlier rounds are dropped: those records are on their way again, or settled.
+  Result<void> hear(std::vector<Link::Answer> answers, const std::vector<std::string>& refused) {
+    for (Link::Answer& answer : answers) {
+      const auto sample = link.samples.find(answer.number);
+      if (sample != link.samples.end() && answer.outcome && confirms(*answer.outcome))
+        upstream.confirmed_twice(sample->second, answer.responder);
+      if (sample != link.samples.end()) upstream.also_responded(answer.responder);
+      if (answer.number < first || answer.number - first >= window.size() * steps) continue;
+      const auto place = static_cast<std::size_t>((answer.number - first) / steps);
+      HOLDFAST_TRY(hear_one(place, static_cast<Step>((answer.number - first) % steps), answer));
+      if (!slots[place].reported) bystanders.try_emplace(answer.number, answer.responder);
+    }
+    for (const std::string& subject : refused) hear_refusal(subject);
+    if (!answers.empty() || !refused.empty()) moved_at = steady_clock::now();
+    return {};
+  }
+
+  // In progress limits: how long the bytes that precede the next response may need on a slow link.
+  std::size_t allowance() const {
+    std::size_t largest = 0, total = 0;
+    for (const Slot& slot : slots) {
+      if (slot.reported) continue;
+      largest = std::max(largest, slot.bytes);
+      total += slot.bytes;
+    }
+    return std::min(std::min(total, largest + kTlsRecord) / kBytesPerLimit, target.max_allowance_);
+  }
+  Nanoseconds allowed_time() const { return options.progress_limit * static_cast<std::int64_t>(allowance()); }
+
+  // A source stream's response usually follows the upstream's, and would go unread until the next batch.
+  Result<void> await_overlap() {
+    if (!confirmed || !upstream.suspects_overlap(slots[*confirmed].subject)) return {};
+    const Moment deadline = steady_clock::now() + kOverlapWait;
+    while (!upstream.overlaps()) {
+      std::unique_lock lock(link.mutex);
+      link.changed.wait_until(lock, deadline, [&] { return !link.answers.empty() || link.lost || link.woken; });
+      if (link.answers.empty()) break;
+      auto answers = std::exchange(link.answers, {});
+      lock.unlock();
+      HOLDFAST_TRY(hear(std::move(answers), {}));
+    }
+    return {};
+  }
+
+  void look_at_bytes() {
+    const std::uint64_t now_arrived = link.connection->bytes_arrived();
+    if (now_arrived != arrived) moved_at = steady_clock::now();
+    arrived = now_arrived;
+  }
+
+ private:
+  Result<void> hear_one(std::size_t place, Step step, Link::Answer& answer) {
+    if (slots[place].reported) return {};  // its payload is gone
+    if (answer.content) {
+      hear_content(place, *answer.content);
+    } else if (!answer.outcome) {
+      fallbacks.try_emplace(place, hold_lane("not_a_stream"));
+    } else if (confirms(*answer.outcome)) {
+      return hear_confirmation(place, answer);
+    } else {
+      hear_error(place, step, answer);
+    }
+    return {};
+  }
+  Result<void> hear_confirmation(std::size_t place, Link::Answer& answer) {
+    const Slot& slot = slots[place];
+    auto verdict = upstream.confirmed_by(answer.responder, slot.stream, slot.subject);
+    if (!verdict.ok()) return verdict.error();
+    if (verdict->hold) {
+      fallbacks.try_emplace(place, *std::move(verdict->hold));
+      return {};
+    }
+    take_sample(answer);
+    if (!confirmed) confirmed = place;
+    if (const auto other = bystanders.find(answer.number); other != bystanders.end())
+      upstream.also_responded(other->second);
+    NatsCatalog::Stream& stream = *verdict->stream;
+    if (!options.to.bucket) {  // a bucket needs no consumer to keep a value
+      auto wait = upstream.catalog().recheck(stream, kElectionLimits * options.progress_limit);
+      if (!wait.ok()) return wait.error();
+      if (*wait) {
+        settle(place, **std::move(wait));
+        return {};
+      }
+    }
+    stream.last_sequence = std::max(stream.last_sequence, answer.sequence);
+    if (auto hold = upstream.catalog().check(stream, slot.subject, slot.bytes)) {
+      settle(place, *std::move(hold));
+    } else if (answer.outcome->kind == OutcomeKind::duplicate &&
+               upstream.catalog().may_have_discarded(stream, slot.subject, answer.sequence)) {
+      settle(place, with_detail(hold_lane("in_progress"),
+                                "the stream remembers the id of a record that it may have discarded; the record is "
+                                "stored once the stream's duplicate_window has passed"));
+    } else {
+      settle(place, *std::move(answer.outcome));
+    }
+    return {};
+  }
+  void hear_error(std::size_t place, Step step, Link::Answer& answer) {
+    const Slot& slot = slots[place];
+    const auto doubt = upstream.doubt_error(answer.responder, *answer.outcome, slot.stream, slot.subject);
+    const Outcome& error = doubt ? *doubt : *answer.outcome;
+    const std::string& domain = slot.stream == nullptr ? options.to.domain : slot.stream->address.domain;
+    if (step == first_put && options.to.bucket && says_taken(error)) {
+      look_up(place, get_message_subject(bucket_stream(options.to.bucket->name)));
+    } else if (!options.to.bucket && says_subject_full(error) && valid_api_name(answer.responder.name) &&
+               (slot.stream != nullptr || !doubt)) {
+      fallbacks.insert_or_assign(place, error);
+      look_up(place, in_domain(get_message_subject(answer.responder.name), domain));
+    } else if (doubt) {
+      fallbacks.try_emplace(place, error);
+    } else {
+      take_sample(answer);
+      settle(place, error);
+    }
+  }
+  void look_up(std::size_t place, std::string subject) {
+    if (looks.try_emplace(place, std::move(subject)).second) next.push_back({place, look});
+  }
+  void take_sample(const Link::Answer& answer) {
+    if (std::exchange(sampled, true)) return;
+    link.samples.emplace(answer.number, answer.responder);
+    if (link.samples.size() > kMaxSamples) link.samples.erase(link.samples.begin());
+  }
+  void hear_content(std::size_t place, const ApiReply<StoredContent>& reply) {
+    if (!looks.contains(place)) return;
+    if (!options.to.bucket) {
+      const auto* stored = std::get_if<StoredContent>(&reply);
+      const bool same = stored != nullptr && is_same_message(*stored, window[place]);
+      return settle(place, same ? accepted(OutcomeKind::duplicate) : fallbacks.at(place));
+    }
+    if (const auto* error = std::get_if<ApiError>(&reply)) {
+      // Gone again meanwhile, or not to be read for now: the next try shows.
+      if (error->is(ApiCode::no_message)) return settle(place, retry("key_taken"));
+      return settle(place, with_detail(hold_lane("unknown_error"), "reading the key failed: " + error_name(*error)));
+    }
+    ExistingVerdict verdict =
+        judge_existing(std::get<StoredContent>(reply), window[place], options.to.bucket->existing);
+    if (verdict.outcome) return settle(place, *std::move(verdict.outcome));
+    next.push_back({place, second_put, verdict.revision});
+  }
+  // A refusal names a subject, and no record.
+  void hear_refusal(const std::string& subject) {
+    for (const auto& [place, asked] : looks) {
+      if (asked == subject) settle(place, options.to.bucket ? hold_target("look_not_permitted") : fallbacks.at(place));
+    }
+    for (std::size_t place = 0; place < window.size(); ++place) {
+      if (slots[place].subject == subject) settle(place, hold_lane("not_permitted"));
+    }
+  }
+};
+
+// Sending may wait for a peer that does not read, and a request for one that does not respond.
+class NatsTarget::Publishing {
+ public:
+  explicit Publishing(NatsTarget& target) : target_(target) { set(true); }
+  ~Publishing() { set(false); }
+  Publishing(const Publishing&) = delete;
+  Publishing& operator=(const Publishing&) = delete;
+
+ private:
+  void set(bool publishing) {
+    const std::lock_guard lock(target_.mutex_);
+    target_.publishing_ = publishing;
+  }
+  NatsTarget& target_;
+};
+
+NatsTarget::NatsTarget(NatsTargetOptions options)
+    : options_(std::move(options)), upstream_(std::make_unique<NatsUpstream>(options_, retention())) {}
+
+NatsTarget::~NatsTarget() = default;
+
+Result<void> NatsTarget::connect() {
+  if (link_ && link_->connection->alive()) return {};
+  const auto link = std::make_shared<Link>();
+  std::stop_source stop;
+  std::shared_ptr<Link> old;  // goes after the lock: closing takes its time
+  {
+    const std::lock_guard lock(mutex_);
+    old = std::move(link_);
+    stop_ = stop;
+    if (interrupted_) stop.request_stop();
+  }
+  old.reset();
+  NatsEvents events;
+  events.lost = [at = link.get()] {
+    const std::lock_guard lock(at->mutex);
+    at->lost = true;
+    at->changed.notify_all();
+  };
+  events.publish_refused = [at = link.get()](std::string subject) {
+    at->api.refused(subject);
+    const std::lock_guard lock(at->mutex);
+    at->refused.push_back(std::move(subject));
+    at->changed.notify_all();
+  };
+  NatsOptions nats = options_.nats;
+  nats.pings_time_out = false;
+  nats.stall_limit = std::max(nats.stall_limit, kStallLimits * options_.progress_limit);
+  auto connection = NatsConnection::connect(nats, std::move(events), stop.get_token());
+  if (!connection.ok()) return connection.error();
+  link->connection = *std::move(connection);
+  link->inbox = link->connection->new_inbox();
+  HOLDFAST_TRY(link->connection->subscribe(link->inbox + ".*",
+                                           [at = link.get()](const NatsMessage& message) { at->answered(message); }));
+  link->looks = link->connection->new_inbox();
+  HOLDFAST_TRY(link->connection->subscribe(link->looks + ".*",
+                                           [at = link.get()](const NatsMessage& message) { at->looked(message); }));
+  HOLDFAST_TRY(link->api.attach(
+      *link->connection, [this, at = link.get()] { return options_.progress_limit + at->round->allowed_time(); }));
+  upstream_->connected(link->api);
+  const std::lock_guard lock(mutex_);
+  link_ = link;
+  return {};
+}
+
+bool NatsTarget::take_interruption() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(interrupted_, false);
+}
+
+Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  if (window.empty()) return {};
+  const auto connected = connect();
+  const Publishing publishing(*this);
+  if (take_interruption()) return interrupted();
+  if (!connected.ok()) return connected.error();
+  const std::shared_ptr<Link> link = link_;
+  Round round(window, report, *link, *this);
+  Result<void> result = upstream_->begin_batch();
+  if (result.ok()) result = drain(round);
+  if (result.ok()) result = publish(round);
+  if (result.ok()) result = collect(round);
+  if (result.ok()) result = round.await_overlap();
+  if (!result.ok() && take_interruption()) return interrupted();
+  return result;
+}
+
+// What has not been yet.
+Result<void> NatsTarget::publish(Round& round) {
+  if (round.published == round.window.size()) return {};
+  while (round.published < round.window.size()) {
+    const std::size_t place = round.published++;
+    auto wire = wire_for(round.window[place], options_.to, options_.site);
+    if (wire && subject_fits_wire(wire->subject)) {
+      HOLDFAST_TRY(put(round, place, *std::move(wire), false));
+    } else {
+      round.settle(place, rejected(Reason::unencodable));
+    }
+    if (place % kPublishesBetweenLooks == kPublishesBetweenLooks - 1) HOLDFAST_TRY(drain(round));
+  }
+  round.moved_at = steady_clock::now();
+  return {};
+}
+
+Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool again) {
+  const Delivery& delivery = round.window[place];
+  const Bytes& payload = delivery.record->envelope.payload;
+  auto route = upstream_->route(wire.subject, delivery.record->envelope.origin.stream);
+  if (!route.ok()) return route.error();
+  if (!route->expect_stream) wire.stream.clear();
+  const std::vector<Header> headers = wire_headers(delivery, options_.site, wire);
+  Round::Slot& slot = round.slots[place];
+  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream};
+
+  auto refusal = refuse_unsent(wire, headers, payload, round.link.connection->max_payload());
+  if (!refusal) refusal = std::move(route->hold);
+  if (!refusal && slot.bytes > kMaxStoredSize && (slot.stream == nullptr || !slot.stream->known->settings.in_memory))
+    refusal = rejected(Reason::oversize, fmt::format("{} bytes exceed a JetStream file store's 32 MiB", slot.bytes));
+  if (!refusal && slot.stream != nullptr) refusal = upstream_->catalog().check(*slot.stream, slot.subject, slot.bytes);
+  if (refusal) {
+    round.settle(place, *std::move(refusal));
+    return {};
+  }
+  const auto step = again ? Round::second_put : Round::first_put;
+  const std::string reply_to = fmt::format("{}.{}", round.link.inbox, round.number(place, step));
+  const auto sent = round.link.connection->publish(wire.subject, reply_to, headers, payload);
+  if (sent.ok() || sent.error().kind != ErrorKind::invalid) return sent;
+  round.settle(place, rejected(Reason::unencodable));
+  return {};
+}
+
+// Sends the lookups and second publishes that responses have called for.
+Result<void> NatsTarget::go_on(Round& round) {
+  if (round.next.empty()) return {};
+  for (const Round::Next& next : std::exchange(round.next, {})) {
+    if (round.slots[next.place].reported) continue;
+    auto wire = wire_for(round.window[next.place], options_.to, options_.site);
+    CHECK(wire);
+    if (next.step == Round::second_put) {
+      if (next.revision) wire->expected_last = next.revision;
+      HOLDFAST_TRY(put(round, next.place, *std::move(wire), true));
+      continue;
+    }
+    const std::string reply_to = fmt::format("{}.{}", round.link.looks, round.number(next.place, Round::look));
+    HOLDFAST_TRY(round.link.connection->publish(round.looks.at(next.place), reply_to, {},
+                                                as_bytes(last_message_request(wire->subject))));
+  }
+  return {};
+}
+
+// Takes what has been answered without waiting.
+Result<void> NatsTarget::drain(Round& round) {
+  std::vector<Link::Answer> answers;
+  std::vector<std::string> refused;
+  {
+    const std::lock_guard lock(round.link.mutex);
+    answers.swap(round.link.answers);
+    refused.swap(round.link.refused);
+  }
+  HOLDFAST_TRY(round.hear(std::move(answers), refused));
+  if (take_interruption()) return interrupted();
+  return {};
+}
+
+Result<void> NatsTarget::collect(Round& round) {
+  Link& link = round.link;
+  round.moved_at = steady_clock::now();
+  for (;;) {
+    HOLDFAST_TRY(drain(round));
+    HOLDFAST_TRY(go_on(round));
+    round.grow(grown(round.window));
+    HOLDFAST_TRY(publish(round));
+    if (round.open == 0) return {};
+    std::unique_lock lock(link.mutex);
+    const auto news = [&] { return !link.answers.empty() || !link.refused.empty() || link.lost || link.woken; };
+    link.changed.wait_for(lock, kLook, news);
+    link.woken = false;
+    const bool quiet = link.answers.empty() && link.refused.empty();
+    const bool lost = link.lost || !link.connection->alive();
+    lock.unlock();
+    if (!quiet) continue;
+    if (lost) return Error{ErrorKind::unavailable, "the connection was lost before all records were acknowledged"};
+    round.look_at_bytes();
+    if (steady_clock::now() - round.moved_at < options_.progress_limit) continue;
+    HOLDFAST_TRY(give_up(round));
+    if (round.open == 0) return {};
+  }
+}
+
+// Nothing seems to move. A ping queues behind the records, so its pong proves that the server has them all: those
+// without a response are then held. If a response comes first, within the allowance, the link is only slow.
+Result<void> NatsTarget::give_up(Round& round) {
+  const Moment allowed_until = steady_clock::now() + round.allowed_time();
+  const auto responded = [&] {
+    const std::lock_guard lock(round.link.mutex);
+    return !round.link.answers.empty() && round.allowance() > 0;
+  };
+  const Moment sent = steady_clock::now();
+  const Nanoseconds limit = std::min<Nanoseconds>(kProbeLimit, options_.progress_limit);
+  const auto pong = round.link.connection->ping(limit + round.allowed_time(), responded);
+  if (!pong.ok()) {
+    if (round.allowance() == max_allowance_ && steady_clock::now() >= allowed_until) max_allowance_ *= 2;
+    HOLDFAST_TRY(drain(round));
+    return pong.error();
+  }
+  if (!*pong) return {};
+  {
+    // A slow pong followed the last record closely, and can overtake its confirmation.
+    std::unique_lock lock(round.link.mutex);
+    round.link.changed.wait_for(lock, std::min<Nanoseconds>(limit, steady_clock::now() - sent),
+                                [&] { return !round.link.answers.empty() || round.link.woken; });
+    if (!round.link.answers.empty() || round.link.woken) return {};
+  }
+  HOLDFAST_TRY(drain(round));
+  for (const auto& [place, outcome] : round.fallbacks) round.settle(place, outcome);
+  for (std::size_t i = 0; i < round.window.size(); ++i) round.settle(i, hold_lane("no_answer"));
+  return {};
+}
+
+Result<void> NatsTarget::probe() {
+  const auto connected = connect();
+  if (take_interruption()) return interrupted();
+  if (!connected.ok()) return connected.error();
+  return link_->connection->flush(kProbeLimit);
+}
+
+void NatsTarget::interrupt() {
+  std::shared_ptr<Link> link;
+  bool publishing = false;
+  {
+    const std::lock_guard lock(mutex_);
+    interrupted_ = true;
+    stop_.request_stop();
+    link = link_;
+    publishing = publishing_;
+  }
+  if (!link) return;
+  if (publishing) link->connection->abort();  // it may wait for a peer that does not read
+  link->wake();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,183 @@
+#include "forwarder/targets/nats/nats_wire.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+
+#include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/encoding/utc_time.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kServerPrefix = "Nats-";
+constexpr std::string_view kOurPrefix = "Holdfast-";
+
+constexpr int kUnavailable = 503;
+constexpr int kTooManyRequests = 10167;
+constexpr std::string_view kSubjectFull =
+    "the stream is at its per-subject limit (error 10077); raise max_msgs_per_subject or remove the earlier message";
+
+constexpr std::string_view kStreamHeader = "Nats-Expected-Stream";
+constexpr std::string_view kLastHeader = "Nats-Expected-Last-Subject-Sequence";
+
+// Those of later servers too: a time to live would let a record go, a batch would never be acknowledged by itself.
+constexpr std::array<std::string_view, 9> kInstructions = {kIdHeader,
+                                                           "Nats-Rollup",
+                                                           "Nats-TTL",
+                                                           "Nats-Incr",
+                                                           "Nats-Counter-Sources",
+                                                           "Nats-Marker-Reason",
+                                                           "Nats-Stream-Source",
+                                                           "Nats-Stream-Identity",
+                                                           "Nats-Required-Api-Level"};
+constexpr std::array<std::string_view, 4> kInstructionPrefixes = {"Nats-Expected-", "Nats-Schedule", "Nats-Batch-",
+                                                                  "Nats-Trace-"};
+
+bool is_instruction(std::string_view name) {
+  const auto is = [&](std::string_view other) { return equal_ignoring_case(name, other); };
+  const auto begins = [&](std::string_view prefix) {
+    return equal_ignoring_case(name.substr(0, prefix.size()), prefix);
+  };
+  return std::ranges::any_of(kInstructions, is) || std::ranges::any_of(kInstructionPrefixes, begins);
+}
+
+// The server has one error number for every failure of its store.
+Outcome outcome_of_store_failure(ApiError error) {
+  const auto says = [&](std::string_view part) { return error.words.find(part) != std::string::npos; };
+  if (says("too large") || says("to large")) return rejected(Reason::oversize, std::move(error.words));
+  if (says("per subject")) return with_detail(hold_lane("stream_full"), std::string(kSubjectFull));
+  if (says("maximum")) return hold_lane("stream_full");
+  return with_detail(hold_lane("stream_full"),
+                     "the stream could not store the record (error 10077); see the server's log");
+}
+
+// By what could make it succeed later; an error that is not known is not a verdict on the record.
+Outcome outcome_of_error(ApiError error) {
+  // Of a cluster whose stream is between two leaders: it has no code for that.
+  if (error.code == kUnavailable && error.err_code == 0) return retry("in_progress");
+  if (error.err_code == kTooManyRequests) return retry("stream_busy");
+  switch (static_cast<ApiCode>(error.err_code)) {
+    case ApiCode::too_large:
+    case ApiCode::header_too_large:
+      return rejected(Reason::oversize, std::move(error.words));
+    case ApiCode::store_failed:
+      return outcome_of_store_failure(std::move(error));
+    case ApiCode::account_full:
+    case ApiCode::no_resources:
+    case ApiCode::no_storage:
+      return hold_lane("no_resources");
+    case ApiCode::wrong_stream:
+      return hold_lane("wrong_stream");
+    case ApiCode::stream_sealed:
+      return hold_lane("stream_sealed");
+    case ApiCode::stream_not_found:
+    case ApiCode::stream_offline:
+    case ApiCode::not_enabled:
+    case ApiCode::not_enabled_for_account:
+      return hold_lane("no_stream");
+    case ApiCode::wrong_last_sequence:
+    case ApiCode::wrong_last_sequence_meanwhile:
+      return retry("key_taken");
+    case ApiCode::duplicate_in_progress:
+      return retry("in_progress");
+    default:
+      return with_detail(hold_lane("unknown_error"),
+                         fmt::format("JetStream returned error {} (status {})", error.err_code, error.code));
+  }
+}
+
+}  // namespace
+
+std::optional<Wire> wire_for(const Delivery& delivery, const NatsDestination& to, const std::string& site) {
+  Wire wire;
+  wire.stream = to.stream;
+  if (to.bucket) {
+    const auto name = to.bucket->key ? to.bucket->key->render(delivery, site) : delivery.wire_key;
+    auto subject = name ? bucket_subject(to.bucket->name, *name) : std::nullopt;
+    if (!subject) return std::nullopt;
+    wire.subject = *std::move(subject);
+    wire.stream = bucket_stream(to.bucket->name);
+    wire.bucket = true;
+    if (to.bucket->existing != ExistingValue::replace) wire.expected_last = 0;
+    return wire;
+  }
+  if (!to.subject) {
+    wire.subject = delivery.record->envelope.subject;
+    return wire;
+  }
+  auto subject = to.subject->render(delivery, site);
+  if (!subject || !subject_fits_wire(*subject)) return std::nullopt;
+  wire.subject = *std::move(subject);
+  return wire;
+}
+
+std::vector<Header> wire_headers(const Delivery& delivery, const std::string& site, const Wire& wire) {
+  const DueRecord& record = *delivery.record;
+  const Envelope& envelope = record.envelope;
+  std::vector<Header> headers;
+  headers.reserve(envelope.headers.size() + 11);
+  headers.push_back({std::string(kIdHeader), delivery.wire_key});
+  if (!wire.stream.empty()) headers.push_back({std::string(kStreamHeader), wire.stream});
+  if (wire.expected_last) headers.push_back({std::string(kLastHeader), std::to_string(*wire.expected_last)});
+  if (wire.subject != envelope.subject) headers.push_back({"Holdfast-Subject", envelope.subject});
+  headers.push_back({"Holdfast-Site", site});
+  if (!envelope.origin.stream.empty()) {
+    headers.push_back({"Holdfast-Stream", envelope.origin.stream});
+    headers.push_back({"Holdfast-Sequence", std::to_string(envelope.origin.sequence)});
+  }
+  if (record.sequence > 0) headers.push_back({"Holdfast-Spool-Sequence", std::to_string(record.sequence)});
+  headers.push_back({"Holdfast-Accepted-At", format_time(record.accepted_wall_ns)});
+  headers.push_back({"Holdfast-Clock", record.clock_trusted ? "trusted" : "untrusted"});
+  for (const Header& header : envelope.headers) {
+    if (wire.bucket && equal_ignoring_case(header.name, kBucketOperation)) {
+      headers.push_back({std::string(kOurPrefix).append(header.name), header.value});
+    } else if (!is_instruction(header.name)) {
+      headers.push_back(header);
+    } else if (header.value != delivery.wire_key || !equal_ignoring_case(header.name, kIdHeader)) {
+      headers.push_back({std::string(kOurPrefix).append(header.name, kServerPrefix.size()), header.value});
+    }
+  }
+  return headers;
+}
+
+std::optional<Outcome> refuse_unsent(const Wire& wire, const std::vector<Header>& headers, ByteView payload,
+                                     std::size_t max_payload) {
+  if (!subject_fits_wire(wire.subject)) return rejected(Reason::unencodable);
+  for (const Header& header : headers) {
+    if (!header_fits_wire(header)) return rejected(Reason::unencodable);
+  }
+  if (header_bytes(headers) + payload.size() > max_payload) return rejected(Reason::oversize);
+  return std::nullopt;
+}
+
+std::size_t stored_size(const Wire& wire, const std::vector<Header>& headers, ByteView payload) {
+  constexpr std::size_t kFraming = 34;
+  return kFraming + wire.subject.size() + header_bytes(headers) + payload.size();
+}
+
+std::optional<Outcome> outcome_of_answer(int status, std::string_view document) {
+  if (status == kUnavailable)  // no responders
+    return with_detail(hold_lane("no_stream"),
+                       "no stream there takes the subject, its cluster is electing a leader, or JetStream is off");
+  if (status != 0) return with_detail(hold_lane("unknown_error"), fmt::format("the server returned status {}", status));
+  auto answer = parse_pub_ack(document);
+  if (auto* error = std::get_if<ApiError>(&answer)) {
+    if (error->code == 0) return std::nullopt;
+    return outcome_of_error(std::move(*error));
+  }
+  return accepted(std::get<PubAck>(answer).duplicate ? OutcomeKind::duplicate : OutcomeKind::delivered);
+}
+
+bool says_subject_full(const Outcome& outcome) {
+  return outcome.detail == kSubjectFull;
+}
+
+bool says_taken(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::retry && std::string_view(outcome.state) == "key_taken";
+}
+
+}  // namespace holdfast

@@ -1,0 +1,61 @@
+// A bucket of an object store as a target: one object per record (s3_object.h has what it is called and holds,
+// s3_error.h what a refusal means).
+//
+// `delivered` means that the store has answered 200 to the very request that put the object there, with an ETag and
+// without a body: something that is no store does not. The store compares the digests that go with each request, so
+// that what was damaged on its way is refused. An object is put under the condition that its name is free; when it is
+// not, the object that is there is looked at, and is a duplicate where it is this record (`on_existing` of
+// s3_options.h).
+//
+// Not every store knows the condition, and some take it and do not keep it. So the first object of a life is put twice
+// (once, where it was there already): a store that takes it the second time, too, ignores the condition. What follows
+// says `conditional`. An object that is put twice has the same bytes and metadata both times.
+//
+// What says something about the target and not about a record ends the delivery: what was not sent yet waits with it.
+// The credentials are read again when their file was renewed.
+//
+// Errors are `unavailable`. Threads: as Target.
+#pragma once
+
+#include <memory>
+
+#include "forwarder/clients/http/http_client.h"
+#include "forwarder/net/secret_file.h"
+#include "forwarder/readback.h"
+#include "forwarder/target.h"
+#include "forwarder/targets/s3/s3_bucket.h"
+#include "forwarder/targets/s3/s3_credentials.h"
+#include "forwarder/targets/s3/s3_expiry.h"
+#include "forwarder/targets/s3/s3_options.h"
+
+namespace holdfast {
+
+class S3Target : public Target {
+ public:
+  explicit S3Target(S3TargetOptions options);
+
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> contact() override;
+  // Ends the delivery in progress, or the next one if there is none.
+  void interrupt() override { client_.interrupt(); }
+
+ private:
+  // What this store makes of the condition, as far as it has shown that.
+  enum class Condition : std::uint8_t { unproven, kept, unknown_to_it, ignored };
+  enum class Checksum : std::uint8_t { untried, accepted, refused };  // the header x-amz-checksum-crc32c
+  class Round;  // one deliver
+
+  const S3TargetOptions options_;
+  S3CredentialsFile credentials_;
+  SecretFile proxy_login_;
+  S3Bucket bucket_;
+  HttpClient client_;
+  Condition condition_ = Condition::unproven;
+  Checksum checksum_ = Checksum::untried;
+  S3Expiry expiry_ = S3Expiry::never;  // of the latest object
+};
+
+// By GET and DELETE: needs those rights. Objects of more than 256 MiB cannot be asked about.
+std::unique_ptr<Readback> make_s3_readback(S3TargetOptions options);
+
+}  // namespace holdfast

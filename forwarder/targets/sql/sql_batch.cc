@@ -1,0 +1,392 @@
+#include "forwarder/targets/sql/sql_batch.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+#include <string_view>
+
+#include "crypto/text.h"
+#include "forwarder/net/slowest_link.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_statement.h"
+
+namespace holdfast {
+namespace {
+
+using Places = std::vector<std::size_t>;  // of rows in the batch
+using KeyOf = const std::string& (*)(const SqlRow&);
+
+const std::string& delivery_key(const SqlRow& row) {
+  return row.key;
+}
+const std::string& effect_key(const SqlRow& row) {
+  return row.effect;
+}
+
+// What a key holds after an INSERT of new rows.
+struct Holding {
+  std::optional<std::size_t> claimed_by;  // a row of this batch
+  bool known = true;                      // it was found
+  std::string digest;                     // of another than this batch's, in hexadecimal; empty: none to compare
+};
+using Holdings = std::map<std::string_view, Holding>;
+
+class Transaction {
+ public:
+  Transaction(SqlConnection& connection, const SqlBatch& batch)
+      : connection_(connection),
+        dialect_(batch.dialect),
+        batch_(batch),
+        table_(*batch.table),
+        layout_(*batch.layout),
+        inbox_(into_inbox(table_, layout_.inbox_digest)),
+        rows_(batch.rows) {}
+
+  Result<SqlCarried> run() {
+    outcomes_.assign(rows_.size(), accepted());
+    if (is_one_with_its_claims()) {
+      const Result<void> done = claim_and_write();
+      if (done.ok()) return committed(true);
+      if (!refusal_) return done.error();
+      HOLDFAST_TRY(roll_back());
+      refusal_.reset();  // no verdict: behind a claim that was there no row would have been tried
+    }
+    const Result<void> done = is_one_statement() ? write() : carry();
+    if (done.ok()) return committed(affected_ > 0);
+    if (discarded_) {
+      HOLDFAST_TRY(roll_back());
+      return SqlCarried(SqlMeaning{SqlBlame::one, explained(hold_lane("row_discarded"), "table " + table_.name)});
+    }
+    if (!refusal_) return done.error();
+    SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_table(table_).columns, layout_.last_serial);
+    if (meaning.blame == SqlBlame::session) return session_error(dialect_, *refusal_);
+    HOLDFAST_TRY(roll_back());
+    return SqlCarried(std::move(meaning));
+  }
+
+ private:
+  Result<SqlCarried> committed(bool wrote) {
+    if (connection_.in_transaction()) return not_known();
+    if (!wrote && batch_.guard == DuplicateGuard::replica_status) {
+      const auto acknowledged = replicas_acknowledge(connection_);
+      if (!acknowledged.ok()) return acknowledged.error();
+      if (!*acknowledged) outcomes_.assign(rows_.size(), retry("replica_behind"));
+    }
+    return SqlCarried(std::move(outcomes_));
+  }
+
+  Result<void> carry() {
+    HOLDFAST_TRY(ask(begin_statement(), {}));
+    open_ = true;
+    HOLDFAST_TRY(write());
+    HOLDFAST_TRY(ask("COMMIT", {}));
+    if (dialect_ == SqlDialect::postgres && rows_back_.tag != "COMMIT") return not_known();  // rolled back after all
+    return {};
+  }
+
+  // What stayed open would be committed by the next one that begins: then the session has to end.
+  Result<void> roll_back() {
+    if (!std::exchange(open_, false)) return {};
+    const auto answer = connection_.run("ROLLBACK", {});
+    if (!answer.ok()) return answer.error();
+    const auto* refusal = std::get_if<SqlRefusal>(&*answer);
+    return refusal == nullptr ? Result<void>() : session_error(dialect_, *refusal);
+  }
+
+  static Error not_known() { return {ErrorKind::unavailable, "the outcome of the commit is not known"}; }
+
+  bool is_one_with_its_claims() const {
+    if (layout_.count_rows) return false;
+    if (!batch_.all_new || table_.mode != SqlMode::inbox || !connection_.combines()) return false;
+    return fits_a_statement(inbox_.columns.size() + into_table(table_).columns.size());
+  }
+  bool is_one_statement() const {
+    if (layout_.count_rows) return false;
+    if (table_.mode == SqlMode::inbox || !fits_a_statement(into_table(table_).columns.size())) return false;
+    return table_.mode != SqlMode::upsert || turns().size() == 1;
+  }
+  bool fits_a_statement(std::size_t columns) const { return rows_.size() * columns <= kMostValues; }
+
+  Result<void> claim_and_write() {
+    const Places all = every_place();
+    std::vector<SqlValue> values = values_for_inbox(all);
+    std::ranges::move(values_for_table(all), std::back_inserter(values));
+    open_ = dialect_ == SqlDialect::mysql;
+    return ask(claim_and_write_statement(dialect_, inbox_, table_, rows_.size()), std::move(values));
+  }
+
+  // PostgreSQL takes a session for idle while values are on their way to it.
+  std::string begin_statement() const {
+    if (dialect_ == SqlDialect::mysql) return "START TRANSACTION";
+    std::size_t bytes = 0;
+    for (const SqlRow& row : rows_) bytes += row.bytes;
+    const Nanoseconds way = time_on_slowest_link(bytes);
+    return fmt::format("BEGIN ISOLATION LEVEL read committed; SET LOCAL idle_in_transaction_session_timeout = {}",
+                       std::chrono::duration_cast<std::chrono::milliseconds>(kIdleInTransaction + way).count());
+  }
+
+  Result<void> write() {
+    const Places all = every_place();
+    switch (table_.mode) {
+      case SqlMode::inbox:
+        return claim_in_inbox(all);
+      case SqlMode::upsert:
+        return upsert();
+      case SqlMode::insert_ignore:
+      case SqlMode::insert: {
+        const auto holdings = insert_new(into_table(table_), table_.effect_column, effect_key, all, digest_in_table());
+        if (!holdings.ok()) return holdings.error();
+        judge(*holdings, effect_key, all, digest_in_table());
+        return {};
+      }
+      case SqlMode::append:
+        return insert(all);
+    }
+    return {};
+  }
+
+  bool digest_in_table() const { return table_.mode == SqlMode::insert; }
+
+  Places every_place() const {
+    Places all(rows_.size());
+    for (std::size_t i = 0; i < all.size(); ++i) all[i] = i;
+    return all;
+  }
+
+  // Only what was claimed now goes on to the effect. Another message may have had the effect already: its own is done.
+  Result<void> claim_in_inbox(const Places& all) {
+    const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
+    if (!holdings.ok()) return holdings.error();
+    judge(*holdings, delivery_key, all, layout_.inbox_digest);
+    Places fresh;
+    for (const std::size_t place : all) {
+      if (outcomes_[place].kind == OutcomeKind::delivered) fresh.push_back(place);
+    }
+    if (!table_.effect_key) return insert(fresh);
+    const auto effects = insert_new(into_table(table_), table_.effect_column, effect_key, fresh, false);
+    return effects.ok() ? Result<void>() : effects.error();
+  }
+
+  // Of the two that are behind one key.
+  bool is_other_content(const Holding& held, const SqlRow& row) const {
+    if (held.claimed_by) return rows_[*held.claimed_by].digest != row.digest;
+    return !held.digest.empty() && held.digest != to_hex(row.digest);
+  }
+
+  void judge(const Holdings& holdings, KeyOf key_of, const Places& places, bool digest) {
+    for (const std::size_t place : places) {
+      const Holding& held = holdings.at(key_of(rows_[place]));
+      if (held.claimed_by == place) continue;
+      if (!held.known) {
+        outcomes_[place] = retry("contended");  // gone again: the next try finds out
+      } else if (digest && is_other_content(held, rows_[place])) {
+        outcomes_[place] = rejected(Reason::exists_otherwise);
+      } else {
+        outcomes_[place] = accepted(OutcomeKind::duplicate);
+      }
+    }
+  }
+
+  // Rows that have one effect key follow each other, so that the last one stands in the end.
+  std::vector<Places> turns() const {
+    std::map<std::string_view, std::size_t> seen;
+    std::vector<Places> turns;
+    for (const std::size_t place : every_place()) {
+      const std::size_t turn = seen[rows_[place].effect]++;
+      if (turn == turns.size()) turns.emplace_back();
+      turns[turn].push_back(place);
+    }
+    return turns;
+  }
+
+  Result<void> upsert() {
+    for (const Places& turn : turns()) {
+      HOLDFAST_TRY(in_parts(turn, into_table(table_), [&](const Places& part) {
+        return write_rows(upsert_statement(dialect_, table_, part.size(), layout_), part);
+      }));
+    }
+    return {};
+  }
+
+  Result<void> insert(const Places& places) {
+    const SqlInto into = into_table(table_);
+    return in_parts(places, into, [&](const Places& part) {
+      return write_rows(insert_statement(dialect_, into, part.size()), part);
+    });
+  }
+
+  // Like ask(), for the data table. A trigger that routes a row elsewhere reports it as skipped, just like one that
+  // discards it; the difference is whether the transaction wrote to some other table. If only some rows were skipped,
+  // those writes cannot be attributed, and the caller finds out with smaller batches.
+  Result<void> write_rows(const std::string& statement, const Places& part) {
+    if (!layout_.count_rows) return ask(statement, values_for_table(part));
+    const auto before = rows_written_anywhere();
+    if (!before.ok()) return before.error();
+    HOLDFAST_TRY(ask(statement, values_for_table(part)));
+    if (rows_back_.affected >= part.size()) return {};
+    SqlRows answer = std::move(rows_back_);
+    std::size_t stored = answer.affected;
+    if (table_.effect_key) {
+      Holdings unused;
+      HOLDFAST_TRY(look(into_table(table_), table_.effect_column, effect_key, part, false, unused));
+      stored = std::max(stored, rows_back_.rows.size());
+    }
+    const auto after = rows_written_anywhere();
+    if (!after.ok()) return after.error();
+    const bool routed = stored == 0 && (part.size() == 1 ? *after > *before : *after == *before + part.size());
+    discarded_ = stored < part.size() && !routed;
+    if (discarded_) return Error{ErrorKind::unavailable, "a row was discarded"};
+    rows_back_ = std::move(answer);
+    return {};
+  }
+
+  Result<std::size_t> rows_written_anywhere() {
+    HOLDFAST_TRY(ask(kCountWrittenRows, {}));
+    return parse_decimal<std::size_t>(rows_back_.rows.at(0).at(0).value_or("")).value_or(0);
+  }
+
+  // Of several rows with one key the first goes; the others find it there.
+  Result<Holdings> insert_new(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& places,
+                              bool digest) {
+    Holdings holdings;
+    Places first;
+    for (const std::size_t place : places) {
+      const auto [held, is_first] = holdings.try_emplace(key_of(rows_[place]));
+      if (is_first) first.push_back(place);
+      if (is_first) held->second.claimed_by = place;
+    }
+    const Result<void> done = in_parts(first, into, [&](const Places& part) -> Result<void> {
+      return dialect_ == SqlDialect::postgres ? insert_unless_there(into, key, key_of, part, digest, holdings)
+                                              : insert_or_look(into, key, key_of, part, digest, holdings);
+    });
+    if (!done.ok()) return done.error();
+    return holdings;
+  }
+
+  Result<void> insert_unless_there(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part,
+                                   bool digest, Holdings& holdings) {
+    std::string statement = insert_new_statement(dialect_, into, key, part.size());
+    const bool is_claim = into.table != table_.name;
+    const bool finds_duplicates = is_claim || table_.mode != SqlMode::inbox;
+    if (finds_duplicates && batch_.guard == DuplicateGuard::log_message) statement = with_durable_duplicates(statement);
+    HOLDFAST_TRY(is_claim ? ask(statement, values_for_inbox(part)) : write_rows(statement, part));
+    if (rows_back_.rows.size() == part.size()) return {};
+    std::set<std::string, std::less<>> in;
+    for (const auto& row : rows_back_.rows) in.insert(row.at(0).value_or(""));
+    Places there;
+    for (const std::size_t place : part) {
+      const std::string& its = key_of(rows_[place]);
+      if (in.contains(its)) continue;
+      holdings.at(its) = {std::nullopt, !digest, ""};
+      there.push_back(place);
+    }
+    if (digest) HOLDFAST_TRY(look(into, key, key_of, there, digest, holdings));
+    return {};
+  }
+
+  // Refused for a duplicate as a whole, until those that are there have been taken out. A refusal that none of them
+  // explains is that of another constraint.
+  Result<void> insert_or_look(const SqlInto& into, const std::string& key, KeyOf key_of, Places part, bool digest,
+                              Holdings& holdings) {
+    while (!part.empty()) {
+      const Result<void> inserted = ask(insert_new_statement(dialect_, into, key, part.size()), values_for(into, part));
+      if (inserted.ok() || !refusal_ || !is_unique_violation(dialect_, *refusal_)) return inserted;
+      const SqlRefusal duplicate = *std::exchange(refusal_, std::nullopt);
+      HOLDFAST_TRY(look(into, key, key_of, part, digest, holdings));
+      const auto gone = std::erase_if(
+          part, [&](std::size_t place) { return !holdings.at(key_of(rows_[place])).claimed_by.has_value(); });
+      if (gone > 0) continue;
+      refusal_ = duplicate;
+      return inserted;
+    }
+    return {};
+  }
+
+  // Which of them are there.
+  Result<void> look(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part, bool digest,
+                    Holdings& holdings) {
+    std::vector<SqlValue> keys;
+    for (const std::size_t place : part) keys.push_back(lent_text(key_of(rows_[place])));
+    HOLDFAST_TRY(ask(existing_statement(dialect_, into.table, key, digest, part.size()), std::move(keys)));
+    for (const auto& row : rows_back_.rows) {
+      const auto held = holdings.find(row.at(0).value_or(""));
+      if (held == holdings.end()) continue;
+      held->second = {std::nullopt, true, digest ? row.at(1).value_or("") : ""};
+    }
+    return {};
+  }
+
+  template <typename Work>
+  Result<void> in_parts(const Places& places, const SqlInto& into, Work work) {
+    const std::size_t most = kMostValues / std::max<std::size_t>(1, into.columns.size());
+    for (std::size_t from = 0; from < places.size(); from += most) {
+      const std::size_t to = std::min(places.size(), from + most);
+      HOLDFAST_TRY(work(Places(places.begin() + static_cast<std::ptrdiff_t>(from),
+                               places.begin() + static_cast<std::ptrdiff_t>(to))));
+    }
+    return {};
+  }
+
+  static SqlValue lent_text(const std::string& text) { return {SqlValue::Form::text, {}, as_bytes(text)}; }
+
+  std::vector<SqlValue> values_for(const SqlInto& into, const Places& places) const {
+    return into.table == table_.name ? values_for_table(places) : values_for_inbox(places);
+  }
+  std::vector<SqlValue> values_for_inbox(const Places& places) const {
+    std::vector<SqlValue> values;
+    for (const std::size_t place : places) {
+      values.push_back(lent_text(rows_[place].key));
+      if (layout_.inbox_digest) values.push_back(sql_bytes(rows_[place].digest));
+    }
+    return values;
+  }
+  std::vector<SqlValue> values_for_table(const Places& places) const {
+    std::vector<SqlValue> values;
+    for (const std::size_t place : places) {
+      const SqlRow& row = rows_[place];
+      if (table_.effect_key) values.push_back(lent_text(row.effect));
+      if (digest_in_table()) values.push_back(sql_bytes(row.digest));
+      for (const SqlValue& value : row.values) values.push_back(sql_lent(value));
+    }
+    return values;
+  }
+
+  // The answer is in rows_back_, a refusal in refusal_.
+  Result<void> ask(const std::string& statement, std::vector<SqlValue> values) {
+    auto answer = connection_.run(statement, values);
+    if (!answer.ok()) return answer.error();
+    if (auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
+      refusal_ = std::move(*refusal);
+      return Error{ErrorKind::unavailable, "refused"};
+    }
+    rows_back_ = std::get<SqlRows>(*std::move(answer));
+    affected_ += rows_back_.affected;
+    if (dialect_ == SqlDialect::postgres && rows_back_.tag.empty()) return not_known();
+    return {};
+  }
+
+  SqlConnection& connection_;
+  const SqlDialect dialect_;
+  const SqlBatch& batch_;
+  const SqlTable& table_;
+  const SqlLayout& layout_;
+  const SqlInto inbox_;
+  const std::span<const SqlRow> rows_;
+  std::vector<Outcome> outcomes_;
+  SqlRows rows_back_;
+  std::optional<SqlRefusal> refusal_;
+  std::size_t affected_ = 0;  // by all statements so far
+  bool discarded_ = false;    // a trigger or rule dropped a row
+  bool open_ = false;  // a transaction that a refusal does not end
+};
+
+}  // namespace
+
+Result<SqlCarried> carry(SqlConnection& connection, const SqlBatch& batch) {
+  return Transaction(connection, batch).run();
+}
+
+}  // namespace holdfast

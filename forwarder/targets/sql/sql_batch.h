@@ -1,0 +1,38 @@
+// One transaction: the rows of one batch into one table, and what became of each.
+//
+// The claim and the effect are in the same transaction, so that neither is there without the other. Outcomes are known
+// only when the commit was answered: an error before that says that nothing is known, and the next try finds by the
+// keys what was done.
+//
+// Far away it is answers that count. What one statement can do is a transaction of its own and costs one; that has no
+// locks, either, while it is on its way. An inbox asks first which claims are new, and costs four; where all are
+// expected to be, they go in one with their rows, and step by step if that was wrong. (Not where the connection says
+// that four are cheaper.)
+#pragma once
+
+#include <span>
+#include <variant>
+#include <vector>
+
+#include "forwarder/targets/sql/sql_connection.h"
+#include "forwarder/targets/sql/sql_durability.h"
+#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/sql_schema.h"
+
+namespace holdfast {
+
+struct SqlBatch {
+  SqlDialect dialect = SqlDialect::postgres;
+  const SqlTable* table = nullptr;
+  const SqlLayout* layout = nullptr;
+  DuplicateGuard guard = DuplicateGuard::none;
+  bool all_new = false;       // as far as anybody can expect; a mistake costs sending them twice
+  std::span<const SqlRow> rows;
+};
+
+// One outcome a row; or what the refusal of the whole means, which was rolled back.
+using SqlCarried = std::variant<std::vector<Outcome>, SqlMeaning>;
+Result<SqlCarried> carry(SqlConnection& connection, const SqlBatch& batch);
+
+}  // namespace holdfast

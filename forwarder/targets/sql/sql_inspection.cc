@@ -1,0 +1,133 @@
+#include "forwarder/targets/sql/sql_inspection.h"
+
+#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/sql_statement.h"
+
+namespace holdfast {
+namespace {
+
+using Facts = std::vector<SqlColumnFact>;
+
+// PostgreSQL's insufficient_privilege.
+bool is_denied(const Result<SqlAnswer>& answer) {
+  const auto* refusal = answer.ok() ? std::get_if<SqlRefusal>(&*answer) : nullptr;
+  return refusal != nullptr && refusal->state == "42501";
+}
+
+struct Inspector {
+  SqlDialect dialect;
+  SqlConnection& connection;
+  bool allow_discard;
+  SqlInspection result = {};
+
+  void not_verified(const std::string& subject, const char* needed) {
+    result.findings.push_back(
+        {Risk::unverified, "table_definition", subject + " are not verified; grant the user access to " + needed});
+  }
+
+  // Asks for less if the server hides parts of its catalog.
+  Result<SqlAnswer> ask_catalog(const std::string& table) {
+    const auto ask = [&](SqlScope scope) {
+      const SqlQuestion question = table_question(dialect, table, scope);
+      return connection.run(question.statement, question.values);
+    };
+    if (auto answer = ask(SqlScope::triggers); !is_denied(answer)) return answer;
+    if (auto answer = ask(SqlScope::storage); !is_denied(answer)) {
+      not_verified("the triggers of table " + table, "pg_trigger and pg_get_functiondef");
+      return answer;
+    }
+    not_verified("the partitions and triggers of table " + table, "pg_inherits, pg_rewrite and pg_depend");
+    return ask(SqlScope::columns);
+  }
+
+  // Sets result.hold if the table cannot take such rows.
+  Result<Facts> read(const SqlInto& into, const std::string& key, bool only_key) {
+    const auto answer = ask_catalog(into.table);
+    if (!answer.ok()) return answer.error();
+    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
+      const SqlMeaning meaning = meaning_of(dialect, *refusal, {});
+      if (meaning.blame == SqlBlame::session) return session_error(dialect, *refusal);
+      // No record was sent, so none can be at fault.
+      const bool rejects = meaning.outcome.kind == OutcomeKind::rejected;
+      result.hold = rejects ? explained(hold_lane("unknown_error"), meaning.outcome.detail) : meaning.outcome;
+      return Facts();
+    }
+    Facts facts = table_facts(dialect, std::get<SqlRows>(*answer));
+    const std::string table = "table " + into.table;
+    if (dialect == SqlDialect::postgres && !facts.empty() && !facts.front().durable) {
+      const std::string detail =
+          table + " stores rows in an UNLOGGED or foreign table, which a crash can empty; use logged tables";
+      if (!allow_discard) {
+        result.hold = with_detail(hold_lane("table_not_transactional"), detail);
+        return facts;
+      }
+      result.findings.push_back({Risk::discards, "table_not_transactional", detail});
+      for (SqlColumnFact& fact : facts) fact.durable = true;
+    }
+    if (const auto trouble = table_trouble(dialect, facts, into.columns, key, only_key))
+      result.hold = explained(*trouble, table);
+    return facts;
+  }
+
+  // A digest that is stored in another form would make a repeated record look like other content.
+  void check_digest(const std::string& table, const Facts& facts) {
+    const SqlColumnFact* digest = find_fact(dialect, facts, kDigestColumn);
+    if (result.hold || digest == nullptr) return;
+    constexpr std::size_t kSize = sizeof(SqlRow::digest);
+    const std::size_t length = digest->type.length.value_or(kSize);
+    if (digest->type.kind == SqlType::Kind::binary && (digest->type.padded ? length == kSize : length >= kSize)) return;
+    result.hold =
+        with_detail(hold_lane("column_mismatch"), "content_digest of table " + table + " must be bytea or BINARY(32)");
+  }
+
+  void describe(const SqlTable& table, const Facts& facts) {
+    SqlLayout& layout = result.layout;
+    for (const SqlColumnFact& fact : facts) {
+      if (fact.serial) layout.last_serial = largest_integer(fact.type);
+    }
+    for (const SqlColumn& column : table.columns) {
+      const SqlColumnFact& fact = *find_fact(dialect, facts, column.name);
+      layout.types.push_back(fact.type);
+      if (fact.serial) layout.last_serial.clear();
+      if (column.name == table.version_column)
+        layout.text_version = fact.type.kind == SqlType::Kind::text || fact.type.kind == SqlType::Kind::binary;
+    }
+    if (!facts.front().may_skip) return;
+    layout.count_rows = !allow_discard;
+    if (allow_discard)
+      result.findings.push_back(
+          {Risk::discards, "row_discarded", "a trigger or rule of table " + table.name + " can discard rows"});
+  }
+};
+
+}  // namespace
+
+Result<SqlInspection> inspect_table(SqlDialect dialect, SqlConnection& connection, const SqlTable& table,
+                                    bool allow_discard) {
+  Inspector inspector{dialect, connection, allow_discard};
+  SqlInspection& result = inspector.result;
+  if (table.mode == SqlMode::inbox) {
+    const auto facts = inspector.read(into_inbox(table, false), kInboxKey, false);
+    if (!facts.ok()) return facts.error();
+    inspector.check_digest(table.inbox, *facts);
+    if (result.hold) return result;
+    result.layout.inbox_digest = has_column(dialect, *facts, kDigestColumn);
+  }
+  // ON DUPLICATE KEY UPDATE acts on whichever unique constraint is violated first.
+  const bool only_key = dialect == SqlDialect::mysql && table.mode == SqlMode::upsert;
+  const auto facts = inspector.read(into_table(table), table.effect_key ? table.effect_column : "", only_key);
+  if (!facts.ok()) return facts.error();
+  if (table.mode == SqlMode::insert) inspector.check_digest(table.name, *facts);
+  if (!result.hold) inspector.describe(table, *facts);
+  if (!result.layout.count_rows) return result;
+  const auto counted = connection.run(kCountWrittenRows, {});
+  if (!counted.ok()) return counted.error();
+  if (is_denied(counted)) {
+    result.layout.count_rows = false;
+    inspector.not_verified("the triggers of table " + table.name, "pg_stat_xact_user_tables");
+  }
+  return result;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,215 @@
+#include "forwarder/targets/sql/sql_readback.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <map>
+
+#include "forwarder/certification_mark.h"
+#include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_target.h"
+
+namespace holdfast {
+namespace {
+
+// Where a record's rows are, and by what.
+struct Place {
+  std::string table;
+  std::string where;  // up to the value that it is compared with
+  SqlValue value;
+  std::string content = {};  // what tells their content, as an expression in hexadecimal; empty: nothing does
+  std::string expected = {};
+  bool by_claim = false;  // of its claim: the rows themselves cannot be told from others
+  bool by_mark = false;   // of what its payload begins with
+};
+
+bool is_payload(const SqlColumn& column) {
+  return column.source == ColumnSource::payload || column.source == ColumnSource::payload_text;
+}
+
+// What only this record's payload begins with; empty: it does not say whose it is.
+std::string mark_of(const Envelope& envelope) {
+  const auto run = find_header(envelope, kCertificationHeader);
+  if (!run || run->empty()) return "";
+  std::string mark = certification_mark(*run, envelope.origin.sequence);
+  return as_text(envelope.payload).starts_with(mark) ? mark : "";
+}
+
+class SqlReadback : public Readback {
+ public:
+  SqlReadback(SqlDialect dialect, SqlTargetOptions options)
+      : dialect_(dialect), options_(std::move(options)), open_(open_database(dialect, options_.server)) {}
+
+  Result<std::vector<Held>> look(std::span<const Delivery> records) override {
+    HOLDFAST_TRY(connect());
+    std::vector<Held> held;
+    for (const Delivery& record : records) {
+      auto one = look_for(record);
+      if (!one.ok()) return one.error();
+      held.push_back(*one);
+    }
+    return held;
+  }
+
+  Result<void> remove(std::span<const Delivery> records) override {
+    HOLDFAST_TRY(connect());
+    bool all = true;
+    for (const Delivery& record : records) {
+      const auto removed = remove_one(record);
+      if (!removed.ok()) return removed.error();
+      all &= *removed;
+    }
+    if (!all) return Error{ErrorKind::unavailable, "no column tells which rows of the table are theirs"};
+    return {};
+  }
+
+ private:
+  std::string name(const std::string& of) const { return quoted(dialect_, of); }
+
+  Result<void> connect() {
+    if (connection_ && connection_->alive()) return {};
+    connection_.reset();
+    auto opened = open_({});
+    if (!opened.ok()) return opened.error();
+    connection_ = *std::move(opened);
+    return {};
+  }
+
+  // The column as hexadecimal digits.
+  std::string hexadecimal(const std::string& column, bool text) const {
+    if (dialect_ == SqlDialect::mysql)
+      return "LOWER(HEX(" + (text ? "CONVERT(" + name(column) + " USING utf8mb4)" : name(column)) + "))";
+    return text ? "encode(convert_to(" + name(column) + ", 'UTF8'), 'hex')" : "encode(" + name(column) + ", 'hex')";
+  }
+
+  // A column that keeps what it is given: jsonb has another text.
+  Result<const SqlColumn*> payload_column(const SqlTable& table) {
+    const auto column = std::ranges::find_if(table.columns, is_payload);
+    if (column == table.columns.end()) return nullptr;
+    if (!payload_types_.contains(&*column)) {
+      const SqlQuestion question = table_question(dialect_, table.name);
+      const auto rows = run(question.statement, question.values);
+      if (!rows.ok()) return rows.error();
+      const auto facts = table_facts(dialect_, *rows);
+      const SqlColumnFact* fact = find_fact(dialect_, facts, column->name);
+      if (fact == nullptr) return nullptr;
+      payload_types_[&*column] = fact->type.kind;
+    }
+    return is_text(&*column) || payload_types_.at(&*column) == SqlType::Kind::binary ? &*column : nullptr;
+  }
+
+  bool is_text(const SqlColumn* payload) const { return payload_types_.at(payload) == SqlType::Kind::text; }
+
+  // Nothing: no table takes it, or none can have it.
+  Result<std::optional<Place>> place_of(const Delivery& record, const SqlTable*& table) {
+    const auto number = table_for(options_.tables, record.record->envelope.subject);
+    if (!number) return std::optional<Place>();
+    table = &options_.tables[*number];
+    auto made = sql_row(dialect_, *table, options_.site, record, 0);
+    const SqlRow* row = std::get_if<SqlRow>(&made);
+    if (row == nullptr) return std::optional<Place>();
+    const auto payload = payload_column(*table);
+    if (!payload.ok()) return payload.error();
+    std::optional<Place> place = find_place(record, *table, *row, *payload);
+    if (place) note_content(record, *table, *row, *payload, *place);
+    return place;
+  }
+
+  std::optional<Place> find_place(const Delivery& record, const SqlTable& table, const SqlRow& row,
+                                  const SqlColumn* payload) const {
+    const auto equals = [&](const std::string& column) { return name(column) + " ="; };
+    if (table.effect_key) return Place{table.name, equals(table.effect_column), sql_text(row.effect)};
+    const auto key =
+        std::ranges::find_if(table.columns, [](const SqlColumn& one) { return one.source == ColumnSource::key; });
+    if (key != table.columns.end()) return Place{table.name, equals(key->name), sql_text(row.key)};
+    if (table.mode != SqlMode::inbox) return std::nullopt;
+    const std::string mark = mark_of(record.record->envelope);
+    Place place{table.inbox, equals(kInboxKey), sql_text(row.key)};
+    place.by_claim = payload == nullptr || mark.empty();
+    if (place.by_claim) return place;
+    const auto form = is_text(payload) ? SqlValue::Form::text : SqlValue::Form::bytes;
+    place = {table.name, fmt::format("substr({}, 1, {}) =", name(payload->name), mark.size()), {form, mark, {}}};
+    place.by_mark = true;
+    return place;
+  }
+
+  void note_content(const Delivery& record, const SqlTable& table, const SqlRow& row, const SqlColumn* payload,
+                    Place& place) const {
+    if (place.by_claim || table.mode == SqlMode::insert) {
+      place.content = hexadecimal(kDigestColumn, false);
+      place.expected = to_hex(row.digest);
+    }
+    if (place.by_claim || payload == nullptr) return;
+    place.content = hexadecimal(payload->name, is_text(payload));
+    place.expected = to_hex(record.record->envelope.payload);
+  }
+
+  Result<Held> look_for(const Delivery& record) {
+    const SqlTable* table = nullptr;
+    const auto place = place_of(record, table);
+    if (!place.ok()) return place.error();
+    return *place ? look_at(**place) : Held{};
+  }
+
+  Result<Held> look_at(const Place& place) {
+    const std::string what = place.content.empty() ? "''" : place.content;
+    const auto rows = ask("SELECT " + what + " FROM " + name(place.table) + " WHERE " + place.where, place.value);
+    if (!rows.ok()) return rows.error();
+    Held held{rows->rows.size(), true};
+    for (const auto& row : rows->rows) {
+      if (!place.content.empty() && row.at(0) != place.expected) held.as_sent = false;
+    }
+    return held;
+  }
+
+  // False: rows of it stay.
+  Result<bool> remove_one(const Delivery& record) {
+    const SqlTable* table = nullptr;
+    const auto found = place_of(record, table);
+    if (!found.ok()) return found.error();
+    if (!*found) return true;
+    const Place& place = **found;
+    const auto held = look_at(place);
+    if (!held.ok()) return held.error();
+    HOLDFAST_TRY(ask("DELETE FROM " + name(place.table) + " WHERE " + place.where, place.value));
+    if (table->mode != SqlMode::inbox) return true;
+    const Place claim{table->inbox, name(kInboxKey) + " =", sql_text(record.wire_key)};
+    const auto claimed = place.by_claim ? held : look_at(claim);
+    if (!claimed.ok()) return claimed.error();
+    HOLDFAST_TRY(ask("DELETE FROM " + name(claim.table) + " WHERE " + claim.where, claim.value));
+    const bool unseen = place.by_claim || (place.by_mark && held->copies == 0);
+    return claimed->copies == 0 || !unseen;
+  }
+
+  Result<SqlRows> ask(const std::string& beginning, const SqlValue& value) {
+    return run(beginning + (dialect_ == SqlDialect::postgres ? " $1" : " ?"), {&value, 1});
+  }
+
+  Result<SqlRows> run(const std::string& statement, std::span<const SqlValue> values) {
+    auto answer = connection_->run(statement, values);
+    if (!answer.ok()) return answer.error();
+    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(dialect_, *refusal);
+    return std::get<SqlRows>(*std::move(answer));
+  }
+
+  const SqlDialect dialect_;
+  const SqlTargetOptions options_;
+  const OpenSql open_;
+  std::unique_ptr<SqlConnection> connection_;
+  std::map<const SqlColumn*, SqlType::Kind> payload_types_;
+};
+
+}  // namespace
+
+std::unique_ptr<Readback> make_postgres_readback(SqlTargetOptions options) {
+  return std::make_unique<SqlReadback>(SqlDialect::postgres, std::move(options));
+}
+
+std::unique_ptr<Readback> make_mysql_readback(SqlTargetOptions options) {
+  return std::make_unique<SqlReadback>(SqlDialect::mysql, std::move(options));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,68 @@
+// The tables that a target needs: how they are made, and what is asked of those that are there. Pure.
+//
+// What a table must have (docs/targets/sql.md): a transactional engine that survives a crash; the columns that are
+// written; and, for each key that arbitrates, a unique constraint of exactly that column, whose type compares byte by
+// byte and holds 200 of them. Keys are ASCII without spaces.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "forwarder/outcome.h"
+#include "forwarder/targets/sql/sql_connection.h"
+#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/sql_type.h"
+
+namespace holdfast {
+
+inline constexpr const char* kInboxKey = "message_id";
+inline constexpr std::size_t kKeyBytes = 200;  // of a key as it travels (wire_key)
+
+// CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
+std::string sql_schema(SqlDialect dialect, const std::vector<SqlTable>& tables);
+
+// A question about a table, and its values.
+struct SqlQuestion {
+  std::string statement;
+  std::vector<SqlValue> values;
+};
+// How much PostgreSQL is asked. Each scope includes those before it, and needs access to more of the catalog.
+enum class SqlScope : std::uint8_t { columns, storage, triggers };
+SqlQuestion table_question(SqlDialect dialect, const std::string& table, SqlScope scope = SqlScope::columns);
+// PostgreSQL: the rows that the current transaction has written to any table.
+inline constexpr const char* kCountWrittenRows =
+    "SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables";
+
+// What the answer says of one column.
+struct SqlColumnFact {
+  std::string name;
+  bool exact = false;         // compares byte by byte and holds a key
+  bool unique = false;        // by a constraint that is its own
+  bool durable = false;       // the table's engine
+  bool other_unique = false;  // the table has another unique constraint, which does not hold this column
+  bool may_skip = false;      // PostgreSQL: a trigger or rule of the table may skip a row without an error
+  bool serial = false;        // MySQL: AUTO_INCREMENT
+  SqlType type = {};
+};
+std::vector<SqlColumnFact> table_facts(SqlDialect dialect, const SqlRows& answer);
+// Null if there is no such column.
+const SqlColumnFact* find_fact(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name);
+
+// What rows and statements need to know about the tables as they exist on the server.
+struct SqlLayout {
+  std::vector<SqlType> types;  // one per configured column
+  bool inbox_digest = false;   // the inbox has the digest column
+  bool text_version = false;   // the version column would compare as text
+  bool count_rows = false;     // verify that no trigger or rule discarded a row
+  std::string last_serial;     // MySQL: the largest value of an AUTO_INCREMENT column that the table fills itself
+};
+
+// Why a table with these facts cannot take rows of `written`; nothing: it can. `key`: the column that arbitrates, empty
+// where none does. `only_key`: no other constraint may.
+std::optional<Outcome> table_trouble(SqlDialect dialect, const std::vector<SqlColumnFact>& facts,
+                                     const std::vector<std::string>& written, const std::string& key, bool only_key);
+// Whether there is such a column.
+bool has_column(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name);
+
+}  // namespace holdfast

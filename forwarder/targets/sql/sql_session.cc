@@ -1,0 +1,173 @@
+#include "forwarder/targets/sql/sql_session.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <mutex>
+
+#include "crypto/secret.h"
+#include "crypto/text.h"
+#include "forwarder/net/bounded_call.h"
+#include "forwarder/net/resolve.h"
+#include "forwarder/net/slowest_link.h"
+#include "forwarder/net/tls_words.h"
+
+namespace holdfast {
+namespace {
+
+using std::chrono::milliseconds;
+using std::chrono::steady_clock;
+
+constexpr auto kLook = milliseconds(20);  // how often a connect in progress is looked at
+
+struct Connecting {
+  std::mutex mutex;
+  std::unique_ptr<SqlConnection> made;
+  Error error{ErrorKind::unavailable, "the connect did not return"};
+};
+
+// Finds a dead link within a minute, however long a large statement may wait. Fails harmlessly on a Unix socket.
+void enable_keepalive(int fd) {
+  const auto set = [fd](int level, int option, int value) {
+    (void)::setsockopt(fd, level, option, &value, sizeof value);
+  };
+  set(SOL_SOCKET, SO_KEEPALIVE, 1);
+  set(IPPROTO_TCP, TCP_KEEPIDLE, 30);
+  set(IPPROTO_TCP, TCP_KEEPINTVL, 10);
+  set(IPPROTO_TCP, TCP_KEEPCNT, 3);
+}
+
+}  // namespace
+
+Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, const std::stop_token& stop,
+                                                      SqlConnect connect) {
+  const Moment deadline = steady_clock::now() + server.connect_limit;
+  const auto state = std::make_shared<Connecting>();
+  auto call = BoundedCall::start([state, connect = std::move(connect)] {
+    auto connected = connect();
+    const std::lock_guard lock(state->mutex);
+    if (connected.ok()) {
+      state->made = *std::move(connected);
+    } else {
+      state->error = connected.error();
+    }
+  });
+  if (!call) return Error{ErrorKind::unavailable, "too many connects hang"};
+  while (!call->wait_until(std::min(deadline, steady_clock::now() + kLook))) {
+    if (stop.stop_requested()) return Error{ErrorKind::unavailable, "interrupted"};
+    if (steady_clock::now() >= deadline) return Error{ErrorKind::unavailable, "no connection within the limit"};
+  }
+  const std::lock_guard lock(state->mutex);
+  if (!state->made) return state->error;
+  return std::move(state->made);
+}
+
+Result<std::vector<std::string>> addresses_of(const SqlServer& server) {
+  constexpr std::size_t kMost = 8;
+  const SqlPlace place = place_of(server);
+  if (is_socket_path(place.host)) return std::vector<std::string>(1);
+  std::vector<Candidate> found;
+  NatsEndpoint endpoint;
+  endpoint.host = place.host;
+  endpoint.port = place.port;
+  resolve(endpoint, kMost, found);
+  if (found.empty()) return Error{ErrorKind::unavailable, "no address is known by the name"};
+  std::vector<std::string> literals;
+  for (const Candidate& candidate : found) {
+    const std::string& literal = candidate.literal;
+    literals.push_back(literal.starts_with('[') ? literal.substr(1, literal.size() - 2) : literal);
+  }
+  return literals;
+}
+
+Result<std::unique_ptr<SqlConnection>> connect_to_writable(const std::vector<std::string>& addresses, Moment deadline,
+                                                           const SqlConnectTo& connect) {
+  Error error{ErrorKind::unavailable, "no connection to the server"};
+  std::unique_ptr<SqlConnection> standby;
+  for (std::size_t i = 0; i < addresses.size(); ++i) {
+    const Moment now = steady_clock::now();
+    const std::size_t shares = addresses.size() - i + (standby ? 1 : 0);  // leaves time to return the standby
+    auto connected = connect(addresses[i], now + (deadline - now) / static_cast<std::int64_t>(shares));
+    if (!connected.ok()) {
+      error = connected.error();
+    } else if (!(*connected)->read_only()) {
+      return connected;
+    } else if (!standby) {
+      standby = *std::move(connected);
+    }
+  }
+  if (!standby) return error;
+  return standby;
+}
+
+Error connect_error(const SqlServer& server, std::string_view words, std::string text) {
+  if (server.tls == SqlTls::off) return {ErrorKind::unavailable, std::move(text)};
+  for (const std::string& file : {server.tls_ca, server.tls_cert, server.tls_key}) {
+    if (!file.empty() && ::access(file.c_str(), R_OK) != 0)
+      return {ErrorKind::unavailable, "file_unusable: a file of TLS cannot be read"};
+  }
+  const std::string_view code = code_of_tls_words(words);
+  return {ErrorKind::unavailable, code.empty() ? std::move(text) : std::string(code) + ": no TLS with the server"};
+}
+
+SqlWatch::SqlWatch(int fd, const SqlServer& server)
+    : socket_(hold_socket(fd)),
+      limit_(server.statement_limit * 3 / 2),
+      watch_(
+          limit_, [this] { return socket_.bytes_acknowledged(); },
+          [this] {
+            if (steady_clock::now() >= earliest_end_.load()) socket_.shut_down();
+          }) {
+  socket_.bound_sending(std::chrono::duration_cast<milliseconds>(limit_));
+  enable_keepalive(fd);
+}
+
+CallWatch::Call SqlWatch::call(std::size_t bytes) {
+  earliest_end_ = steady_clock::now() + limit_ + time_on_slowest_link(bytes);
+  return CallWatch::Call(watch_);
+}
+
+std::size_t wire_bytes(const std::string& statement, std::span<const SqlValue> values) {
+  constexpr std::size_t kFraming = 8;  // a value's length and type
+  std::size_t bytes = statement.size();
+  for (const SqlValue& value : values) bytes += value.view().size() + kFraming;
+  return bytes;
+}
+
+bool is_socket_path(const std::string& host) {
+  return host.starts_with('/');
+}
+
+SqlPlace place_of(const SqlServer& server) {
+  const std::size_t colon = server.connect_to.rfind(':');
+  if (colon == std::string::npos) return {server.host, server.port};
+  const auto port = parse_decimal<std::uint16_t>(std::string_view(server.connect_to).substr(colon + 1));
+  return {server.connect_to.substr(0, colon), port.value_or(server.port)};
+}
+
+Result<SqlPassword> SqlPassword::read(const std::string& path) {
+  constexpr std::size_t kMostBytes = 4096;
+  if (path.empty()) return SqlPassword(std::vector<char>(1, '\0'));
+  const Error unusable{ErrorKind::unavailable, "file_unusable: the password file cannot be read"};
+  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);  // a pipe may never answer
+  if (fd < 0) return unusable;
+  struct stat facts {};
+  std::vector<char> text(kMostBytes + 1, '\0');
+  const bool is_file = ::fstat(fd, &facts) == 0 && S_ISREG(facts.st_mode);
+  const ssize_t got = is_file ? ::read(fd, text.data(), kMostBytes) : -1;
+  ::close(fd);
+  if (got <= 0) return unusable;
+  const auto end = std::find_if(text.begin(), text.end(), [](char c) { return c == '\n' || c == '\r' || c == '\0'; });
+  std::fill(end, text.end(), '\0');
+  return SqlPassword(std::move(text));
+}
+
+SqlPassword::~SqlPassword() {
+  wipe({reinterpret_cast<std::uint8_t*>(text_.data()), text_.size()});
+}
+
+}  // namespace holdfast

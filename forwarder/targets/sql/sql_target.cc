@@ -1,0 +1,343 @@
+#include "forwarder/targets/sql/sql_target.h"
+
+#include <algorithm>
+#include <future>
+#include <system_error>
+
+#include "forwarder/targets/sql/mysql_connection.h"
+#include "forwarder/targets/sql/postgres_connection.h"
+#include "forwarder/targets/sql/sql_inspection.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+using std::chrono::steady_clock;
+
+// Records that were refused one by one, with none taken, before the rest of a batch is spared the same: what refuses
+// them is then hardly theirs.
+constexpr std::size_t kRefusedAlone = 16;
+// Of the longest statement that a server takes: as much a batch has, whatever batch_bytes says.
+constexpr std::size_t kStatementShare = 2;
+
+Error interrupted_error() {
+  return {ErrorKind::unavailable, "interrupted"};
+}
+
+// On a thread of its own, if that is worth while and there is one to be had; else by who waits for it.
+std::future<Result<SqlCarried>> start(bool worth_a_thread, const std::function<Result<SqlCarried>()>& work) {
+  try {
+    if (worth_a_thread) return std::async(std::launch::async, work);
+  } catch (const std::system_error&) {
+  }
+  return std::async(std::launch::deferred, work);
+}
+
+}  // namespace
+
+// The records of a window that go to one table.
+struct SqlTarget::Lot {
+  std::size_t number = 0;
+  const SqlTable& table;
+  Round& round;
+  std::vector<std::size_t> places = {};
+  std::size_t made = 0;  // of the places: into rows
+  std::vector<SqlRow> next = {};
+  std::optional<SqlRow> beyond = std::nullopt;  // made, and too large to go with the next
+  SqlLayout layout = {};
+  // Rejected for a column's type. They are reported once it is certain that the type has not changed.
+  std::vector<std::pair<std::size_t, Outcome>> misfits = {};
+  // Of the batch that goes, or is being taken apart.
+  bool expected_new = false;
+  std::size_t refused_alone = 0;
+  bool taken = false;
+
+  void settle(std::span<const SqlRow> of, const Outcome& outcome) const;
+  void unmake();
+};
+
+// One delivery. What became of a batch is told while the next one is on its way: the forwarder settles and reads then,
+// and a near database does nothing while it waits for us.
+struct SqlTarget::Round {
+  const Report& report;
+  std::span<const Delivery> window = {};
+  std::map<std::size_t, Lot> lots = {};                     // by the number of their table
+  std::vector<std::pair<std::size_t, Outcome>> known = {};  // by place, not told yet
+
+  void tell() {
+    for (auto& [place, outcome] : std::exchange(known, {})) report(place, std::move(outcome));
+  }
+};
+
+void SqlTarget::Lot::settle(std::span<const SqlRow> of, const Outcome& outcome) const {
+  for (const SqlRow& row : of) round.known.emplace_back(row.place, outcome);
+}
+
+// Returns the rows that were made but not sent to the pending places, in their original order.
+void SqlTarget::Lot::unmake() {
+  for (const SqlRow& row : std::exchange(next, {})) places[--made] = row.place;
+  if (beyond) places[--made] = beyond->place;
+  beyond.reset();
+  for (const auto& misfit : std::exchange(misfits, {})) places[--made] = misfit.first;
+  std::sort(places.begin() + static_cast<std::ptrdiff_t>(made), places.end());
+}
+
+OpenSql open_database(SqlDialect dialect, const SqlServer& server) {
+  return dialect == SqlDialect::postgres ? open_postgres(server) : open_mysql(server);
+}
+
+std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject) {
+  for (std::size_t i = 0; i < tables.size(); ++i) {
+    for (const std::string& pattern : tables[i].subjects) {
+      if (subject_matches(pattern, subject)) return i;
+    }
+  }
+  return std::nullopt;
+}
+
+SqlTarget::SqlTarget(SqlDialect dialect, SqlTargetOptions options)
+    : dialect_(dialect), options_(std::move(options)), open_(open_database(dialect, options_.server)) {}
+
+SqlTarget::SqlTarget(SqlDialect dialect, SqlTargetOptions options, OpenSql open)
+    : dialect_(dialect), options_(std::move(options)), open_(std::move(open)) {}
+
+bool SqlTarget::interrupted() {
+  const std::lock_guard lock(mutex_);
+  return interrupted_;
+}
+
+Result<void> SqlTarget::begin() {
+  const std::lock_guard lock(mutex_);
+  if (std::exchange(interrupted_, false)) return interrupted_error();
+  calling_ = true;
+  stop_ = {};
+  return {};
+}
+
+// After a failover the address may lead to another server, which only a new connection finds.
+bool SqlTarget::must_reconnect() {
+  return refused_as_read_only_ || (connection_->read_only() && !retention().allows_discard());
+}
+
+Result<void> SqlTarget::end(Result<void> result) {
+  std::shared_ptr<SqlConnection> closed;  // destroyed after the lock is released
+  const std::lock_guard lock(mutex_);
+  if (connection_ && must_reconnect()) closed = std::move(connection_);
+  calling_ = false;
+  if (std::exchange(interrupted_, false) && !result.ok()) return interrupted_error();
+  return result;
+}
+
+Result<void> SqlTarget::connect() {
+  if (connection_ && connection_->alive()) return {};
+  std::shared_ptr<SqlConnection> old;  // goes after the lock
+  std::stop_token stop;
+  {
+    const std::lock_guard lock(mutex_);
+    old = std::move(connection_);
+    stop = stop_.get_token();
+  }
+  old.reset();
+  looked_.clear();
+  retention().expire();
+  refused_as_read_only_ = false;
+  all_new_ = false;
+  auto opened = open_(stop);
+  if (!opened.ok()) return opened.error();
+  const std::lock_guard lock(mutex_);
+  connection_ = *std::move(opened);
+  if (interrupted_) return interrupted_error();
+  return {};
+}
+
+Result<void> SqlTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  if (window.empty()) return {};
+  HOLDFAST_TRY(begin());
+  auto result = connect();
+  if (result.ok()) result = deliver_rows(window, report);
+  return end(std::move(result));
+}
+
+Result<void> SqlTarget::deliver_rows(std::span<const Delivery> window, const Report& report) {
+  Round round{report};
+  Result<void> result;
+  for (grow(round, window); result.ok();) {
+    const auto waits = [](const auto& lot) { return lot.second.made < lot.second.places.size(); };
+    const auto lot = std::ranges::find_if(round.lots, waits);
+    if (lot != round.lots.end()) {
+      result = deliver_lot(lot->second);
+      continue;
+    }
+    const std::size_t before = round.window.size();
+    round.tell();
+    grow(round, grown(round.window));
+    if (round.window.size() == before) return {};
+  }
+  round.tell();
+  return result;
+}
+
+void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
+  std::size_t place = round.window.size();
+  for (round.window = window; place < window.size(); ++place) {
+    const auto number = table_for(options_.tables, window[place].record->envelope.subject);
+    if (number) {
+      const auto lot = round.lots.try_emplace(*number, Lot{*number, options_.tables[*number], round}).first;
+      lot->second.places.push_back(place);
+    } else {
+      round.report(place, hold_lane("no_table_for_subject"));
+    }
+  }
+}
+
+Result<void> SqlTarget::deliver_lot(Lot& lot) {
+  while (!lot.next.empty() || lot.beyond || lot.made < lot.places.size() || !lot.misfits.empty()) {
+    const auto hold = refresh(lot);
+    if (!hold.ok()) return hold.error();
+    if (*hold) {
+      lot.unmake();
+      while (lot.made < lot.places.size()) lot.round.known.emplace_back(lot.places[lot.made++], **hold);
+      return {};
+    }
+    make_batch(lot);
+    if (lot.next.empty()) continue;
+    const std::vector<SqlRow> rows = std::exchange(lot.next, {});
+    lot.expected_new = std::exchange(all_new_, true);
+    lot.refused_alone = 0;
+    lot.taken = false;
+    HOLDFAST_TRY(carry_part(lot, rows));
+  }
+  return {};
+}
+
+// Runs before each batch, because a delivery lasts as long as records keep coming. Returns why none may be sent.
+Result<std::optional<Outcome>> SqlTarget::refresh(Lot& lot) {
+  if (!lot.misfits.empty()) looked_.erase(lot.number);
+  auto hold = check_server();
+  if (hold.ok() && !*hold) hold = look_at(lot.number);
+  if (!hold.ok() || *hold) return hold;
+  const SqlLayout& layout = looked_.at(lot.number).layout;
+  if (layout.types != lot.layout.types) lot.unmake();
+  lot.layout = layout;
+  for (auto& misfit : std::exchange(lot.misfits, {})) lot.round.known.push_back(std::move(misfit));
+  return hold;
+}
+
+// The next one, unless it is made already.
+void SqlTarget::make_batch(Lot& lot) {
+  if (!lot.next.empty()) return;
+  const std::size_t most_bytes = std::min(options_.batch_bytes, connection_->max_statement() / kStatementShare);
+  for (std::size_t bytes = 0; lot.next.size() < options_.batch;) {
+    while (!lot.beyond && lot.made < lot.places.size()) lot.beyond = make_row(lot, lot.places[lot.made++]);
+    if (!lot.beyond) return;
+    bytes += lot.beyond->bytes;
+    if (bytes > most_bytes && !lot.next.empty()) return;
+    lot.next.push_back(*std::exchange(lot.beyond, std::nullopt));
+  }
+}
+
+// Returns nothing for a rejected record, which is reported or added to the misfits.
+std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
+  auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
+  if (auto* refused = std::get_if<Outcome>(&row)) {
+    if (std::holds_alternative<SqlRow>(sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place))) {
+      lot.misfits.emplace_back(place, std::move(*refused));
+    } else {
+      lot.round.report(place, std::move(*refused));
+    }
+  } else if (std::get<SqlRow>(row).bytes > connection_->max_statement()) {
+    lot.round.report(place, rejected(Reason::oversize));
+  } else {
+    return std::get<SqlRow>(std::move(row));
+  }
+  return std::nullopt;
+}
+
+Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
+  if (interrupted()) return interrupted_error();
+  const bool more_to_do = !lot.round.known.empty() || lot.made < lot.places.size();
+  auto carrying = start(more_to_do, [&, batch = SqlBatch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new,
+                                                         rows}] { return carry(*connection_, batch); });
+  lot.round.tell();
+  grow(lot.round, grown(lot.round.window));
+  make_batch(lot);
+  const Result<SqlCarried> carried = carrying.get();
+  if (!carried.ok()) {
+    connection_->abort();  // with whatever it still holds
+    return carried.error();
+  }
+  if (const auto* outcomes = std::get_if<std::vector<Outcome>>(&*carried)) {
+    lot.taken = true;
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      all_new_ = all_new_ && (*outcomes)[i].kind == OutcomeKind::delivered;
+      lot.round.known.emplace_back(rows[i].place, (*outcomes)[i]);
+    }
+    return {};
+  }
+  const auto& meaning = std::get<SqlMeaning>(*carried);
+  all_new_ = lot.expected_new = false;
+  if (meaning.blame == SqlBlame::all) looked_.erase(lot.number);
+  if (std::string_view(meaning.outcome.state) == "read_only") refused_as_read_only_ = true;
+  const bool hardly_theirs = !lot.taken && lot.refused_alone >= kRefusedAlone;
+  const bool verdict = meaning.outcome.kind == OutcomeKind::rejected;
+  if (rows.size() == 1 || meaning.blame == SqlBlame::all || (hardly_theirs && !verdict)) {
+    ++lot.refused_alone;
+    lot.settle(rows, meaning.outcome);
+    return {};
+  }
+  HOLDFAST_TRY(carry_part(lot, rows.first(rows.size() / 2)));
+  return carry_part(lot, rows.subspan(rows.size() / 2));
+}
+
+Result<std::optional<Outcome>> SqlTarget::check_server() {
+  // Not left to the server: MySQL lets an administrator write to a replica, from where no row reaches the primary.
+  if (must_reconnect()) return std::optional(hold_target("read_only"));
+  return retention().verify("server", system_clock(), [&]() -> Result<std::vector<RetentionFinding>> {
+    auto durability = read_durability(dialect_, *connection_);
+    if (!durability.ok()) return durability.error();
+    guard_ = durability->guard;
+    return std::move(durability->findings);
+  });
+}
+
+// Nothing: the table is as it must be.
+Result<std::optional<Outcome>> SqlTarget::look_at(std::size_t number) {
+  const auto known = looked_.find(number);
+  const Moment now = steady_clock::now();
+  if (known != looked_.end() && now - known->second.when < retention().interval()) return std::optional<Outcome>();
+  looked_.erase(number);
+  const SqlTable& table = options_.tables[number];
+  auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
+  if (!inspection.ok()) return inspection.error();
+  const std::string destination = "table " + std::to_string(number);
+  retention().forget(destination);
+  if (inspection->hold) return inspection->hold;
+  looked_[number] = {steady_clock::now(), std::move(inspection->layout)};
+  return retention().verify(destination, system_clock(), [&] { return inspection->findings; });
+}
+
+Result<void> SqlTarget::probe() {
+  HOLDFAST_TRY(begin());
+  auto result = connect();
+  if (result.ok()) {
+    const auto answer = connection_->run("SELECT 1", {});
+    if (!answer.ok()) {
+      result = answer.error();
+    } else if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
+      result = session_error(dialect_, *refusal);
+    }
+  }
+  if (result.ok()) {
+    if (const auto checked = check_server(); !checked.ok()) result = checked.error();
+  }
+  return end(std::move(result));
+}
+
+void SqlTarget::interrupt() {
+  const std::lock_guard lock(mutex_);
+  interrupted_ = true;
+  stop_.request_stop();
+  if (calling_ && connection_) connection_->abort();
+}
+
+}  // namespace holdfast

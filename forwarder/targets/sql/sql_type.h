@@ -1,0 +1,52 @@
+// Column types, and the checks that keep a database from silently storing another value than it was sent.
+//
+// Both databases round numbers, drop time zone offsets and cut trailing spaces without an error, even in strict mode.
+// Only such cases are handled here. What the server refuses by itself (a range, a syntax) is left to it, and so is
+// the precision of floating-point numbers and of seconds. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "forwarder/targets/sql/sql_connection.h"
+#include "forwarder/targets/sql/sql_options.h"
+
+namespace holdfast {
+
+struct SqlType {
+  enum class Kind : std::uint8_t {
+    other,
+    text,
+    binary,
+    decimal,  // includes integers
+    floating,
+    timestamp,
+    date,
+    time,
+    json,
+    bits,    // MySQL's BIT
+    choice,  // MySQL's ENUM and SET
+    year,
+  };
+  Kind kind = Kind::other;
+  std::optional<int> scale;           // digits that a decimal keeps after the point
+  std::optional<std::size_t> length;  // of text and binary
+  bool length_in_bytes = false;       // otherwise in characters
+  bool padded = false;                // BINARY(n)
+  bool zoned = false;                 // PostgreSQL's "with time zone"
+  std::string declaration;
+  bool operator==(const SqlType&) const = default;
+};
+
+// From the type as the catalog prints it: "numeric(12,2)", "int(10) unsigned".
+SqlType parse_sql_type(SqlDialect dialect, const std::string& declaration);
+
+// The largest value of a MySQL integer type, in decimal. Empty for other types.
+std::string largest_integer(const SqlType& type);
+
+// Rewrites `value` into the form that the column reads correctly. Returns false if the column would store something
+// else. `value` is text, unless the column is binary.
+bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, SqlValue& value);
+
+}  // namespace holdfast

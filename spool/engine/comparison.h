@@ -1,0 +1,25 @@
+// Files and rows side by side, a directory at a time. Under upkeep_mutex: none comes or goes meanwhile, but for what a
+// commit puts into the newest directories.
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "spool/engine/parts.h"
+
+namespace holdfast {
+
+// The record files of one directory, and the rows of the same sequences.
+struct Comparison {
+  std::vector<IndexedRecord> rows;
+  std::vector<IndexedRecord> without_file;  // of these
+  std::vector<RecordId> without_row;
+  std::uint64_t ignored = 0;  // names that are not ours
+};
+// A directory that cannot be read is told (R82); only its rows are returned then.
+Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first);
+
+// The first directory from there on that has files, or should.
+Result<std::optional<Sequence>> next_directory(Spool::Parts& parts, Sequence from);
+
+}  // namespace holdfast

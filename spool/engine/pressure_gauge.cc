@@ -1,0 +1,68 @@
+#include "spool/engine/pressure_gauge.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+// Pressure is released only when this much of a limit is free again, so that the intake does not flutter.
+constexpr double kRelease = 0.95;
+
+}  // namespace
+
+const char* pressure_text(PressureKind kind) {
+  switch (kind) {
+    case PressureKind::none:
+      return "none";
+    case PressureKind::max_bytes:
+      return "spool.max_bytes is reached";
+    case PressureKind::max_records:
+      return "spool.max_records is reached";
+    case PressureKind::disk_bytes:
+      return "the disk has less than spool.min_free_bytes left";
+    case PressureKind::disk_inodes:
+      return "the disk has less than spool.min_free_inodes left";
+    case PressureKind::disk_full:
+      return "the disk has no room, or can only be read";
+  }
+  return "unknown";
+}
+
+void PressureGauge::read(const SpaceInfo& space, const Used& used, const Used& journal, Nanoseconds now) {
+  space_ = space;
+  used_ = used;
+  const double slack = pressure_.paused() ? kRelease : 1.0;
+  const auto under = [&](double free, double least) { return free * slack < least; };
+  const double inodes_least = limits_.min_free_inodes_percent / 100.0 * static_cast<double>(space.total_inodes);
+  const bool full = used.reserve_spent || no_room(RoomFor::commits).still(space, now);
+  pressure_.kind = full ? PressureKind::disk_full : PressureKind::none;
+  if (under(static_cast<double>(space.free_bytes), static_cast<double>(limits_.min_free_bytes)))
+    pressure_.kind = PressureKind::disk_bytes;
+  if (space.total_inodes != 0 && under(static_cast<double>(space.free_inodes), inodes_least))
+    pressure_.kind = PressureKind::disk_inodes;
+  weigh(journal, slack);
+}
+
+void PressureGauge::note_journal(const Used& journal) {
+  if (!pressure_.paused()) weigh(journal, 1.0);
+}
+
+void PressureGauge::weigh(const Used& journal, double slack) {
+  const auto over = [&](std::uint64_t what, std::uint64_t limit) {
+    return static_cast<double>(what) >= static_cast<double>(limit) * slack;
+  };
+  if (over(used_.bytes + journal.bytes, limits_.max_bytes)) pressure_.kind = PressureKind::max_bytes;
+  if (over(used_.records + journal.records, limits_.max_records)) pressure_.kind = PressureKind::max_records;
+}
+
+void PressureGauge::note_no_room(RoomFor what, Nanoseconds now) {
+  no_room(what).found(space_, now);
+  if (what == RoomFor::commits) pressure_.kind = PressureKind::disk_full;
+}
+
+bool PressureGauge::may_have_room(RoomFor what, Nanoseconds now) {
+  const bool may_take_reserve = what == RoomFor::what_has_files;
+  return (may_take_reserve || !used_.reserve_spent) && !no_room(what).still(space_, now);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,55 @@
+// Why the intake must pause: limits that are reached, a disk that is full (INVARIANTS.md, I9). With hysteresis.
+// Threads: the spool holds its state lock.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+#include "spool/fs/no_room.h"
+#include "spool/spool_options.h"
+#include "spool/spool_status.h"
+
+namespace holdfast {
+
+// Each finds out for itself: where there is none for a segment there may be some for files.
+enum class RoomFor : std::uint8_t {
+  commits,
+  files,
+  large_files,  // records that the journal does not take
+  segments,
+  what_has_files,  // rows of what was found, the way into quarantine: it may have what the reserve has left
+};
+
+class PressureGauge {
+ public:
+  explicit PressureGauge(const SpoolLimits& limits) : limits_(limits) {}
+
+  struct Used {
+    std::uint64_t bytes = 0;
+    std::uint64_t records = 0;
+    bool reserve_spent = false;
+  };
+  // What is ours. What is in the journal only may have to go to files, and is counted as if it were there.
+  void read(const SpaceInfo& space, const Used& used, const Used& journal, Nanoseconds now);
+  // A commit has added to the journal: a limit does not wait for the next reading.
+  void note_journal(const Used& journal);
+  // There was none, though no limit was reached. Where a commit found that, the intake pauses.
+  void note_no_room(RoomFor what, Nanoseconds now);
+  bool may_have_room(RoomFor what, Nanoseconds now);  // else it is not worth a try (R75)
+
+  Pressure pressure() const { return pressure_; }
+  const SpaceInfo& space() const { return space_; }
+
+ private:
+  NoRoom& no_room(RoomFor what) { return no_room_.at(static_cast<std::size_t>(what)); }
+  void weigh(const Used& journal, double slack);
+
+  const SpoolLimits limits_;
+  Pressure pressure_;
+  SpaceInfo space_;
+  Used used_;  // beside the journal's
+  // By RoomFor. The journal frees itself without the disk: commits try again soon.
+  std::array<NoRoom, 5> no_room_{NoRoom(std::chrono::seconds(1))};
+};
+
+}  // namespace holdfast

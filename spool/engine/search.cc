@@ -1,0 +1,47 @@
+#include "spool/engine/search.h"
+
+namespace holdfast {
+namespace {
+
+enum class Standing : std::uint8_t { left, has_row, unknown };
+
+Result<Standing> standing_of(Spool::Parts& parts, Sequence sequence) {
+  const std::lock_guard lock(parts.index_mutex);
+  const auto left = parts.index->is_tombstone(sequence);
+  if (!left) return left.error();
+  if (*left) return Standing::left;  // and its name has not gone yet
+  const auto row = parts.index->find(sequence);
+  if (!row) return row.error();
+  return *row ? Standing::has_row : Standing::unknown;
+}
+
+// What is there may have been written by a life whose sync failed.
+Result<bool> is_durable(FileLot& lot, const RecordId& id, Sequence sequence) {
+  HOLDFAST_TRY(lot.settle(sequence));
+  Bytes frame;
+  const auto read = lot.read_durable(id, sequence, frame);
+  if (!read && !is_no_record(read.error().kind)) return read.error();
+  return read.ok();
+}
+
+}  // namespace
+
+Result<std::optional<FrameHeader>> search_files(Spool::Parts& parts, FileLot& lot, const RecordId& id) {
+  std::uint64_t ignored = 0;
+  const auto directories = parts.files->directories(ignored);
+  if (!directories) return directories.error();
+  for (const Sequence first : *directories) {
+    const auto header = parts.files->peek(id, first);
+    if (!header && !is_no_record(header.error().kind)) return header.error();
+    if (!header || first_in_directory(header->sequence) != first) continue;
+    const auto standing = standing_of(parts, header->sequence);
+    if (!standing) return standing.error();
+    if (*standing == Standing::has_row) return std::optional(*header);
+    const auto durable = *standing == Standing::left ? Result<bool>(false) : is_durable(lot, id, header->sequence);
+    if (!durable) return durable.error();
+    if (*durable) return std::optional(*header);
+  }
+  return std::optional<FrameHeader>{};
+}
+
+}  // namespace holdfast

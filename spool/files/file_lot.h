@@ -1,0 +1,82 @@
+// Record files that are made durable together: written one by one, synced once, their names with them (R17).
+// Threads: write() any, side by side; all else one at a time.
+#pragma once
+
+#include <mutex>
+
+#include "spool/files/record_files.h"
+#include "spool/fs/path.h"
+
+namespace holdfast {
+
+class FileLot {
+ public:
+  // `whole`: one sync of the file system stands for that of each file and directory (R21).
+  FileLot(RecordFiles& files, bool whole) : files_(files), whole_(whole) {}
+
+  // As RecordFiles::write; durable after sync().
+  Result<void> write(const RecordId& id, Sequence sequence, ByteView frame) {
+    return write(id, sequence, frame, !whole_);
+  }
+  // The bytes are on the medium at once; the name after sync().
+  Result<void> write_synced(const RecordId& id, Sequence sequence, ByteView frame) {
+    return write(id, sequence, frame, true);
+  }
+  // As RecordFiles::remove; on the medium after sync(). What is out of reach stays.
+  Result<bool> remove(const RecordId& id, Sequence sequence) {
+    auto removed = files_.remove(id, sequence);
+    if (removed && *removed) name_went(sequence);
+    if (!removed && removed.error().kind == ErrorKind::out_of_reach) return false;
+    return removed;
+  }
+  // As the medium has it, for what is in the page cache may be there alone, and stays there after a sync that failed
+  // (R86). Behind settle().
+  Result<void> read_durable(const RecordId& id, Sequence sequence, Bytes& frame) {
+    return files_.read_durable(id, sequence, whole_, frame);
+  }
+  // What others have written into that directory is durable, too, as far as one sync of all or of names goes.
+  Result<void> settle(Sequence sequence) {
+    dirty_.insert(record_directory(sequence));
+    dirty_.insert(parent_path(record_directory(sequence)));
+    return sync();
+  }
+  // It was removed past this lot.
+  void name_went(Sequence sequence) {
+    dirty_.insert(record_directory(sequence));
+    note_thinned(sequence);
+  }
+  // Its directory has lost a name, perhaps the last.
+  void note_thinned(Sequence sequence) { thinned_.insert(first_in_directory(sequence)); }
+  // Removes the directories that have lost their last name. Not that of `current`, nor any later one: somebody may be
+  // about to write there.
+  Result<void> remove_empty(Sequence current) {
+    while (!thinned_.empty() && *thinned_.begin() < first_in_directory(current)) {
+      const Sequence first = *thinned_.begin();
+      const auto gone = files_.remove_directory(first);
+      if (!gone) return gone.error();
+      if (*gone) dirty_.insert(parent_path(record_directory(first)));
+      thinned_.erase(first);
+    }
+    return {};
+  }
+
+  // After an error the lot is what it was: what is not known to be on the medium is synced by the next (R55).
+  Result<void> sync() { return files_.sync_lot(whole_, dirty_); }
+
+ private:
+  Result<void> write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each) {
+    DirtyDirectories changed;
+    auto written = files_.write(id, sequence, frame, sync_each, changed);
+    const std::lock_guard lock(written_side_by_side_);
+    dirty_.merge(changed);
+    return written;
+  }
+
+  std::mutex written_side_by_side_;
+  RecordFiles& files_;
+  const bool whole_;
+  DirtyDirectories dirty_;
+  std::set<Sequence> thinned_;  // directories, by their first sequences
+};
+
+}  // namespace holdfast

@@ -1,0 +1,87 @@
+#include "spool/files/leaving_names.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kUnlinksAtOnce = 256;                   // between two looks at what else is to be done
+constexpr std::size_t kRemoveTogether = 8;                    // names that one of the removers takes at once
+constexpr Nanoseconds kLook = std::chrono::milliseconds(90);  // less than upkeep rests between two rounds
+
+}  // namespace
+
+Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
+  std::vector<Result<bool>> removed(left.size(), false);
+  removers_.share(left.size(), kRemoveTogether, [&](std::size_t first, std::size_t last) {
+    for (std::size_t i = first; i < last; ++i) removed[i] = files_.remove(left[i].id, left[i].sequence);
+  });
+  for (std::size_t i = 0; i < left.size(); ++i) {
+    const auto& [id, sequence, bytes] = left[i];
+    if (!removed[i] && removed[i].error().kind == ErrorKind::io) return removed[i].error();
+    // What is out of reach has its tombstone, and is the next start's (R82).
+    const bool later = !removed[i] && removed[i].error().kind != ErrorKind::out_of_reach;
+    if (later) {
+      waiting_.push_back(left[i]);
+      continue;
+    }
+    if (removed[i] && *removed[i]) lot_.name_went(sequence);
+    if (removed[i]) unsynced_.push_back(sequence);
+    counted_bytes_ -= bytes;
+    counted_files_ -= bytes > 0 ? 1u : 0u;
+  }
+  return {};
+}
+
+void LeavingNames::remove_later(const std::vector<LeavingFile>& left) {
+  for (const LeavingFile& file : left) {
+    counted_bytes_ += file.bytes;
+    counted_files_ += file.bytes > 0 ? 1u : 0u;
+  }
+  waiting_.insert(waiting_.end(), left.begin(), left.end());
+  came_ += left.size();
+}
+
+bool LeavingNames::may_wait(Nanoseconds now) {
+  if (now - looked_ >= kLook) {
+    many_come_ = static_cast<double>(came_) / static_cast<double>((now - looked_) / kLook) >= kUnlinksAtOnce;
+    came_ = 0;
+    looked_ = now;
+  }
+  return many_come_ && waiting_.size() < kNamesMayWait && counted_bytes_ < kNamesMayHold;
+}
+
+Result<bool> LeavingNames::remove_some() {
+  const auto end = waiting_.begin() + static_cast<std::ptrdiff_t>(std::min(waiting_.size(), kUnlinksAtOnce));
+  const std::vector<LeavingFile> some(waiting_.begin(), end);
+  waiting_.erase(waiting_.begin(), end);
+  const std::size_t others = waiting_.size();
+  HOLDFAST_TRY(remove(some));
+  return !waiting_.empty() && waiting_.size() == others;
+}
+
+Result<bool> LeavingNames::remove_waiting(const RecordId& id) {
+  const auto at = std::ranges::find(waiting_, id, &LeavingFile::id);
+  if (at == waiting_.end()) return false;
+  const LeavingFile file = *at;
+  waiting_.erase(at);
+  const std::size_t others = waiting_.size();
+  HOLDFAST_TRY(remove(std::span(&file, 1)));
+  return waiting_.size() == others;
+}
+
+// They have left, whether or not their names can go now.
+Result<void> LeavingNames::remove_quarantined(const std::vector<Quarantined>& left) {
+  for (const auto& [id, sequence] : left) {
+    auto removed = files_.remove_quarantined(id, sequence);
+    if (!removed && removed.error().kind == ErrorKind::io) return removed;
+    if (removed.ok()) {
+      unsynced_.push_back(sequence);
+    } else {
+      waiting_quarantined_.emplace_back(id, sequence);
+    }
+  }
+  return {};
+}
+
+}  // namespace holdfast

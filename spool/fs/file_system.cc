@@ -1,0 +1,59 @@
+#include "spool/fs/file_system.h"
+
+#include <cstdlib>
+
+#include "spool/base/check.h"
+
+namespace holdfast {
+namespace {
+
+// Of one that was opened to be read.
+Result<std::size_t> size_within(File& file, const std::string& path, std::size_t limit) {
+  const auto size = file.size();
+  if (!size.ok()) return size.error();
+  if (*size <= limit) return static_cast<std::size_t>(*size);
+  return Error{ErrorKind::invalid, path + " is larger than " + std::to_string(limit) + " bytes"};
+}
+
+}  // namespace
+
+Result<Bytes> read_file(FileSystem& fs, const std::string& path, std::size_t limit) {
+  Bytes bytes;
+  HOLDFAST_TRY(read_file_into(fs, path, limit, bytes));
+  return bytes;
+}
+
+Result<void> read_file_into(FileSystem& fs, const std::string& path, std::size_t limit, Bytes& bytes) {
+  auto file = fs.open(path, OpenMode::read);
+  if (!file.ok()) return file.error();
+  const auto size = size_within(**file, path, limit);
+  if (!size.ok()) return size.error();
+  bytes.resize(*size);
+  const auto count = (*file)->read_at(0, bytes);
+  if (!count.ok()) return count.error();
+  bytes.resize(*count);
+  return {};
+}
+
+Result<void> sync_file(FileSystem& fs, const std::string& path) {
+  const auto file = fs.open(path, OpenMode::read);
+  return file.ok() ? (*file)->sync() : Result<void>(file.error());
+}
+
+Result<void> read_from_medium(FileSystem& fs, const std::string& path, std::size_t limit, Bytes& bytes) {
+  auto file = fs.open(path, OpenMode::read_direct);
+  if (!file.ok() && file.error().kind == ErrorKind::unavailable) return read_file_into(fs, path, limit, bytes);
+  if (!file.ok()) return file.error();
+  const auto size = size_within(**file, path, limit);
+  if (!size.ok()) return size.error();
+  const std::size_t room = allocated(*size + 1);
+  const std::unique_ptr<void, void (*)(void*)> memory(std::aligned_alloc(kDirectAlignment, room), &std::free);
+  CHECK(memory != nullptr);
+  const std::span out(static_cast<std::uint8_t*>(memory.get()), room);
+  const auto count = (*file)->read_at(0, out);
+  if (!count.ok()) return count.error();
+  bytes.assign(out.begin(), out.begin() + static_cast<std::ptrdiff_t>(*count));
+  return {};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,466 @@
+#include "spool/journal/journal.h"
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <mutex>
+
+#include "crypto/text.h"
+#include "spool/journal/segment_file.h"
+#include "spool/journal/segment_image.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint64_t kMuchRoom = 8;  // rings
+constexpr std::size_t kReadChunk = 1u << 20;
+
+struct FoundBatch {
+  std::size_t offset = 0;
+  BatchHeader header;
+};
+
+// Every header of that base, or of the highest, at a block boundary (R38), in order. Batches of lower bases are what an
+// earlier use left (R39).
+std::vector<FoundBatch> live_batches(ByteView image, const Namer& namer, std::uint64_t base = 0) {
+  std::vector<FoundBatch> found;
+  for (std::size_t at = 0; at + kBlock <= image.size(); at += kBlock) {
+    const auto header = read_batch_header(image.subspan(at), namer);
+    if (!header || header->extent() > image.size() - at) continue;
+    found.push_back({at, *header});
+  }
+  if (base == 0)
+    for (const FoundBatch& batch : found) base = std::max(base, batch.header.base);
+  // One that begins inside another is a block that the medium has put in the wrong place (R92).
+  std::size_t end = 0;
+  std::erase_if(found, [&](const FoundBatch& batch) {
+    if (batch.header.base != base || batch.offset < end) return true;
+    end = batch.offset + batch.header.extent();
+    return false;
+  });
+  return found;
+}
+
+// The first place at or after `from` where a frame of ours begins; the end when there is none.
+std::size_t next_frame(ByteView frames, std::size_t from, const Namer& namer) {
+  static constexpr std::string_view kMagic = "HFR1";
+  const std::string_view text = as_text(frames);
+  for (std::size_t at = text.find(kMagic, from); at != text.npos; at = text.find(kMagic, at + 1)) {
+    if (read_header(frames.subspan(at), namer)) return at;
+  }
+  return frames.size();
+}
+
+}  // namespace
+
+struct Journal::Parts {
+  struct Open {
+    std::uint32_t number = 0;
+    std::uint64_t base = 0;  // 0: free
+    std::uint64_t size = 0;
+    std::unique_ptr<File> file;
+    bool unread = false;  // much of it, at the start
+  };
+
+  // The newest use of a segment.
+  struct Use {
+    std::uint64_t base = 0;  // 0: it has none
+    std::uint32_t segment = 0;
+    std::optional<std::uint64_t> puts_before;  // nothing: none of its headers is left
+  };
+
+  // Of a segment: a batch's frames, or a hole before one.
+  struct Part {
+    std::size_t offset = 0, size = 0;
+    std::uint64_t puts = 0;     // records that were in it
+    bool acknowledged = false;  // all of them
+  };
+  struct FoundFrames {
+    std::vector<std::pair<FrameHeader, FrameSpot>> whole;
+    std::uint64_t puts = 0;
+    Bytes damaged;  // what lies between them
+  };
+
+  FileSystem& fs;
+  const Namer& namer;
+  JournalOptions options;
+  std::mutex making;         // one segment at a time, before `mutex`
+  mutable std::mutex mutex;  // the map and the order: read() and retire_oldest() come from other threads than append()
+  std::map<std::uint32_t, Open> segments;
+  std::deque<std::uint32_t> order;  // in use, oldest first
+  Open* active = nullptr;           // the newest in `order`, when it is ours to append to
+  bool no_room = false;             // for another segment: those that are there must do
+  bool retired_known = false;       // else segments between those that are read may have been given back
+  std::uint64_t offset = 0;
+  std::uint32_t next_batch = 0;
+  std::uint64_t puts_so_far = 0;
+  std::size_t untold = 0;  // places where records may have been, and no total tells how many
+
+  Parts(FileSystem& fs_in, const Namer& namer_in, const JournalOptions& options_in)
+      : fs(fs_in), namer(namer_in), options(options_in) {}
+
+  Result<void> find_segments();
+  Result<Use> use_of(Open& segment, bool& from_medium);
+  std::uint64_t first_put(const Open& segment, ByteView part) const;
+  Result<SegmentImage> read_image(Open& segment, std::uint64_t limit, bool& from_medium);
+  Result<void> visit(const Open& segment, const SegmentImage& image, const Use* next, const JournalVisitor& visitor);
+  // Returns how many records of it are whole.
+  Result<std::uint64_t> visit_part(const Open& segment, const Part& part, ByteView image,
+                                   const JournalVisitor& visitor);
+  FoundFrames find_frames(const Open& segment, std::size_t start, ByteView part) const;
+  Result<void> drop_misfit_segments();
+};
+
+Journal::Journal(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
+Journal::~Journal() = default;
+
+Result<std::unique_ptr<Journal>> Journal::open(FileSystem& fs, const Namer& namer, const JournalOptions& options) {
+  CHECK(options.segments >= 2 && options.segment_bytes % kBlock == 0 && options.segment_bytes >= 16 * kBlock);
+  auto parts = std::make_unique<Parts>(fs, namer, options);
+  HOLDFAST_TRY(parts->find_segments());
+  return std::unique_ptr<Journal>(new Journal(std::move(parts)));
+}
+
+Result<void> Journal::Parts::find_segments() {
+  if (auto made = fs.make_directory(std::string(kJournalDirectory)); made.ok()) {
+    HOLDFAST_TRY(fs.sync_directory(""));
+  } else if (made.error().kind != ErrorKind::exists) {
+    return made.error();
+  }
+  std::vector<std::uint32_t> numbers;
+  std::vector<std::string> leftovers;
+  HOLDFAST_TRY(fs.list(std::string(kJournalDirectory), [&](std::string_view name, NameType type) {
+    if (type != NameType::file) return true;
+    if (const auto number = segment_number(name, ".seg")) numbers.push_back(*number);
+    if (const auto number = segment_number(name, ".tmp")) leftovers.push_back(temporary_segment_path(*number));
+    return true;
+  }));
+  for (const auto& path : leftovers) HOLDFAST_TRY(fs.remove(path));  // (R50)
+  for (const std::uint32_t number : numbers) {
+    auto file = fs.open(segment_path(number), OpenMode::write);
+    if (!file) return file.error();
+    auto size = (*file)->size();
+    if (!size) return size.error();
+    segments.emplace(number, Open{number, 0, *size, std::move(*file)});
+  }
+  return {};
+}
+
+Result<SegmentImage> Journal::Parts::read_image(Open& segment, std::uint64_t limit, bool& from_medium) {
+  const std::size_t size = std::min(segment.size, limit) / kBlock * kBlock;
+  SegmentImage image(std::max(size, kBlock));
+  image.bytes = image.bytes.first(size);
+  auto direct = fs.open(segment_path(segment.number), OpenMode::read_direct);
+  if (!direct && direct.error().kind != ErrorKind::unavailable) return direct.error();
+  if (!direct) from_medium = false;
+  File& file = direct ? **direct : *segment.file;
+  for (std::size_t at = 0; at < size;) {
+    const auto piece = image.bytes.subspan(at, std::min(kReadChunk, size - at));
+    auto got = read_around_bad_blocks(file, at, piece, image.unreadable);
+    if (!got) return got.error();
+    segment.unread = segment.unread || is_much(image.unreadable, segment.size);
+    if (segment.unread && !options.give_up_unread)
+      return Error{ErrorKind::corrupt, segment_path(segment.number) + ": the medium does not give back much of it"};
+    if (*got == 0) return Error{ErrorKind::io, segment_path(segment.number) + " became shorter while it was read"};
+    at += *got;
+  }
+  return image;
+}
+
+// The first block tells, unless it has rotted.
+Result<Journal::Parts::Use> Journal::Parts::use_of(Open& segment, bool& from_medium) {
+  auto first = read_image(segment, kBlock, from_medium);
+  if (!first) return first.error();
+  if (const auto header = read_batch_header(first->bytes, namer))
+    return Use{header->base, segment.number, header->puts_before};
+  auto image = read_image(segment, segment.size, from_medium);
+  if (!image) return image.error();
+  const auto batches = live_batches(image->bytes, namer);
+  // Whole records in front of every header that is left may be younger than what is behind it: then none of their own
+  // headers is (R80).
+  const ByteView bytes = image->bytes;
+  const std::size_t headless = batches.empty() ? bytes.size() : batches.front().offset;
+  const std::uint64_t first_found = first_put(segment, bytes.first(headless));
+  if (first_found > first_put(segment, bytes.subspan(headless))) return Use{first_found - 1, segment.number, {}};
+  if (batches.empty()) return Use{};
+  return Use{batches.front().header.base, segment.number, batches.front().header.puts_before};
+}
+
+// Its sequence; 0: no record there is whole.
+std::uint64_t Journal::Parts::first_put(const Open& segment, ByteView part) const {
+  for (const auto& [header, spot] : find_frames(segment, 0, part).whole)
+    if (header.kind == FrameKind::put) return header.sequence;
+  return 0;
+}
+
+// Synced first, then read from the medium: what only the page cache has is not believed (R37).
+Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const JournalVisitor& visitor) {
+  bool from_medium = true;
+  std::vector<Parts::Use> uses;
+  for (auto& [number, segment] : parts_->segments) {
+    HOLDFAST_TRY(segment.file->sync());
+    auto use = parts_->use_of(segment, from_medium);
+    if (!use) return use.error();
+    if (use->base > retired_base) uses.push_back(*use);
+    if (use->base == 0 && segment.unread) ++parts_->untold;
+  }
+  std::ranges::sort(uses, {}, &Parts::Use::base);
+  // While the one is here that the count began with, none has been given back since.
+  parts_->retired_known = retired_base > 0 || (!uses.empty() && uses.front().puts_before == 0);
+  for (std::size_t i = 0; i < uses.size(); ++i) {
+    auto& segment = parts_->segments.at(uses[i].segment);
+    segment.base = uses[i].base;
+    auto image = parts_->read_image(segment, segment.size, from_medium);
+    if (!image) return image.error();
+    HOLDFAST_TRY(parts_->visit(segment, *image, i + 1 < uses.size() ? &uses[i + 1] : nullptr, visitor));
+    parts_->order.push_back(segment.number);
+  }
+  HOLDFAST_TRY(parts_->drop_misfit_segments());
+  const bool unread = std::ranges::any_of(parts_->segments, [](const auto& entry) { return entry.second.unread; });
+  return JournalRecovery{from_medium, unread, parts_->untold > 0};
+}
+
+// A batch tells how many records lay before it: those that are missing were acknowledged, in whichever segment they
+// were (R40, R67). A hole does not end the search.
+Result<void> Journal::Parts::visit(const Open& segment, const SegmentImage& image, const Use* next,
+                                   const JournalVisitor& visitor) {
+  const ByteView bytes = image.bytes;
+  const auto batches = live_batches(bytes, namer, segment.base);
+  HOLDFAST_TRY(visitor.segment_begins(segment.base));
+  std::size_t expected = 0;
+  std::uint64_t puts = puts_so_far;
+  // Nothing is known of what lay before the oldest.
+  if (order.empty() && batches.empty()) retired_known = false;
+  if (!batches.empty() && (order.empty() || !retired_known)) puts = batches.front().header.puts_before;
+  const bool end_known = next != nullptr && next->puts_before && retired_known;
+  const auto missing_before = [&](std::uint64_t total) { return total > puts ? total - puts : 0; };
+  for (std::size_t i = 0; i < batches.size(); ++i) {
+    const auto& [at, header] = batches[i];
+    // Of a segment before this one, of which nothing else is left.
+    if (i == 0 && untold > 0 && missing_before(header.puts_before) > 0) --untold;
+    HOLDFAST_TRY(
+        visit_part(segment, {expected, at - expected, missing_before(header.puts_before), true}, bytes, visitor));
+    puts = header.puts_before;
+    // In the last batch it cannot be told whether the power went before the sync or the medium rotted after it; but
+    // whoever began the next segment knew how many records were there.
+    const bool last = i + 1 == batches.size();
+    Part part{at + kBatchHeaderSize, header.bytes, header.puts, !last || end_known};
+    if (last && end_known) part.puts = std::min(part.puts, missing_before(*next->puts_before));
+    const auto whole = visit_part(segment, part, bytes, visitor);
+    if (!whole) return whole.error();
+    puts += part.acknowledged ? part.puts : *whole;
+    expected = at + header.extent();
+  }
+  puts_so_far = std::max(puts_so_far, puts);
+  if (!batches.empty() && !image.unreadable.contains(expected)) return {};
+  // The header of one more batch may have been here, and records behind it, which live.
+  const FoundFrames behind = find_frames(segment, expected, bytes.subspan(expected));
+  puts += behind.puts;
+  if (!end_known && segment.unread) ++untold;
+  const std::uint64_t missing = end_known ? missing_before(*next->puts_before) : kBlock / kFrameHeaderSize;
+  puts_so_far = std::max(puts_so_far, end_known ? puts + missing : puts);
+  if (missing > 0) HOLDFAST_TRY(visitor.damage({Bytes(kBlock), end_known, missing}));
+  for (const auto& [header, spot] : behind.whole)
+    HOLDFAST_TRY(visitor.frame(header, bytes.subspan(spot.offset, spot.size), spot));
+  return {};
+}
+
+// The damage first: who hears of it knows what came before.
+Result<std::uint64_t> Journal::Parts::visit_part(const Open& segment, const Part& part, ByteView image,
+                                                 const JournalVisitor& visitor) {
+  FoundFrames found = find_frames(segment, part.offset, image.subspan(part.offset, part.size));
+  const std::uint64_t missing = part.puts > found.puts ? part.puts - found.puts : 0;
+  if (missing > 0 || !found.damaged.empty())
+    HOLDFAST_TRY(visitor.damage({std::move(found.damaged), part.acknowledged, missing}));
+  for (const auto& [header, spot] : found.whole)
+    HOLDFAST_TRY(visitor.frame(header, image.subspan(spot.offset, spot.size), spot));
+  return found.puts;
+}
+
+// Frame by frame: those that are whole live, whatever lies between them (R41).
+Journal::Parts::FoundFrames Journal::Parts::find_frames(const Open& segment, std::size_t start, ByteView part) const {
+  FoundFrames found;
+  for (std::size_t at = 0; at < part.size();) {
+    const auto header = read_header(part.subspan(at), namer);
+    const std::size_t size = header ? kFrameHeaderSize + header->body_size : 0;
+    // Behind the tear of a batch may lie whole frames of an earlier use of the segment: no put below its base is of
+    // this one (R51).
+    const bool stale = header && header->kind == FrameKind::put && header->sequence < segment.base;
+    if (header && !stale && size <= part.size() - at && read_body(*header, part.subspan(at, size), namer)) {
+      found.whole.emplace_back(
+          *header, FrameSpot{segment.number, static_cast<std::uint32_t>(start + at), static_cast<std::uint32_t>(size)});
+      found.puts += header->kind == FrameKind::put ? 1u : 0u;
+      at += size;
+      continue;
+    }
+    const std::size_t next = next_frame(part, at + 1, namer);
+    found.damaged.insert(found.damaged.end(), part.begin() + static_cast<std::ptrdiff_t>(at),
+                         part.begin() + static_cast<std::ptrdiff_t>(next));
+    at = next;
+  }
+  return found;
+}
+
+// A journal_bytes that was changed takes effect as segments become free.
+Result<void> Journal::Parts::drop_misfit_segments() {
+  for (auto at = segments.begin(); at != segments.end();) {
+    const Open& segment = at->second;
+    const bool misfit = segment.size != options.segment_bytes || segment.number >= options.segments;
+    if (segment.base != 0 || !misfit) {
+      ++at;
+      continue;
+    }
+    HOLDFAST_TRY(fs.remove(segment_path(segment.number)));
+    at = segments.erase(at);
+  }
+  return {};
+}
+
+bool Journal::fits(std::size_t frame_bytes) const {
+  const auto* active = parts_->active;
+  return active != nullptr && parts_->offset + round_up_to_block(kBatchHeaderSize + frame_bytes) <= active->size;
+}
+
+std::size_t Journal::largest_frame() const {
+  return parts_->options.segment_bytes / 4;
+}
+
+std::uint32_t Journal::free_segments() const {
+  const std::lock_guard lock(parts_->mutex);
+  const std::size_t used = parts_->order.size(), there = parts_->segments.size();
+  const std::size_t ring = parts_->no_room && there > 0 ? there : parts_->options.segments;
+  return used >= ring ? 0 : static_cast<std::uint32_t>(ring - used);
+}
+
+Result<void> Journal::make_ahead() {
+  const auto& options = parts_->options;
+  {
+    const std::lock_guard lock(parts_->mutex);
+    if (parts_->segments.size() >= options.segments) return {};
+  }
+  const auto space = parts_->fs.space();
+  const bool much_room = space && space->free_bytes / kMuchRoom >= options.segment_bytes * options.segments;
+  return make_segment(much_room ? Make::another : Make::when_none_is_free);
+}
+
+Result<void> Journal::make_segment(Make make) {
+  auto& parts = *parts_;
+  const std::lock_guard making(parts.making);
+  std::uint32_t number = 0;
+  {
+    const std::lock_guard lock(parts.mutex);
+    const bool one_is_free =
+        std::ranges::any_of(parts.segments, [](const auto& entry) { return entry.second.base == 0; });
+    const bool enough = make == Make::when_none_is_free && one_is_free && !parts.no_room;
+    if (enough || parts.segments.size() >= parts.options.segments) return {};
+    while (parts.segments.contains(number)) ++number;
+  }
+  auto file = make_segment_file(parts.fs, number, parts.options.segment_bytes);
+  const std::lock_guard lock(parts.mutex);
+  parts.no_room = !file && file.error().kind == ErrorKind::full;
+  if (!file) return file.error();
+  parts.segments.emplace(number, Parts::Open{number, 0, parts.options.segment_bytes, std::move(*file)});
+  return {};
+}
+
+Result<void> Journal::start_segment(std::uint64_t base) {
+  const auto is_free = [](const auto& entry) { return entry.second.base == 0; };
+  const bool there = [&] {
+    const std::lock_guard lock(parts_->mutex);
+    return std::ranges::any_of(parts_->segments, is_free);
+  }();
+  // Else it would wait for one that is made ahead.
+  if (!there) HOLDFAST_TRY(make_segment(Make::when_none_is_free));
+  auto& parts = *parts_;
+  {
+    const std::lock_guard lock(parts.mutex);
+    const auto free = std::ranges::find_if(parts.segments, is_free);
+    CHECK(free != parts.segments.end() && base != 0);
+    free->second.base = base;
+    parts.order.push_back(free->first);
+    parts.active = &free->second;
+  }
+  parts.offset = 0;
+  parts.next_batch = 0;
+  // From this sync on, whatever the segment held before is stale (R35).
+  Bytes empty(kBatchHeaderSize);
+  auto taken = append(empty, 0, 0);
+  if (!taken) return taken.error();
+  return {};
+}
+
+Result<FrameSpot> Journal::append(Bytes& batch, std::uint32_t frames, std::uint32_t puts) {
+  auto& parts = *parts_;
+  CHECK(batch.size() >= kBatchHeaderSize && fits(batch.size() - kBatchHeaderSize));
+  Parts::Open& segment = *parts.active;
+  BatchHeader header{segment.base,
+                     parts.next_batch,
+                     frames,
+                     static_cast<std::uint32_t>(batch.size() - kBatchHeaderSize),
+                     parts.puts_so_far,
+                     puts};
+  write_batch_header(header, parts.namer, batch);
+  batch.resize(header.extent());  // to the block's end, and no later batch begins in it (R10)
+  auto written = segment.file->write_at(parts.offset, batch);
+  if (!written && written.error().kind == ErrorKind::full && parts.options.make_room) {
+    parts.options.make_room();
+    written = segment.file->write_at(parts.offset, batch);  // nothing was synced: as good as if it were the first
+  }
+  // Whatever fails, and however it calls itself, the segment's state is unknown (R9).
+  if (!written) return Error{ErrorKind::io, written.error().text};
+  HOLDFAST_TRY(segment.file->sync());
+  const FrameSpot first{segment.number, static_cast<std::uint32_t>(parts.offset + kBatchHeaderSize), 0};
+  parts.offset += batch.size();
+  parts.puts_so_far += puts;
+  ++parts.next_batch;
+  return first;
+}
+
+Result<void> Journal::read(FrameSpot spot, Bytes& out) {
+  out.resize(spot.size);
+  File* file = nullptr;
+  {
+    const std::lock_guard lock(parts_->mutex);
+    file = parts_->segments.at(spot.segment).file.get();
+  }
+  std::set<std::size_t> unreadable;
+  auto got = read_around_bad_blocks(*file, spot.offset, out, unreadable);
+  if (!got) return got.error();
+  if (*got != spot.size) return Error{ErrorKind::corrupt, segment_path(spot.segment) + " is shorter than it was"};
+  return {};
+}
+
+std::vector<Journal::Segment> Journal::in_use() const {
+  const std::lock_guard lock(parts_->mutex);
+  std::vector<Segment> segments;
+  for (const std::uint32_t number : parts_->order) segments.push_back({number, parts_->segments.at(number).base});
+  return segments;
+}
+
+void Journal::retire_oldest() {
+  auto& parts = *parts_;
+  const std::lock_guard lock(parts.mutex);
+  CHECK(!parts.order.empty());
+  parts.segments.at(parts.order.front()).base = 0;
+  parts.order.pop_front();
+  if (parts.order.empty()) parts.active = nullptr;
+}
+
+Result<void> Journal::give_up_unread(const std::function<Result<void>(const std::string& path)>& move) {
+  auto& segments = parts_->segments;
+  for (auto at = segments.begin(); at != segments.end();) {
+    const bool given_up = at->second.unread && at->second.base == 0;
+    if (given_up) HOLDFAST_TRY(move(segment_path(at->first)));
+    at = given_up ? segments.erase(at) : std::next(at);
+  }
+  return {};
+}
+
+std::uint64_t Journal::disk_bytes() const {
+  const std::lock_guard lock(parts_->mutex);
+  std::uint64_t bytes = 0;
+  for (const auto& [number, segment] : parts_->segments) bytes += segment.size;
+  return bytes;
+}
+
+}  // namespace holdfast
