@@ -9,7 +9,7 @@ if(LLD)
 endif()
 
 # What several tests share: the simulated file system and clock, processes, real servers.
-file(GLOB support CONFIGURE_DEPENDS support/*.cc)
+file(GLOB_RECURSE support CONFIGURE_DEPENDS support/*.cc)
 add_library(holdfast_test_support STATIC ${support})
 target_include_directories(holdfast_test_support PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(holdfast_test_support PUBLIC GTest::gtest Boost::json fmt::fmt Threads::Threads PRIVATE PkgConfig::test_sodium)
@@ -38,10 +38,11 @@ set(sees_house GTest::gtest)
 # What needs neither the program nor a server of ours: what the sanitizers are for.
 add_custom_target(room_tests)
 
-# One program per test file: <room>/<name>_test.cc becomes <room>_<name>_test, labelled with its room.
+# One program per test file: <room>/.../<name>_test.cc becomes <room>_<name>_test, labelled with its room.
 file(GLOB_RECURSE cases CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.cc)
 foreach(case ${cases})
   get_filename_component(room ${case} DIRECTORY)
+  string(REGEX REPLACE "/.*" "" room "${room}")
   get_filename_component(name ${case} NAME_WE)
   if(room)
     set(program ${room}_${name})

@@ -5,7 +5,7 @@
 namespace holdfast {
 namespace {
 
-// Every number that reason_text knows; tests/spool/reason_test.cc walks all 65536.
+// Every number that reason_text knows; tests/spool/record/reason_test.cc walks all 65536.
 constexpr std::array kReasons{
     Reason::none,
     Reason::no_identity,

@@ -8,11 +8,11 @@
 #include "tests/bench/meter.h"
 #include "tests/bench/plain_writer.h"
 #include "tests/support/appliance.h"
-#include "tests/support/jetstream_client.h"
-#include "tests/support/nats_server.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 namespace {

@@ -5,9 +5,9 @@
 #include "spool/base/check.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
-#include "tests/support/jetstream_client.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
+#include "tests/support/servers/jetstream_client.h"
 
 namespace holdfast {
 namespace {

@@ -11,7 +11,7 @@
 #include "forwarder/targets/sql/sql_options.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
-#include "tests/support/nats_server.h"
+#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 

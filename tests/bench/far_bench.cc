@@ -1,7 +1,7 @@
 // Targets 100 ms away: there what is on its way at once decides how fast they are, and both sides have as much.
 #include "tests/bench/drain.h"
-#include "tests/support/database_server.h"
-#include "tests/support/nginx_server.h"
+#include "tests/support/servers/database_server.h"
+#include "tests/support/servers/nginx_server.h"
 
 namespace holdfast {
 namespace {

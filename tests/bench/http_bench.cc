@@ -6,7 +6,7 @@
 #include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/plain_http.h"
-#include "tests/support/nginx_server.h"
+#include "tests/support/servers/nginx_server.h"
 
 namespace holdfast {
 namespace {

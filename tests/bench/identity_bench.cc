@@ -9,11 +9,11 @@
 #include "tests/bench/figures.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
-#include "tests/support/jetstream_client.h"
-#include "tests/support/nats_server.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
-#include "tests/support/simulated_loss.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
+#include "tests/support/sim/simulated_loss.h"
 
 namespace holdfast {
 namespace {

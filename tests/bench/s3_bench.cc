@@ -10,8 +10,8 @@
 #include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/plain_http.h"
-#include "tests/support/http_stub.h"
-#include "tests/support/swift_server.h"
+#include "tests/support/servers/http_stub.h"
+#include "tests/support/servers/swift_server.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {

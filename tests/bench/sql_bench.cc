@@ -12,7 +12,7 @@
 #include "spool/base/check.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/meter.h"
-#include "tests/support/database_server.h"
+#include "tests/support/servers/database_server.h"
 
 namespace holdfast {
 namespace {

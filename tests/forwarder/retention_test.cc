@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/support/simulated_clock.h"
+#include "tests/support/sim/simulated_clock.h"
 
 namespace holdfast {
 namespace {

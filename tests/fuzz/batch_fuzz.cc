@@ -9,7 +9,7 @@
 #include "spool/journal/journal.h"
 #include "tests/fuzz/authentic.h"
 #include "tests/fuzz/fuzz_case.h"
-#include "tests/support/simulated_file_system.h"
+#include "tests/support/sim/simulated_file_system.h"
 
 namespace holdfast {
 namespace {

@@ -3,8 +3,8 @@
 
 #include <chrono>
 
-#include "tests/support/jetstream_client.h"
-#include "tests/support/nats_server.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 namespace {

@@ -1,11 +1,11 @@
-#include "tests/support/nats_relay.h"
+#include "tests/support/net/nats_relay.h"
 
 #include <gtest/gtest.h>
 
 #include "spool/base/check.h"
-#include "tests/support/jetstream_client.h"
-#include "tests/support/nats_server.h"
 #include "tests/support/patience.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 namespace {

@@ -11,9 +11,9 @@
 #include "tests/identity/hub_ear.h"
 #include "tests/identity/strategy.h"
 #include "tests/support/appliance.h"
-#include "tests/support/jetstream_client.h"
-#include "tests/support/nats_relay.h"
-#include "tests/support/nats_server.h"
+#include "tests/support/net/nats_relay.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 

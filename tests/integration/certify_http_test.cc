@@ -6,9 +6,9 @@
 
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
-#include "tests/support/certificates.h"
-#include "tests/support/http_inbox.h"
-#include "tests/support/nginx_server.h"
+#include "tests/support/net/certificates.h"
+#include "tests/support/servers/http_inbox.h"
+#include "tests/support/servers/nginx_server.h"
 
 namespace holdfast {
 namespace {

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <set>
 
-#include "tests/forwarder/worlds_s3.h"
+#include "tests/forwarder/targets/s3/worlds_s3.h"
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
 

@@ -8,8 +8,8 @@
 
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
-#include "tests/support/database_server.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/database_server.h"
 
 namespace holdfast {
 namespace {

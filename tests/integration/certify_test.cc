@@ -11,7 +11,7 @@
 
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
-#include "tests/support/certificates.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/paths.h"
 #include "tests/support/temporary_directory.h"
 

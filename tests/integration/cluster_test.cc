@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "tests/integration/scene.h"
-#include "tests/support/nats_cluster.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/nats_cluster.h"
 
 namespace holdfast {
 namespace {

@@ -6,9 +6,9 @@
 #include <deque>
 
 #include "tests/integration/scene.h"
-#include "tests/support/nats_cluster.h"
+#include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
-#include "tests/support/tcp_relay.h"
+#include "tests/support/servers/nats_cluster.h"
 
 namespace holdfast {
 namespace {

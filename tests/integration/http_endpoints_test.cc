@@ -12,7 +12,7 @@
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
-#include "tests/support/http_stub.h"
+#include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 namespace {

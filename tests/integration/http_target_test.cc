@@ -6,9 +6,9 @@
 #include <fstream>
 
 #include "tests/integration/scene.h"
-#include "tests/support/http_inbox.h"
+#include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
-#include "tests/support/tcp_relay.h"
+#include "tests/support/servers/http_inbox.h"
 
 namespace holdfast {
 namespace {

@@ -6,8 +6,8 @@
 #include <fstream>
 
 #include "tests/integration/scene.h"
-#include "tests/support/http_stub.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 namespace {

@@ -3,8 +3,8 @@
 #include <gtest/gtest.h>
 
 #include "tests/integration/scene.h"
-#include "tests/support/nats_relay.h"
-#include "tests/support/raw_publish.h"
+#include "tests/support/net/nats_relay.h"
+#include "tests/support/net/raw_publish.h"
 
 namespace holdfast {
 namespace {

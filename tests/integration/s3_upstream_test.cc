@@ -5,12 +5,12 @@
 
 #include <fmt/format.h>
 
-#include "tests/forwarder/worlds_s3.h"
+#include "tests/forwarder/targets/s3/worlds_s3.h"
 #include "tests/integration/scene.h"
-#include "tests/support/certificates.h"
-#include "tests/support/nginx_server.h"
+#include "tests/support/net/certificates.h"
+#include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
-#include "tests/support/tcp_relay.h"
+#include "tests/support/servers/nginx_server.h"
 
 namespace holdfast {
 namespace {

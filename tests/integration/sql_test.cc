@@ -5,8 +5,8 @@
 #include <fmt/format.h>
 
 #include "tests/integration/scene.h"
-#include "tests/support/database_server.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/database_server.h"
 
 namespace holdfast {
 namespace {

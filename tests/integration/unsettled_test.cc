@@ -9,12 +9,12 @@
 #include <fstream>
 #include <set>
 
-#include "tests/forwarder/worlds_s3.h"
+#include "tests/forwarder/targets/s3/worlds_s3.h"
 #include "tests/integration/scene.h"
-#include "tests/support/database_server.h"
-#include "tests/support/http_inbox.h"
+#include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
-#include "tests/support/tcp_relay.h"
+#include "tests/support/servers/database_server.h"
+#include "tests/support/servers/http_inbox.h"
 
 namespace holdfast {
 namespace {

@@ -11,8 +11,8 @@ target_compile_options(powercut_rig PRIVATE -Wno-sign-conversion -Wno-conversion
 
 # The spool with one rule taken out, for the guest and for the tests on the simulated file system: one of the two must find
 # it. An object of ours comes before the archive's member of the same name.
-add_library(spool_rule_tests OBJECT ../spool/spool_crash_test.cc ../spool/spool_rules_test.cc ../spool/spool_edges_test.cc
-            ../spool/spool_older_test.cc ../spool/spool_rot_test.cc ../spool/spool_full_test.cc)
+add_library(spool_rule_tests OBJECT ../spool/engine/spool_crash_test.cc ../spool/engine/spool_rules_test.cc ../spool/engine/spool_edges_test.cc
+            ../spool/engine/spool_older_test.cc ../spool/engine/spool_rot_test.cc ../spool/engine/spool_full_test.cc)
 target_link_libraries(spool_rule_tests PUBLIC holdfast_test_support holdfast_spool GTest::gtest_main)
 target_compile_options(spool_rule_tests PRIVATE -Wno-sign-conversion -Wno-conversion)
 

@@ -6,7 +6,7 @@
 #include <set>
 #include <string>
 
-#include "tests/support/simulated_file_system.h"
+#include "tests/support/sim/simulated_file_system.h"
 
 namespace holdfast {
 

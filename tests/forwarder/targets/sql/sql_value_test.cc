@@ -1,0 +1,283 @@
+// Against real databases: a value is stored correctly or refused, and versions compare by their meaning.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "tests/forwarder/targets/sql/sql_scene.h"
+
+namespace holdfast {
+namespace {
+
+using enum OutcomeKind;
+
+const std::string kRefused = "(refused)";
+
+class SqlValues : public SqlTest {
+ protected:
+  bool oracle() const { return !scene->postgres() && DatabaseServer::is_oracle_mysql(); }
+
+  // The first cell of the response. Much faster than starting the server's client.
+  std::string ask(const std::string& statement) {
+    if (!reader_) reader_ = *open_database(GetParam(), scene->server().address())({});
+    const SqlAnswer answer = *reader_->run(statement, {});
+    if (const auto* refusal = std::get_if<SqlRefusal>(&answer)) {
+      ADD_FAILURE() << statement << ": " << refusal->words;
+      return "";
+    }
+    const auto& rows = std::get<SqlRows>(answer).rows;
+    return rows.empty() ? kRefused : rows[0][0].value_or("NULL");
+  }
+
+  // One table with a column of `type`, and one subject for each source.
+  void use(const std::string& type, const std::vector<ColumnSource>& sources, bool allow_rounding = false) {
+    scene->options.tables.clear();
+    for (const ColumnSource source : sources) {
+      SqlColumn column = field_column("v");
+      column.source = source;
+      column.header = "V";
+      column.allow_rounding = allow_rounding;
+      scene->options.tables.push_back(scene->table("v", SqlMode::append, {column}));
+      scene->options.tables.back().subjects = {subject(source)};
+    }
+    ask("DROP TABLE IF EXISTS " + scene->name("v"));
+    ask(fmt::format("CREATE TABLE {} (v {})", scene->name("v"), type));
+    selected_ = type == "bytea" ? "convert_from(v, 'UTF8')" : type.starts_with("bit") ? "v + 0" : "v";
+    scene->options.server.port = scene->server().address().port;  // the relay only adds latency
+    target_ = scene->target();
+  }
+
+  // What the column holds after a record in which `source` yields `text`.
+  std::string stored(ColumnSource source, const std::string& text) {
+    std::string payload = text;
+    if (source == ColumnSource::field) {
+      payload = R"({"v":")";
+      for (const char c : text) payload.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
+      payload += "\"}";
+    }
+    DueRecord record = made_record(7, payload, subject(source));
+    record.envelope.headers = {{"V", text}};
+    record.envelope.source = "local";
+    record.envelope.origin = {"TELEMETRY", 16777217, 1714564800750000000};
+    record.accepted_wall_ns = record.envelope.origin.timestamp_ns;
+    record.priority = 3;
+    ask("DELETE FROM " + scene->name("v"));
+    const Delivered one = deliver(*target_, {record});
+    std::string found = ask("SELECT " + selected_ + " FROM " + scene->name("v"));
+    EXPECT_EQ(one.kinds(), Kinds{found == kRefused ? rejected : delivered})
+        << one.outcomes[0].value_or(Outcome()).detail;
+    return found;
+  }
+
+  static std::string subject(ColumnSource source) { return fmt::format("s.{}", static_cast<int>(source)); }
+
+ private:
+  std::unique_ptr<SqlConnection> reader_;
+  std::unique_ptr<SqlTarget> target_;
+  std::string selected_;
+};
+HOLDFAST_BOTH_DATABASES(SqlValues);
+
+struct TypeCase {
+  std::string postgres, mysql;                              // empty: that database has no such type
+  std::vector<std::pair<std::string, std::string>> stored;  // as sent, and as read back
+  std::vector<std::string> refused;
+};
+
+std::vector<TypeCase> type_cases() {
+  const std::string utc = "2026-01-02 03:04:05";
+  return {
+      {"text", "longtext", {{"ä🚚 ", "ä🚚 "}, {"", ""}, {"a\\x41", "a\\x41"}}, {}},
+      {"varchar(3)", "varchar(3)", {{"äöü", "äöü"}}, {"abcd", "abc "}},
+      {"char(3)", "char(3)", {{"abc", "abc"}}, {"abcd"}},
+      {"char(3)", "", {{"ab ", "ab "}}, {}},
+      {"", "char(3)", {{"ab ", "ab"}}, {}},
+      {"name", "tinytext", {{"a", "a"}}, {std::string(255, 'x') + " "}},
+      {"", "text character set utf8mb3", {{"ä", "ä"}}, {"🚚"}},
+      {"", "text character set latin1", {{"ä", "ä"}}, {"🚚"}},
+      {"bytea", "longblob", {{"\\x41", "\\x41"}, {"ä\\\\", "ä\\\\"}, {"", ""}}, {}},
+      {"", "binary(4)", {{"abcd", "abcd"}}, {"ab", "abcde"}},
+      {"smallint", "smallint", {{"-12", "-12"}}, {"70000", "1.5"}},
+      {"integer", "int", {{"1013", "1013"}, {" 5 ", "5"}}, {"21.5", "1e-1", "", "abcd", "0x10"}},
+      {"bigint", "bigint", {{"9007199254740993", "9007199254740993"}}, {"9223372036854775808", "0.4"}},
+      {"numeric(6,2)",
+       "decimal(6,2)",
+       {{"21.5", "21.50"}, {"1.2300", "1.23"}, {"1e2", "100.00"}},
+       {"1.005", "1e-3", "10000"}},
+      {"numeric", "", {{"1.00000000000000000001", "1.00000000000000000001"}, {"NaN", "NaN"}}, {"x"}},
+      {"real",
+       "float",
+       {{"21.5", "21.5"}, {"21.1", "21.1"}, {"21.100000381469727", "21.1"}, {"0.30000000000000004", "0.3"}},
+       {"1e50", "x"}},
+      {"real", "", {{"21.123456789", "21.123457"}}, {}},
+      {"double precision",
+       "double",
+       {{"3.141592653589793", "3.141592653589793"},
+        {"0.10000000000000001", "0.1"},
+        {"0.1000000000000000000001", "0.1"}},
+       {"1e400"}},
+      {"", "double(6,2)", {{"1.25", "1.25"}, {"1.256", "1.26"}}, {"10000"}},
+      {"boolean", "", {{"0", "f"}, {"true", "t"}}, {"2", "x"}},
+      {"", "boolean", {{"0", "0"}, {"1", "1"}, {"true", "1"}, {"False", "0"}}, {"0.5", "x"}},
+      {"", "bit(8)", {{"1", "1"}, {"255", "255"}}, {"256", "x"}},
+      {"timestamp(0)",
+       "datetime",
+       {{"2026-01-02T03:04:05Z", utc},
+        {"2026-01-02T05:04:05.000+02:00", utc},
+        {"2026-01-01T23:34:05-0330", utc},
+        {"2026-01-02T03:04:05.123456789Z", utc},
+        {"2016-12-31T23:59:60Z", "2017-01-01 00:00:00"},
+        {utc, utc}},
+       {"01/02/03", "01/02/2026", "now", "260102", "1701020304", "2026-02-30"}},
+      {"timestamp", "datetime(6)", {{"2026-01-02T05:04:05.123456001+02:00", utc + ".123456"}}, {utc + " PST"}},
+      {"timestamp(3)", "datetime(3)", {{utc + ".123456789", utc + ".123"}}, {"02 Jan 2026 03:04:05 +0200"}},
+      {"timestamp", "", {{"Fri, 02 Jan 2026 03:04:05 GMT", utc}, {"infinity", "infinity"}}, {}},
+      {"", "datetime", {}, {"02 Jan 2026 03:04:05 GMT", "infinity"}},
+      {"timestamptz(0)",
+       "",
+       {{"2026-01-02 04:04:05.1 Europe/Berlin", utc + "+00"}, {"02-Jan-2026 03:04:05", utc + "+00"}},
+       {"02-Jan-26 03:04:05 -0500"}},
+      {"", "timestamp null", {{"2026-01-02T03:04:05Z", utc}}, {"1960-01-02T03:04:05Z"}},
+      {"timestamptz",
+       "",
+       {{utc, utc + "+00"}, {"2026-01-02T05:04:05+02:00", utc + "+00"}, {"Fri, 02 Jan 2026 03:04:05 GMT", utc + "+00"}},
+       {"01/02/2026", "today"}},
+      {"date",
+       "date",
+       {{"2026-01-02", "2026-01-02"},
+        {"2026-01-02T00:00:00Z", "2026-01-02"},
+        {"2026-01-02T00:00:00+02:00", "2026-01-02"}},
+       {utc, "01-02-03"}},
+      {"time(0)",
+       "time",
+       {{"03:04:05", "03:04:05"}, {"03:04:05.123456789", "03:04:05"}},
+       {utc, "1013", "03:04:05+02:00"}},
+      {"", "year", {{"2026", "2026"}}, {"26", "2026.5"}},
+      {"", "enum('a','b','c')", {{"b", "b"}}, {"2", "d"}},
+      {"jsonb", "json", {{R"({"a": "ä"})", R"({"a": "ä"})"}}, {"{"}},
+      {"uuid",
+       "",
+       {{"123e4567-e89b-12d3-a456-426614174000", "123e4567-e89b-12d3-a456-426614174000"}},
+       {"0123456789abcdef"}},
+  };
+}
+
+TEST_P(SqlValues, EverySourceIntoEveryType_IsStoredCorrectlyOrRefused) {
+  using enum ColumnSource;
+  const std::vector<ColumnSource> free_text{payload, payload_text, field, header};
+  const std::vector<std::string> moment{
+      "2024-05-01T12:00:00.750000000Z", "2024-05-01 12:00:00.750000", "2024-05-01 12:00:00.75",
+      "2024-05-01 12:00:00.75+00",      "2024-05-01 12:00:00",        "2024-05-01",
+      "2024-05-01 12:00:00.750",        "2024-05-01 12:00:01",        "2024-05-01 12:00:01+00"};
+  // The other sources, each with the correct spellings of its value.
+  const std::map<ColumnSource, std::vector<std::string>> fixed{
+      {key, {"msg:7"}},
+      {ColumnSource::subject, {SqlValues::subject(ColumnSource::subject)}},
+      {site, {"truck-07"}},
+      {source, {"local"}},
+      {stream, {"TELEMETRY"}},
+      {stream_sequence, {"16777217"}},
+      {timestamp, moment},
+      {timestamp_ns, {"1714564800750000000", "1.7145648007500001e+18", "1.71456480075e18"}},
+      {spool_sequence, {"7", "7.00", "7  "}},
+      {accepted_at, moment},
+      {clock, {"untrusted"}},
+      {priority, {"3", "3.00", "3  "}}};
+  std::vector<ColumnSource> all = free_text;
+  for (const auto& entry : fixed) all.push_back(entry.first);
+  for (const TypeCase& one : type_cases()) {
+    const std::string& type = scene->postgres() ? one.postgres : one.mysql;
+    if (type.empty()) continue;
+    use(type, all);
+    for (const ColumnSource from : free_text) {
+      SCOPED_TRACE(fmt::format("source {} into {}", static_cast<int>(from), type));
+      for (const auto& [sent, expected] : one.stored) EXPECT_EQ(stored(from, sent), expected) << sent;
+      for (const std::string& sent : one.refused) EXPECT_EQ(stored(from, sent), kRefused) << sent;
+    }
+    for (const auto& [from, spellings] : fixed) {
+      SCOPED_TRACE(fmt::format("source {} into {}", static_cast<int>(from), type));
+      const std::string found = stored(from, "");
+      if (one.postgres == "real" && (from == stream_sequence || from == timestamp_ns)) {
+        EXPECT_NEAR(std::stod(found) / std::stod(spellings[0]), 1, 1e-5);  // MySQL prints six digits
+        continue;
+      }
+      const bool takes_everything = one.postgres == "text" || one.postgres == "bytea";
+      EXPECT_TRUE(found == kRefused ? !takes_everything : std::ranges::count(spellings, found) == 1) << found;
+    }
+  }
+}
+
+TEST_P(SqlValues, AllowRounding_LetsTheColumnDropDigits) {
+  use("decimal(6,2)", {ColumnSource::field}, true);
+  EXPECT_EQ(stored(ColumnSource::field, "1.006"), "1.01");
+  use("date", {ColumnSource::field}, true);
+  EXPECT_EQ(stored(ColumnSource::field, "2026-01-02T03:04:05Z"), "2026-01-02");
+}
+
+TEST_P(SqlValues, WidenedColumn_TakesTheValueAtOnce) {
+  if (scene->postgres()) scene->query("CREATE DOMAIN @cents AS numeric(6,2); CREATE DOMAIN @price AS @cents");
+  use(scene->postgres() ? scene->name("price") : "decimal(6,2)", {ColumnSource::field});
+  EXPECT_EQ(stored(ColumnSource::field, "1.006"), kRefused);
+  scene->query(scene->postgres() ? "ALTER TABLE @v ALTER v TYPE numeric(6,3)" : "ALTER TABLE @v MODIFY v decimal(6,3)");
+  EXPECT_EQ(stored(ColumnSource::field, "1.006"), "1.006");
+}
+
+TEST_P(SqlValues, JsonColumn_KeepsValuesOrRefusesThem) {
+  use(scene->postgres() ? "jsonb" : "json", {ColumnSource::payload, ColumnSource::field});
+  const std::string precise = "[0.12345678901234567890123]", deep = std::string(101, '[') + std::string(101, ']');
+  EXPECT_EQ(stored(ColumnSource::payload, precise), oracle() ? kRefused : precise);
+  EXPECT_EQ(stored(ColumnSource::payload, deep), scene->postgres() ? deep : kRefused);
+  EXPECT_EQ(stored(ColumnSource::payload, "\"\xff\""), kRefused);
+  EXPECT_EQ(stored(ColumnSource::field, "123"), scene->postgres() || oracle() ? "\"123\"" : "123");
+}
+
+TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
+  const std::vector records{made_record(1, R"({"n":NaN})"), made_record(2, "\xef\xbb\xbf{\"n\":1}"),
+                            made_record(3, R"({"n":1)")};
+  scene->options.tables = {
+      scene->table("rows", SqlMode::append, {field_column("n"), column_of("body", ColumnSource::payload)})};
+  scene->create();
+  EXPECT_EQ(deliver(*scene->target(), records).count(delivered), 3u);
+  scene->options.tables[0].columns.pop_back();
+  const Delivered all = deliver(*scene->target(), records);
+  ASSERT_EQ(all.count(rejected), 3u);
+  for (const auto& outcome : all.outcomes) EXPECT_EQ(outcome->reason, Reason::not_json);
+}
+
+TEST_P(SqlValues, VersionsInATextColumn_CompareByValue) {
+  const std::vector<std::vector<std::string>> ascending{
+      {"null", "-10", "-2", "2", "9", "9.5", "10", "25", R"("1e2")", "101", R"("1.5E+09")", "9007199254740992",
+       "9007199254740993"},
+      {R"("2026-01-02T05:00:00+02:00")", R"("2026-01-02T03:04:05Z")", R"("2026-01-02T03:04:05.500000001Z")",
+       R"("2026-01-02T03:04:05.500000002Z")", R"("2026-01-02T02:40:00-00:30")"},
+      {R"("2000-00-00T00:00:00Z")", R"("2026-02-29T00:00:00Z")", R"("2026-04-31T00:00:00Z")",
+       R"("2028-02-29T05:00:00+02:00")", R"("2028-02-29T04:00:00Z")"},
+      {R"("a")", R"("ab")", R"("b🚚")"}};
+  // The first is the type that `target schema` prints.
+  for (const std::string type : {"", "varchar(40)", scene->postgres() ? "bytea" : "varbinary(40)"}) {
+    SqlTable table = scene->table("state", SqlMode::upsert, {field_column("n"), field_column("version")});
+    table.columns[1].type = type;
+    table.effect_key = field_key("device");
+    table.version_column = "version";
+    scene->options.tables = {table};
+    scene->query("DROP TABLE IF EXISTS @state");
+    scene->create();
+    const auto target = scene->target();
+    for (const auto& versions : ascending) {
+      ask("DELETE FROM " + table.name);
+      std::vector<DueRecord> newest_first;
+      for (std::size_t n = 0; n < versions.size(); ++n) {
+        newest_first.insert(newest_first.begin(),
+                            made_record(n, fmt::format(R"({{"device":"d","n":{},"version":{}}})", n, versions[n])));
+        const Delivered all = deliver(*target, newest_first);
+        ASSERT_EQ(all.count(delivered), n + 1) << versions[n] << all.outcomes[0].value_or(Outcome()).detail;
+        EXPECT_EQ(ask("SELECT n FROM " + table.name), std::to_string(n)) << type << ' ' << versions[n];
+        std::string newest = n == 0 && versions[n] == "null" ? "NULL" : versions[n];
+        std::erase(newest, '"');
+        const char* const version = type == "bytea" ? "convert_from(version, 'UTF8')" : "version";
+        EXPECT_EQ(ask(fmt::format("SELECT {} FROM {}", version, table.name)), newest) << type;
+      }
+    }
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
