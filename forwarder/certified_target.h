@@ -1,6 +1,6 @@
 // A target as certification needs it: how to make it anew, led through a proxy or not, and how to see what its upstream
-// holds. Every kind of target is described by one of these (appliance/service/certified_endpoints.h), and nothing else of
-// certification knows a kind.
+// holds. Every kind of target is described by one of these (appliance/service/certified_endpoints.h), and nothing else
+// of certification knows a kind.
 #pragma once
 
 #include <functional>

@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "appliance/config/quantity.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

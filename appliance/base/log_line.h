@@ -31,7 +31,8 @@ struct ConfigName {
   std::string_view value;
 };
 
-// A text that was put together by us from fixed words, numbers, files and configuration (spool/base/result.h has the rule).
+// A text that was put together by us from fixed words, numbers, files and configuration (spool/base/result.h has the
+// rule).
 struct OwnWords {
   std::string_view value;
 };

@@ -1,5 +1,6 @@
 // `holdfast certify`: whether it is safe to send records to a target of the configuration, tried out on the real one
-// (forwarder/certify/certification.h). Takes the configuration only: no key, no spool, and a running service is not disturbed.
+// (forwarder/certify/certification.h). Takes the configuration only: no key, no spool, and a running service is not
+// disturbed.
 #pragma once
 
 #include <optional>

@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cmath>
 
-#include "appliance/config/quantity.h"
 #include "forwarder/code.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

@@ -11,7 +11,7 @@
 
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_target.h"
-#include "appliance/config/quantity.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

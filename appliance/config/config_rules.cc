@@ -9,10 +9,10 @@
 #include "appliance/config/config_payload.h"
 #include "appliance/config/config_s3.h"
 #include "appliance/config/config_sql.h"
-#include "appliance/config/quantity.h"
 #include "appliance/config/route_reach.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/nats_url.h"
+#include "forwarder/settings/quantity.h"
 #include "forwarder/targets/nats/nats_bucket.h"
 #include "spool/record/subject.h"
 

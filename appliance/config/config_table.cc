@@ -9,7 +9,7 @@
 #include <set>
 
 #include "appliance/config/config_ascii.h"
-#include "appliance/config/quantity.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

@@ -8,9 +8,9 @@
 #include <cstring>
 
 #include "appliance/config/key_file.h"
-#include "appliance/config/quantity.h"
 #include "forwarder/clients/nats/nkey_file.h"
 #include "forwarder/net/secret_file.h"
+#include "forwarder/settings/quantity.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
 

@@ -10,7 +10,6 @@
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
-#include "appliance/config/quantity.h"
 #include "appliance/control/commands.h"
 #include "appliance/control/control_server.h"
 #include "appliance/service/endpoints.h"
@@ -18,6 +17,7 @@
 #include "appliance/service/target_loop.h"
 #include "appliance/service/watchdog.h"
 #include "appliance/status/watch.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "appliance/config/quantity.h"
 #include "appliance/status/appliance_status.h"
 #include "forwarder/code.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

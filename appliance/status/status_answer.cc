@@ -4,8 +4,8 @@
 #include <cmath>
 #include <optional>
 
-#include "appliance/config/quantity.h"
 #include "crypto/text.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {

@@ -1,8 +1,8 @@
 // Any bytes as a configuration file, as a key file, and as the words of which one is made.
 #include "appliance/config/config_file.h"
-#include "appliance/config/quantity.h"
 #include "crypto/key_slot.h"
 #include "crypto/secret.h"
+#include "forwarder/settings/quantity.h"
 #include "spool/base/check.h"
 #include "spool/record/subject.h"
 #include "tests/fuzz/fuzz_case.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "appliance/config/quantity.h"
+#include "forwarder/settings/quantity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

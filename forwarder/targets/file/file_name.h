@@ -1,9 +1,9 @@
 // The names that a file target gives: a contract with whoever reads its directory. Pure.
 //
-// The wire key (spool/record/identity.h) with every byte outside a-z, 0-9, `-`, `_` and `.`, and a `.` at either end, as %xx
-// in lower case: two keys never have one name, on file systems either that ignore case, refuse ":" or drop a last dot,
-// and any URL decoder gives the key back. A name that would be longer than 200 bytes is "h%3a" and the SHA-256 of the
-// wire key in hexadecimal.
+// The wire key (spool/record/identity.h) with every byte outside a-z, 0-9, `-`, `_` and `.`, and a `.` at either end,
+// as %xx in lower case: two keys never have one name, on file systems either that ignore case, refuse ":" or drop a
+// last dot, and any URL decoder gives the key back. A name that would be longer than 200 bytes is "h%3a" and the
+// SHA-256 of the wire key in hexadecimal.
 //
 //     seq:truck-07:TELEMETRY:12:1700000000000000000 ->
 //     seq%3atruck-07%3a%54%45%4c%45%4d%45%54%52%59%3a12%3a1700000000000000000

@@ -1,4 +1,4 @@
-#include "appliance/config/quantity.h"
+#include "forwarder/settings/quantity.h"
 
 #include <gtest/gtest.h>
 
