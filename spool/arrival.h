@@ -8,12 +8,11 @@
 
 #include "crypto/digest.h"
 #include "spool/base/clock.h"
-#include "spool/format/manifest.h"
-#include "spool/index/index.h"
 #include "spool/record/envelope.h"
 #include "spool/record/identity.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/types.h"
 #include "spool/spool_status.h"
 
 namespace holdfast {

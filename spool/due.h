@@ -6,10 +6,10 @@
 #include <string>
 
 #include "crypto/digest.h"
-#include "spool/index/index.h"
 #include "spool/record/envelope.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

@@ -7,12 +7,11 @@
 #include <vector>
 
 #include "crypto/digest.h"
-#include "spool/format/manifest.h"
-#include "spool/index/index.h"
 #include "spool/record/envelope.h"
 #include "spool/record/identity.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "spool/base/clock.h"
+#include "spool/base/crew.h"
 
 namespace holdfast {
 
@@ -28,8 +29,6 @@ struct LagLimit {
 
 enum class SyncMode : std::uint8_t { automatic, files };
 
-// As many as there are processors for this process beside one; three at most.
-unsigned helpers_of_this_machine();
 inline constexpr unsigned kRemovers = 3;
 
 struct SpoolOptions {

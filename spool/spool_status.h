@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "spool/base/clock.h"
-#include "spool/index/index.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

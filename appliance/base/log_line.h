@@ -13,12 +13,15 @@
 #include <string_view>
 #include <variant>
 
-#include "appliance/config/config.h"
 #include "crypto/digest.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
+
+// automatic: for the journal where there is one, else text.
+enum class LogFormat : std::uint8_t { automatic, text, json };
+enum class LogLevel : std::uint8_t { debug, info, warning, error };
 
 // A text that is written in the source code.
 struct Fixed {

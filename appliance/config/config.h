@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "appliance/base/log_line.h"
 #include "appliance/config/config_finding.h"
 #include "appliance/sources/nats/consumer_fit.h"
 #include "forwarder/encoding/compression.h"
@@ -22,10 +23,6 @@
 #include "spool/spool.h"
 
 namespace holdfast {
-
-// automatic: for the journal where there is one, else text.
-enum class LogFormat : std::uint8_t { automatic, text, json };
-enum class LogLevel : std::uint8_t { debug, info, warning, error };
 
 struct ApplianceConfig {
   std::string site;  // scopes identities

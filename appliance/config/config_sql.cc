@@ -4,12 +4,12 @@
 #include <array>
 #include <utility>
 
-#include "appliance/sources/nats/consumer_fit.h"
 #include "crypto/text.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
 #include "forwarder/targets/sql/sql_statement.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <optional>
 
-#include "appliance/sources/nats/consumer_fit.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

@@ -10,11 +10,11 @@
 #include <variant>
 #include <vector>
 
-#include "spool/format/manifest.h"
 #include "spool/record/envelope.h"
 #include "spool/record/identity.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

@@ -11,7 +11,8 @@
 #include <string>
 
 #include "forwarder/delivery/wait.h"
-#include "spool/index/index.h"
+#include "spool/base/clock.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

@@ -8,7 +8,6 @@
 #include <system_error>
 
 #include "spool/base/check.h"
-#include "spool/spool_options.h"
 
 namespace holdfast {
 namespace {

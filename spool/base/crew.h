@@ -42,4 +42,7 @@ class Crew {
   std::vector<std::thread> helpers_;
 };
 
+// As many as there are processors for this process beside one; three at most.
+unsigned helpers_of_this_machine();
+
 }  // namespace holdfast

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "crypto/bytes.h"
-#include "spool/index/index.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
 

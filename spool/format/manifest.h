@@ -16,17 +16,9 @@
 #include "crypto/digest.h"
 #include "crypto/key_slot.h"
 #include "spool/fs/file_system.h"
+#include "spool/record/types.h"
 
 namespace holdfast {
-
-enum class TargetNumber : std::uint32_t {};
-enum class RouteNumber : std::uint32_t {};
-
-struct RouteTarget {
-  TargetNumber target{};
-  bool required = true;
-  bool operator==(const RouteTarget&) const = default;
-};
 
 struct Manifest {
   std::array<std::uint8_t, 16> uuid{};

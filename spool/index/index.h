@@ -23,11 +23,10 @@
 #include "spool/ledger/ledger.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
+#include "spool/record/types.h"
 #include "spool/sqlite/database.h"
 
 namespace holdfast {
-
-using Sequence = std::uint64_t;
 
 // A record in a file.
 struct IndexedRecord {
@@ -38,29 +37,6 @@ struct IndexedRecord {
   std::uint64_t size = 0;  // of its file
   std::int64_t accepted_wall_ns = 0;
   std::vector<TargetNumber> waiting;  // targets that do not have it yet
-};
-
-struct QuarantinedRecord {
-  Sequence sequence = 0;
-  RecordId id;
-  Reason reason = Reason::none;
-  TargetNumber target{};  // who rejected it, 0 for none
-  RouteNumber route{};
-  Priority priority = 0;
-  std::uint64_t size = 0;
-  std::int64_t accepted_wall_ns = 0;
-};
-
-// The accounting (I3): taken = delivered + in custody + quarantined + expired + discarded + lost. These are the sums
-// that cannot be looked at.
-struct Totals {
-  std::uint64_t taken = 0;  // committed by segments that are retired, or found without one
-  std::uint64_t delivered = 0;
-  std::uint64_t discarded = 0;
-  std::uint64_t expired = 0;
-  std::uint64_t lost = 0;
-  std::map<TargetNumber, std::uint64_t> without{};  // of the delivered: optional targets that have not got them
-  bool operator==(const Totals&) const = default;
 };
 
 // Applied in the order of its fields; what it names and is not there is passed over.

@@ -13,5 +13,7 @@ bool valid_pattern(std::string_view pattern);
 bool subject_matches(std::string_view pattern, std::string_view subject);
 // Some subject matches both.
 bool patterns_overlap(std::string_view a, std::string_view b);
+// Every subject that matches `narrow` matches `wide`.
+bool pattern_covers(std::string_view wide, std::string_view narrow);
 
 }  // namespace holdfast

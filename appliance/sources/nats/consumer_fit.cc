@@ -173,11 +173,4 @@ std::string creation_advice(const ApiError& error, const std::string& stream, co
   }
 }
 
-bool pattern_covers(std::string_view wide, std::string_view narrow) {
-  // Its wildcards are taken for tokens: a `*` of `wide` would take a last `>` for one, which stands for more.
-  const bool open_end = narrow == ">" || narrow.ends_with(".>");
-  if (open_end && !(wide == ">" || wide.ends_with(".>"))) return false;
-  return subject_matches(wide, narrow);
-}
-
 }  // namespace holdfast

@@ -48,7 +48,4 @@ std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream)
 // The cause and remedy of an error in creating a consumer.
 std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer);
 
-// Every subject that matches `narrow` matches `wide`.
-bool pattern_covers(std::string_view wide, std::string_view narrow);
-
 }  // namespace holdfast

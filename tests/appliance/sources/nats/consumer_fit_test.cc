@@ -1,4 +1,5 @@
 #include "appliance/sources/nats/consumer_fit.h"
+#include "spool/record/subject.h"
 
 #include <gtest/gtest.h>
 

@@ -1,0 +1,47 @@
+// Value types shared by the spool's public API and its storage layers.
+#pragma once
+
+#include <cstdint>
+#include <map>
+
+#include "crypto/digest.h"
+#include "spool/record/priority.h"
+#include "spool/record/reason.h"
+
+namespace holdfast {
+
+using Sequence = std::uint64_t;
+
+enum class TargetNumber : std::uint32_t {};
+enum class RouteNumber : std::uint32_t {};
+
+struct RouteTarget {
+  TargetNumber target{};
+  bool required = true;
+  bool operator==(const RouteTarget&) const = default;
+};
+
+struct QuarantinedRecord {
+  Sequence sequence = 0;
+  RecordId id;
+  Reason reason = Reason::none;
+  TargetNumber target{};  // who rejected it, 0 for none
+  RouteNumber route{};
+  Priority priority = 0;
+  std::uint64_t size = 0;
+  std::int64_t accepted_wall_ns = 0;
+};
+
+// The accounting (I3): taken = delivered + in custody + quarantined + expired + discarded + lost. These are the sums
+// that cannot be looked at.
+struct Totals {
+  std::uint64_t taken = 0;  // committed by segments that are retired, or found without one
+  std::uint64_t delivered = 0;
+  std::uint64_t discarded = 0;
+  std::uint64_t expired = 0;
+  std::uint64_t lost = 0;
+  std::map<TargetNumber, std::uint64_t> without{};  // of the delivered: optional targets that have not got them
+  bool operator==(const Totals&) const = default;
+};
+
+}  // namespace holdfast
