@@ -12,7 +12,7 @@ set(HOLDFAST_SANITIZE "" CACHE STRING "Value of -fsanitize= for every target, em
 
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion
                     $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor$<SEMICOLON>-Woverloaded-virtual> -Werror=unused-result
-                    -fstack-protector-strong -fno-strict-aliasing)
+                    -fstack-protector-strong -fno-strict-aliasing -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 if(HOLDFAST_SANITIZE)
   add_compile_options(-fsanitize=${HOLDFAST_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${HOLDFAST_SANITIZE})
@@ -21,7 +21,8 @@ endif()
 # Paths are hashed relative to the source tree, so objects compiled in another clone are reused.
 find_program(CCACHE ccache)
 if(CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 ${CCACHE})
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+      CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
 find_package(PkgConfig REQUIRED)
@@ -31,15 +32,12 @@ find_package(fmt REQUIRED)
 find_package(spdlog REQUIRED)
 pkg_check_modules(sodium REQUIRED IMPORTED_TARGET libsodium)
 pkg_check_modules(sqlite3 REQUIRED IMPORTED_TARGET sqlite3)
-pkg_check_modules(zlib REQUIRED IMPORTED_TARGET zlib)
-pkg_check_modules(zstd REQUIRED IMPORTED_TARGET libzstd)
 pkg_check_modules(systemd REQUIRED IMPORTED_TARGET libsystemd)
-pkg_check_modules(curl REQUIRED IMPORTED_TARGET libcurl>=7.88)
-pkg_check_modules(postgres REQUIRED IMPORTED_TARGET libpq)
-pkg_check_modules(mysql REQUIRED IMPORTED_TARGET libmariadb)
 # libnats ships no usable CMake or pkg-config file in every release we build with.
 find_library(NATS_LIBRARY nats REQUIRED)
 find_path(NATS_INCLUDE nats/nats.h REQUIRED)
+
+include(cmake/unity.cmake)
 
 # One library per room. An arrow is a PUBLIC link; there is no other way to include a room's headers
 # than from the root, and tests/tidy_test.cc refuses the arrows that are not here.
@@ -48,6 +46,12 @@ function(holdfast_room name)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   add_library(holdfast_${name} STATIC ${sources})
   target_include_directories(holdfast_${name} PUBLIC ${CMAKE_SOURCE_DIR})
+  holdfast_group_by_folder(holdfast_${name})
+  # A folder that needs a library of its own finds and links it in its libraries.cmake.
+  file(GLOB_RECURSE libraries CONFIGURE_DEPENDS ${name}/libraries.cmake)
+  foreach(file ${libraries})
+    include(${file})
+  endforeach()
 endfunction()
 
 holdfast_room(crypto)
@@ -59,7 +63,6 @@ target_link_libraries(holdfast_spool PUBLIC holdfast_crypto PRIVATE PkgConfig::s
 holdfast_room(forwarder)
 target_include_directories(holdfast_forwarder SYSTEM PRIVATE ${NATS_INCLUDE})
 target_link_libraries(holdfast_forwarder PUBLIC holdfast_spool PRIVATE ${NATS_LIBRARY} Boost::json fmt::fmt Threads::Threads)
-target_link_libraries(holdfast_forwarder PRIVATE PkgConfig::curl PkgConfig::postgres PkgConfig::mysql PkgConfig::zlib PkgConfig::zstd)
 
 holdfast_room(appliance)
 target_compile_definitions(holdfast_appliance PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")

@@ -13,6 +13,22 @@ file(GLOB_RECURSE support CONFIGURE_DEPENDS support/*.cc)
 add_library(holdfast_test_support STATIC ${support})
 target_include_directories(holdfast_test_support PUBLIC ${CMAKE_SOURCE_DIR})
 target_link_libraries(holdfast_test_support PUBLIC GTest::gtest Boost::json fmt::fmt Threads::Threads PRIVATE PkgConfig::test_sodium)
+holdfast_group_by_folder(holdfast_test_support)
+set_source_files_properties(support/paths.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set(CMAKE_UNITY_BUILD OFF)
+
+# Most test cases take longer to optimize than to run, so they are compiled without optimization and share a
+# precompiled header. The product and the support library stay optimized.
+file(CONFIGURE OUTPUT empty.cc CONTENT "")
+add_library(test_headers OBJECT ${CMAKE_CURRENT_BINARY_DIR}/empty.cc)
+target_link_libraries(test_headers PRIVATE holdfast_test_support)
+target_compile_options(test_headers PRIVATE -O0)
+target_precompile_headers(test_headers PRIVATE <gtest/gtest.h> <fmt/format.h> <algorithm> <chrono> <condition_variable>
+                          <deque> <filesystem> <fstream> <functional> <future> <mutex> <random> <regex> <span> <thread>)
+function(compile_quickly target)
+  target_compile_options(${target} PRIVATE -O0 $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>)
+  target_precompile_headers(${target} REUSE_FROM test_headers)
+endfunction()
 
 # Preloaded into the program where a test wants a slow medium.
 add_library(slow_sync MODULE support/slow_sync.c)
@@ -62,6 +78,9 @@ foreach(case ${cases})
     add_dependencies(room_tests ${program})
   endif()
   target_compile_options(${program} PRIVATE -Wno-sign-conversion -Wno-conversion)
+  if(NOT name MATCHES "^(.*_crash|tidy)_test$")
+    compile_quickly(${program})
+  endif()
   # The longest are cut in pieces, which run side by side.
   set(shards 1)
   if(name STREQUAL spool_crash_test)

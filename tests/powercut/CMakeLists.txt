@@ -11,10 +11,8 @@ target_compile_options(powercut_rig PRIVATE -Wno-sign-conversion -Wno-conversion
 
 # The spool with one rule taken out, for the guest and for the tests on the simulated file system: one of the two must find
 # it. An object of ours comes before the archive's member of the same name.
-add_library(spool_rule_tests OBJECT ../spool/engine/spool_crash_test.cc ../spool/engine/spool_rules_test.cc ../spool/engine/spool_edges_test.cc
-            ../spool/engine/spool_older_test.cc ../spool/engine/spool_rot_test.cc ../spool/engine/spool_full_test.cc)
-target_link_libraries(spool_rule_tests PUBLIC holdfast_test_support holdfast_spool GTest::gtest_main)
-target_compile_options(spool_rule_tests PRIVATE -Wno-sign-conversion -Wno-conversion)
+set(suites crash rules edges older rot full)
+list(TRANSFORM suites REPLACE ".+" "$<TARGET_OBJECTS:spool_spool_\\0_test>")
 
 find_program(PATCH patch REQUIRED)
 file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
@@ -22,6 +20,8 @@ foreach(patch ${mutants})
   get_filename_component(name ${patch} NAME_WE)
   file(STRINGS ${patch} target REGEX "^--- a/")
   string(REPLACE "--- a/" "" source ${target})
+  set_source_files_properties(${CMAKE_SOURCE_DIR}/${source} TARGET_DIRECTORY holdfast_spool
+                              PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
   set(mutated ${CMAKE_CURRENT_BINARY_DIR}/${name}/${source})
   get_filename_component(directory ${mutated} DIRECTORY)
   add_custom_command(OUTPUT ${mutated} DEPENDS ${patch} ${CMAKE_SOURCE_DIR}/${source}
@@ -31,8 +31,8 @@ foreach(patch ${mutants})
   target_link_libraries(mutant_${name} PUBLIC holdfast_spool PRIVATE fmt::fmt)
   add_executable(powercut_guest_${name} EXCLUDE_FROM_ALL)
   target_link_libraries(powercut_guest_${name} PRIVATE powercut_box mutant_${name})
-  add_executable(spool_mutant_${name})
-  target_link_libraries(spool_mutant_${name} PRIVATE spool_rule_tests mutant_${name})
+  add_executable(spool_mutant_${name} ${suites})
+  target_link_libraries(spool_mutant_${name} PRIVATE holdfast_test_support mutant_${name} GTest::gtest_main)
   add_test(NAME spool_mutant_${name} COMMAND spool_mutant_${name} --gtest_fail_fast)
   set_tests_properties(spool_mutant_${name} PROPERTIES LABELS mutants WILL_FAIL TRUE TIMEOUT 900)
 endforeach()
