@@ -1,7 +1,8 @@
 # With CMAKE_UNITY_BUILD, the sources of a folder are compiled as one translation unit, so shared headers and templates
 # are compiled once per folder.
 
-# These files are compiled separately, because each defines a file-local name that a neighbour defines too.
+# These files are compiled separately, because each defines a file-local name that a neighbour defines too, or
+# needs a module that not every user of its folder links.
 set(holdfast_separate_sources
     archive_target
     certification_faults
@@ -20,7 +21,7 @@ set(holdfast_separate_sources
     sql_durability sql_refusal
     zstd
     # tests/support
-    nats_relay tcp_relay nats_server swift_server wire_upstream)
+    appliance nats_relay tcp_relay nats_server swift_server wire_upstream)
 
 function(holdfast_group_by_folder target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
