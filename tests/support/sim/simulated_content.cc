@@ -288,15 +288,16 @@ void SimulatedContent::cut_to(std::uint64_t size) {
 }
 
 bool SimulatedContent::holds(ByteView text) const {
-  const auto found_in = [&](ByteView bytes) {
-    return std::search(bytes.begin(), bytes.end(), text.begin(), text.end()) != bytes.end();
-  };
+  const auto found_in = [&](ByteView bytes) { return as_text(bytes).find(as_text(text)) != std::string_view::npos; };
   for (const From from : {From::cache, From::medium}) {
-    Bytes image(pages_.size() * kPageSize);
+    // Most pages are preallocated zeros. A run of them is cut once it is as long as the text, which changes no match.
+    Bytes image;
+    std::size_t zeros = 0;
     for (std::size_t index = 0; index < pages_.size(); ++index) {
       const PagePtr source = page(from, index);
-      if (source)
-        std::copy(source->begin(), source->end(), image.begin() + static_cast<std::ptrdiff_t>(index * kPageSize));
+      const bool blank = !source || source == zero_page();
+      if (!blank || zeros < text.size()) image.insert(image.end(), shown(source).begin(), shown(source).end());
+      zeros = blank ? zeros + kPageSize : 0;
     }
     if (found_in(image)) return true;
   }
