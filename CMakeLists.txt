@@ -40,7 +40,7 @@ find_path(NATS_INCLUDE nats/nats.h REQUIRED)
 include(cmake/unity.cmake)
 
 # One library per room. An arrow is a PUBLIC link; there is no other way to include a room's headers
-# than from the root, and tests/tidy_test.cc refuses the arrows that are not here.
+# than from the root, and tests/lint/allowed_includes.txt lists the includes that each folder may use.
 function(holdfast_room name)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")

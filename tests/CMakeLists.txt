@@ -54,6 +54,10 @@ set(sees_house GTest::gtest)
 # What needs neither the program nor a server of ours: what the sanitizers are for.
 add_custom_target(room_tests)
 
+# These start first, as do programs that run in shards: a fresh build tree has no timing history.
+string(JOIN | slow_programs sql_fault sql_target sql target_contract certification full_disk unsettled nats_source
+       nats_upstream memory fleet index_crash)
+
 # One program per test file: <room>/.../<name>_test.cc becomes <room>_<name>_test, labelled with its room.
 file(GLOB_RECURSE cases CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.cc)
 foreach(case ${cases})
@@ -99,6 +103,9 @@ foreach(case ${cases})
     set(environment GTEST_TOTAL_SHARDS=${shards} GTEST_SHARD_INDEX=${shard} ASAN_OPTIONS=verify_asan_link_order=0
                     TSAN_OPTIONS=suppressions=${CMAKE_CURRENT_SOURCE_DIR}/tsan.supp)
     set_tests_properties(${test} PROPERTIES LABELS ${room} TIMEOUT 900 ENVIRONMENT "${environment}")
+    if(shards GREATER 1 OR name MATCHES "^(${slow_programs})_test$")
+      set_tests_properties(${test} PROPERTIES COST 100)
+    endif()
   endforeach()
 endforeach()
 
@@ -107,6 +114,9 @@ set(timed_case Start.OfAnEmptySpool_IsReadyAtOnce)
 set_property(TEST integration_life_test APPEND PROPERTY ENVIRONMENT GTEST_FILTER=-${timed_case})
 add_test(NAME integration_startup_time COMMAND integration_life_test --gtest_filter=${timed_case})
 set_tests_properties(integration_startup_time PROPERTIES LABELS integration TIMEOUT 900 RUN_SERIAL ON)
+
+add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
+set_tests_properties(allowed_includes PROPERTIES LABELS house)
 
 add_subdirectory(fuzz)
 add_subdirectory(bench)

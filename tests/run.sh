@@ -1,30 +1,34 @@
 #!/usr/bin/env bash
-# All tests on a fresh Debian 12 or 13 machine, in one command: installs what they need (and says what), builds, runs them.
+# Installs missing packages on Debian 12 or 13, builds holdfast, and runs the tests and the linters.
 #
-#     tests/run.sh [--no-install] [--preset NAME]...
+#     tests/run.sh [--no-install] [--full | --preset NAME...]
 #
-# Without --preset: everything under `dev`, the linters, ten power cuts of a real kernel (tests/powercut), then the unit and
-# crash tests under `asan-ubsan`. With it: everything under each preset named. Exit status 0 means that every test
-# passed; what was skipped is counted and listed with its reason.
+# --full adds the runs in virtual machines (a boot under systemd, ten power cuts) and repeats the unit and crash tests
+# with sanitizers. --preset runs all tests under that CMake preset instead, and can be repeated.
+# The exit status is 0 if everything passed. Skipped tests are counted and listed with their reasons.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . packaging/packages.sh
 
 install=yes
+full=no
+cuts=0
 presets=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --no-install) install=no ;;
+    --full) full=yes ;;
     --preset)
       [ $# -ge 2 ] || die "--preset needs a name (see CMakePresets.json)"
       presets+=("$2")
       shift ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
-    *) die "tests/run.sh knows no '$1' (--no-install, --preset NAME)" ;;
+    *) die "unknown argument '$1'; see tests/run.sh --help" ;;
   esac
   shift
 done
 
+[ "$full" = no ] || [ ${#presets[@]} -eq 0 ] || die "--full and --preset cannot be combined"
 [ "$install" = no ] || install_packages build test lint powercut deb
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
@@ -60,6 +64,12 @@ report_failures() {
     reading { line[++count] = $0 }' "$temporary/LastTestsFailed.log" "$temporary/LastTest.log"
 }
 
+report_slowest() {
+  say "slowest tests in $1:"
+  awk '/ Testing: / { name = $3 } /^Test time = / { printf "%6d s  %s\n", $4, name }' \
+    "build/$1/Testing/Temporary/LastTest.log" | sort -rn | sed -n 1,10p
+}
+
 # run_preset NAME TARGET CTEST_ARGUMENTS...
 run_preset() {
   local preset=$1 target=$2 began=$SECONDS
@@ -74,6 +84,7 @@ run_preset() {
   # Most of them wait for servers and clocks, not for the processor.
   local status=0
   ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((3 * $(nproc)))" "$@" || status=$?
+  report_slowest "$preset"
   report_skips "$preset"
   say "$preset: $((SECONDS - began)) s"
   return "$status"
@@ -84,12 +95,22 @@ ran=()
 if [ ${#presets[@]} -gt 0 ]; then
   for preset in "${presets[@]}"; do run_preset "$preset" all || status=$?; done
 else
-  run_preset dev all || status=$?
-  tests/lint/run.py build/dev "$(cache_dir)/lint" || status=$?
-  cuts=0
-  HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
-  run_preset asan-ubsan room_tests --label-exclude '^(integration|identity|house|packaging|mutants)$' || status=$?
+  # The linters use the processor time that the tests leave while they wait.
+  mkdir -p build
+  nice -n 19 tests/lint/run.py "$(cache_dir)/lint" >build/lint.log 2>&1 &
+  linters=$!
+  selection=(--label-exclude '^vm$')
+  [ "$full" = no ] || selection=()
+  run_preset dev all "${selection[@]}" || status=$?
+  say "waiting for the linters"
+  wait "$linters" || status=$?
+  if [ "$full" = yes ]; then
+    HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
+    run_preset asan-ubsan room_tests --label-exclude '^(integration|identity|house|packaging|mutants)$' || status=$?
+  fi
+  cat build/lint.log
 fi
-[ "${cuts:-0}" -eq 0 ] || { status=$cuts; say "failed: the power cuts (above)"; }
+[ "$cuts" -eq 0 ] || { status=$cuts; say "failed: the power cuts (above)"; }
 for preset in "${ran[@]}"; do report_failures "$preset"; done
+say "finished in $SECONDS s with exit status $status"
 exit "$status"

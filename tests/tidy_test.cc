@@ -176,6 +176,10 @@ TEST(Tidy, EverySourceIsCompiled) {
   std::ifstream in(commands);
   std::ostringstream text;
   text << in.rdbuf();
+  // A unity build names its sources in generated files.
+  const std::regex unit("\"file\": \"(.+\\.cxx)\"");
+  for (const auto& line : lines_of(commands))
+    if (std::smatch match; std::regex_search(line.text, match, unit)) text << content(match[1]);
   std::vector<std::string> sources = all_sources();
   std::erase_if(sources, [](const std::string& file) { return file.ends_with(".h"); });
   ASSERT_FALSE(sources.empty());

@@ -24,7 +24,7 @@ while [ $# -gt 0 ]; do
       shift ;;
     commits | servers | http | s3 | databases | far | identities | backlog | device) names+=("$1") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
-    *) die "tests/bench/run.sh knows no '$1' (see --help)" ;;
+    *) die "unknown argument '$1'; see tests/bench/run.sh --help" ;;
   esac
   shift
 done

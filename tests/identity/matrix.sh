@@ -32,7 +32,7 @@ while [ $# -gt 0 ]; do
       build=$2
       shift ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
-    -*) die "tests/identity/matrix.sh knows no '$1' (see --help)" ;;
+    -*) die "unknown argument '$1'; see tests/identity/matrix.sh --help" ;;
     *) names+=("$1") ;;
   esac
   shift

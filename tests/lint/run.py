@@ -11,6 +11,7 @@ import hashlib
 import json
 import os
 import re
+import signal
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
@@ -41,7 +42,11 @@ def with_includes(file: str) -> frozenset[str]:
     return frozenset([file]).union(*map(with_includes, included))
 
 
-def clang_tidy(build: Path, cache: Path) -> bool:
+def clang_tidy(cache: Path) -> bool:
+    # clang-tidy needs a compile command for each file, and cannot read GCC's precompiled headers.
+    build = "build/lint"
+    plain = ["-DCMAKE_UNITY_BUILD=OFF", "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON"]
+    subprocess.run(["cmake", "--preset", "dev", "-B", build, *plain], stdout=subprocess.DEVNULL, check=True)
     sources, headers = new_files(".cc"), set(new_files(".h"))
     unvisited = headers.difference(*map(with_includes, sources))
     version = subprocess.check_output(["clang-tidy", "--version"])
@@ -57,7 +62,7 @@ def clang_tidy(build: Path, cache: Path) -> bool:
         for name in [".clang-tidy", *sorted(inputs)]:
             digest.update(Path(name).read_bytes())
         stamp = cache / digest.hexdigest()
-        if not stamp.exists() and passes(["clang-tidy", "-p", str(build), *options], [file]):
+        if not stamp.exists() and passes(["clang-tidy", "-p", build, *options], [file]):
             stamp.touch()
         return stamp.exists()
 
@@ -67,17 +72,18 @@ def clang_tidy(build: Path, cache: Path) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("build", type=Path, help="a directory with compile_commands.json")
     parser.add_argument("cache", type=Path, help="where to record the files that passed")
     arguments = parser.parse_args()
-    build, cache = arguments.build.resolve(), arguments.cache.resolve()
+    cache = arguments.cache.resolve()
     cache.mkdir(parents=True, exist_ok=True)
     os.chdir(ROOT)
+    # A shell starts background jobs with Ctrl-C ignored.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
     results = [
         passes(["clang-format", "--dry-run", "--Werror"], new_files(".cc", ".h", ".c")),
         passes(["shellcheck", "--external-sources"], new_files(".sh")),
         passes(["mypy", "--strict", f"--cache-dir={cache}/mypy"], new_files(".py")),
-        clang_tidy(build, cache),
+        clang_tidy(cache),
     ]
     print(f"linters: {results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1

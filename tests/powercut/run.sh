@@ -40,7 +40,7 @@ while [ $# -gt 0 ]; do
     --fs) fs=$2 ;;
     --build) build=$2 ;;
     --mutant) mutant=$2 ;;
-    *) die "tests/powercut/run.sh knows no '$1' (see --help)" ;;
+    *) die "unknown argument '$1'; see tests/powercut/run.sh --help" ;;
   esac
   shift 2
 done
