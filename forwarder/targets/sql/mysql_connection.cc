@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
@@ -20,7 +20,6 @@ constexpr std::size_t kMostWords = 1024;
 constexpr std::size_t kMostPrepared = 16;       // of a session: a table's statements, for a full batch and what is left
 constexpr std::size_t kPacketMargin = 4096;     // of a packet that is not the statement's own
 constexpr std::size_t kLeastPacket = 1u << 20;  // of a server that does not tell
-constexpr auto kIdleInTransaction = std::chrono::seconds(60);
 constexpr unsigned long kPreparesBlocks = 100602;  // MariaDB 10.6.2; Oracle MySQL has no such blocks in any version
 // Several INSERTs as one statement spare three answers, and cost the server a copy of every value as text: a
 // millisecond for a full batch.
@@ -213,7 +212,7 @@ Result<void> MysqlConnection::begin(const SqlServer& server) {
     nearest_answer_ = std::min<Nanoseconds>(nearest_answer_, std::chrono::steady_clock::now() - asked);
     const auto* refusal = std::get_if<SqlRefusal>(&*answer);
     if (refusal != nullptr && (set != optional || refusal->number != kUnknownVariable))
-      return session_error(SqlDialect::mysql, *refusal);
+      return session_error(mysql_dialect(), *refusal);
   }
   if (in_transaction()) HOLDFAST_TRY(run("COMMIT", {}));  // left open by init_connect
   const auto answer = run("SELECT @@max_allowed_packet, @@read_only, DATABASE()", {});
@@ -224,7 +223,7 @@ Result<void> MysqlConnection::begin(const SqlServer& server) {
   if (rows->rows[0][2] != server.database) {
     const auto call = watch_.call(0);
     if (::mysql_select_db(connection_.get(), server.database.c_str()) != 0)
-      return session_error(SqlDialect::mysql, refusal_of(::mysql_errno(connection_.get()), "", ""));
+      return session_error(mysql_dialect(), refusal_of(::mysql_errno(connection_.get()), "", ""));
   }
   const auto told = parse_decimal<std::size_t>(*rows->rows[0][0]);
   if (told && *told > 2 * kPacketMargin) max_packet_ = *told - kPacketMargin;
@@ -257,7 +256,7 @@ Error why_not_connected(MYSQL* connection, const SqlServer& server) {
   if (number >= kFirstOwnError && number <= kLastOwnError)
     return connect_error(server, ::mysql_error(connection),
                          fmt::format("no connection to the server (error {} of the client library)", number));
-  return session_error(SqlDialect::mysql, refusal_of(number, "", ""));
+  return session_error(mysql_dialect(), refusal_of(number, "", ""));
 }
 
 Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& host,

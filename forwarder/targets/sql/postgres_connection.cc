@@ -13,7 +13,7 @@
 #include "crypto/text.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/slowest_link.h"
-#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
@@ -46,7 +46,6 @@ SqlRefusal refusal_of(const PGresult* result) {
 
 SqlRows rows_of(const PGresult* result) {
   SqlRows rows;
-  rows.tag = ::PQcmdStatus(const_cast<PGresult*>(result));
   rows.affected = parse_decimal<std::size_t>(::PQcmdTuples(const_cast<PGresult*>(result))).value_or(0);
   const int columns = ::PQnfields(result);
   rows.rows.resize(static_cast<std::size_t>(::PQntuples(result)));
@@ -120,7 +119,7 @@ class PostgresConnection : public SqlConnection {
                     direct),
         {});
     if (!answer.ok()) return answer.error();
-    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(SqlDialect::postgres, *refusal);
+    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(postgres_dialect(), *refusal);
     const auto& rows = std::get<SqlRows>(*answer).rows;
     if (rows.size() != 1 || rows[0].size() != 2) return lost();
     pooled_ = rows[0][0] != "t";
@@ -140,7 +139,8 @@ class PostgresConnection : public SqlConnection {
     if (status == PGRES_FATAL_ERROR) return SqlAnswer(refusal_of(answer.get()));
     if (status != PGRES_COMMAND_OK && status != PGRES_TUPLES_OK) return lost();
     SqlRows rows = rows_of(answer.get());
-    if (doubtful_) rows.tag.clear();
+    const std::string_view tag = ::PQcmdStatus(answer.get());  // "ROLLBACK" for the COMMIT of a failed transaction
+    rows.in_doubt = doubtful_ || tag.empty() || (statement == "COMMIT" && tag != "COMMIT");
     return SqlAnswer(std::move(rows));
   }
   bool alive() override { return !lost_ && ::PQstatus(connection_.get()) == CONNECTION_OK && !watch_.ended(); }
@@ -312,7 +312,7 @@ Error why_not_connected(PGconn* connection, const SqlServer& server) {
     // PgBouncer uses one SQLSTATE for all of its errors.
     if (refusal.state == "08P01" && words.find("authentication failed") != std::string::npos) refusal.state = "28000";
     if (refusal.state == "08P01" && words.find("no such database") != std::string::npos) refusal.state = "3D000";
-    return session_error(SqlDialect::postgres, refusal);
+    return session_error(postgres_dialect(), refusal);
   }
   return connect_error(server, words, "no connection to the server");
 }

@@ -1,7 +1,5 @@
 #include "forwarder/targets/sql/sql_batch.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -9,7 +7,6 @@
 #include <string_view>
 
 #include "crypto/text.h"
-#include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/sql_schema.h"
 #include "forwarder/targets/sql/sql_statement.h"
 
@@ -70,8 +67,8 @@ class Transaction {
  private:
   Result<SqlCarried> committed(bool wrote) {
     if (connection_.in_transaction()) return not_known();
-    if (!wrote && batch_.guard == DuplicateGuard::replica_status) {
-      const auto acknowledged = replicas_acknowledge(connection_);
+    if (!wrote && batch_.guard) {
+      const auto acknowledged = dialect_.replicas_acknowledge(connection_);
       if (!acknowledged.ok()) return acknowledged.error();
       if (!*acknowledged) outcomes_.assign(rows_.size(), retry("replica_behind"));
     }
@@ -79,21 +76,18 @@ class Transaction {
   }
 
   Result<void> carry() {
-    HOLDFAST_TRY(ask(begin_statement(), {}));
+    std::size_t bytes = 0;
+    for (const SqlRow& row : rows_) bytes += row.bytes;
+    HOLDFAST_TRY(ask(dialect_.begin_statement(bytes), {}));
     open_ = true;
     HOLDFAST_TRY(write());
-    HOLDFAST_TRY(ask("COMMIT", {}));
-    if (dialect_ == SqlDialect::postgres && rows_back_.tag != "COMMIT") return not_known();  // rolled back after all
-    return {};
+    return ask("COMMIT", {});
   }
 
   // What stayed open would be committed by the next one that begins: then the session has to end.
   Result<void> roll_back() {
-    if (!std::exchange(open_, false)) return {};
-    const auto answer = connection_.run("ROLLBACK", {});
-    if (!answer.ok()) return answer.error();
-    const auto* refusal = std::get_if<SqlRefusal>(&*answer);
-    return refusal == nullptr ? Result<void>() : session_error(dialect_, *refusal);
+    if (std::exchange(open_, false)) HOLDFAST_TRY(run_or_fail(dialect_, connection_, "ROLLBACK"));
+    return {};
   }
 
   static Error not_known() { return {ErrorKind::unavailable, "the outcome of the commit is not known"}; }
@@ -114,18 +108,8 @@ class Transaction {
     const Places all = every_place();
     std::vector<SqlValue> values = values_for_inbox(all);
     std::ranges::move(values_for_table(all), std::back_inserter(values));
-    open_ = dialect_ == SqlDialect::mysql;
-    return ask(claim_and_write_statement(dialect_, inbox_, table_, rows_.size()), std::move(values));
-  }
-
-  // PostgreSQL takes a session for idle while values are on their way to it.
-  std::string begin_statement() const {
-    if (dialect_ == SqlDialect::mysql) return "START TRANSACTION";
-    std::size_t bytes = 0;
-    for (const SqlRow& row : rows_) bytes += row.bytes;
-    const Nanoseconds way = time_on_slowest_link(bytes);
-    return fmt::format("BEGIN ISOLATION LEVEL read committed; SET LOCAL idle_in_transaction_session_timeout = {}",
-                       std::chrono::duration_cast<std::chrono::milliseconds>(kIdleInTransaction + way).count());
+    open_ = dialect_.traits().combined_needs_rollback;
+    return ask(dialect_.claim_and_write_statement(inbox_, table_, rows_.size()), std::move(values));
   }
 
   Result<void> write() {
@@ -205,7 +189,7 @@ class Transaction {
   Result<void> upsert() {
     for (const Places& turn : turns()) {
       HOLDFAST_TRY(in_parts(turn, into_table(table_), [&](const Places& part) {
-        return write_rows(upsert_statement(dialect_, table_, part.size(), layout_), part);
+        return write_rows(dialect_.upsert_statement(table_, part.size(), layout_), part);
       }));
     }
     return {};
@@ -244,7 +228,7 @@ class Transaction {
   }
 
   Result<std::size_t> rows_written_anywhere() {
-    HOLDFAST_TRY(ask(kCountWrittenRows, {}));
+    HOLDFAST_TRY(ask(dialect_.traits().written_rows_query, {}));
     return parse_decimal<std::size_t>(rows_back_.rows.at(0).at(0).value_or("")).value_or(0);
   }
 
@@ -259,8 +243,8 @@ class Transaction {
       if (is_first) held->second.claimed_by = place;
     }
     const Result<void> done = in_parts(first, into, [&](const Places& part) -> Result<void> {
-      return dialect_ == SqlDialect::postgres ? insert_unless_there(into, key, key_of, part, digest, holdings)
-                                              : insert_or_look(into, key, key_of, part, digest, holdings);
+      return dialect_.traits().returns_new_keys ? insert_unless_there(into, key, key_of, part, digest, holdings)
+                                                : insert_or_look(into, key, key_of, part, digest, holdings);
     });
     if (!done.ok()) return done.error();
     return holdings;
@@ -268,10 +252,10 @@ class Transaction {
 
   Result<void> insert_unless_there(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part,
                                    bool digest, Holdings& holdings) {
-    std::string statement = insert_new_statement(dialect_, into, key, part.size());
     const bool is_claim = into.table != table_.name;
     const bool finds_duplicates = is_claim || table_.mode != SqlMode::inbox;
-    if (finds_duplicates && batch_.guard == DuplicateGuard::log_message) statement = with_durable_duplicates(statement);
+    const std::string statement =
+        dialect_.insert_new_statement(into, key, part.size(), finds_duplicates && batch_.guard);
     HOLDFAST_TRY(is_claim ? ask(statement, values_for_inbox(part)) : write_rows(statement, part));
     if (rows_back_.rows.size() == part.size()) return {};
     std::set<std::string, std::less<>> in;
@@ -292,8 +276,10 @@ class Transaction {
   Result<void> insert_or_look(const SqlInto& into, const std::string& key, KeyOf key_of, Places part, bool digest,
                               Holdings& holdings) {
     while (!part.empty()) {
-      const Result<void> inserted = ask(insert_new_statement(dialect_, into, key, part.size()), values_for(into, part));
-      if (inserted.ok() || !refusal_ || !is_unique_violation(dialect_, *refusal_)) return inserted;
+      const Result<void> inserted =
+          ask(dialect_.insert_new_statement(into, key, part.size(), batch_.guard), values_for(into, part));
+      if (inserted.ok() || !refusal_ || meaning_of(dialect_, *refusal_, {}).outcome.reason != Reason::exists_otherwise)
+        return inserted;
       const SqlRefusal duplicate = *std::exchange(refusal_, std::nullopt);
       HOLDFAST_TRY(look(into, key, key_of, part, digest, holdings));
       const auto gone = std::erase_if(
@@ -364,12 +350,12 @@ class Transaction {
     }
     rows_back_ = std::get<SqlRows>(*std::move(answer));
     affected_ += rows_back_.affected;
-    if (dialect_ == SqlDialect::postgres && rows_back_.tag.empty()) return not_known();
+    if (rows_back_.in_doubt) return not_known();
     return {};
   }
 
   SqlConnection& connection_;
-  const SqlDialect dialect_;
+  const SqlDialect& dialect_;
   const SqlBatch& batch_;
   const SqlTable& table_;
   const SqlLayout& layout_;

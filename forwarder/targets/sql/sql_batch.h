@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_durability.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_refusal.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
@@ -23,10 +23,10 @@
 namespace holdfast {
 
 struct SqlBatch {
-  SqlDialect dialect = SqlDialect::postgres;
+  const SqlDialect& dialect;
   const SqlTable* table = nullptr;
   const SqlLayout* layout = nullptr;
-  DuplicateGuard guard = DuplicateGuard::none;
+  bool guard = false;         // see SqlDurability
   bool all_new = false;       // as far as anybody can expect; a mistake costs sending them twice
   std::span<const SqlRow> rows;
 };

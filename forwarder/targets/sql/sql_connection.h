@@ -51,7 +51,7 @@ inline SqlValue sql_lent(const SqlValue& value) {
 // The server's refusal of a statement.
 struct SqlRefusal {
   std::string state;   // SQLSTATE
-  int number = 0;      // MariaDB's error number
+  int number = 0;      // the database's own error number; 0 if it has none
   std::string column;  // that it names, if it does; and a constraint, likewise
   std::string constraint;
   std::string words;  // its own, at most 1 KiB: only for Outcome::words
@@ -62,7 +62,7 @@ struct SqlRefusal {
 using SqlCell = std::optional<std::string>;
 struct SqlRows {
   std::vector<std::vector<SqlCell>> rows;
-  std::string tag;  // PostgreSQL's word for what was done; empty: it is in doubt whether that was committed
+  bool in_doubt = false;  // the server reported success, but may not have committed
   // Rows that an INSERT wrote or changed.
   std::size_t affected = 0;
 };

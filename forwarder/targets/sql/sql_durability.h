@@ -3,6 +3,7 @@
 // An error means that the connection failed. Nothing here needs a privilege that a new user lacks.
 #pragma once
 
+#include <map>
 #include <vector>
 
 #include "forwarder/retention.h"
@@ -11,22 +12,20 @@
 
 namespace holdfast {
 
-// A transaction that writes nothing waits for no standby. This is how its duplicates are made durable all the same.
-enum class DuplicateGuard : std::uint8_t {
-  none,
-  log_message,     // PostgreSQL: write a message to the WAL, so that the commit waits like any other
-  replica_status,  // MySQL with semi-synchronous replication: see replicas_acknowledge()
-};
-
 struct SqlDurability {
   std::vector<RetentionFinding> findings;
-  DuplicateGuard guard = DuplicateGuard::none;
+  // A transaction that writes nothing waits for no standby, so the dialect has to make its duplicates durable: in
+  // insert_new_statement(), or by replicas_acknowledge().
+  bool guard = false;
 };
 
 // Costs one round trip.
-Result<SqlDurability> read_durability(SqlDialect dialect, SqlConnection& connection);
+Result<SqlDurability> read_durability(const SqlDialect& dialect, SqlConnection& connection);
 
-// MySQL: false while a new commit would be stuck waiting for a semi-synchronous replica.
-Result<bool> replicas_acknowledge(SqlConnection& connection);
+// Runs a query for names and values. Empty if the server refuses to answer.
+using SqlSettings = std::map<std::string, std::string>;
+Result<SqlSettings> read_settings(const SqlDialect& dialect, SqlConnection& connection, const char* statement);
+
+RetentionFinding weak_setting(const char* name, std::string_view state, std::string_view remedy);
 
 }  // namespace holdfast

@@ -1,6 +1,6 @@
 #include "forwarder/targets/sql/sql_inspection.h"
 
-#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_statement.h"
 
@@ -9,36 +9,32 @@ namespace {
 
 using Facts = std::vector<SqlColumnFact>;
 
-// PostgreSQL's insufficient_privilege.
-bool is_denied(const Result<SqlAnswer>& answer) {
+bool is_denied(const SqlDialect& dialect, const Result<SqlAnswer>& answer) {
   const auto* refusal = answer.ok() ? std::get_if<SqlRefusal>(&*answer) : nullptr;
-  return refusal != nullptr && refusal->state == "42501";
+  return refusal != nullptr && std::string_view(meaning_of(dialect, *refusal, {}).outcome.state) == "no_privilege";
 }
 
 struct Inspector {
-  SqlDialect dialect;
+  const SqlDialect& dialect;
   SqlConnection& connection;
   bool allow_discard;
   SqlInspection result = {};
 
-  void not_verified(const std::string& subject, const char* needed) {
+  void not_verified(const std::string& what, const std::string& table, const char* needed) {
     result.findings.push_back(
-        {Risk::unverified, "table_definition", subject + " are not verified; grant the user access to " + needed});
+        {Risk::unverified, "table_definition",
+         "the " + what + " of table " + table + " are not verified; grant the user access to " + needed});
   }
 
   // Asks for less if the server hides parts of its catalog.
   Result<SqlAnswer> ask_catalog(const std::string& table) {
-    const auto ask = [&](SqlScope scope) {
-      const SqlQuestion question = table_question(dialect, table, scope);
-      return connection.run(question.statement, question.values);
-    };
-    if (auto answer = ask(SqlScope::triggers); !is_denied(answer)) return answer;
-    if (auto answer = ask(SqlScope::storage); !is_denied(answer)) {
-      not_verified("the triggers of table " + table, "pg_trigger and pg_get_functiondef");
+    const std::vector<SqlQuestion> questions = dialect.table_questions(table);
+    for (auto question = questions.begin();; ++question) {
+      auto answer = connection.run(question->statement, question->values);
+      if (is_denied(dialect, answer) && question + 1 != questions.end()) continue;
+      if (question->omitted != nullptr) not_verified(question->omitted, table, question->needed);
       return answer;
     }
-    not_verified("the partitions and triggers of table " + table, "pg_inherits, pg_rewrite and pg_depend");
-    return ask(SqlScope::columns);
   }
 
   // Sets result.hold if the table cannot take such rows.
@@ -55,9 +51,8 @@ struct Inspector {
     }
     Facts facts = table_facts(dialect, std::get<SqlRows>(*answer));
     const std::string table = "table " + into.table;
-    if (dialect == SqlDialect::postgres && !facts.empty() && !facts.front().durable) {
-      const std::string detail =
-          table + " stores rows in an UNLOGGED or foreign table, which a crash can empty; use logged tables";
+    if (dialect.traits().volatile_storage != nullptr && !facts.empty() && !facts.front().durable) {
+      const std::string detail = table + " stores rows in " + dialect.traits().volatile_storage;
       if (!allow_discard) {
         result.hold = with_detail(hold_lane("table_not_transactional"), detail);
         return facts;
@@ -77,14 +72,14 @@ struct Inspector {
     constexpr std::size_t kSize = sizeof(SqlRow::digest);
     const std::size_t length = digest->type.length.value_or(kSize);
     if (digest->type.kind == SqlType::Kind::binary && (digest->type.padded ? length == kSize : length >= kSize)) return;
-    result.hold =
-        with_detail(hold_lane("column_mismatch"), "content_digest of table " + table + " must be bytea or BINARY(32)");
+    result.hold = with_detail(hold_lane("column_mismatch"),
+                              "content_digest of table " + table + " must be " + dialect.traits().types.digest);
   }
 
   void describe(const SqlTable& table, const Facts& facts) {
     SqlLayout& layout = result.layout;
     for (const SqlColumnFact& fact : facts) {
-      if (fact.serial) layout.last_serial = largest_integer(fact.type);
+      if (fact.serial) layout.last_serial = fact.type.largest;
     }
     for (const SqlColumn& column : table.columns) {
       const SqlColumnFact& fact = *find_fact(dialect, facts, column.name);
@@ -103,7 +98,7 @@ struct Inspector {
 
 }  // namespace
 
-Result<SqlInspection> inspect_table(SqlDialect dialect, SqlConnection& connection, const SqlTable& table,
+Result<SqlInspection> inspect_table(const SqlDialect& dialect, SqlConnection& connection, const SqlTable& table,
                                     bool allow_discard) {
   Inspector inspector{dialect, connection, allow_discard};
   SqlInspection& result = inspector.result;
@@ -112,20 +107,19 @@ Result<SqlInspection> inspect_table(SqlDialect dialect, SqlConnection& connectio
     if (!facts.ok()) return facts.error();
     inspector.check_digest(table.inbox, *facts);
     if (result.hold) return result;
-    result.layout.inbox_digest = has_column(dialect, *facts, kDigestColumn);
+    result.layout.inbox_digest = find_fact(dialect, *facts, kDigestColumn) != nullptr;
   }
-  // ON DUPLICATE KEY UPDATE acts on whichever unique constraint is violated first.
-  const bool only_key = dialect == SqlDialect::mysql && table.mode == SqlMode::upsert;
+  const bool only_key = dialect.traits().upsert_matches_any_key && table.mode == SqlMode::upsert;
   const auto facts = inspector.read(into_table(table), table.effect_key ? table.effect_column : "", only_key);
   if (!facts.ok()) return facts.error();
   if (table.mode == SqlMode::insert) inspector.check_digest(table.name, *facts);
   if (!result.hold) inspector.describe(table, *facts);
   if (!result.layout.count_rows) return result;
-  const auto counted = connection.run(kCountWrittenRows, {});
+  const auto counted = connection.run(dialect.traits().written_rows_query, {});
   if (!counted.ok()) return counted.error();
-  if (is_denied(counted)) {
+  if (is_denied(dialect, counted)) {
     result.layout.count_rows = false;
-    inspector.not_verified("the triggers of table " + table.name, "pg_stat_xact_user_tables");
+    inspector.not_verified("triggers", table.name, dialect.traits().written_rows_view);
   }
   return result;
 }

@@ -17,7 +17,7 @@ struct SqlInspection {
   std::vector<RetentionFinding> findings;  // the risks that allow_discard accepts
 };
 
-Result<SqlInspection> inspect_table(SqlDialect dialect, SqlConnection& connection, const SqlTable& table,
+Result<SqlInspection> inspect_table(const SqlDialect& dialect, SqlConnection& connection, const SqlTable& table,
                                     bool allow_discard);
 
 }  // namespace holdfast

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/targets/sql/sql_dialect.h"
+
 namespace holdfast {
 namespace {
 
@@ -28,8 +30,8 @@ bool valid_sql_table(std::string_view name) {
   return valid_sql_name(parts.table) && (dotted ? valid_sql_name(parts.schema) : parts.schema.empty());
 }
 
-std::string quoted(SqlDialect dialect, std::string_view name) {
-  const char quote = dialect == SqlDialect::postgres ? '"' : '`';
+std::string quoted(const SqlDialect& dialect, std::string_view name) {
+  const char quote = dialect.traits().quote;
   const SqlTableName parts = split_table(name);
   std::string out;
   if (!parts.schema.empty()) out.append(1, quote).append(parts.schema).append(1, quote).append(".");

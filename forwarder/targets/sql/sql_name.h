@@ -15,7 +15,7 @@ bool valid_sql_name(std::string_view name);
 bool valid_sql_table(std::string_view name);
 
 // In the dialect's quotes, part by part: taken as it is written, case included.
-std::string quoted(SqlDialect dialect, std::string_view name);
+std::string quoted(const SqlDialect& dialect, std::string_view name);
 
 struct SqlTableName {
   std::string schema;  // empty: the connection's own

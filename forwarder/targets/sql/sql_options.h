@@ -12,7 +12,7 @@
 
 namespace holdfast {
 
-enum class SqlDialect : std::uint8_t { postgres, mysql };
+class SqlDialect;
 
 // What a record becomes:
 // - inbox: its key is claimed in the inbox table; only a key that was claimed now goes on to the table, in the same

@@ -40,8 +40,10 @@ std::string mark_of(const Envelope& envelope) {
 
 class SqlReadback : public Readback {
  public:
-  SqlReadback(SqlDialect dialect, SqlTargetOptions options)
-      : dialect_(dialect), options_(std::move(options)), open_(open_database(dialect, options_.server)) {}
+  SqlReadback(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open)
+      : dialect_(dialect),
+        options_(std::move(options)),
+        open_(open ? std::move(open) : dialect.open(options_.server)) {}
 
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     HOLDFAST_TRY(connect());
@@ -78,20 +80,13 @@ class SqlReadback : public Readback {
     return {};
   }
 
-  // The column as hexadecimal digits.
-  std::string hexadecimal(const std::string& column, bool text) const {
-    if (dialect_ == SqlDialect::mysql)
-      return "LOWER(HEX(" + (text ? "CONVERT(" + name(column) + " USING utf8mb4)" : name(column)) + "))";
-    return text ? "encode(convert_to(" + name(column) + ", 'UTF8'), 'hex')" : "encode(" + name(column) + ", 'hex')";
-  }
-
   // A column that keeps what it is given: jsonb has another text.
   Result<const SqlColumn*> payload_column(const SqlTable& table) {
     const auto column = std::ranges::find_if(table.columns, is_payload);
     if (column == table.columns.end()) return nullptr;
     if (!payload_types_.contains(&*column)) {
-      const SqlQuestion question = table_question(dialect_, table.name);
-      const auto rows = run(question.statement, question.values);
+      const SqlQuestion question = dialect_.table_questions(table.name).back();
+      const auto rows = run_or_fail(dialect_, *connection_, question.statement, question.values);
       if (!rows.ok()) return rows.error();
       const auto facts = table_facts(dialect_, *rows);
       const SqlColumnFact* fact = find_fact(dialect_, facts, column->name);
@@ -139,11 +134,11 @@ class SqlReadback : public Readback {
   void note_content(const Delivery& record, const SqlTable& table, const SqlRow& row, const SqlColumn* payload,
                     Place& place) const {
     if (place.by_claim || table.mode == SqlMode::insert) {
-      place.content = hexadecimal(kDigestColumn, false);
+      place.content = dialect_.hexadecimal(name(kDigestColumn), false);
       place.expected = to_hex(row.digest);
     }
     if (place.by_claim || payload == nullptr) return;
-    place.content = hexadecimal(payload->name, is_text(payload));
+    place.content = dialect_.hexadecimal(name(payload->name), is_text(payload));
     place.expected = to_hex(record.record->envelope.payload);
   }
 
@@ -185,17 +180,12 @@ class SqlReadback : public Readback {
   }
 
   Result<SqlRows> ask(const std::string& beginning, const SqlValue& value) {
-    return run(beginning + (dialect_ == SqlDialect::postgres ? " $1" : " ?"), {&value, 1});
+    std::string statement = beginning + ' ';
+    dialect_.append_place(statement, 1);
+    return run_or_fail(dialect_, *connection_, statement, {&value, 1});
   }
 
-  Result<SqlRows> run(const std::string& statement, std::span<const SqlValue> values) {
-    auto answer = connection_->run(statement, values);
-    if (!answer.ok()) return answer.error();
-    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(dialect_, *refusal);
-    return std::get<SqlRows>(*std::move(answer));
-  }
-
-  const SqlDialect dialect_;
+  const SqlDialect& dialect_;
   const SqlTargetOptions options_;
   const OpenSql open_;
   std::unique_ptr<SqlConnection> connection_;
@@ -204,12 +194,8 @@ class SqlReadback : public Readback {
 
 }  // namespace
 
-std::unique_ptr<Readback> make_postgres_readback(SqlTargetOptions options) {
-  return std::make_unique<SqlReadback>(SqlDialect::postgres, std::move(options));
-}
-
-std::unique_ptr<Readback> make_mysql_readback(SqlTargetOptions options) {
-  return std::make_unique<SqlReadback>(SqlDialect::mysql, std::move(options));
+std::unique_ptr<Readback> make_sql_readback(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open) {
+  return std::make_unique<SqlReadback>(dialect, std::move(options), std::move(open));
 }
 
 }  // namespace holdfast

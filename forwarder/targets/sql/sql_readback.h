@@ -11,11 +11,11 @@
 #include <memory>
 
 #include "forwarder/readback.h"
-#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 
 namespace holdfast {
 
-std::unique_ptr<Readback> make_postgres_readback(SqlTargetOptions options);
-std::unique_ptr<Readback> make_mysql_readback(SqlTargetOptions options);
+// `open` replaces the dialect's own client library.
+std::unique_ptr<Readback> make_sql_readback(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open = {});
 
 }  // namespace holdfast

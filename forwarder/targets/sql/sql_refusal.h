@@ -1,8 +1,6 @@
 // What a database's refusal means: one table for each, by SQLSTATE or by MariaDB's number, sorted by what could make
 // the record succeed later (docs/targets/sql.md). What is in no table is tried again and says so; it is never a verdict
 // on a record. Pure.
-//
-// Sources: PostgreSQL, "PostgreSQL Error Codes"; MariaDB, "MariaDB Error Codes".
 #pragma once
 
 #include <span>
@@ -23,14 +21,13 @@ enum class SqlBlame : std::uint8_t {
 };
 
 struct SqlRule {
-  const char* state;  // PostgreSQL: the beginning of the SQLSTATE; the first rule that fits counts
-  int number;         // MariaDB
+  const char* state;  // the beginning of the SQLSTATE; the first rule that fits counts
+  int number;         // compared instead of the SQLSTATE, unless 0
   SqlBlame blame;
   OutcomeKind kind;
   const char* code;  // of a session that is over: what its Error begins with, "" for "unreachable"
   Reason reason = Reason::none;
 };
-std::span<const SqlRule> sql_rules(SqlDialect dialect);
 
 struct SqlMeaning {
   SqlBlame blame = SqlBlame::one;
@@ -39,14 +36,15 @@ struct SqlMeaning {
 
 // `written`: the columns that we give values. A column that must have a value and gets none from us is the table's
 // trouble, not the record's. `last_serial`: see SqlLayout. The outcome's detail has the SQLSTATE or error number.
-SqlMeaning meaning_of(SqlDialect dialect, const SqlRefusal& refusal, const std::vector<std::string>& written,
+SqlMeaning meaning_of(const SqlDialect& dialect, const SqlRefusal& refusal, const std::vector<std::string>& written,
                       const std::string& last_serial = "");
 
 // Of one with SqlBlame::session, and of any refusal where no record is at stake.
-Error session_error(SqlDialect dialect, const SqlRefusal& refusal);
+Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal);
 
-// A unique constraint refused a row.
-bool is_unique_violation(SqlDialect dialect, const SqlRefusal& refusal);
+// For a statement that carries no record: a refusal is returned as an error.
+Result<SqlRows> run_or_fail(const SqlDialect& dialect, SqlConnection& connection, const std::string& statement,
+                            std::span<const SqlValue> values = {});
 
 // A detail is shown in place of the code's text, so this sets both: "table x: <meaning and remedy>".
 Outcome explained(Outcome outcome, std::string context);

@@ -6,7 +6,7 @@
 
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
-#include "forwarder/encoding/utc_time.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -27,16 +27,6 @@ Value text_value(std::string_view text) {
   return sql_text(std::string(text));
 }
 
-// PostgreSQL reads RFC 3339; MariaDB its own form, of which six decimals are the most that it keeps.
-std::string timestamp_text(SqlDialect dialect, std::int64_t ns_since_1970) {
-  std::string text = format_time(ns_since_1970);
-  if (dialect == SqlDialect::postgres) return text;
-  constexpr std::size_t kToMicroseconds = 26;
-  text[text.find('T')] = ' ';
-  text.resize(kToMicroseconds);
-  return text;
-}
-
 // A string that holds a serialized object or array is that document. Any other string stays a string, also "123".
 std::string field_as_json(FieldValue field) {
   if (field.type != FieldType::string || field.text.starts_with('{') || field.text.starts_with('['))
@@ -52,13 +42,12 @@ std::string field_as_json(FieldValue field) {
   return json + '"';
 }
 
-// MariaDB's boolean is a number.
-std::string field_text(SqlDialect dialect, FieldValue field) {
-  if (dialect == SqlDialect::mysql && field.type == FieldType::boolean) return field.text == "true" ? "1" : "0";
+std::string field_text(const SqlDialect& dialect, FieldValue field) {
+  if (dialect.traits().numeric_booleans && field.type == FieldType::boolean) return field.text == "true" ? "1" : "0";
   return std::move(field.text);
 }
 
-Value field_value(SqlDialect dialect, const FieldPath& path, const Envelope& envelope, bool as_json) {
+Value field_value(const SqlDialect& dialect, const FieldPath& path, const Envelope& envelope, bool as_json) {
   if (envelope.payload_omitted) return sql_null();
   auto found = find_field(path, envelope.payload);
   if (auto* field = std::get_if<FieldValue>(&found))
@@ -83,7 +72,7 @@ Value payload_value(const Envelope& envelope, bool as_text_of_it) {
   return sql_bytes(envelope.payload.empty() ? ByteView(&kNothing, 0) : ByteView(envelope.payload));
 }
 
-Value origin_value(SqlDialect dialect, ColumnSource source, const Origin& origin) {
+Value origin_value(const SqlDialect& dialect, ColumnSource source, const Origin& origin) {
   if (origin.stream.empty()) return sql_null();
   switch (source) {
     case ColumnSource::stream:
@@ -93,11 +82,11 @@ Value origin_value(SqlDialect dialect, ColumnSource source, const Origin& origin
     case ColumnSource::timestamp_ns:
       return sql_text(std::to_string(origin.timestamp_ns));
     default:
-      return sql_text(timestamp_text(dialect, origin.timestamp_ns));
+      return sql_text(dialect.timestamp_text(origin.timestamp_ns));
   }
 }
 
-Value value_of(SqlDialect dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
+Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
                const Delivery& delivery) {
   const DueRecord& record = *delivery.record;
   const Envelope& envelope = record.envelope;
@@ -128,7 +117,7 @@ Value value_of(SqlDialect dialect, const SqlColumn& column, const SqlType* type,
     case ColumnSource::spool_sequence:
       return sql_text(std::to_string(record.sequence));
     case ColumnSource::accepted_at:
-      return sql_text(timestamp_text(dialect, record.accepted_wall_ns));
+      return sql_text(dialect.timestamp_text(record.accepted_wall_ns));
     case ColumnSource::clock:
       return sql_text(record.clock_trusted ? "trusted" : "untrusted");
     case ColumnSource::priority:
@@ -166,7 +155,7 @@ Outcome refused(Reason reason, const std::string& column) {
 
 }  // namespace
 
-std::variant<SqlRow, Outcome> sql_row(SqlDialect dialect, const SqlTable& table, const std::string& site,
+std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable& table, const std::string& site,
                                       const Delivery& delivery, std::size_t place, std::span<const SqlType> types) {
   const Envelope& envelope = delivery.record->envelope;
   SqlRow row;
@@ -194,7 +183,7 @@ std::variant<SqlRow, Outcome> sql_row(SqlDialect dialect, const SqlTable& table,
     auto& made = std::get<SqlValue>(value);
     if (column.required && made.form == SqlValue::Form::null)
       return refused(reason_of_absence(column, envelope), column.name);
-    if (type != nullptr && !fit_value(dialect, *type, may_round(column), made)) {
+    if (type != nullptr && made.form != SqlValue::Form::null && !dialect.fit_value(*type, may_round(column), made)) {
       return refused(Reason::rejected, fmt::format("{}: type {:.100} cannot store the value unchanged; change the "
                                                    "type, or use allow_rounding if digits may be lost",
                                                    column.name, type->declaration));

@@ -20,21 +20,17 @@ inline constexpr const char* kInboxKey = "message_id";
 inline constexpr std::size_t kKeyBytes = 200;  // of a key as it travels (wire_key)
 
 // CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
-std::string sql_schema(SqlDialect dialect, const std::vector<SqlTable>& tables);
+std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables);
 
 // A question about a table, and its values.
 struct SqlQuestion {
   std::string statement;
   std::vector<SqlValue> values;
+  const char* omitted = nullptr;  // what a fallback query leaves unverified, such as "triggers"
+  const char* needed = nullptr;   // the parts of the catalog that would show it
 };
-// How much PostgreSQL is asked. Each scope includes those before it, and needs access to more of the catalog.
-enum class SqlScope : std::uint8_t { columns, storage, triggers };
-SqlQuestion table_question(SqlDialect dialect, const std::string& table, SqlScope scope = SqlScope::columns);
-// PostgreSQL: the rows that the current transaction has written to any table.
-inline constexpr const char* kCountWrittenRows =
-    "SELECT sum(n_tup_ins + n_tup_upd) FROM pg_catalog.pg_stat_xact_user_tables";
 
-// What the answer says of one column.
+// What the answer says of one column: one row, with a cell per member in this order, and 'y' for true.
 struct SqlColumnFact {
   std::string name;
   bool exact = false;         // compares byte by byte and holds a key
@@ -45,9 +41,10 @@ struct SqlColumnFact {
   bool serial = false;        // MySQL: AUTO_INCREMENT
   SqlType type = {};
 };
-std::vector<SqlColumnFact> table_facts(SqlDialect dialect, const SqlRows& answer);
+std::vector<SqlColumnFact> table_facts(const SqlDialect& dialect, const SqlRows& answer);
 // Null if there is no such column.
-const SqlColumnFact* find_fact(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name);
+const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
+                               const std::string& name);
 
 // What rows and statements need to know about the tables as they exist on the server.
 struct SqlLayout {
@@ -60,9 +57,7 @@ struct SqlLayout {
 
 // Why a table with these facts cannot take rows of `written`; nothing: it can. `key`: the column that arbitrates, empty
 // where none does. `only_key`: no other constraint may.
-std::optional<Outcome> table_trouble(SqlDialect dialect, const std::vector<SqlColumnFact>& facts,
+std::optional<Outcome> table_trouble(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
                                      const std::vector<std::string>& written, const std::string& key, bool only_key);
-// Whether there is such a column.
-bool has_column(SqlDialect dialect, const std::vector<SqlColumnFact>& facts, const std::string& name);
 
 }  // namespace holdfast

@@ -4,8 +4,6 @@
 #include <future>
 #include <system_error>
 
-#include "forwarder/targets/sql/mysql_connection.h"
-#include "forwarder/targets/sql/postgres_connection.h"
 #include "forwarder/targets/sql/sql_inspection.h"
 #include "spool/record/subject.h"
 
@@ -82,10 +80,6 @@ void SqlTarget::Lot::unmake() {
   std::sort(places.begin() + static_cast<std::ptrdiff_t>(made), places.end());
 }
 
-OpenSql open_database(SqlDialect dialect, const SqlServer& server) {
-  return dialect == SqlDialect::postgres ? open_postgres(server) : open_mysql(server);
-}
-
 std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject) {
   for (std::size_t i = 0; i < tables.size(); ++i) {
     for (const std::string& pattern : tables[i].subjects) {
@@ -95,11 +89,8 @@ std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::s
   return std::nullopt;
 }
 
-SqlTarget::SqlTarget(SqlDialect dialect, SqlTargetOptions options)
-    : dialect_(dialect), options_(std::move(options)), open_(open_database(dialect, options_.server)) {}
-
-SqlTarget::SqlTarget(SqlDialect dialect, SqlTargetOptions options, OpenSql open)
-    : dialect_(dialect), options_(std::move(options)), open_(std::move(open)) {}
+SqlTarget::SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open)
+    : dialect_(dialect), options_(std::move(options)), open_(open ? std::move(open) : dialect.open(options_.server)) {}
 
 bool SqlTarget::interrupted() {
   const std::lock_guard lock(mutex_);
@@ -318,19 +309,12 @@ Result<std::optional<Outcome>> SqlTarget::look_at(std::size_t number) {
 
 Result<void> SqlTarget::probe() {
   HOLDFAST_TRY(begin());
-  auto result = connect();
-  if (result.ok()) {
-    const auto answer = connection_->run("SELECT 1", {});
-    if (!answer.ok()) {
-      result = answer.error();
-    } else if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) {
-      result = session_error(dialect_, *refusal);
-    }
-  }
-  if (result.ok()) {
-    if (const auto checked = check_server(); !checked.ok()) result = checked.error();
-  }
-  return end(std::move(result));
+  return end([this]() -> Result<void> {
+    HOLDFAST_TRY(connect());
+    HOLDFAST_TRY(run_or_fail(dialect_, *connection_, dialect_.traits().probe_query));
+    HOLDFAST_TRY(check_server());
+    return {};
+  }());
 }
 
 void SqlTarget::interrupt() {

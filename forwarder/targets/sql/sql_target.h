@@ -21,15 +21,13 @@
 
 namespace holdfast {
 
-OpenSql open_database(SqlDialect dialect, const SqlServer& server);
-
 // Its place in `tables`, of the first that takes the subject.
 std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::string_view subject);
 
 class SqlTarget : public Target {
  public:
-  SqlTarget(SqlDialect dialect, SqlTargetOptions options);
-  SqlTarget(SqlDialect dialect, SqlTargetOptions options, OpenSql open);
+  // `open` replaces the dialect's own client library.
+  SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open = {});
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override;
@@ -59,13 +57,13 @@ class SqlTarget : public Target {
   bool must_reconnect();
   bool interrupted();
 
-  const SqlDialect dialect_;
+  const SqlDialect& dialect_;
   const SqlTargetOptions options_;
   const OpenSql open_;
   std::map<std::size_t, Looked> looked_;  // since the connection was made
   // The last batch was: so the next will be. Not behind a connect, where what was on its way comes again.
   bool all_new_ = false;
-  DuplicateGuard guard_ = DuplicateGuard::none;
+  bool guard_ = false;                 // see SqlDurability
   bool refused_as_read_only_ = false;  // on this connection
 
   std::mutex mutex_;

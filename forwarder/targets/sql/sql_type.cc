@@ -1,7 +1,6 @@
 #include "forwarder/targets/sql/sql_type.h"
 
 #include <algorithm>
-#include <cctype>
 #include <initializer_list>
 #include <utility>
 
@@ -33,7 +32,7 @@ struct Declaration {
   bool is(std::initializer_list<std::string_view> names) const { return std::ranges::find(names, name) != names.end(); }
 };
 
-Kind kind_of(SqlDialect dialect, const Declaration& type) {
+Kind kind_of(const Declaration& type) {
   if (type.is({"text", "character", "bpchar", "citext", "name", "\"char\"", "char", "varchar", "tinytext", "mediumtext",
                "longtext"}))
     return Kind::text;
@@ -45,24 +44,15 @@ Kind kind_of(SqlDialect dialect, const Declaration& type) {
   if (type.is({"date"})) return Kind::date;
   if (type.is({"time"})) return Kind::time;
   if (type.is({"json", "jsonb"})) return Kind::json;
-  if (dialect == SqlDialect::postgres) return Kind::other;
-  if (type.is({"bit"})) return Kind::bits;
-  if (type.is({"enum", "set"})) return Kind::choice;
-  return type.is({"year"}) ? Kind::year : Kind::other;
+  return Kind::other;
 }
 
-std::optional<std::size_t> implied_bytes(SqlDialect dialect, const Declaration& type) {
+std::optional<std::size_t> implied_bytes(const Declaration& type) {
   if (type.is({"\"char\""})) return 1;
   if (type.is({"name"})) return 63;
   if (type.is({"tinytext"})) return 0xff;
-  if (type.is({"text"}) && dialect == SqlDialect::mysql) return 0xffff;
   if (type.is({"mediumtext"})) return 0xffffff;
   return std::nullopt;
-}
-
-std::string_view trimmed(std::string_view text) {
-  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
-  return text.substr(0, text.find_last_not_of(kSpace) + 1);
 }
 
 bool fits_text(const SqlType& type, std::string_view text) {
@@ -71,50 +61,27 @@ bool fits_text(const SqlType& type, std::string_view text) {
   return !type.length_in_bytes && std::cmp_less_equal(std::ranges::count_if(text, starts_character), *type.length);
 }
 
-// Accepts the words that PostgreSQL does.
-bool fit_boolean(SqlValue& value) {
-  std::string word(trimmed(as_text(value.view())));
-  for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  for (const auto& [yes, no] : {std::pair("true", "false"), {"t", "f"}, {"yes", "no"}, {"y", "n"}, {"on", "off"}}) {
-    if (word != yes && word != no) continue;
-    value = sql_text(word == yes ? "1" : "0");
-    return true;
-  }
-  return false;
-}
-
-bool fit_number(SqlDialect dialect, const SqlType& type, bool allow_rounding, SqlValue& value) {
-  const std::string_view text = trimmed(as_text(value.view()));
+bool fit_number(const SqlType& type, bool allow_rounding, SqlValue& value) {
+  const std::string_view text = sql_trimmed(as_text(value.view()));
   const auto number = parse_sql_number(text);
-  if (!number && type.declaration.starts_with("tinyint(1)")) return fit_boolean(value);  // MySQL's BOOLEAN
-  // PostgreSQL knows NaN and Infinity, and refuses other words. Its money type reads almost any text as an amount.
-  if (!number)
-    return dialect == SqlDialect::postgres && type.declaration != "money" && text.find_first_of("0123456789") == npos;
+  if (!number) return false;
   if (text.size() != value.view().size()) value = sql_text(std::string(text));
   return allow_rounding || !type.scale || fits_scale(*number, *type.scale);
 }
 
-// MySQL would store the character codes of the digits.
-bool fit_bits(SqlValue& value) {
-  const auto number = parse_decimal<std::uint64_t>(trimmed(as_text(value.view())));
-  if (!number) return false;
-  value = {SqlValue::Form::bytes, {}, {}};
-  for (int shift = 56; shift >= 0; shift -= 8) value.own.push_back(static_cast<char>(*number >> shift));
-  return true;
-}
-
 }  // namespace
 
-SqlType parse_sql_type(SqlDialect dialect, const std::string& declaration) {
+SqlType parse_sql_type(const std::string& declaration) {
   SqlType type;
   type.declaration = declaration;
   if (declaration.ends_with("[]")) return type;
   const Declaration parts(declaration);
-  type.kind = kind_of(dialect, parts);
+  type.name = parts.name;
+  type.kind = kind_of(parts);
   switch (type.kind) {
     case Kind::text:
     case Kind::binary:
-      type.length = parts.first ? static_cast<std::size_t>(*parts.first) : implied_bytes(dialect, parts);
+      type.length = parts.first ? static_cast<std::size_t>(*parts.first) : implied_bytes(parts);
       type.length_in_bytes = !parts.first;
       type.padded = parts.is({"binary"});
       break;
@@ -131,20 +98,16 @@ SqlType parse_sql_type(SqlDialect dialect, const std::string& declaration) {
   return type;
 }
 
-std::string largest_integer(const SqlType& type) {
-  const int sign_bits = type.declaration.find("unsigned") == npos ? 1 : 0;
-  for (const auto& [name, bits] :
-       {std::pair("tinyint", 8), {"smallint", 16}, {"mediumint", 24}, {"int", 32}, {"bigint", 64}}) {
-    if (Declaration(type.declaration).is({name})) return std::to_string(~std::uint64_t{0} >> (64 - bits + sign_bits));
-  }
-  return "";
+std::string_view sql_trimmed(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(kSpace), text.size()));
+  return text.substr(0, text.find_last_not_of(kSpace) + 1);
 }
 
-bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, SqlValue& value) {
-  if (value.form == SqlValue::Form::null) return true;
+bool fit_sql_value(const SqlType& type, bool allow_rounding, SqlValue& value) {
   const std::string_view text = as_text(value.view());
   switch (type.kind) {
     case Kind::other:
+    case Kind::json:
       return true;
     case Kind::text:
       return fits_text(type, text);
@@ -153,23 +116,15 @@ bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, Sql
       return !type.padded || text.size() == type.length;
     case Kind::decimal:
     case Kind::floating:
-      return fit_number(dialect, type, allow_rounding, value);
+      return fit_number(type, allow_rounding, value);
     case Kind::timestamp:
     case Kind::date:
     case Kind::time: {
-      auto converted = sql_time_text(type, allow_rounding, trimmed(text));
+      auto converted = sql_time_text(type, allow_rounding, sql_trimmed(text));
       if (!converted) return false;
       value = sql_text(*std::move(converted));
       return true;
     }
-    case Kind::json:
-      return dialect == SqlDialect::postgres || allow_rounding || json_numbers_fit(text);
-    case Kind::bits:
-      return fit_bits(value) || (type.declaration == "bit(1)" && fit_boolean(value) && fit_bits(value));
-    case Kind::choice:  // a number that is not a member would select one by its position
-      return !parse_sql_number(trimmed(text)) || type.declaration.find('\'' + std::string(text) + '\'') != npos;
-    case Kind::year:  // 26 would become 2026
-      return text.size() == 4 && parse_decimal<unsigned>(text).value_or(0) >= 1000;
   }
   return false;
 }

@@ -10,43 +10,31 @@
 #include <string>
 
 #include "forwarder/targets/sql/sql_connection.h"
-#include "forwarder/targets/sql/sql_options.h"
 
 namespace holdfast {
 
 struct SqlType {
-  enum class Kind : std::uint8_t {
-    other,
-    text,
-    binary,
-    decimal,  // includes integers
-    floating,
-    timestamp,
-    date,
-    time,
-    json,
-    bits,    // MySQL's BIT
-    choice,  // MySQL's ENUM and SET
-    year,
-  };
-  Kind kind = Kind::other;
+  enum class Kind : std::uint8_t { other, text, binary, decimal, floating, timestamp, date, time, json };
+  Kind kind = Kind::other;            // decimal includes integers
   std::optional<int> scale;           // digits that a decimal keeps after the point
   std::optional<std::size_t> length;  // of text and binary
   bool length_in_bytes = false;       // otherwise in characters
   bool padded = false;                // BINARY(n)
   bool zoned = false;                 // PostgreSQL's "with time zone"
   std::string declaration;
+  std::string name;     // the first word of the declaration
+  std::string largest;  // the maximum of an integer type, if the dialect needs it for SqlLayout::last_serial
   bool operator==(const SqlType&) const = default;
 };
 
 // From the type as the catalog prints it: "numeric(12,2)", "int(10) unsigned".
-SqlType parse_sql_type(SqlDialect dialect, const std::string& declaration);
+SqlType parse_sql_type(const std::string& declaration);
 
-// The largest value of a MySQL integer type, in decimal. Empty for other types.
-std::string largest_integer(const SqlType& type);
+// Without the white space that a server ignores around a number or a time.
+std::string_view sql_trimmed(std::string_view text);
 
 // Rewrites `value` into the form that the column reads correctly. Returns false if the column would store something
-// else. `value` is text, unless the column is binary.
-bool fit_value(SqlDialect dialect, const SqlType& type, bool allow_rounding, SqlValue& value);
+// else. `value` is not NULL, and is text unless the column is binary.
+bool fit_sql_value(const SqlType& type, bool allow_rounding, SqlValue& value);
 
 }  // namespace holdfast

@@ -49,7 +49,7 @@ std::string oracle_prefix() {
 }
 
 bool is_postgres(const DatabaseServerOptions& options) {
-  return options.dialect == SqlDialect::postgres;
+  return options.dialect == DatabaseKind::postgres;
 }
 
 // Whom it runs as.
@@ -108,8 +108,8 @@ bool DatabaseServer::is_oracle_mysql() {
   return !oracle_prefix().empty();
 }
 
-std::string DatabaseServer::why_none(SqlDialect dialect) {
-  const bool postgres = dialect == SqlDialect::postgres;
+std::string DatabaseServer::why_none(DatabaseKind dialect) {
+  const bool postgres = dialect == DatabaseKind::postgres;
   using Names = std::vector<std::string>;
   for (const std::string& name :
        postgres ? Names{"postgres", "initdb", "psql"} : Names{"mariadbd", "mariadb-install-db", "mariadb"}) {
@@ -362,9 +362,9 @@ PgBouncer::~PgBouncer() {
   ::waitpid(pid_, nullptr, 0);
 }
 
-DatabaseServer& shared_server(SqlDialect dialect) {
+DatabaseServer& shared_server(DatabaseKind dialect) {
   static std::unique_ptr<DatabaseServer> servers[2];
-  auto& server = servers[dialect == SqlDialect::postgres ? 0 : 1];
+  auto& server = servers[dialect == DatabaseKind::postgres ? 0 : 1];
   if (!server) server = std::make_unique<DatabaseServer>(DatabaseServerOptions{dialect});
   return *server;
 }

@@ -12,15 +12,22 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/targets/sql/sql_options.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 
 class DatabaseServer;
 
+enum class DatabaseKind : std::uint8_t { postgres, mysql };
+
+// Inline, because the support library does not link the product.
+inline const SqlDialect& dialect_of(DatabaseKind kind) {
+  return kind == DatabaseKind::postgres ? postgres_dialect() : mysql_dialect();
+}
+
 struct DatabaseServerOptions {
-  SqlDialect dialect = SqlDialect::postgres;
+  DatabaseKind dialect = DatabaseKind::postgres;
   std::string tls_cert = {};
   std::string tls_key = {};
   bool syncs = false;                   // its disk; a test that kills it needs no more than the page cache
@@ -41,10 +48,10 @@ class DatabaseServer {
   DatabaseServer& operator=(const DatabaseServer&) = delete;
 
   // Empty when there is such a server on this machine; else for GTEST_SKIP.
-  static std::string why_none(SqlDialect dialect);
+  static std::string why_none(DatabaseKind dialect);
   static bool is_oracle_mysql();
 
-  SqlDialect dialect() const { return options_.dialect; }
+  DatabaseKind dialect() const { return options_.dialect; }
   int port() const { return port_; }
   std::string socket() const;  // as SqlServer::host wants it
   std::string password_file() const { return directory_ / "password"; }
@@ -92,6 +99,6 @@ class PgBouncer {
 };
 
 // The program's one of this kind; made when it is first asked for, and running.
-DatabaseServer& shared_server(SqlDialect dialect);
+DatabaseServer& shared_server(DatabaseKind dialect);
 
 }  // namespace holdfast

@@ -48,7 +48,7 @@ SqlTargetOptions make_table(const DatabaseServer& server, SqlMode mode) {
   table.columns = {field_column("n")};
   table.columns[0].type = "integer";
   if (mode != SqlMode::inbox && mode != SqlMode::append) table.effect_key = EffectKey();
-  server.query(sql_schema(server.dialect(), {table}));
+  server.query(sql_schema(dialect_of(server.dialect()), {table}));
   SqlTargetOptions options{"truck-07", server.address(), {table}};
   options.server.connect_limit = 30s;
   return options;
@@ -68,7 +68,7 @@ void reload_with(const DatabaseServer& server, const std::string& name, const st
 // Each test runs once with a direct connection, and once through PgBouncer with a pool of one session.
 class Postgres : public testing::TestWithParam<bool> {
  protected:
-  static constexpr SqlDialect kDialect = SqlDialect::postgres;
+  static constexpr DatabaseKind kDialect = DatabaseKind::postgres;
 
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(kDialect); !why.empty()) GTEST_SKIP() << why;
@@ -92,14 +92,14 @@ TEST_P(Postgres, ClientsThatTakeTurns_WriteTheirOwnTables_AndLeaveNoSessionState
   for (const SqlMode mode : kKeyedModes) {
     const SqlTargetOptions x = table(server, mode), y = table(server, mode);
     if (mode != SqlMode::inbox) on_table(server, x, "ALTER TABLE {0} ALTER effect_key TYPE varchar(200)");
-    SqlTarget one(kDialect, x), two(kDialect, y);
+    SqlTarget one(dialect_of(kDialect), x), two(dialect_of(kDialect), y);
     for (std::uint64_t n = 1; n <= 20; ++n) ASSERT_EQ(send(n % 2 == 0 ? one : two, n), "delivered");
     EXPECT_EQ(send(one, 2), mode == SqlMode::upsert ? "delivered" : "duplicate");
     EXPECT_EQ(deliver(one, {record(99999999999), record(22)}).kinds(), (Kinds{rejected, delivered}));
     EXPECT_EQ(on_table(server, x, "SELECT count(*), sum(n % 2) FROM {0}"), "11|0\n");
     EXPECT_EQ(on_table(server, y, "SELECT count(*), sum(n % 2) FROM {0}"), "10|10\n");
     if (!GetParam()) continue;
-    const auto other = *open_database(kDialect, x.server)({});
+    const auto other = *dialect_of(kDialect).open(x.server)({});
     const SqlAnswer left =
         *other->run("SELECT current_setting('statement_timeout'), count(*) FROM pg_prepared_statements", {});
     EXPECT_EQ(std::get<SqlRows>(left).rows.at(0), (std::vector<SqlCell>{"0", "0"}));
@@ -113,12 +113,12 @@ TEST_P(Postgres, ReloadsAndOtherClients_DoNotChangeTheSettingsOfACommit) {
            "CREATE SCHEMA other AUTHORIZATION box; CREATE TABLE other.{0} (n integer);"
            "ALTER TABLE {0} ADD seen text DEFAULT concat_ws(' ', current_setting('synchronous_commit'),"
            " current_setting('TimeZone'), current_setting('transaction_isolation'))");
-  SqlTarget target(kDialect, options);
+  SqlTarget target(dialect_of(kDialect), options);
   ASSERT_EQ(send(target, 1), "delivered");
   reload_with(server, "synchronous_commit", "off");
   reload_with(server, "TimeZone", "Asia/Tokyo");
   reload_with(server, "default_transaction_isolation", "serializable");
-  const auto other = *open_database(kDialect, options.server)({});
+  const auto other = *dialect_of(kDialect).open(options.server)({});
   std::uint64_t n = 1;
   for (const char* statement :
        {"SET search_path = other, public", "SELECT set_config('search_path', '', false)", "DISCARD ALL"}) {
@@ -142,7 +142,7 @@ TEST_P(Postgres, Duplicate_WaitsForTheSynchronousStandby) {
   primary.query("CHECKPOINT");  // the checkpointer is the process that turns the waiting on
   standby.stop();
   for (const SqlTargetOptions& options : tables) {
-    SqlTarget target(kDialect, options);
+    SqlTarget target(dialect_of(kDialect), options);
     for (const char* ending : {"terminate", "cancel", "terminate"}) {
       auto sending = std::async(std::launch::async, [&] { return send(target, 1); });
       EXPECT_TRUE(eventually([&] {
@@ -155,7 +155,7 @@ TEST_P(Postgres, Duplicate_WaitsForTheSynchronousStandby) {
   }
   standby.start();
   for (const SqlTargetOptions& options : tables) {
-    SqlTarget target(kDialect, options);
+    SqlTarget target(dialect_of(kDialect), options);
     EXPECT_EQ(send(target, 1), options.tables[0].mode == SqlMode::upsert ? "delivered" : "duplicate");
   }
   primary.kill();
@@ -166,7 +166,7 @@ TEST_P(Postgres, Duplicate_WaitsForTheSynchronousStandby) {
 
 TEST_P(Postgres, DurabilitySettings_AreReportedWhileRecordsFlow) {
   const DatabaseServer server({.syncs = true});
-  SqlTarget target(kDialect, table(server, SqlMode::inbox));
+  SqlTarget target(dialect_of(kDialect), table(server, SqlMode::inbox));
   target.retention().set_interval(0s);
   EXPECT_EQ(send(target, 1), "delivered");
   EXPECT_EQ(findings(target), "");
@@ -192,7 +192,7 @@ TEST_P(Postgres, HiddenCatalogs_AreReportedAndDoNotStopDelivery) {
                                    "pg_trigger, pg_rewrite, pg_depend, pg_inherits"}) {
     SCOPED_TRACE(hidden);
     server.query("REVOKE ALL ON " + hidden + " FROM PUBLIC");
-    SqlTarget target(kDialect, options);
+    SqlTarget target(dialect_of(kDialect), options);
     EXPECT_EQ(send(target, ++n), "delivered");
     EXPECT_EQ(send(target, n), "duplicate");
     EXPECT_NE(findings(target).find("not_verified table_definition"), std::string::npos);
@@ -209,7 +209,7 @@ TEST_P(Postgres, UnloggedStorageBehindATable_HoldsTheLane) {
         "CREATE UNLOGGED TABLE {0}_b (n integer); CREATE VIEW {0} AS SELECT n FROM {0}_b"}) {
     const SqlTargetOptions options = table(server, SqlMode::inbox);
     on_table(server, options, "DROP TABLE {0};" + definition);
-    SqlTarget target(kDialect, options), lenient(kDialect, options);
+    SqlTarget target(dialect_of(kDialect), options), lenient(dialect_of(kDialect), options);
     EXPECT_EQ(send(target, 1), "table_not_transactional");
     lenient.retention().allow_discard(true);
     EXPECT_EQ(send(lenient, 2), "delivered");
@@ -230,13 +230,13 @@ TEST_P(Postgres, RowThatATriggerDiscards_IsHeld_AndOneThatItRoutesIsNot) {
              " IF NEW.n = 3 THEN INSERT INTO {0}_child SELECT NEW.*; END IF;"
              " IF NEW.n IN (2, 3) THEN RETURN NULL; END IF; RETURN NEW; END';"
              "CREATE TRIGGER t BEFORE INSERT ON {0} FOR EACH ROW EXECUTE FUNCTION {0}_f()");
-    SqlTarget target(kDialect, options);
+    SqlTarget target(dialect_of(kDialect), options);
     const Delivered all = deliver(target, {record(1), record(2), record(3), record(4)});
     EXPECT_EQ(all.count(delivered) + all.count(duplicate), 3u);
     EXPECT_EQ(send(target, 2), "row_discarded");
     EXPECT_EQ(on_table(server, options, "SELECT n FROM {0} ORDER BY n"), "1\n3\n4\n");
     if (mode != SqlMode::inbox) continue;
-    SqlTarget lenient(kDialect, options);
+    SqlTarget lenient(dialect_of(kDialect), options);
     lenient.retention().allow_discard(true);
     EXPECT_EQ(send(lenient, 2), "delivered");
     EXPECT_NE(findings(lenient).find("weak row_discarded"), std::string::npos);
@@ -247,7 +247,7 @@ TEST_P(Postgres, RowThatARuleDiscards_IsHeld) {
   const DatabaseServer& server = shared_server(kDialect);
   const SqlTargetOptions options = table(server, SqlMode::inbox);
   on_table(server, options, "CREATE RULE r AS ON INSERT TO {0} DO INSTEAD NOTHING");
-  SqlTarget target(kDialect, options);
+  SqlTarget target(dialect_of(kDialect), options);
   EXPECT_EQ(send(target, 1), "row_discarded");
   EXPECT_TRUE(deliver(target, {record(1)}).outcomes[0].value().detail.ends_with("change it, or set allow_discard"));
 }
@@ -255,7 +255,7 @@ TEST_P(Postgres, RowThatARuleDiscards_IsHeld) {
 TEST_P(Postgres, RefusedLogin_HasItsCode) {
   SqlTargetOptions options = table(shared_server(kDialect), SqlMode::inbox);
   options.server.user = "unknown";
-  SqlTarget target(kDialect, options);
+  SqlTarget target(dialect_of(kDialect), options);
   EXPECT_EQ(send(target, 1), "credentials_refused");
 }
 
@@ -268,9 +268,9 @@ void expect_delivery_through_a_deep_buffer(const DatabaseServer& server, SqlTarg
   options.server.statement_limit = 2s;
   options.tables[0].columns = {column_of("body", ColumnSource::payload)};
   on_table(server, options,
-           server.dialect() == SqlDialect::postgres ? "ALTER TABLE {0} ADD body bytea"
-                                                    : "ALTER TABLE {0} ADD body longblob");
-  SqlTarget target(server.dialect(), options);
+           server.dialect() == DatabaseKind::postgres ? "ALTER TABLE {0} ADD body bytea"
+                                                      : "ALTER TABLE {0} ADD body longblob");
+  SqlTarget target(dialect_of(server.dialect()), options);
   EXPECT_EQ(deliver(target, {made_record(1, std::string(600'000, 'x'))}).kinds(), Kinds{delivered});
 }
 
@@ -281,7 +281,7 @@ TEST_P(Postgres, SlowLinkWithADeepBuffer_IsNotDead) {
 
 class Mysql : public testing::Test {
  protected:
-  static constexpr SqlDialect kDialect = SqlDialect::mysql;
+  static constexpr DatabaseKind kDialect = DatabaseKind::mysql;
 
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(kDialect); !why.empty()) GTEST_SKIP() << why;
@@ -306,7 +306,7 @@ TEST_F(Mysql, ServerDefaults_DoNotReachTheSession) {
       "SET GLOBAL completion_type = 'CHAIN', GLOBAL autocommit = 0, GLOBAL sql_mode = 'ANSI',"
       " GLOBAL time_zone = '+09:00', GLOBAL sql_select_limit = 1,"
       " GLOBAL init_connect = 'SET NAMES latin1, autocommit = 1; USE information_schema; START TRANSACTION'");
-  SqlTarget target(kDialect, options);
+  SqlTarget target(dialect_of(kDialect), options);
   const std::string body = R"({"at":"1970-01-02T00:00:00Z","x":"ä🚚"})";
   EXPECT_EQ(deliver(target, {made_record(1, body, "second")}).kinds(), Kinds{delivered});
   EXPECT_EQ(send(target, 99999999999), "rejected");
@@ -318,7 +318,7 @@ TEST_F(Mysql, ServerDefaults_DoNotReachTheSession) {
 
 TEST_F(Mysql, DurabilitySettings_AreReportedWhileRecordsFlow) {
   const DatabaseServer server({.dialect = kDialect, .syncs = true, .extra = {"--log-bin=log", "--sync-binlog=1"}});
-  SqlTarget target(kDialect, make_table(server, SqlMode::inbox));
+  SqlTarget target(dialect_of(kDialect), make_table(server, SqlMode::inbox));
   target.retention().set_interval(0s);
   EXPECT_EQ(send(target, 1), "delivered");
   EXPECT_EQ(findings(target), "");
@@ -333,7 +333,7 @@ TEST_F(Mysql, Duplicate_WaitsWhileACommitWouldWaitForAReplica) {
   if (oracle) server.query("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'");
   const std::string enable = fmt::format("SET GLOBAL rpl_semi_sync_{}_enabled = ", oracle ? "source" : "master");
   for (const SqlMode mode : kKeyedModes) {
-    SqlTarget target(kDialect, make_table(server, mode));
+    SqlTarget target(dialect_of(kDialect), make_table(server, mode));
     target.retention().set_interval(0s);
     ASSERT_EQ(send(target, 1), "delivered");
     server.query(enable + "ON");
@@ -350,7 +350,7 @@ TEST_F(Mysql, CalendarVersion_IsNotTakenForMariadb) {
     distant->set({FaultKind::delay, 1, 20ms});
     SqlServer address = server.address();
     address.connect_to = distant->address();
-    return (*open_database(kDialect, address)({}))->combines();
+    return (*dialect_of(kDialect).open(address)({}))->combines();
   };
   EXPECT_TRUE(combines(shared_server(kDialect)));
   EXPECT_FALSE(combines(DatabaseServer({.dialect = kDialect, .extra = {"--version=26.7.0"}})));
@@ -363,21 +363,21 @@ TEST_P(SqlDeployment, ReadOnlyServer_IsLeftForThePrimary) {
   const DatabaseServer& primary = scene->server();
   const SqlTargetOptions options = make_table(primary, SqlMode::inbox);
   const DatabaseServer other({.dialect = GetParam(), .standby_of = scene->postgres() ? &primary : nullptr});
-  if (!scene->postgres()) other.query(sql_schema(GetParam(), options.tables) + "SET GLOBAL read_only = ON");
+  if (!scene->postgres()) other.query(sql_schema(dialect_of(GetParam()), options.tables) + "SET GLOBAL read_only = ON");
   std::vector<std::string> addresses{"other"};
   const OpenSql open = [&](const std::stop_token& stop) {
     return connect_to_writable(addresses, std::chrono::steady_clock::now() + 60s, [&](const std::string& name, Moment) {
-      return open_database(GetParam(), (name == "other" ? other : primary).address())(stop);
+      return dialect_of(GetParam()).open((name == "other" ? other : primary).address())(stop);
     });
   };
-  SqlTarget target(GetParam(), options, open);
+  SqlTarget target(dialect_of(GetParam()), options, open);
   EXPECT_EQ(send(target, 1), "read_only");
   addresses = {"other", "primary"};
   EXPECT_EQ(send(target, 1), "delivered");
 
   // The server becomes read-only under an open connection.
   other.query(scene->postgres() ? "SELECT pg_promote()" : "SET GLOBAL read_only = OFF");
-  SqlTarget demoted(GetParam(), options, open);
+  SqlTarget demoted(dialect_of(GetParam()), options, open);
   EXPECT_EQ(send(demoted, 2), "delivered");
   if (scene->postgres()) {
     reload_with(other, "default_transaction_read_only", "on");
@@ -398,7 +398,7 @@ TEST_P(SqlDeployment, ExhaustedSequence_HoldsTheLane) {
         scene->postgres()
             ? "ALTER TABLE {0} ADD id smallserial; GRANT USAGE ON {0}_id_seq TO box; SELECT setval('{0}_id_seq', 32764)"
             : "ALTER TABLE {0} ADD id smallint AUTO_INCREMENT UNIQUE; ALTER TABLE {0} AUTO_INCREMENT = 32765");
-    SqlTarget target(GetParam(), options);
+    SqlTarget target(dialect_of(GetParam()), options);
     EXPECT_EQ(send(target, 1), "delivered");
     EXPECT_EQ(send(target, 1), mode == SqlMode::upsert ? "delivered" : "duplicate");
     std::uint64_t last = 1;
@@ -419,7 +419,7 @@ TEST_P(SqlDeployment, UnknownError_ShowsItsCodeButNotItsText) {
           ? "CREATE FUNCTION {0}_f() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE SQLSTATE ''ZZ123''; END';"
             "CREATE TRIGGER t BEFORE INSERT ON {0} FOR EACH ROW EXECUTE FUNCTION {0}_f()"
           : "CREATE TRIGGER {0}_t BEFORE INSERT ON {0} FOR EACH ROW SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 9876");
-  SqlTarget target(GetParam(), options);
+  SqlTarget target(dialect_of(GetParam()), options);
   const Delivered one = deliver(target, {record(1)});
   ASSERT_EQ(one.kinds(), Kinds{hold_lane});
   EXPECT_STREQ(one.outcomes[0]->state, "unknown_error");
@@ -440,7 +440,7 @@ TEST_P(SqlDeployment, DocumentedPrivileges_AreSufficient) {
     options.server.user = "minimal";
     on_table(server, options, std::string("GRANT ") + rights + " ON {0} TO minimal");
     if (mode == SqlMode::inbox) on_table(server, options, "GRANT INSERT, SELECT ON {0}_inbox TO minimal");
-    SqlTarget target(GetParam(), options);
+    SqlTarget target(dialect_of(GetParam()), options);
     EXPECT_EQ(send(target, 1), "delivered");
     EXPECT_EQ(send(target, 1), mode == SqlMode::upsert || mode == SqlMode::append ? "delivered" : "duplicate");
     EXPECT_EQ(findings(target).find("not_verified"), std::string::npos);

@@ -158,8 +158,8 @@ TEST_P(SqlFaults, ServerKilledBetweenACommitAndItsAnswer_EachRowIsThereOnce) {
   SqlTargetOptions options = scene->options;
   options.server = own.address();
   options.server.port = static_cast<std::uint16_t>(relay.port());
-  own.query(sql_schema(GetParam(), options.tables));
-  SqlTarget target(GetParam(), options);
+  own.query(sql_schema(dialect_of(GetParam()), options.tables));
+  SqlTarget target(dialect_of(GetParam()), options);
   expect_nothing_new(target);
   relay.hold_answer_to("COMMIT");
   Delivered lost;
@@ -189,7 +189,7 @@ TEST_P(SqlFaults, ACommitThatGaveUpItsStandby_IsNothingKnown) {
   SqlTargetOptions options = scene->options;
   options.server = own.address();
   const SqlTable append = scene->table("rows", SqlMode::append, {field_column("n")});
-  own.query(sql_schema(GetParam(), {options.tables[0], append}));
+  own.query(sql_schema(dialect_of(GetParam()), {options.tables[0], append}));
   own.query("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   own.query("SELECT pg_reload_conf()");
   std::jthread impatient([&](const std::stop_token& stop) {
@@ -198,7 +198,7 @@ TEST_P(SqlFaults, ACommitThatGaveUpItsStandby_IsNothingKnown) {
   });
   for (const SqlTable& table : {options.tables[0], append}) {
     options.tables = {table};
-    SqlTarget target(GetParam(), options);
+    SqlTarget target(dialect_of(GetParam()), options);
     std::uint64_t n = 0;
     Delivered one;
     EXPECT_TRUE(eventually([&] {
@@ -290,7 +290,7 @@ TEST_P(SqlFaults, ALockThatIsNotGiven_IsARetry) {
   ASSERT_EQ(deliver(*target, {made_record(1, "{\"n\":1}")}).count(delivered), 1u);
   // Another session claims the same key and does not say whether it means it.
   SqlServer server = scene->server().address();
-  auto other = open_database(GetParam(), server)({});
+  auto other = dialect_of(GetParam()).open(server)({});
   ASSERT_TRUE(other.ok());
   for (const std::string& statement :
        {std::string("BEGIN"), "INSERT INTO " + scene->name("inbox") + " (message_id) VALUES ('msg:2')"})
@@ -435,14 +435,14 @@ TEST_P(SqlFaults, WithTls_TheNameAndTheAuthorityAreChecked) {
   CertificateAuthority ours, theirs;
   const auto pair = ours.issue("server", "DNS:localhost");
   DatabaseServer own({.dialect = GetParam(), .tls_cert = pair.certificate, .tls_key = pair.key});
-  own.query(sql_schema(GetParam(), scene->options.tables));
+  own.query(sql_schema(dialect_of(GetParam()), scene->options.tables));
   SqlTargetOptions options = scene->options;
   options.server = own.address();
   options.server.tls = SqlTls::verify_full;
   const auto code = [&](const std::string& host, const std::string& ca) {
     options.server.host = host;
     options.server.tls_ca = ca;
-    SqlTarget target(GetParam(), options);
+    SqlTarget target(dialect_of(GetParam()), options);
     const Delivered one = deliver(target, numbered(1));
     return one.result.ok() ? std::string("taken") : code_of(one.result.error());
   };
@@ -477,14 +477,14 @@ TEST_P(SqlFaults, WithTls_WhatHasExpiredIsNotBelieved_AndWhatWasRenewedIsReadWit
   {
     DatabaseServer server({.dialect = GetParam(), .tls_cert = expired.certificate, .tls_key = expired.key});
     options.server.port = static_cast<std::uint16_t>(server.port());
-    SqlTarget target(GetParam(), options);
+    SqlTarget target(dialect_of(GetParam()), options);
     EXPECT_EQ(say(target), "certificate_refused");
   }
   DatabaseServer server({.dialect = GetParam(), .tls_cert = good.certificate, .tls_key = good.key});
-  server.query(sql_schema(GetParam(), options.tables));
+  server.query(sql_schema(dialect_of(GetParam()), options.tables));
   options.server.port = static_cast<std::uint16_t>(server.port());
   trust(theirs);
-  SqlTarget target(GetParam(), options);
+  SqlTarget target(dialect_of(GetParam()), options);
   EXPECT_EQ(say(target), "certificate_refused");
   trust(ours);
   EXPECT_EQ(say(target), "taken");

@@ -5,6 +5,7 @@
 #include <fstream>
 
 #include "forwarder/code.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_refusal.h"
 #include "forwarder/targets/sql/sql_row.h"
@@ -45,20 +46,20 @@ TEST(SqlName, OnlyPlainNames_AreNames) {
 
 TEST(SqlStatement, Postgres_LetsTheConstraintDecide) {
   const SqlTable table = refunds();
-  EXPECT_EQ(insert_new_statement(SqlDialect::postgres, into_table(table), "effect_key", 2),
+  EXPECT_EQ(postgres_dialect().insert_new_statement(into_table(table), "effect_key", 2, false),
             R"(INSERT INTO "ledger"."refunds" ("effect_key", "amount", "at") VALUES ($1,$2,$3),($4,$5,$6))"
             R"( ON CONFLICT ("effect_key") DO NOTHING RETURNING "effect_key")");
-  EXPECT_EQ(existing_statement(SqlDialect::postgres, "inbox", "message_id", true, 2),
+  EXPECT_EQ(existing_statement(postgres_dialect(), "inbox", "message_id", true, 2),
             R"(SELECT "message_id", encode("content_digest", 'hex') FROM "inbox" WHERE "message_id" IN ($1,$2))");
 }
 
 TEST(SqlStatement, ClaimsAndRows_GoInOne) {
-  EXPECT_EQ(claim_and_write_statement(SqlDialect::postgres, into_inbox(refunds(), false), refunds(), 2),
+  EXPECT_EQ(postgres_dialect().claim_and_write_statement(into_inbox(refunds(), false), refunds(), 2),
             R"(WITH claimed AS (INSERT INTO "inbox" ("message_id") VALUES ($1),($2) RETURNING 1), )"
             R"(written AS (INSERT INTO "ledger"."refunds" ("effect_key", "amount", "at") VALUES ($3,$4,$5),($6,$7,$8))"
             R"( ON CONFLICT ("effect_key") DO NOTHING RETURNING "effect_key"))"
             R"( SELECT 1 / (count(*) = 2)::int FROM claimed)");
-  EXPECT_EQ(claim_and_write_statement(SqlDialect::mysql, into_inbox(refunds(), false), refunds(), 2),
+  EXPECT_EQ(mysql_dialect().claim_and_write_statement(into_inbox(refunds(), false), refunds(), 2),
             "BEGIN NOT ATOMIC START TRANSACTION; INSERT INTO `inbox` (`message_id`) VALUES (?),(?); "
             "INSERT INTO `ledger`.`refunds` (`effect_key`, `amount`, `at`) VALUES (?,?,?),(?,?,?); COMMIT; END");
 }
@@ -66,28 +67,28 @@ TEST(SqlStatement, ClaimsAndRows_GoInOne) {
 TEST(SqlStatement, Mysql_NeverIgnores) {
   const SqlTable table = refunds(SqlMode::insert);
   EXPECT_EQ(
-      insert_new_statement(SqlDialect::mysql, into_table(table), "effect_key", 2),
+      mysql_dialect().insert_new_statement(into_table(table), "effect_key", 2, false),
       "INSERT INTO `ledger`.`refunds` (`effect_key`, `content_digest`, `amount`, `at`) VALUES (?,?,?,?),(?,?,?,?)");
 }
 
 TEST(SqlStatement, AnUpsertWithAVersion_KeepsWhatIsNewer) {
   SqlTable table = refunds(SqlMode::upsert);
-  EXPECT_EQ(upsert_statement(SqlDialect::mysql, table, 1),
+  EXPECT_EQ(mysql_dialect().upsert_statement(table, 1, {}),
             "INSERT INTO `ledger`.`refunds` (`effect_key`, `amount`, `at`) VALUES (?,?,?) ON DUPLICATE KEY UPDATE "
             "`amount` = VALUES(`amount`), `at` = VALUES(`at`)");
   table.version_column = "amount";
-  EXPECT_EQ(upsert_statement(SqlDialect::mysql, table, 1),
+  EXPECT_EQ(mysql_dialect().upsert_statement(table, 1, {}),
             "INSERT INTO `ledger`.`refunds` (`effect_key`, `amount`, `at`) VALUES (?,?,?) ON DUPLICATE KEY UPDATE "
             "`at` = IF(`amount` IS NULL OR VALUES(`amount`) >= `amount`, VALUES(`at`), `at`), "
             "`amount` = IF(`amount` IS NULL OR VALUES(`amount`) >= `amount`, VALUES(`amount`), `amount`)");
-  EXPECT_EQ(upsert_statement(SqlDialect::postgres, table, 1),
+  EXPECT_EQ(postgres_dialect().upsert_statement(table, 1, {}),
             R"(INSERT INTO "ledger"."refunds" AS held ("effect_key", "amount", "at") VALUES ($1,$2,$3))"
             R"( ON CONFLICT ("effect_key") DO UPDATE SET "amount" = excluded."amount", "at" = excluded."at")"
             R"( WHERE held."amount" IS NULL OR excluded."amount" >= held."amount")");
 }
 
 TEST(SqlSchema, PrintsEachTableOnce) {
-  EXPECT_EQ(sql_schema(SqlDialect::postgres, {refunds(), refunds()}),
+  EXPECT_EQ(sql_schema(postgres_dialect(), {refunds(), refunds()}),
             "CREATE TABLE \"inbox\" (\n"
             "  \"message_id\" text COLLATE \"C\" NOT NULL PRIMARY KEY,\n"
             "  \"content_digest\" bytea,\n"
@@ -113,7 +114,7 @@ TEST(SqlRow, TheDigest_IsOfSubjectAndPayloadAlone) {
     return plain;
   }();
   const auto digest_of = [&] {
-    return to_hex(std::get<SqlRow>(sql_row(SqlDialect::postgres, table, "s", delivery, 0)).digest);
+    return to_hex(std::get<SqlRow>(sql_row(postgres_dialect(), table, "s", delivery, 0)).digest);
   };
   const std::string first = digest_of();
   // printf '\1\0\0\0\0\0\0\0ab' | b2sum -l 256
@@ -136,7 +137,7 @@ TEST(SqlRow, OfAPayloadThatWasLeftOut_IsNull_OrRefusedWhereItIsRequired) {
     record.envelope.payload_omitted = omitted;
     record.envelope.original_size = omitted ? 500 : 0;
     column.required = required;
-    return sql_row(SqlDialect::postgres, table, "s", delivery, 0);
+    return sql_row(postgres_dialect(), table, "s", delivery, 0);
   };
   for (const ColumnSource source : {ColumnSource::payload, ColumnSource::payload_text, ColumnSource::field}) {
     SCOPED_TRACE(static_cast<int>(source));
@@ -154,7 +155,7 @@ TEST(SqlRow, OfAPayloadThatWasLeftOut_IsNull_OrRefusedWhereItIsRequired) {
 
 // --- Refusals
 
-std::string state_of(SqlDialect dialect, const SqlRefusal& refusal) {
+std::string state_of(const SqlDialect& dialect, const SqlRefusal& refusal) {
   const SqlMeaning meaning = meaning_of(dialect, refusal, {"amount"});
   const char* who = meaning.blame == SqlBlame::session ? "session " : meaning.blame == SqlBlame::all ? "all " : "one ";
   const Outcome& outcome = meaning.outcome;
@@ -165,29 +166,29 @@ TEST(SqlRefusal, WhatIsNotKnown_IsAHold_AndBlamesNobody) {
   for (const char* state : {"", "XX000", "99999", "24000"}) {
     SqlRefusal refusal;
     refusal.state = state;
-    EXPECT_EQ(state_of(SqlDialect::postgres, refusal), "one unknown_error") << state;
-    EXPECT_EQ(meaning_of(SqlDialect::postgres, refusal, {}).outcome.kind, OutcomeKind::hold_lane);
+    EXPECT_EQ(state_of(postgres_dialect(), refusal), "one unknown_error") << state;
+    EXPECT_EQ(meaning_of(postgres_dialect(), refusal, {}).outcome.kind, OutcomeKind::hold_lane);
   }
   for (const int number : {0, 1, 1030, 1999, 9999}) {
     SqlRefusal refusal;
     refusal.number = number;
-    EXPECT_EQ(state_of(SqlDialect::mysql, refusal), "one unknown_error") << number;
-    EXPECT_EQ(meaning_of(SqlDialect::mysql, refusal, {}).outcome.kind, OutcomeKind::hold_lane);
+    EXPECT_EQ(state_of(mysql_dialect(), refusal), "one unknown_error") << number;
+    EXPECT_EQ(meaning_of(mysql_dialect(), refusal, {}).outcome.kind, OutcomeKind::hold_lane);
   }
 }
 
 TEST(SqlRefusal, AColumnThatWeDoNotWrite_BlamesTheTable) {
   SqlRefusal refusal{"23502", 0, "amount", "", ""};
-  EXPECT_EQ(state_of(SqlDialect::postgres, refusal), "one rejected");
+  EXPECT_EQ(state_of(postgres_dialect(), refusal), "one rejected");
   refusal.column = "must";
-  EXPECT_EQ(state_of(SqlDialect::postgres, refusal), "all column_mismatch");
+  EXPECT_EQ(state_of(postgres_dialect(), refusal), "all column_mismatch");
 }
 
 TEST(SqlRefusal, ARowThatNoPartitionTakes_WaitsForOne) {
   SqlRefusal refusal{"23514", 0, "", "", ""};
-  EXPECT_EQ(state_of(SqlDialect::postgres, refusal), "one no_partition");
+  EXPECT_EQ(state_of(postgres_dialect(), refusal), "one no_partition");
   refusal.constraint = "small";
-  EXPECT_EQ(state_of(SqlDialect::postgres, refusal), "one rejected");
+  EXPECT_EQ(state_of(postgres_dialect(), refusal), "one rejected");
 }
 
 TEST(SqlRefusal, Postgres_ByItsClasses) {
@@ -218,7 +219,7 @@ TEST(SqlRefusal, Postgres_ByItsClasses) {
   for (const auto& [state, meant] : all) {
     SqlRefusal refusal;
     refusal.state = state;
-    EXPECT_EQ(state_of(SqlDialect::postgres, refusal), meant) << state;
+    EXPECT_EQ(state_of(postgres_dialect(), refusal), meant) << state;
   }
 }
 
@@ -248,7 +249,7 @@ TEST(SqlRefusal, Mysql_ByItsNumbers) {
   for (const auto& [number, meant] : all) {
     SqlRefusal refusal;
     refusal.number = number;
-    EXPECT_EQ(state_of(SqlDialect::mysql, refusal), meant) << number;
+    EXPECT_EQ(state_of(mysql_dialect(), refusal), meant) << number;
   }
 }
 
@@ -263,9 +264,9 @@ bool documented(const std::vector<std::string>& words) {
 }
 
 TEST(SqlRefusal, EveryRule_HasItsText_AndItsRowInTheTable) {
-  for (const SqlDialect dialect : {SqlDialect::postgres, SqlDialect::mysql}) {
-    for (const SqlRule& rule : sql_rules(dialect)) {
-      const std::string named = dialect == SqlDialect::mysql ? std::to_string(rule.number) : rule.state;
+  for (const SqlDialect* dialect : {&postgres_dialect(), &mysql_dialect()}) {
+    for (const SqlRule& rule : dialect->traits().rules) {
+      const std::string named = dialect == &mysql_dialect() ? std::to_string(rule.number) : rule.state;
       const bool rejects = rule.kind == OutcomeKind::rejected, ends = rule.blame == SqlBlame::session;
       EXPECT_EQ(rejects, rule.reason != Reason::none) << named;
       const std::string code = rejects ? std::string(reason_text(rule.reason)) : *rule.code ? rule.code : "unreachable";

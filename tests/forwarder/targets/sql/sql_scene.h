@@ -17,8 +17,8 @@
 namespace holdfast {
 
 // For the names of cases.
-inline std::string dialect_name(SqlDialect dialect) {
-  return dialect == SqlDialect::postgres ? "Postgres" : "Mariadb";
+inline std::string dialect_name(DatabaseKind dialect) {
+  return dialect == DatabaseKind::postgres ? "Postgres" : "Mariadb";
 }
 
 inline SqlColumn field_column(const std::string& name, bool required = false) {
@@ -46,7 +46,7 @@ inline EffectKey field_key(const std::string& path) {
 
 class SqlScene {
  public:
-  explicit SqlScene(SqlDialect dialect)
+  explicit SqlScene(DatabaseKind dialect)
       : dialect_(dialect), server_(shared_server(dialect)), relay_(server_.port()), prefix_(next_prefix()) {
     options.site = "truck-07";
     options.server = server_.address();
@@ -71,8 +71,8 @@ class SqlScene {
   }
 
   // As `holdfast target schema` prints them.
-  void create() const { server_.query(sql_schema(dialect_, options.tables)); }
-  std::unique_ptr<SqlTarget> target() const { return std::make_unique<SqlTarget>(dialect_, options); }
+  void create() const { server_.query(sql_schema(dialect_of(dialect_), options.tables)); }
+  std::unique_ptr<SqlTarget> target() const { return std::make_unique<SqlTarget>(dialect_of(dialect_), options); }
 
   // "@name" is a table of this test.
   std::string query(std::string statement) const {
@@ -80,8 +80,8 @@ class SqlScene {
     return server_.query(statement);
   }
 
-  SqlDialect dialect() const { return dialect_; }
-  bool postgres() const { return dialect_ == SqlDialect::postgres; }
+  DatabaseKind dialect() const { return dialect_; }
+  bool postgres() const { return dialect_ == DatabaseKind::postgres; }
   DatabaseServer& server() { return server_; }
   TcpRelay& relay() { return relay_; }
 
@@ -93,14 +93,14 @@ class SqlScene {
     return "t" + std::to_string(++number) + "_";
   }
 
-  const SqlDialect dialect_;
+  const DatabaseKind dialect_;
   DatabaseServer& server_;
   TcpRelay relay_;
   const std::string prefix_;
 };
 
 // For cases that are asked of both.
-class SqlTest : public ::testing::TestWithParam<SqlDialect> {
+class SqlTest : public ::testing::TestWithParam<DatabaseKind> {
  protected:
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
@@ -109,8 +109,8 @@ class SqlTest : public ::testing::TestWithParam<SqlDialect> {
   std::unique_ptr<SqlScene> scene;
 };
 
-#define HOLDFAST_BOTH_DATABASES(Suite)                                                                   \
-  INSTANTIATE_TEST_SUITE_P(Databases, Suite, ::testing::Values(SqlDialect::postgres, SqlDialect::mysql), \
+#define HOLDFAST_BOTH_DATABASES(Suite)                                                                       \
+  INSTANTIATE_TEST_SUITE_P(Databases, Suite, ::testing::Values(DatabaseKind::postgres, DatabaseKind::mysql), \
                            [](const auto& chosen) { return dialect_name(chosen.param); })
 
 }  // namespace holdfast

@@ -342,8 +342,7 @@ TEST_P(SqlTargetTest, Readback_FindsRowsAndTheirContent_AndRemovesThem) {
     table.inbox = table.name + "_inbox";
     if (keyed) table.effect_key = EffectKey();
     use(table);
-    const auto readback =
-        scene->postgres() ? make_postgres_readback(scene->options) : make_mysql_readback(scene->options);
+    const auto readback = make_sql_readback(dialect_of(GetParam()), scene->options);
     const std::vector records{made_record(1, "one"), made_record(2, "two")};
     ASSERT_EQ(deliver(*scene->target(), {records[0]}).count(delivered), 1u);
     const auto held = [&](const std::vector<DueRecord>& of) {
@@ -373,8 +372,7 @@ TEST_P(SqlTargetTest, Readback_FindsRowsOfACertification_WhereTheyHaveNoKey) {
     auto table = scene->table("marked_" + kind, SqlMode::inbox, {body});
     table.inbox = table.name + "_inbox";
     use(table);
-    const auto readback =
-        scene->postgres() ? make_postgres_readback(scene->options) : make_mysql_readback(scene->options);
+    const auto readback = make_sql_readback(dialect_of(GetParam()), scene->options);
     std::vector<DueRecord> records;
     for (std::uint64_t n = 1; n <= 2; ++n) {
       DueRecord record = made_record(n, certification_mark("0f1e", n) + "\"check\":\"repeat\"}");

@@ -17,7 +17,7 @@ class SqlValues : public SqlTest {
 
   // The first cell of the response. Much faster than starting the server's client.
   std::string ask(const std::string& statement) {
-    if (!reader_) reader_ = *open_database(GetParam(), scene->server().address())({});
+    if (!reader_) reader_ = *dialect_of(GetParam()).open(scene->server().address())({});
     const SqlAnswer answer = *reader_->run(statement, {});
     if (const auto* refusal = std::get_if<SqlRefusal>(&answer)) {
       ADD_FAILURE() << statement << ": " << refusal->words;

@@ -10,7 +10,7 @@ namespace holdfast {
 
 class SqlWorld : public TargetWorld {
  public:
-  SqlWorld(SqlDialect dialect, SqlMode mode) : scene_(dialect), mode_(mode) {
+  SqlWorld(DatabaseKind dialect, SqlMode mode) : scene_(dialect), mode_(mode) {
     scene_.options.tables = {scene_.table(
         "held", mode, {column_of("wire_key", ColumnSource::key), column_of("body", ColumnSource::payload)})};
     scene_.create();
@@ -45,7 +45,7 @@ class SqlWorld : public TargetWorld {
 
 inline std::vector<TargetCase> sql_worlds() {
   std::vector<TargetCase> worlds;
-  for (const SqlDialect dialect : {SqlDialect::postgres, SqlDialect::mysql}) {
+  for (const DatabaseKind dialect : {DatabaseKind::postgres, DatabaseKind::mysql}) {
     for (const auto& [mode, name] : {std::pair(SqlMode::inbox, "Inbox"), std::pair(SqlMode::insert, "Insert"),
                                      std::pair(SqlMode::insert_ignore, "InsertIgnore")}) {
       worlds.push_back({dialect_name(dialect) + name,

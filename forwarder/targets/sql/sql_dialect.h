@@ -1,0 +1,89 @@
+// Everything that differs between databases: syntax, types, catalog queries and error codes. To add a database,
+// implement SqlDialect, and SqlConnection if it needs another client library.
+//
+// A dialect is immutable, lives as long as the program, and may be used from any thread.
+#pragma once
+
+#include "forwarder/targets/sql/sql_durability.h"
+#include "forwarder/targets/sql/sql_refusal.h"
+#include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_statement.h"
+
+namespace holdfast {
+
+// The column types that sql_schema() prints.
+struct SqlSchemaTypes {
+  const char *key, *digest, *bytes, *text, *bigint, *timestamp, *smallint, *subject;
+  const char* label;        // a short name, such as a site or a stream
+  const char* inserted_at;  // a timestamp that defaults to the current time
+};
+
+// The differences that are plain data.
+struct SqlTraits {
+  std::uint16_t default_port = 0;
+  bool tls_through_proxy = false;  // certificates are checked against SqlServer::host even with connect_to
+  char quote = '"';                // around identifiers
+  bool columns_ignore_case = false;
+  bool numeric_booleans = false;         // true and false are sent as 1 and 0
+  bool returns_new_keys = false;         // see insert_new_statement()
+  bool combined_needs_rollback = false;  // a failed claim_and_write_statement() leaves its transaction open
+  bool upsert_matches_any_key = false;   // an upsert acts on whichever unique constraint is violated first
+  SqlSchemaTypes types = {};
+  const char* table_options = "";  // at the end of CREATE TABLE
+  std::span<const SqlRule> rules;
+  const char* probe_query = "SELECT 1";
+  const char* settings_query = nullptr;     // for judge_durability()
+  const char* essential_setting = nullptr;  // durability is unverified if the server hides this one
+  // Describes the tables that are transactional but not durable, if there are any. allow_discard accepts them.
+  const char* volatile_storage = nullptr;
+  // Needed with SqlColumnFact::may_skip: counts the rows that the current transaction has written to any table.
+  const char* written_rows_query = nullptr;
+  const char* written_rows_view = nullptr;  // what that query needs access to
+};
+
+class SqlDialect {
+ public:
+  explicit SqlDialect(const SqlTraits& traits) : traits_(traits) {}
+  virtual ~SqlDialect() = default;
+
+  const SqlTraits& traits() const { return traits_; }
+  virtual OpenSql open(const SqlServer& server) const = 0;
+
+  // Appends the placeholder of a parameter. The first has the number 1.
+  virtual void append_place(std::string& out, std::size_t number) const = 0;
+  // An expression for the bytes of a quoted column, or for its text as UTF-8, in lower-case hexadecimal.
+  virtual std::string hexadecimal(const std::string& column, bool text) const = 0;
+  // Starts a transaction that will send about this many bytes.
+  virtual std::string begin_statement(std::size_t bytes) const = 0;
+  // With returns_new_keys, skips the rows whose `key` exists and returns the keys of the others. Otherwise fails as a
+  // whole if one exists, and the caller looks them up. `guard`: see SqlDurability.
+  virtual std::string insert_new_statement(const SqlInto& into, const std::string& key, std::size_t rows,
+                                           bool guard) const = 0;
+  // Claims the rows in the inbox, writes them to the table, and commits; fails unless every claim is new. Its values
+  // are those of the claims, then those of the table. Used only if SqlConnection::combines().
+  virtual std::string claim_and_write_statement(const SqlInto& inbox, const SqlTable& table,
+                                                std::size_t rows) const = 0;
+  // No two of the rows may have the same key.
+  virtual std::string upsert_statement(const SqlTable& table, std::size_t rows, const SqlLayout& layout) const = 0;
+
+  // The catalog query for table_facts(), followed by any fallbacks that need fewer privileges.
+  virtual std::vector<SqlQuestion> table_questions(const std::string& table) const = 0;
+  // These two add the database's own cases to parse_sql_type() and fit_sql_value().
+  virtual SqlType parse_type(const std::string& declaration) const { return parse_sql_type(declaration); }
+  virtual bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const = 0;
+  virtual std::string timestamp_text(std::int64_t ns_since_1970) const = 0;
+
+  // Whether an error that seems to blame a row is caused by a serial column that has run out of numbers.
+  virtual bool is_exhausted_serial(const SqlRefusal& refusal, const std::string& last_serial) const = 0;
+  virtual SqlDurability judge_durability(SqlSettings settings) const = 0;
+  // Asked after a guarded batch that wrote nothing. False while a new commit would be stuck waiting for a replica.
+  virtual Result<bool> replicas_acknowledge(SqlConnection&) const { return true; }
+
+ private:
+  const SqlTraits traits_;
+};
+
+const SqlDialect& postgres_dialect();
+const SqlDialect& mysql_dialect();  // MariaDB and Oracle MySQL
+
+}  // namespace holdfast
