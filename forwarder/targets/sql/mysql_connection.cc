@@ -16,7 +16,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostWords = 1024;
 constexpr std::size_t kMostPrepared = 16;       // of a session: a table's statements, for a full batch and what is left
 constexpr std::size_t kPacketMargin = 4096;     // of a packet that is not the statement's own
 constexpr std::size_t kLeastPacket = 1u << 20;  // of a server that does not tell
@@ -275,27 +274,14 @@ Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const
   return std::unique_ptr<SqlConnection>(std::move(session));
 }
 
-Result<std::unique_ptr<SqlConnection>> connect(const SqlServer& server) {
-  const Moment deadline = std::chrono::steady_clock::now() + server.connect_limit;
-  const auto password = SqlPassword::read(server.password_file);
-  if (!password.ok()) return password.error();
-  // The library checks the certificate against the host that it is given, so with TLS it has to pick the address.
-  if (server.tls != SqlTls::off) return connect_to(server, place_of(server).host, *password, deadline);
-  const auto all = addresses_of(server);
-  if (!all.ok()) return all.error();
-  return connect_to_writable(*all, deadline, [&](const std::string& address, Moment until) {
-    return connect_to(server, address, *password, until);
-  });
-}
-
 }  // namespace
 
 OpenSql open_mysql(SqlServer server) {
   static std::once_flag once;  // not for threads, says its manual
   std::call_once(once, [] { ::mysql_server_init(0, nullptr, nullptr); });
-  return [server = std::move(server)](const std::stop_token& stop) {
-    return connect_within(server, stop, [server] { return connect(server); });
-  };
+  // The library checks the certificate against the host that it is given, so with TLS it has to pick the address.
+  const bool resolve_host = server.tls == SqlTls::off;
+  return session_opener(std::move(server), connect_to, resolve_host);
 }
 
 }  // namespace holdfast

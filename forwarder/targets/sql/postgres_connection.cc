@@ -19,7 +19,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostWords = 1024;
 constexpr std::size_t kMostMessage = 1u << 30;  // of the protocol's: a signed 32-bit length, and some room
 constexpr std::size_t kMostPrepared = 8;        // of a session: each is a megabyte there, for a full batch
 
@@ -113,14 +112,13 @@ class PostgresConnection : public SqlConnection {
   // A pooler announces a process ID of its own. The session is changed only if it belongs to this connection.
   Result<void> begin() {
     const std::string direct = fmt::format("pg_backend_pid() = {}", ::PQbackendPID(connection_.get()));
-    const auto answer = run(
+    const auto answer = run_or_fail(
+        postgres_dialect(), *this,
         fmt::format("{0} WHERE {1}; SELECT {1}, current_setting('transaction_read_only')",
                     settings_query(limit_, Nanoseconds(0), false, "('default_transaction_isolation','read committed')"),
-                    direct),
-        {});
+                    direct));
     if (!answer.ok()) return answer.error();
-    if (const auto* refusal = std::get_if<SqlRefusal>(&*answer)) return session_error(postgres_dialect(), *refusal);
-    const auto& rows = std::get<SqlRows>(*answer).rows;
+    const auto& rows = answer->rows;
     if (rows.size() != 1 || rows[0].size() != 2) return lost();
     pooled_ = rows[0][0] != "t";
     read_only_ = rows[0][1] == "on";
@@ -328,23 +326,10 @@ Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const
   return std::unique_ptr<SqlConnection>(std::move(session));
 }
 
-Result<std::unique_ptr<SqlConnection>> connect(const SqlServer& server) {
-  const Moment deadline = std::chrono::steady_clock::now() + server.connect_limit;
-  const auto password = SqlPassword::read(server.password_file);
-  if (!password.ok()) return password.error();
-  const auto all = addresses_of(server);
-  if (!all.ok()) return all.error();
-  return connect_to_writable(*all, deadline, [&](const std::string& address, Moment until) {
-    return connect_to(server, address, *password, until);
-  });
-}
-
 }  // namespace
 
 OpenSql open_postgres(SqlServer server) {
-  return [server = std::move(server)](const std::stop_token& stop) {
-    return connect_within(server, stop, [server] { return connect(server); });
-  };
+  return session_opener(std::move(server), connect_to, true);
 }
 
 }  // namespace holdfast

@@ -101,20 +101,4 @@ std::vector<SqlColumnFact> table_facts(const SqlDialect& dialect, const SqlRows&
   return facts;
 }
 
-std::optional<Outcome> table_trouble(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
-                                     const std::vector<std::string>& written, const std::string& key, bool only_key) {
-  if (facts.empty()) return hold_lane("no_table");
-  if (!facts.front().durable) return hold_lane("table_not_transactional");
-  for (const std::string& name : written) {
-    if (find_fact(dialect, facts, name) == nullptr) return hold_lane("no_column");
-  }
-  if (key.empty()) return std::nullopt;
-  const SqlColumnFact* fact = find_fact(dialect, facts, key);
-  if (fact == nullptr) return hold_lane("no_column");
-  if (!fact->unique) return hold_lane("no_unique_key");
-  if (!fact->exact) return hold_lane("key_not_exact");
-  if (only_key && fact->other_unique) return hold_lane("other_unique_key");
-  return std::nullopt;
-}
-
 }  // namespace holdfast

@@ -5,11 +5,9 @@
 // byte and holds 200 of them. Keys are ASCII without spaces.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 
-#include "forwarder/outcome.h"
 #include "forwarder/targets/sql/sql_connection.h"
 #include "forwarder/targets/sql/sql_options.h"
 #include "forwarder/targets/sql/sql_type.h"
@@ -54,10 +52,5 @@ struct SqlLayout {
   bool count_rows = false;     // verify that no trigger or rule discarded a row
   std::string last_serial;     // MySQL: the largest value of an AUTO_INCREMENT column that the table fills itself
 };
-
-// Why a table with these facts cannot take rows of `written`; nothing: it can. `key`: the column that arbitrates, empty
-// where none does. `only_key`: no other constraint may.
-std::optional<Outcome> table_trouble(const SqlDialect& dialect, const std::vector<SqlColumnFact>& facts,
-                                     const std::vector<std::string>& written, const std::string& key, bool only_key);
 
 }  // namespace holdfast

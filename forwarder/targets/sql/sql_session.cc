@@ -41,10 +41,8 @@ void enable_keepalive(int fd) {
   set(IPPROTO_TCP, TCP_KEEPCNT, 3);
 }
 
-}  // namespace
-
 Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, const std::stop_token& stop,
-                                                      SqlConnect connect) {
+                                                      std::function<Result<std::unique_ptr<SqlConnection>>()> connect) {
   const Moment deadline = steady_clock::now() + server.connect_limit;
   const auto state = std::make_shared<Connecting>();
   auto call = BoundedCall::start([state, connect = std::move(connect)] {
@@ -82,6 +80,24 @@ Result<std::vector<std::string>> addresses_of(const SqlServer& server) {
     literals.push_back(literal.starts_with('[') ? literal.substr(1, literal.size() - 2) : literal);
   }
   return literals;
+}
+
+}  // namespace
+
+OpenSql session_opener(SqlServer server, SqlConnect connect, bool resolve_host) {
+  return [=, server = std::move(server)](const std::stop_token& stop) {
+    return connect_within(server, stop, [=]() -> Result<std::unique_ptr<SqlConnection>> {
+      const Moment deadline = steady_clock::now() + server.connect_limit;
+      const auto password = SqlPassword::read(server.password_file);
+      if (!password.ok()) return password.error();
+      if (!resolve_host) return connect(server, place_of(server).host, *password, deadline);
+      const auto all = addresses_of(server);
+      if (!all.ok()) return all.error();
+      return connect_to_writable(*all, deadline, [&](const std::string& address, Moment until) {
+        return connect(server, address, *password, until);
+      });
+    });
+  };
 }
 
 Result<std::unique_ptr<SqlConnection>> connect_to_writable(const std::vector<std::string>& addresses, Moment deadline,

@@ -10,16 +10,14 @@
 
 namespace holdfast {
 
-// Must own all that it touches; runs on a thread of its own.
-using SqlConnect = std::function<Result<std::unique_ptr<SqlConnection>>()>;
+class SqlPassword;
 
-// Within server.connect_limit, sooner when a stop is requested. A connect that is late, in a resolver or a handshake,
-// is left behind, and what it makes is closed.
-Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, const std::stop_token& stop,
-                                                      SqlConnect connect);
-
-// The addresses of the host, or of connect_to, resolved anew. A single empty one for a socket's path.
-Result<std::vector<std::string>> addresses_of(const SqlServer& server);
+// Opens sessions within server.connect_limit, sooner when a stop is requested. `connect` runs on a thread of its own.
+// One that is late, in a resolver or a handshake, is left behind, and what it makes is closed. With `resolve_host` it
+// is given each address of the host (an empty one for a socket's path), and otherwise the host's name.
+using SqlConnect = Result<std::unique_ptr<SqlConnection>> (*)(const SqlServer&, const std::string& address,
+                                                              const SqlPassword&, Moment deadline);
+OpenSql session_opener(SqlServer server, SqlConnect connect, bool resolve_host);
 
 // Tries each address with an even share of the remaining time, so that a silent one hides no other. Returns the first
 // server that accepts writes, or else the first that is read-only.
@@ -76,6 +74,7 @@ class SqlPassword {
   std::vector<char> text_;  // ends with a NUL; a vector that is moved leaves no copy behind
 };
 
+inline constexpr std::size_t kMostWords = 1024;  // of SqlRefusal::words
 inline constexpr const char* kSystemCertificates = "/etc/ssl/certs/ca-certificates.crt";
 
 }  // namespace holdfast
