@@ -104,8 +104,7 @@ class MysqlConnection : public SqlConnection {
 Result<SqlAnswer> MysqlConnection::failed(unsigned number, const char* state, const char* words) {
   if (number == 0 || (number >= kFirstOwnError && number <= kLastOwnError)) {
     lost_ = true;
-    return Error{ErrorKind::unavailable,
-                 fmt::format("the connection was lost (error {} of the client library)", number)};
+    return Error{ErrorKind::unavailable, fmt::format("the connection was lost (client error {})", number)};
   }
   return SqlAnswer(refusal_of(number, state, words));
 }
@@ -253,15 +252,16 @@ void set_options(MYSQL* connection, const SqlServer& server, Nanoseconds time_le
 Error why_not_connected(MYSQL* connection, const SqlServer& server) {
   const unsigned number = ::mysql_errno(connection);
   if (number >= kFirstOwnError && number <= kLastOwnError)
-    return connect_error(server, ::mysql_error(connection),
-                         fmt::format("no connection to the server (error {} of the client library)", number));
+    return connect_error(
+        server, ::mysql_error(connection),
+        fmt::format("cannot connect to the server (client error {}); check `host`, `port` and `tls`", number));
   return session_error(mysql_dialect(), refusal_of(number, "", ""));
 }
 
 Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& host,
                                                   const SqlPassword& password, Moment deadline) {
   Connection connection(::mysql_init(nullptr), &::mysql_close);
-  if (!connection) return Error{ErrorKind::unavailable, "no memory for a connection"};
+  if (!connection) return Error{ErrorKind::unavailable, "cannot connect: out of memory"};
   set_options(connection.get(), server, deadline - std::chrono::steady_clock::now());
   const SqlPlace place = place_of(server);
   const bool by_path = is_socket_path(place.host);

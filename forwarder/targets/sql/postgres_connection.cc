@@ -299,7 +299,7 @@ bool see_through(PGconn* connection, Moment deadline) {
 Error why_not_connected(PGconn* connection, const SqlServer& server) {
   const std::string words = ::PQerrorMessage(connection);
   if (::PQconnectionNeedsPassword(connection) != 0)
-    return {ErrorKind::unavailable, "credentials_refused: it wants a password"};
+    return {ErrorKind::unavailable, "credentials_refused: the server requires a password; set `password_file`"};
   constexpr std::size_t kStateSize = 5;
   for (std::size_t at = 0; (at = words.find(":  ", at)) != std::string::npos;) {
     at += 3;
@@ -312,13 +312,13 @@ Error why_not_connected(PGconn* connection, const SqlServer& server) {
     if (refusal.state == "08P01" && words.find("no such database") != std::string::npos) refusal.state = "3D000";
     return session_error(postgres_dialect(), refusal);
   }
-  return connect_error(server, words, "no connection to the server");
+  return connect_error(server, words, "cannot connect to the server; check `host`, `port` and `tls`");
 }
 
 Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& address,
                                                   const SqlPassword& password, Moment deadline) {
   Connection connection = start(server, address, password);
-  if (!connection) return Error{ErrorKind::unavailable, "no memory for a connection"};
+  if (!connection) return Error{ErrorKind::unavailable, "cannot connect: out of memory"};
   ::PQsetErrorVerbosity(connection.get(), PQERRORS_VERBOSE);
   if (!see_through(connection.get(), deadline)) return why_not_connected(connection.get(), server);
   auto session = std::make_unique<PostgresConnection>(std::move(connection), server);

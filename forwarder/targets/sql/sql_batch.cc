@@ -90,7 +90,9 @@ class Transaction {
     return {};
   }
 
-  static Error not_known() { return {ErrorKind::unavailable, "the outcome of the commit is not known"}; }
+  static Error not_known() {
+    return {ErrorKind::unavailable, "the server did not confirm the commit, so its outcome is unknown"};
+  }
 
   bool is_one_with_its_claims() const {
     if (layout_.count_rows) return false;

@@ -64,7 +64,7 @@ class SqlReadback : public Readback {
       if (!removed.ok()) return removed.error();
       all &= *removed;
     }
-    if (!all) return Error{ErrorKind::unavailable, "no column tells which rows of the table are theirs"};
+    if (!all) return Error{ErrorKind::unavailable, "no column identifies the test rows; delete them manually"};
     return {};
   }
 

@@ -53,7 +53,7 @@ Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {
   const SqlRule* rule = find_rule(dialect, refusal);
   const std::string code = rule == nullptr ? "" : rule->code;
   const std::string number = refusal.number != 0 ? std::to_string(refusal.number) : refusal.state;
-  const std::string text = "the server refuses with error " + (number.empty() ? "(none)" : number);
+  const std::string text = "the server returned error " + (number.empty() ? "(none)" : number);
   return {ErrorKind::unavailable, code.empty() ? text : code + ": " + text};
 }
 

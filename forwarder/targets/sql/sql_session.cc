@@ -27,7 +27,7 @@ constexpr auto kLook = milliseconds(20);  // how often a connect in progress is 
 struct Connecting {
   std::mutex mutex;
   std::unique_ptr<SqlConnection> made;
-  Error error{ErrorKind::unavailable, "the connect did not return"};
+  Error error{ErrorKind::unavailable, "the connection attempt did not finish"};
 };
 
 // Finds a dead link within a minute, however long a large statement may wait. Fails harmlessly on a Unix socket.
@@ -54,10 +54,11 @@ Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, c
       state->error = connected.error();
     }
   });
-  if (!call) return Error{ErrorKind::unavailable, "too many connects hang"};
+  if (!call) return Error{ErrorKind::unavailable, "too many connection attempts are stuck; check DNS and the network"};
   while (!call->wait_until(std::min(deadline, steady_clock::now() + kLook))) {
     if (stop.stop_requested()) return Error{ErrorKind::unavailable, "interrupted"};
-    if (steady_clock::now() >= deadline) return Error{ErrorKind::unavailable, "no connection within the limit"};
+    if (steady_clock::now() >= deadline)
+      return Error{ErrorKind::unavailable, "connection timed out; check `host`, `port` and the network"};
   }
   const std::lock_guard lock(state->mutex);
   if (!state->made) return state->error;
@@ -73,7 +74,7 @@ Result<std::vector<std::string>> addresses_of(const SqlServer& server) {
   endpoint.host = place.host;
   endpoint.port = place.port;
   resolve(endpoint, kMost, found);
-  if (found.empty()) return Error{ErrorKind::unavailable, "no address is known by the name"};
+  if (found.empty()) return Error{ErrorKind::unavailable, "cannot resolve the host name; check `host` and DNS"};
   std::vector<std::string> literals;
   for (const Candidate& candidate : found) {
     const std::string& literal = candidate.literal;
@@ -102,7 +103,7 @@ OpenSql session_opener(SqlServer server, SqlConnect connect, bool resolve_host) 
 
 Result<std::unique_ptr<SqlConnection>> connect_to_writable(const std::vector<std::string>& addresses, Moment deadline,
                                                            const SqlConnectTo& connect) {
-  Error error{ErrorKind::unavailable, "no connection to the server"};
+  Error error{ErrorKind::unavailable, "cannot connect to the server"};
   std::unique_ptr<SqlConnection> standby;
   for (std::size_t i = 0; i < addresses.size(); ++i) {
     const Moment now = steady_clock::now();
@@ -124,10 +125,10 @@ Error connect_error(const SqlServer& server, std::string_view words, std::string
   if (server.tls == SqlTls::off) return {ErrorKind::unavailable, std::move(text)};
   for (const std::string& file : {server.tls_ca, server.tls_cert, server.tls_key}) {
     if (!file.empty() && ::access(file.c_str(), R_OK) != 0)
-      return {ErrorKind::unavailable, "file_unusable: a file of TLS cannot be read"};
+      return {ErrorKind::unavailable, "file_unusable: cannot read `tls_ca`, `tls_cert` or `tls_key`"};
   }
   const std::string_view code = code_of_tls_words(words);
-  return {ErrorKind::unavailable, code.empty() ? std::move(text) : std::string(code) + ": no TLS with the server"};
+  return {ErrorKind::unavailable, code.empty() ? std::move(text) : std::string(code) + ": TLS handshake failed"};
 }
 
 SqlWatch::SqlWatch(int fd, const SqlServer& server)
@@ -168,7 +169,7 @@ SqlPlace place_of(const SqlServer& server) {
 Result<SqlPassword> SqlPassword::read(const std::string& path) {
   constexpr std::size_t kMostBytes = 4096;
   if (path.empty()) return SqlPassword(std::vector<char>(1, '\0'));
-  const Error unusable{ErrorKind::unavailable, "file_unusable: the password file cannot be read"};
+  const Error unusable{ErrorKind::unavailable, "file_unusable: `password_file` is missing, unreadable or empty"};
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);  // a pipe may never answer
   if (fd < 0) return unusable;
   struct stat facts {};

@@ -423,8 +423,8 @@ TEST_P(SqlDeployment, UnknownError_ShowsItsCodeButNotItsText) {
   const Delivered one = deliver(target, {record(1)});
   ASSERT_EQ(one.kinds(), Kinds{hold_lane});
   EXPECT_STREQ(one.outcomes[0]->state, "unknown_error");
-  EXPECT_EQ(one.outcomes[0]->detail, std::string(scene->postgres() ? "SQLSTATE ZZ123" : "error 9876") +
-                                         ": the server gave an error that is not known here; see the server's log");
+  EXPECT_EQ(one.outcomes[0]->detail, std::string(scene->postgres() ? "SQLSTATE ZZ123" : "error 9876") + ": " +
+                                         std::string(code_text("unknown_error")) + "; see the server's log");
 }
 
 TEST_P(SqlDeployment, DocumentedPrivileges_AreSufficient) {
