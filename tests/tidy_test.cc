@@ -37,7 +37,7 @@ const std::map<std::string, Names> kDoors = {
     {"mysql.h", {"forwarder/targets/sql/mysql_connection.cc"}},
     {"zlib.h", {"forwarder/encoding/gzip.cc"}},
     {"zstd.h", {"forwarder/encoding/zstd.cc"}},
-    {"toml++/", {"appliance/config/config_table.cc"}},
+    {"toml++/", {"forwarder/settings/config_table.cc"}},
     {"CLI/", {"appliance/cli/command_line.cc"}},
     {"spdlog/", {"appliance/base/log.cc"}},
     {"systemd/", {"appliance/base/systemd.cc"}},

@@ -9,10 +9,10 @@
 #include <vector>
 
 #include "appliance/base/log_line.h"
-#include "appliance/config/config_finding.h"
 #include "appliance/sources/nats/consumer_fit.h"
 #include "forwarder/encoding/compression.h"
 #include "forwarder/encoding/file_content.h"
+#include "forwarder/settings/config_finding.h"
 #include "forwarder/targets/file/file_name.h"
 #include "forwarder/targets/http/http_options.h"
 #include "forwarder/targets/nats/nats_bucket.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "appliance/config/config.h"
-#include "appliance/config/config_finding.h"
+#include "forwarder/settings/config_finding.h"
 
 namespace holdfast {
 

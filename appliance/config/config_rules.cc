@@ -5,15 +5,15 @@
 #include <set>
 #include <string>
 
-#include "appliance/config/config_http.h"
 #include "appliance/config/config_payload.h"
-#include "appliance/config/config_s3.h"
-#include "appliance/config/config_sql.h"
 #include "appliance/config/route_reach.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/http/http_factory.h"
 #include "forwarder/targets/nats/nats_bucket.h"
+#include "forwarder/targets/s3/s3_factory.h"
+#include "forwarder/targets/sql/sql_factory.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "appliance/config/config.h"
-#include "appliance/config/config_finding.h"
+#include "forwarder/settings/config_finding.h"
 
 namespace holdfast {
 

@@ -1,9 +1,9 @@
 #include "appliance/config/config_target.h"
 
 #include <tuple>
-#include "appliance/config/config_http.h"
-#include "appliance/config/config_s3.h"
-#include "appliance/config/config_sql.h"
+#include "forwarder/targets/http/http_factory.h"
+#include "forwarder/targets/s3/s3_factory.h"
+#include "forwarder/targets/sql/sql_factory.h"
 
 namespace holdfast {
 namespace {

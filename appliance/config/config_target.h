@@ -2,7 +2,7 @@
 #pragma once
 
 #include "appliance/config/config.h"
-#include "appliance/config/config_table.h"
+#include "forwarder/settings/config_table.h"
 
 namespace holdfast {
 

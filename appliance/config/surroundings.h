@@ -3,7 +3,7 @@
 #pragma once
 
 #include "appliance/config/config.h"
-#include "appliance/config/config_finding.h"
+#include "forwarder/settings/config_finding.h"
 
 namespace holdfast {
 

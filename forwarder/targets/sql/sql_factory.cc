@@ -1,4 +1,4 @@
-#include "appliance/config/config_sql.h"
+#include "forwarder/targets/sql/sql_factory.h"
 
 #include <algorithm>
 #include <array>

@@ -1,4 +1,4 @@
-#include "appliance/config/config_http.h"
+#include "forwarder/targets/http/http_factory.h"
 
 #include <fmt/format.h>
 

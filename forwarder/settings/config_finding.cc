@@ -1,4 +1,4 @@
-#include "appliance/config/config_finding.h"
+#include "forwarder/settings/config_finding.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,8 +1,8 @@
-#include "appliance/config/config_s3.h"
+#include "forwarder/targets/s3/s3_factory.h"
 
 #include <algorithm>
 
-#include "appliance/config/config_http.h"
+#include "forwarder/targets/http/http_factory.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

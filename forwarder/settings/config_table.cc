@@ -1,4 +1,4 @@
-#include "appliance/config/config_table.h"
+#include "forwarder/settings/config_table.h"
 
 #define TOML_EXCEPTIONS 0
 // The parser asserts what a damaged file can make false, and with NDEBUG would take it for true. Neither is an answer
@@ -8,7 +8,7 @@
 #include <toml++/toml.h>
 #include <set>
 
-#include "appliance/config/config_ascii.h"
+#include "forwarder/settings/config_ascii.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/config/config_finding.h"
 #include "appliance/config/config_rules.h"
+#include "forwarder/settings/config_finding.h"
 #include "spool/base/clock.h"
 #include "spool/record/field_path.h"
 

@@ -1,4 +1,4 @@
-#include "appliance/config/config_ascii.h"
+#include "forwarder/settings/config_ascii.h"
 
 #include <algorithm>
 #include <string>
