@@ -20,14 +20,9 @@ constexpr Code kCodes[] = {
     {"no_answer", "it took the request and gave no answer"},
 };
 
-template <typename Matches>
-const Code* find_code(Matches matches) {
-  for (const auto codes :
-       {std::span<const Code>(kCodes), nats_codes(), file_codes(), http_codes(), s3_codes(), sql_codes()}) {
-    const auto found = std::ranges::find_if(codes, matches);
-    if (found != codes.end()) return &*found;
-  }
-  return nullptr;
+const Code* find_code(const CodeFilter& matches) {
+  const Code* found = std::ranges::find_if(kCodes, matches);
+  return found != std::end(kCodes) ? found : find_type_code(matches);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <string_view>
 
@@ -22,12 +23,9 @@ struct Code {
   CodeKind kind = CodeKind::plain;
 };
 
-// The codes of each target type. Those that several types share are in code.cc.
-std::span<const Code> nats_codes();
-std::span<const Code> file_codes();
-std::span<const Code> http_codes();
-std::span<const Code> s3_codes();
-std::span<const Code> sql_codes();
+// Searches the codes of every target type; defined in targets/registry.cc. Shared codes are in code.cc.
+using CodeFilter = std::function<bool(const Code&)>;
+const Code* find_type_code(const CodeFilter& matches);
 
 // Of a call that said nothing of any record: the code that its text begins with, else "unreachable".
 const char* code_of(const Error& error);

@@ -11,13 +11,8 @@
 #include "appliance/cli/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/interruptible.h"
-#include "appliance/service/certified_endpoints.h"
-#include "appliance/service/target_options.h"
 #include "crypto/secret.h"
-#include "forwarder/clients/nats/nats_connection.h"
-#include "forwarder/clients/nats/nats_messages.h"
 #include "forwarder/settings/quantity.h"
-#include "forwarder/targets/sql/sql_target.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
 #include "spool/record/subject.h"
@@ -65,20 +60,6 @@ std::string without_wildcards(std::string_view pattern) {
   return subject;
 }
 
-Result<std::string> subject_of_stream(const SourceConfig& source) {
-  const NatsOptions options = nats_options(source.address, source.name);
-  const auto connection = NatsConnection::connect(options);
-  if (!connection.ok()) return connection.error();
-  const auto reply =
-      (*connection)->request(in_domain(stream_info_subject(source.stream), source.domain), "", options.connect_limit);
-  if (!reply.ok()) return reply.error();
-  const auto parsed = parse_stream_info(reply->payload);
-  const auto* info = std::get_if<StreamInfo>(&parsed);
-  if (info == nullptr || info->subjects.empty())
-    return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
-  return without_wildcards(info->subjects.front());
-}
-
 // Without routes and filters the target receives everything in the sources' streams, so their subjects will do.
 Result<std::string> choose_subject(const CertifyOptions& options, const Config& config) {
   if (!options.subject.empty()) return options.subject;
@@ -86,26 +67,19 @@ Result<std::string> choose_subject(const CertifyOptions& options, const Config& 
   std::string why = "no route or source names a subject that goes to the target";
   if (config.routes.empty()) {
     for (const SourceConfig& source : config.sources) {
-      auto subject = subject_of_stream(source);
-      if (subject.ok()) return subject;
+      const auto subject = source.factory->discover_subject();
+      if (subject.ok()) return without_wildcards(*subject);
       why += fmt::format("; asking source {} failed ({})", source.name, subject.error().text);
     }
   }
   return Error{ErrorKind::invalid, why + "; say one with --subject"};
 }
 
-const TargetConfig* find_target(const Config& config, const std::string& name) {
-  const auto found = std::find_if(config.targets.begin(), config.targets.end(),
-                                  [&](const auto& target) { return target.name == name; });
-  return found == config.targets.end() ? nullptr : &*found;
-}
-
-// A SQL target takes only the subjects of its tables.
-std::string subject_for_tables(const TargetConfig& target, std::string subject) {
-  const auto* sql = std::get_if<SqlTargetConfig>(&target.settings);
-  if (sql == nullptr || sql->tables.empty() || table_for(sql->tables, subject)) return subject;
-  const std::vector<std::string>& patterns = sql->tables.front().subjects;
-  return patterns.empty() ? subject : without_wildcards(patterns.front());
+// Falls back to a subject of the target's own if it cannot store `subject`.
+std::string storable_subject(const TargetConfig& target, const std::string& subject) {
+  const std::vector<std::string> patterns = target.factory->subjects();
+  const bool storable = std::ranges::any_of(patterns, [&](const auto& one) { return subject_matches(one, subject); });
+  return storable ? subject : without_wildcards(patterns.front());
 }
 
 std::string names_of(const Config& config) {
@@ -145,7 +119,7 @@ Result<CertificationOptions> read_options(const CertifyOptions& options, const C
 int remove_earlier(const CertifyOptions& options, const TargetConfig& target, const CertificationOptions& meant) {
   Result<std::string> removed = std::string();
   run_interruptible(std::stop_source(), kStopping, [&] {
-    removed = remove_certification_records(make_certified_target(target, meant.site, meant.subject), meant);
+    removed = remove_certification_records(make_certified_target(target, meant.subject), meant);
   });
   if (removed.ok()) {
     say(removed->empty() ? fmt::format("holdfast: nothing of run {} is left at {}", meant.run, options.target)
@@ -179,7 +153,7 @@ std::optional<std::string> certification_subject(const Config& config, const std
   }
   if (!config.routes.empty()) return std::nullopt;
   for (const SourceConfig& source : config.sources) {
-    if (!source.consumer.subjects.empty()) return without_wildcards(source.consumer.subjects.front());
+    if (!source.subjects.empty()) return without_wildcards(source.subjects.front());
   }
   return std::nullopt;
 }
@@ -216,7 +190,7 @@ int run_certify(const CertifyOptions& options) {
   (void)std::signal(SIGPIPE, SIG_IGN);
   auto meant = read_options(options, loaded.config);
   if (!meant.ok()) return refuse(meant.error().text);
-  if (options.subject.empty()) meant->subject = subject_for_tables(*target, meant->subject);
+  if (options.subject.empty()) meant->subject = storable_subject(*target, meant->subject);
   if (!options.remove.empty()) return remove_earlier(options, *target, *meant);
 
   say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));
@@ -224,8 +198,7 @@ int run_certify(const CertifyOptions& options) {
   meant->stop = stop.get_token();
   meant->on_begin = [](std::string_view property) { say(fmt::format("  trying: {}", property)); };
   CertificationReport report;
-  run_interruptible(stop, kStopping,
-                    [&] { report = certify(make_certified_target(*target, meant->site, meant->subject), *meant); });
+  run_interruptible(stop, kStopping, [&] { report = certify(make_certified_target(*target, meant->subject), *meant); });
   const Json answer = certification_answer(report, *meant, options.target);
   fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : report_text("certify", answer));
   std::fflush(stdout);

@@ -19,7 +19,6 @@
 #include "appliance/control/commands.h"
 #include "appliance/service/service.h"
 #include "crypto/text.h"
-#include "forwarder/targets/sql/sql_schema.h"
 
 namespace holdfast {
 namespace {
@@ -201,18 +200,17 @@ int check(const CommonOptions& options) {
 }
 
 int target_schema(const CommonOptions& options, const std::string& name) {
-  const LoadedConfig loaded = load_config(options.config);
-  if (!loaded.ok()) {
-    tell_errors(options.config, loaded);
-    return kExitUsage;
-  }
-  for (const TargetConfig& target : loaded.config.targets) {
-    const auto* sql = std::get_if<SqlTargetConfig>(&target.settings);
-    if (target.name != name || sql == nullptr) continue;
-    put(sql_schema(sql->dialect, sql->tables));
+  const auto config = good_config(options.config);
+  if (!config) return kExitUsage;
+  const TargetConfig* target = find_target(*config, name);
+  if (target == nullptr) {
+    say(fmt::format("holdfast: target \"{}\" not found in {}", name, options.config));
+  } else if (const auto schema = target->factory->schema()) {
+    put(*schema);
     return kExitGood;
+  } else {
+    say(fmt::format("holdfast: target \"{}\" has no schema; only database targets have one", name));
   }
-  say("no target of that name and of type postgres or mysql is in " + options.config);
   return kExitUsage;
 }
 

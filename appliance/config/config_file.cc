@@ -4,25 +4,49 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <limits>
-#include <optional>
 
 #include "appliance/config/config_rules.h"
-#include "appliance/config/config_target.h"
+#include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/registry.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::uint64_t kKiB = 1ull << 10;
-constexpr std::uint64_t kMiB = 1ull << 20;
-constexpr std::uint64_t kGiB = 1ull << 30;
-constexpr std::uint64_t kTiB = 1ull << 40;
 constexpr Nanoseconds kYear = std::chrono::hours(24 * 365);
+constexpr std::size_t kMaxName = 64;         // fits a line of status
+constexpr std::size_t kMaxSocketPath = 107;  // sockaddr_un
+
+bool is_name_character(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
+}
+
+const char* name_rule(std::string_view value) {
+  const bool right =
+      !value.empty() && value.size() <= kMaxName && std::all_of(value.begin(), value.end(), is_name_character);
+  return right ? nullptr : "must be 1 to 64 letters, digits, '-', '_' or '.'";
+}
+
+const char* site_rule(std::string_view value) {
+  const bool right = is_printable_word(value, kMaxName, "/");  // it is in names of files
+  return right ? nullptr : "must be 1 to 64 printable ASCII characters without a space or '/', like \"truck-07\"";
+}
+
+const char* socket_rule(std::string_view value) {
+  const bool right = path_rule(value) == nullptr && value.size() <= kMaxSocketPath && !value.ends_with('/');
+  return right ? nullptr : "must be an absolute path of at most 107 bytes";
+}
+
+const char* credential_rule(std::string_view value) {
+  return name_rule(value) == nullptr && value != "." && value != ".."
+             ? nullptr
+             : "must be the name of a systemd credential, like \"spool.key\", not a path";
+}
 
 void read_appliance(ConfigTable& in, Config& config) {
   ApplianceConfig& appliance = config.appliance;
@@ -66,9 +90,8 @@ void read_spool(ConfigTable& in, Config& config) {
   in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
 }
 
-// Of a source, or of a route in its place; nothing where none is written.
-std::optional<IdentityRule> read_identity(ConfigTable& in) {
-  IdentityRule identity;
+// Of a source, or of a route in its place; `identity` is the default.
+IdentityRule read_identity(ConfigTable& in, IdentityRule identity) {
   if (in.inner("identity", [&](ConfigTable& table) { table.field_path("payload_field", identity.field); })) {
     identity.strategy = Strategy::payload_field;
   } else {
@@ -86,57 +109,53 @@ std::optional<IdentityRule> read_identity(ConfigTable& in) {
   if (in.has("message_id_scope") && identity.strategy != Strategy::message_id)
     in.complain("message_id_scope", "says nothing with this identity; it belongs to identity = \"message_id\"",
                 "identity");
-  if (!in.has("identity")) return std::nullopt;
   return identity;
 }
 
-// As JetStream calls it all. What says where to begin counts only when the consumer is made for the first time.
-void read_consumer(ConfigTable& in, SourceConfig& source) {
-  ConsumerWish& consumer = source.consumer;
-  in.text("domain", source.domain, nats_name_rule);
-  in.text("consumer", consumer.name, nats_name_rule);
-  source.consumer_named = in.has("consumer");
-  in.choice<ConsumerMode>("consumer_mode", source.mode,
-                          {{"create", ConsumerMode::create}, {"bind", ConsumerMode::bind}});
-  in.texts("subjects", consumer.subjects, pattern_rule, "is empty; name at least one, or leave the key out");
-  in.text("deliver_policy", consumer.deliver_policy, deliver_policy_rule);
-  in.count("start_sequence", consumer.start_sequence, 1, std::numeric_limits<std::int64_t>::max());
-  in.text("start_time", consumer.start_time, time_rule);
-  for (const auto& [key, policy] :
-       {std::pair{"start_sequence", "by_start_sequence"}, {"start_time", "by_start_time"}}) {
-    const bool given = in.has(key), wanted = consumer.deliver_policy == policy;
-    if (given && !wanted)
-      in.complain(key, std::string("belongs to deliver_policy = \"") + policy + '"', "deliver_policy");
-    if (wanted && !given)
-      in.complain(key, std::string("is missing; deliver_policy \"") + policy + "\" needs it", "deliver_policy");
-  }
-  in.flag("headers_only", consumer.headers_only);
-  in.duration("ack_wait", consumer.ack_wait, 1s, 1h);
-  in.count("max_ack_pending", consumer.max_ack_pending, 1, 1'000'000);
-  in.count("max_deliver", consumer.max_deliver, 1, 1'000'000);
-  std::vector<std::string> waits;
-  in.texts("backoff", waits, duration_rule, "is empty; leave the key out for none");
-  for (const std::string& wait : waits) consumer.backoff.push_back(parse_duration(wait).value_or(Nanoseconds(0)));
-  in.choice<AckMode>("ack", source.ack, {{"sent", AckMode::sent}, {"confirmed", AckMode::confirmed}});
+// A missing or unknown type is an error. The table is then read as the first type, to find further errors.
+template <typename Type>
+const Type& read_type(ConfigTable& in, std::span<const Type> types) {
+  std::vector<std::string_view> names(types.size());
+  std::ranges::transform(types, names.begin(), &Type::name);
+  return types[in.required_choice("type", names)];
 }
 
 SourceConfig read_source(ConfigTable& in) {
   SourceConfig source;
   source.lines = in.lines();
   in.required_text("name", source.name, name_rule);
-  enum class Type { nats } type{};
-  in.required_choice<Type>("type", type, {{"nats", Type::nats}});
-  read_address(in, source.address);
-  in.required_text("stream", source.stream, nats_name_rule);
-  read_consumer(in, source);
-  source.identity = read_identity(in).value_or(IdentityRule());
+  const SourceType& type = read_type(in, source_types());
+  source.type = &type;
+  source.factory = type.parse(in, source);
+  source.identity = read_identity(in, type.default_identity);
   in.count("batch", source.batch, 1, 4096);
   in.choice<OnConflict>("on_conflict", source.on_conflict,
                         {{"quarantine", OnConflict::quarantine}, {"forward", OnConflict::forward}});
   in.choice<OnDuplicate>("on_duplicate", source.on_duplicate,
                          {{"skip", OnDuplicate::skip}, {"quarantine", OnDuplicate::quarantine}});
-  in.text("dead_letter", source.dead_letter, subject_rule);
   return source;
+}
+
+TargetConfig read_target(ConfigTable& in, const Config& config) {
+  TargetConfig target;
+  target.lines = in.lines();
+  in.required_text("name", target.name, name_rule);
+  const TargetType& type = read_type(in, target_types());
+  in.flag("required", target.required);
+  in.flag("allow_discard", target.allow_discard);
+  in.count("window", target.window, 1, 65536);
+  in.bytes("window_bytes", target.window_bytes, 64 * kKiB, kGiB);
+  in.choice<Drain>("order", target.order, {{"fifo", Drain::fifo}, {"priority", Drain::priority}});
+  in.count("backlog_records", target.backlog.records, 0, 65536);
+  in.bytes("backlog_bytes", target.backlog.bytes, 0, 16 * kGiB);
+  for (const char* key : {"backlog_records", "backlog_bytes"}) {
+    if (target.required && in.has(key))
+      in.complain(key, "is for required = false; a record waits for this target anyway");
+  }
+  std::vector<const SourceTraits*> sources;
+  for (const SourceConfig& source : config.sources) sources.push_back(&source);
+  target.factory = type.parse(in, {config.appliance.site, target.name, sources});
+  return target;
 }
 
 RouteConfig read_route(ConfigTable& in) {
@@ -152,7 +171,8 @@ RouteConfig read_route(ConfigTable& in) {
     return "must be one of flash, immediate, urgent, high, normal, none, low, deferred";
   });
   route.priority = priority_from_text(word).value_or(kNormalPriority);
-  route.identity = read_identity(in);
+  IdentityRule identity = read_identity(in, {});
+  if (in.has("identity")) route.identity = std::move(identity);
   return route;
 }
 
@@ -161,11 +181,8 @@ void read_all(ConfigTable& top, Config& config) {
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
   top.section("control", false, [&](ConfigTable& in) { in.text("socket", config.control.socket, socket_rule); });
   top.each("source", [&](ConfigTable& in) { config.sources.push_back(read_source(in)); });
-  top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in)); });
+  top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
-  for (TargetConfig& target : config.targets) {
-    if (auto* nats = std::get_if<NatsTargetConfig>(&target.settings)) nats->sources = config.sources;
-  }
 }
 
 LoadedConfig failed(int line, std::string text) {

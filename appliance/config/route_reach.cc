@@ -43,17 +43,14 @@ bool take_some(const std::vector<std::string>& patterns, std::string_view subjec
   return std::ranges::any_of(patterns, [&](const std::string& one) { return patterns_overlap(one, subject); });
 }
 
-std::vector<std::string> subjects_of(const SourceConfig& source) {
-  return source.consumer.subjects.empty() ? std::vector<std::string>{">"} : source.consumer.subjects;
-}
-
 bool reaches(const Config& config, const SourceConfig& source, const RouteConfig& route) {
   std::vector<std::string> earlier;
   for (const RouteConfig& one : config.routes) {
     if (&one == &route) break;
     earlier.insert(earlier.end(), one.subjects.begin(), one.subjects.end());
   }
-  for (const std::string& given : subjects_of(source)) {
+  for (const std::string& given : source.subjects.empty() ? std::vector<std::string>{">"} : source.subjects) {
+    if (given.size() > kMaxSubject) continue;  // already reported; intersection() recurses once per token
     for (const std::string& wanted : route.subjects) {
       const auto both = intersection(given, wanted);
       if (both && !take_all(earlier, *both)) return true;
@@ -67,6 +64,22 @@ bool reaches(const Config& config, const SourceConfig& source, const TargetConfi
            return std::ranges::find(route.targets, target.name) != route.targets.end() &&
                   reaches(config, source, route);
          });
+}
+
+std::vector<const SourceTraits*> inputs_of(const Config& config, const TargetConfig& target) {
+  std::vector<const SourceTraits*> inputs;
+  for (const SourceConfig& source : config.sources) {
+    if (reaches(config, source, target)) inputs.push_back(&source);
+  }
+  return inputs;
+}
+
+std::vector<AppliedIdentity> identities_of(const Config& config, const SourceConfig& source) {
+  std::vector<AppliedIdentity> identities{{source.identity, source.lines}};
+  for (const RouteConfig& route : config.routes) {
+    if (route.identity && reaches(config, source, route)) identities.push_back({*route.identity, route.lines});
+  }
+  return identities;
 }
 
 }  // namespace holdfast

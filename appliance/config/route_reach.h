@@ -14,13 +14,15 @@ bool take_all(const std::vector<std::string>& patterns, std::string_view subject
 // Some subject matches both `subject` and one of them.
 bool take_some(const std::vector<std::string>& patterns, std::string_view subject);
 
-// What a source may hand out: its subjects, or whatever its stream has.
-std::vector<std::string> subjects_of(const SourceConfig& source);
-
 // Some message that the source may hand out is taken by the route, which is one of the configuration's, and by none
 // before it.
 bool reaches(const Config& config, const SourceConfig& source, const RouteConfig& route);
 // Likewise for some route that leads to the target, or without routes.
 bool reaches(const Config& config, const SourceConfig& source, const TargetConfig& target);
+
+// The sources that reach the target.
+std::vector<const SourceTraits*> inputs_of(const Config& config, const TargetConfig& target);
+// The source's own identity rule, then those of the routes that it reaches.
+std::vector<AppliedIdentity> identities_of(const Config& config, const SourceConfig& source);
 
 }  // namespace holdfast

@@ -96,7 +96,9 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   for (const TargetConfig& target : config.targets) {
     if (!target.required) options.optional_targets.emplace(target.name, target.backlog);
   }
-  for (const SourceConfig& source : config.sources) options.source_streams.push_back(source.stream);
+  for (const SourceConfig& source : config.sources) {
+    if (!source.stream.empty()) options.source_streams.push_back(source.stream);
+  }
   auto spool = Spool::open(*custody.files, system_clock(), options, key);
   if (!spool) return Error{spool.error().kind, spool_directory(config) + ": " + spool.error().text};
   custody.spool = std::move(*spool);

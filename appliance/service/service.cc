@@ -6,16 +6,17 @@
 
 #include <atomic>
 #include <csignal>
+#include <map>
 #include <thread>
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
 #include "appliance/control/control_server.h"
-#include "appliance/service/endpoints.h"
 #include "appliance/service/source_loop.h"
 #include "appliance/service/target_loop.h"
 #include "appliance/service/watchdog.h"
+#include "appliance/sources/nats/source_own_output.h"
 #include "appliance/status/watch.h"
 #include "forwarder/settings/quantity.h"
 
@@ -35,6 +36,19 @@ constexpr Nanoseconds kEndLoops = 9s;
 constexpr Nanoseconds kEndUpkeep = 12s;
 constexpr Nanoseconds kEndFlush = 18s;
 constexpr Nanoseconds kEndStop = 20s;
+
+// One entry for each source type in use; it may be null.
+using OwnOutputs = std::map<const SourceType*, std::unique_ptr<OwnOutput>>;
+
+OwnOutputs make_own_outputs(const Config& config) {
+  OwnOutputs outputs;
+  for (const SourceConfig& source : config.sources) {
+    auto& output = outputs[source.type];
+    if (!output && source.type->make_own_output)
+      output = source.type->make_own_output(config.appliance.site, config.targets);
+  }
+  return outputs;
+}
 
 class Service {
  public:
@@ -91,7 +105,7 @@ class Service {
   const Nanoseconds began_ = Progress::now();
   std::atomic<bool> stopping_ = false;
 
-  const std::unique_ptr<OwnOutput> own_output_ = make_own_output(config_);
+  const OwnOutputs own_outputs_ = make_own_outputs(config_);
   ControlLoop loop_;
   std::unique_ptr<ControlServer> control_;
   std::vector<std::unique_ptr<SourceLoop>> sources_;
@@ -120,22 +134,26 @@ void Service::start_loops() {
     const TargetConfig& target = config_.targets[place];
     ForwarderOptions options{numbers_[place], target.name, {}};
     options.contact_at_start = true;
-    if (std::holds_alternative<NatsTargetConfig>(target.settings))
-      options.on_read = [this](const DueRecord& record) { own_output_->note(record); };
+    if (target.factory->may_loop_back())
+      options.on_read = [this](const DueRecord& record) {
+        for (const auto& [type, output] : own_outputs_) {
+          if (output) output->note(record);
+        }
+      };
     options.window.records = target.window;
     options.window.bytes = target.window_bytes;
     options.window.drain = target.order;
-    targets_.push_back(
-        std::make_unique<TargetLoop>(make_target(target, config_.appliance.site), spool_, std::move(options), end));
+    targets_.push_back(std::make_unique<TargetLoop>(make_target(target), spool_, std::move(options), end));
   }
   spool_.on_due([this] {
     for (const auto& target : targets_) target->wake();
   });
   for (const SourceConfig& source : config_.sources)
     sources_.push_back(std::make_unique<SourceLoop>(
-        make_source(source, spool_), make_dead_letters(source, config_.appliance.site), spool_, router_,
+        source.factory->create(source, spool_), source.factory->create_dead_letters(config_.appliance.site), spool_,
+        router_,
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
-                    config_.spool.limits.max_record_bytes, own_output_.get()},
+                    config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get()},
         end));
   start_upkeep();
   start_watching();

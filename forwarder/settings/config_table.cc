@@ -6,6 +6,7 @@
 #undef NDEBUG
 #define TOML_ASSERT(expression) static_cast<void>(0)
 #include <toml++/toml.h>
+#include <algorithm>
 #include <set>
 
 #include "forwarder/settings/config_ascii.h"
@@ -38,6 +39,12 @@ const char* type_text(const toml::node& node) {
     default:
       return "a date or time";
   }
+}
+
+std::string quoted_list(const std::vector<std::string_view>& words) {
+  std::string list;
+  for (const std::string_view word : words) list += (list.empty() ? "\"" : ", \"") + std::string(word) + '"';
+  return list;
 }
 
 }  // namespace
@@ -200,6 +207,11 @@ void ConfigTable::field_path(std::string_view key, FieldPath& into) {
   into = std::move(*path);
 }
 
+std::size_t ConfigTable::required_choice(std::string_view key, const std::vector<std::string_view>& words) {
+  if (!has(key)) complain(key, "is missing; must be one of " + quoted_list(words));
+  return static_cast<std::size_t>(one_of(key, words).value_or(0));
+}
+
 void ConfigTable::section(std::string_view key, bool required, const Read& read) {
   static const toml::table kEmpty;
   const toml::node* node = inside_->find(key);
@@ -267,12 +279,8 @@ std::optional<std::ptrdiff_t> ConfigTable::one_of(std::string_view key, const st
   const toml::node* node = inside_->find_typed<std::string>(key, "a string");
   if (node == nullptr) return std::nullopt;
   const std::string& word = **node->as_string();
-  std::string names;
-  for (std::size_t place = 0; place < words.size(); ++place) {
-    if (words[place] == word) return static_cast<std::ptrdiff_t>(place);
-    names += (names.empty() ? "\"" : ", \"") + std::string(words[place]) + '"';
-  }
-  complain(key, '"' + word + "\" is not known; must be one of " + names);
+  if (const auto found = std::ranges::find(words, word); found != words.end()) return found - words.begin();
+  complain(key, '"' + word + "\" is not known; must be one of " + quoted_list(words));
   return std::nullopt;
 }
 

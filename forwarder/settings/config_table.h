@@ -14,8 +14,8 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/config/config_rules.h"
 #include "forwarder/settings/config_finding.h"
+#include "forwarder/settings/rules.h"
 #include "spool/base/clock.h"
 #include "spool/record/field_path.h"
 
@@ -66,15 +66,8 @@ class ConfigTable {
     if (const auto place = one_of(key, words)) into = (choices.begin() + *place)->second;
   }
 
-  // Without one there is a complaint, and `into` is as it was.
-  template <typename Choice>
-  void required_choice(std::string_view key, Choice& into,
-                       std::initializer_list<std::pair<std::string_view, Choice>> choices) {
-    std::string words;
-    for (const auto& entry : choices) words += (words.empty() ? "\"" : ", \"") + std::string(entry.first) + '"';
-    if (!has(key)) return complain(key, "is missing; must be one of " + words);
-    choice(key, into, choices);
-  }
+  // Returns the index of the key's value in `words`. If it is missing or unknown, reports an error and returns 0.
+  std::size_t required_choice(std::string_view key, const std::vector<std::string_view>& words);
 
   // `[key]`. A required one that is missing is read as an empty one, so that each missing key is named.
   void section(std::string_view key, bool required, const Read& read);

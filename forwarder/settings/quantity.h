@@ -10,6 +10,11 @@
 
 namespace holdfast {
 
+inline constexpr std::uint64_t kKiB = 1ull << 10;
+inline constexpr std::uint64_t kMiB = 1ull << 20;
+inline constexpr std::uint64_t kGiB = 1ull << 30;
+inline constexpr std::uint64_t kTiB = 1ull << 40;
+
 // A whole number and its unit, with nothing between: "10GiB". B, KiB, MiB, GiB, TiB; nothing for other words or what
 // does not fit.
 std::optional<std::uint64_t> parse_bytes(std::string_view text);

@@ -4,15 +4,15 @@
 
 #include <algorithm>
 
+#include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/settings/file_keys.h"
+#include "forwarder/targets/http/http_readback.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
 
-using namespace std::chrono_literals;
-
-constexpr std::uint64_t kMostInFlight = 256;  // a connection each with HTTP/1.1
 constexpr std::uint64_t kMostInBatch = 10'000;
 constexpr std::size_t kMostPattern = 1024;
 
@@ -126,93 +126,73 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   }
 }
 
-const char* proxy_rule(std::string_view value) {
-  const auto url = parse_http_url(value);
-  const bool known = url && (url->scheme == "http" || url->scheme == "https" || url->scheme == "socks5h");
-  return known && (url->rest.empty() || url->rest == "/")
-             ? nullptr
-             : "must be like \"http://proxy:3128\", \"https://proxy:3128\" or \"socks5h://proxy:1080\", without a "
-               "login";
-}
-
 }  // namespace
 
-const char* http_url_rule(std::string_view value) {
-  const auto url = parse_http_url(value);
-  if (!url || (url->scheme != "http" && url->scheme != "https"))
-    return "must be like \"https://host/path\", without a login or a fragment";
-  if (url->scheme == "http" && !url->is_loopback()) return "must begin with https:// where it leaves this machine";
-  return nullptr;
-}
-
-void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {
-  in.count("in_flight", client.window, 1, kMostInFlight);
-  in.duration("timeout", client.deadline, 1s, 1h);
-  in.duration("connect_timeout", client.connect_limit, 100ms, 5min);
-  in.text("tls_ca", client.tls_ca, path_rule);
-  in.text("tls_cert", client.tls_cert, path_rule);
-  in.text("tls_key", client.tls_key, path_rule);
-  in.text("proxy", client.proxy, proxy_rule);
-  in.text("proxy_login_file", proxy_login_file, path_rule);
-}
-
-void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
-                       const std::string& url, const char* key, Findings& findings) {
-  check_tls_pair(lines, client.tls_cert, client.tls_key, findings);
-  if (!proxy_login_file.empty() && client.proxy.empty())
-    findings.error(lines, "proxy_login_file", "says nothing without proxy");
-  // What is in the clear because it stays here would leave.
-  if (!client.proxy.empty() && !is_on_this_machine(client.proxy) && is_on_this_machine(url))
-    findings.error(lines, "proxy", fmt::format("must be on this machine where {} is", key), key);
-}
-
-HttpTargetConfig read_http(ConfigTable& in) {
-  HttpTargetConfig config;
-  HttpTargetOptions& http = config.options;
-  in.required_text("url", http.url, http_url_rule);
-  in.choice<std::string>("method", http.method, {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}});
-  in.text("key_header", http.key_header, header_name_rule);
-  in.choice<HttpBody>("body", http.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
-  if (in.has("content_type") && http.body == HttpBody::envelope)
+HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& context) {
+  options_.site = context.site;
+  options_.client.user_agent = "holdfast-" + context.name;
+  in.required_text("url", options_.url, http_url_rule);
+  in.choice<std::string>("method", options_.method, {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}});
+  in.text("key_header", options_.key_header, header_name_rule);
+  in.choice<HttpBody>("body", options_.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
+  if (in.has("content_type") && options_.body == HttpBody::envelope)
     in.complain("content_type", "is that of raw bodies; an envelope has its own", "body");
-  in.text("content_type", http.content_type, media_type_rule);
+  in.text("content_type", options_.content_type, media_type_rule);
   ConfigTable::Pairs headers;
   if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
-  for (const auto& [name, value] : headers) http.headers.push_back({name, value});
+  for (const auto& [name, value] : headers) options_.headers.push_back({name, value});
   ConfigTable::Pairs header_files;
   in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
-  for (const auto& [name, path] : header_files) http.header_files.push_back({name, path});
-  in.count("batch", http.batch, 1, kMostInBatch);
-  in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, http.expect, 299); });
-  read_rules(in, "duplicate_on", http.rules.duplicate);
-  read_rules(in, "reject_on", http.rules.reject);
-  read_http_client(in, http.client, http.proxy_login_file);
-  in.bytes("response_bytes", http.client.response_bytes, 1u << 10, 64u << 20);
-  in.text("bearer_file", http.bearer_file, path_rule);
-  in.text("basic_file", http.basic_file, path_rule);
-  in.text("verify_url", config.verify_url, http_url_rule);
-  http.client.https_only = !is_http_in_the_clear(http.url);
-  return config;
+  for (const auto& [name, path] : header_files) options_.header_files.push_back({name, path});
+  in.count("batch", options_.batch, 1, kMostInBatch);
+  in.inner("expect", [&](ConfigTable& expect) { read_response_pattern(expect, options_.expect, 299); });
+  read_rules(in, "duplicate_on", options_.rules.duplicate);
+  read_rules(in, "reject_on", options_.rules.reject);
+  read_http_client(in, options_.client, options_.proxy_login_file);
+  in.bytes("response_bytes", options_.client.response_bytes, 1u << 10, 64u << 20);
+  in.text("bearer_file", options_.bearer_file, path_rule);
+  in.text("basic_file", options_.basic_file, path_rule);
+  in.text("verify_url", verify_url_, http_url_rule);
+  options_.client.https_only = !is_http_in_the_clear(options_.url);
 }
 
-void check_http(const TargetConfig& target, const HttpTargetConfig& config, Findings& findings) {
-  const HttpTargetOptions& http = config.options;
+void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   const KeyLines& lines = target.lines;
-  if (!http.bearer_file.empty() && !http.basic_file.empty())
+  if (!options_.bearer_file.empty() && !options_.basic_file.empty())
     findings.error(lines, "basic_file", "cannot be used together with bearer_file; keep one of them", "bearer_file");
-  check_http_client(lines, http.client, http.proxy_login_file, http.url, "url", findings);
-  if (http.batch > 1 && http.body == HttpBody::raw)
+  check_http_client(lines, options_.client, options_.proxy_login_file, options_.url, "url", findings);
+  if (options_.batch > 1 && options_.body == HttpBody::raw)
     findings.error(lines, "batch", "needs body = \"envelope\": raw bodies go one by one", "body");
-  for (const Header& header : http.headers) {
-    if (equal_ignoring_case(header.name, http.key_header))
+  for (const Header& header : options_.headers) {
+    if (equal_ignoring_case(header.name, options_.key_header))
       findings.error(lines, "headers", "names the header of the key, \"" + header.name + "\"", "key_header");
   }
-  check_header_sources(lines, http, findings);
-  check_duplicate_rules(lines, http, findings);
-  if (http.client.window * http.batch > target.window)
+  check_header_sources(lines, options_, findings);
+  check_duplicate_rules(lines, options_, findings);
+  if (options_.client.window * options_.batch > target.window)
     findings.warning(
         lines, "window",
         "is less than in_flight times batch: fewer requests will go side by side" + lines.beside("in_flight"), "batch");
+  if (options_.body == HttpBody::raw) warn_of_empty_payloads(target, "body", inputs, findings);
+}
+
+void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_tls_files(options_.client, lines, findings);
+  check_secret(options_.bearer_file, "bearer_file", lines, findings);
+  check_secret(options_.basic_file, "basic_file", lines, findings);
+  for (const Header& header : options_.header_files) check_secret(header.value, "header_files", lines, findings);
+  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings);
+}
+
+CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {
+  CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(options_.url));
+  if (!verify_url_.empty()) target.readback = make_http_readback(verify_url_, options_);
+  target.to_see = "give it a verify_url";
+  return target;
+}
+
+TargetType http_target_type() {
+  return {"http", parse_target<HttpTargetFactory>, http_codes()};
 }
 
 }  // namespace holdfast

@@ -1,21 +1,28 @@
-// [[target]] of type "http": its keys, and what they must be.
+// [[target]] of type "http" (docs/targets/http.md).
 #pragma once
 
-#include "appliance/config/config.h"
-#include "forwarder/settings/config_table.h"
+#include "forwarder/target_type.h"
+#include "forwarder/targets/http/http_target.h"
 
 namespace holdfast {
 
-HttpTargetConfig read_http(ConfigTable& in);
-// Rules between its values.
-void check_http(const TargetConfig& target, const HttpTargetConfig& http, Findings& findings);
+std::span<const Code> http_codes();
 
-// https to anywhere, http to this machine alone; no login, no fragment.
-const char* http_url_rule(std::string_view value);
+class HttpTargetFactory final : public TargetFactory {
+ public:
+  HttpTargetFactory(ConfigTable& in, const TargetContext& context);
 
-// The keys of its client, which type "s3" has, too; and the rules between them, where `url` is the value of `key`.
-void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file);
-void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
-                       const std::string& url, const char* key, Findings& findings);
+  void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Target> create() const override { return std::make_unique<HttpTarget>(options_); }
+  CertifiedTarget for_certification(const std::string& subject) const override;
+
+  const HttpTargetOptions& options() const { return options_; }
+  const std::string& verify_url() const { return verify_url_; }
+
+ private:
+  HttpTargetOptions options_;
+  std::string verify_url_;  // where certification asks for copies; empty: not at all
+};
 
 }  // namespace holdfast

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
-#include "forwarder/targets/http/http_factory.h"
+#include "forwarder/clients/http/http_config.h"
+#include "forwarder/settings/file_keys.h"
+#include "forwarder/targets/s3/s3_conditions.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -53,9 +55,7 @@ const char* suffix_rule(std::string_view value) {
 }
 
 const char* profile_rule(std::string_view value) {
-  const bool right = !value.empty() && value.size() <= kMostWord &&
-                     value.find_first_of("[]") == std::string_view::npos &&
-                     std::ranges::all_of(value, [](char c) { return c > 0x20 && c < 0x7f; });
+  const bool right = is_printable_word(value, kMostWord, "[]");
   return right ? nullptr : "must be the name of a profile of the credentials file, like \"default\"";
 }
 
@@ -93,45 +93,68 @@ bool is_address(const HttpUrl& url) {
 
 }  // namespace
 
-S3TargetConfig read_s3(ConfigTable& in) {
-  S3TargetConfig config;
-  S3TargetOptions& s3 = config.options;
-  in.required_text("endpoint", s3.place.endpoint, endpoint_rule);
-  in.required_text("bucket", s3.place.bucket, bucket_name_rule);
-  in.text("region", s3.place.region, word_rule);
-  in.choice<bool>("addressing", s3.place.virtual_host, {{"path", false}, {"virtual_host", true}});
-  in.required_text("credentials_file", s3.credentials_file, path_rule);
-  in.text("profile", s3.profile, profile_rule);
-  read_naming(in, s3.naming);
+S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) {
+  options_.naming.site = context.site;
+  options_.client.user_agent = "holdfast-" + context.name;
+  in.required_text("endpoint", options_.place.endpoint, endpoint_rule);
+  in.required_text("bucket", options_.place.bucket, bucket_name_rule);
+  in.text("region", options_.place.region, word_rule);
+  in.choice<bool>("addressing", options_.place.virtual_host, {{"path", false}, {"virtual_host", true}});
+  in.required_text("credentials_file", options_.credentials_file, path_rule);
+  in.text("profile", options_.profile, profile_rule);
+  read_naming(in, options_.naming);
   in.choice<S3OnExisting>(
-      "on_existing", s3.on_existing,
+      "on_existing", options_.on_existing,
       {{"skip", S3OnExisting::skip}, {"replace", S3OnExisting::replace}, {"fail", S3OnExisting::fail}});
-  in.choice<S3Conditional>("conditional", s3.conditional,
+  in.choice<S3Conditional>("conditional", options_.conditional,
                            {{"required", S3Conditional::required}, {"if_supported", S3Conditional::if_supported}});
-  in.flag("compare", s3.compare);
-  read_keeping(in, s3.headers);
-  read_http_client(in, s3.client, s3.proxy_login_file);
-  s3.client.https_only = !s3.place.endpoint.starts_with("http://");
-  return config;
+  in.flag("compare", options_.compare);
+  read_keeping(in, options_.headers);
+  read_http_client(in, options_.client, options_.proxy_login_file);
+  options_.client.https_only = !options_.place.endpoint.starts_with("http://");
 }
 
-void check_s3(const TargetConfig& target, const S3TargetConfig& config, Findings& findings) {
-  const S3TargetOptions& s3 = config.options;
+void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   const KeyLines& lines = target.lines;
-  check_http_client(lines, s3.client, s3.proxy_login_file, s3.place.endpoint, "endpoint", findings);
-  if (!s3.compare && s3.on_existing == S3OnExisting::fail)
+  check_http_client(lines, options_.client, options_.proxy_login_file, options_.place.endpoint, "endpoint", findings);
+  if (!options_.compare && options_.on_existing == S3OnExisting::fail)
     findings.error(lines, "compare", "cannot be false with on_existing = \"fail\", which is about what is there",
                    "on_existing");
-  const auto endpoint = parse_s3_endpoint(s3.place.endpoint);
-  if (s3.place.virtual_host && endpoint && is_address(*endpoint))
+  const auto endpoint = parse_s3_endpoint(options_.place.endpoint);
+  if (options_.place.virtual_host && endpoint && is_address(*endpoint))
     findings.error(lines, "addressing", "cannot be \"virtual_host\" where the endpoint is an address", "endpoint");
-  if (s3.place.virtual_host && s3.client.https_only && s3.place.bucket.find('.') != std::string::npos)
+  if (options_.place.virtual_host && options_.client.https_only && options_.place.bucket.find('.') != std::string::npos)
     findings.warning(
         lines, "bucket",
         "has dots in it, which a store's certificate for *.host does not cover; addressing = \"path\" does",
         "addressing");
-  if (s3.client.window > target.window)
+  if (options_.client.window > target.window)
     findings.warning(lines, "window", "is less than in_flight: fewer requests will go side by side", "in_flight");
+  if (options_.naming.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
+}
+
+void S3TargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_tls_files(options_.client, lines, findings);
+  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings);
+  if (!check_file(options_.credentials_file, "credentials_file", lines, findings)) return;
+  if (S3CredentialsFile(options_.credentials_file, options_.profile).refresh().ok()) return;
+  findings.error(lines, "credentials_file",
+                 options_.credentials_file + " holds no aws_access_key_id and aws_secret_access_key under [" +
+                     options_.profile + "]");
+}
+
+CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*/) const {
+  auto url = parse_s3_endpoint(options_.place.endpoint);
+  if (url && options_.place.virtual_host) url->host = options_.place.bucket + '.' + url->host;
+  CertifiedTarget target = certified_over_http<S3Target>(options_, url);
+  target.readback = make_s3_readback(options_);
+  target.stores_by_key = true;
+  target.conditions = [options = options_](const DueRecord& record) { return ask_s3_conditions(options, record); };
+  return target;
+}
+
+TargetType s3_target_type() {
+  return {"s3", parse_target<S3TargetFactory>, s3_codes()};
 }
 
 }  // namespace holdfast

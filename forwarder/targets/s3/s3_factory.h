@@ -1,13 +1,26 @@
-// [[target]] of type "s3": its keys, and what they must be.
+// [[target]] of type "s3" (docs/targets/s3.md).
 #pragma once
 
-#include "appliance/config/config.h"
-#include "forwarder/settings/config_table.h"
+#include "forwarder/target_type.h"
+#include "forwarder/targets/s3/s3_target.h"
 
 namespace holdfast {
 
-S3TargetConfig read_s3(ConfigTable& in);
-// Rules between its values.
-void check_s3(const TargetConfig& target, const S3TargetConfig& s3, Findings& findings);
+std::span<const Code> s3_codes();
+
+class S3TargetFactory final : public TargetFactory {
+ public:
+  S3TargetFactory(ConfigTable& in, const TargetContext& context);
+
+  void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Target> create() const override { return std::make_unique<S3Target>(options_); }
+  CertifiedTarget for_certification(const std::string& subject) const override;
+
+  const S3TargetOptions& options() const { return options_; }
+
+ private:
+  S3TargetOptions options_;
+};
 
 }  // namespace holdfast

@@ -5,7 +5,10 @@
 #include <utility>
 
 #include "crypto/text.h"
+#include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/quantity.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
 #include "forwarder/targets/sql/sql_statement.h"
@@ -14,8 +17,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::uint64_t kKiB = 1ull << 10;
-constexpr std::uint64_t kMiB = 1ull << 20;
 constexpr std::size_t kMaxWord = 255;  // of what a server is told at a connect
 constexpr std::size_t kMaxType = 200;
 
@@ -119,26 +120,19 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   in.texts("required", required, column_rule, "names no column; leave it out");
   in.texts("allow_rounding", rounded, column_rule, "names no column; leave it out");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
+  const auto named_by = [&](const char* key, const std::string& name) {
+    SqlColumn* column = find_column(table, name);
+    if (column == nullptr) in.complain(key, '"' + name + "\" is none of the columns", "columns");
+    return column;
+  };
   for (const auto& [name, type] : types) {
-    if (SqlColumn* column = find_column(table, name)) {
-      column->type = type;
-    } else {
-      in.complain("types", '"' + name + "\" is none of the columns", "columns");
-    }
+    if (SqlColumn* column = named_by("types", name)) column->type = type;
   }
   for (const std::string& name : rounded) {
-    if (SqlColumn* column = find_column(table, name)) {
-      column->allow_rounding = true;
-    } else {
-      in.complain("allow_rounding", '"' + name + "\" is none of the columns", "columns");
-    }
+    if (SqlColumn* column = named_by("allow_rounding", name)) column->allow_rounding = true;
   }
   for (const std::string& name : required) {
-    if (SqlColumn* column = find_column(table, name)) {
-      column->required = true;
-    } else {
-      in.complain("required", '"' + name + "\" is none of the columns", "columns");
-    }
+    if (SqlColumn* column = named_by("required", name)) column->required = true;
   }
 }
 
@@ -214,12 +208,65 @@ bool is_of_this_machine(const std::string& host) {
   return host.starts_with('/') || host == "localhost" || host == "::1" || host.starts_with("127.");
 }
 
+bool is_of_payload(const SqlColumn& column) {
+  return column.source == ColumnSource::payload || column.source == ColumnSource::payload_text ||
+         column.source == ColumnSource::field;
+}
+
+// What a table is given of the payload: nothing, columns that are NULL then, or what no record is taken without.
+enum class Use : std::uint8_t { none, some, required };
+
+Use use_of(const SqlTable& table) {
+  const bool effect = table.effect_key && *table.effect_key && is_of_payload(**table.effect_key);
+  const bool required =
+      std::ranges::any_of(table.columns, [](const SqlColumn& one) { return one.required && is_of_payload(one); });
+  if (effect || required) return Use::required;
+  const bool some = std::ranges::any_of(table.columns, [](const SqlColumn& one) { return is_of_payload(one); });
+  return some ? Use::some : Use::none;
+}
+
+void check_tables(const SourceTraits& source, const TargetConfig& target, const SqlTargetOptions& sql,
+                  Findings& findings) {
+  for (const SqlTable& table : sql.tables) {
+    const Use use = use_of(table);
+    const bool met = std::ranges::any_of(table.subjects, [&](const auto& one) { return source.may_produce(one); });
+    if (use == Use::none || !met) continue;
+    const std::string what = "table \"" + table.name + "\" of target \"" + target.name + '"';
+    const std::string where = " (target.table: line " + std::to_string(table.line) + ')';
+    findings.warning(
+        source.lines, source.payload_omitted_by,
+        "leaves out the payload, " +
+            (use == Use::required ? "which " + what + " needs: its records go to quarantine as payload_omitted"
+                                  : "of which " + what + " has columns: they will be NULL") +
+            where);
+  }
+}
+
+void make_no_text(DueRecord& record) {
+  record.envelope.payload = {0xff, 0xfe, 0x00};
+}
+
+bool has(const SqlTable& table, ColumnSource source) {
+  return std::ranges::any_of(table.columns, [&](const SqlColumn& column) { return column.source == source; });
+}
+
+// The rows of a table that keeps everything can be told apart by a column of the key alone.
+bool hides_its_copies(const SqlTable& table) {
+  return table.mode == SqlMode::append && !has(table, ColumnSource::key);
+}
+
+template <auto dialect>
+std::unique_ptr<TargetFactory> parse_sql_target(ConfigTable& in, const TargetContext& context) {
+  return std::make_unique<SqlTargetFactory>(in, context, dialect);
+}
+
 }  // namespace
 
-SqlTargetConfig read_sql(ConfigTable& in, SqlDialect dialect) {
-  SqlTargetConfig sql;
-  sql.dialect = dialect;
-  SqlServer& server = sql.server;
+SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, SqlDialect dialect)
+    : dialect_(dialect) {
+  options_.site = context.site;
+  SqlServer& server = options_.server;
+  server.client_name = "holdfast-" + context.name;
   server.port = dialect == SqlDialect::postgres ? 5432 : 3306;
   in.required_text("host", server.host, host_rule);
   in.count("port", server.port, 1, 65535);
@@ -228,29 +275,79 @@ SqlTargetConfig read_sql(ConfigTable& in, SqlDialect dialect) {
   in.text("password_file", server.password_file, path_rule);
   server.tls = is_of_this_machine(server.host) ? SqlTls::off : SqlTls::verify_full;
   in.choice<SqlTls>("tls", server.tls, {{"verify-full", SqlTls::verify_full}, {"off", SqlTls::off}});
-  in.text("tls_ca", server.tls_ca, path_rule);
-  in.text("tls_cert", server.tls_cert, path_rule);
-  in.text("tls_key", server.tls_key, path_rule);
+  read_tls_files(in, server);
   in.text("connect_to", server.connect_to, place_rule);
-  in.count("batch", sql.batch, 1, 4096);
-  in.bytes("batch_bytes", sql.batch_bytes, 64 * kKiB, 64 * kMiB);
-  in.each("table", [&](ConfigTable& table) { sql.tables.push_back(read_table(table)); });
-  if (sql.tables.empty()) in.complain("table", "there is none; add a [[target.table]]");
-  return sql;
+  in.count("batch", options_.batch, 1, 4096);
+  in.bytes("batch_bytes", options_.batch_bytes, 64 * kKiB, 64 * kMiB);
+  in.each("table", [&](ConfigTable& table) { options_.tables.push_back(read_table(table)); });
+  if (options_.tables.empty()) in.complain("table", "there is none; add a [[target.table]]");
 }
 
-void check_sql(const SqlTargetConfig& sql, const KeyLines& lines, Findings& findings) {
-  check_tls_pair(lines, sql.server.tls_cert, sql.server.tls_key, findings);
-  if (sql.server.tls == SqlTls::off && !is_of_this_machine(sql.server.host))
-    findings.warning(lines, "tls", "is off: who is on the way reads the records, and may be the server");
+void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
+  check_tls_pair(target.lines, options_.server.tls_cert, options_.server.tls_key, findings);
+  if (options_.server.tls == SqlTls::off && !is_of_this_machine(options_.server.host))
+    findings.warning(target.lines, "tls", "is off: who is on the way reads the records, and may be the server");
   std::vector<std::string> taken;
-  for (const SqlTable& table : sql.tables) {
+  for (const SqlTable& table : options_.tables) {
     const bool idle = std::ranges::all_of(table.subjects, [&](const std::string& subject) {
       return std::ranges::any_of(taken, [&](const std::string& wide) { return pattern_covers(wide, subject); });
     });
     if (idle) findings.warning(table.line, "target.table.subjects", "are all taken by tables before it");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
   }
+  for (const SourceTraits* source : inputs) {
+    if (source->omits_payload()) check_tables(*source, target, options_, findings);
+  }
+}
+
+void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_file(options_.server.password_file, "password_file", lines, findings);
+  check_tls_files(options_.server, lines, findings);
+}
+
+CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) const {
+  CertifiedTarget target;
+  const auto table = table_for(options_.tables, subject);
+  if (table && hides_its_copies(options_.tables[*table]))
+    target.unsafe = "mode \"append\" makes a second row of whatever is sent twice, and no column has the key";
+  if (table && has(options_.tables[*table], ColumnSource::payload_text))
+    target.provocations.push_back(
+        {"unencodable", make_no_text, OutcomeKind::rejected, "a record that is no text is refused before it is sent"});
+  target.stores_by_key = table && options_.tables[*table].mode != SqlMode::append;
+  const SqlServer& server = options_.server;
+  const bool is_socket = server.host.starts_with('/');
+  // A certificate that MariaDB's library compares with the name of the proxy says nothing of the server.
+  const bool name_is_lost = dialect_ == SqlDialect::mysql && server.tls != SqlTls::off;
+  if (!is_socket && !name_is_lost) {
+    const std::string host = server.host.find(':') == std::string::npos ? server.host : '[' + server.host + ']';
+    target.upstream_address = server.connect_to.empty() ? host + ':' + std::to_string(server.port) : server.connect_to;
+  }
+  target.make = [options = options_, dialect = dialect_](const std::string& connect_to) {
+    SqlTargetOptions led = options;
+    if (!connect_to.empty()) led.server.connect_to = connect_to;
+    return std::make_unique<SqlTarget>(dialect, std::move(led));
+  };
+  target.readback = dialect_ == SqlDialect::postgres ? make_postgres_readback(options_) : make_mysql_readback(options_);
+  target.deadline = server.connect_limit + server.statement_limit + server.statement_limit / 2 + kConnectSlack;
+  return target;
+}
+
+std::vector<std::string> SqlTargetFactory::subjects() const {
+  std::vector<std::string> all;
+  for (const SqlTable& table : options_.tables) all.insert(all.end(), table.subjects.begin(), table.subjects.end());
+  return all;
+}
+
+std::optional<std::string> SqlTargetFactory::schema() const {
+  return sql_schema(dialect_, options_.tables);
+}
+
+TargetType postgres_target_type() {
+  return {"postgres", parse_sql_target<SqlDialect::postgres>, sql_codes()};
+}
+
+TargetType mysql_target_type() {
+  return {"mysql", parse_sql_target<SqlDialect::mysql>, sql_codes()};
 }
 
 }  // namespace holdfast

@@ -2,14 +2,30 @@
 // table, with the rules between their values.
 #pragma once
 
-#include "appliance/config/config.h"
-#include "forwarder/settings/config_table.h"
+#include "forwarder/target_type.h"
+#include "forwarder/targets/sql/sql_target.h"
 
 namespace holdfast {
 
-SqlTargetConfig read_sql(ConfigTable& in, SqlDialect dialect);
+std::span<const Code> sql_codes();
 
-// What would surprise, and is no error.
-void check_sql(const SqlTargetConfig& sql, const KeyLines& lines, Findings& findings);
+class SqlTargetFactory final : public TargetFactory {
+ public:
+  SqlTargetFactory(ConfigTable& in, const TargetContext& context, SqlDialect dialect);
+
+  void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Target> create() const override { return std::make_unique<SqlTarget>(dialect_, options_); }
+  CertifiedTarget for_certification(const std::string& subject) const override;
+  std::vector<std::string> subjects() const override;
+  std::optional<std::string> schema() const override;
+
+  const SqlTargetOptions& options() const { return options_; }
+  SqlDialect dialect() const { return dialect_; }
+
+ private:
+  SqlTargetOptions options_;
+  SqlDialect dialect_;
+};
 
 }  // namespace holdfast

@@ -7,7 +7,6 @@
 
 #include "appliance/cli/report.h"
 #include "appliance/config/config_file.h"
-#include "appliance/service/certified_endpoints.h"
 
 namespace holdfast {
 namespace {
@@ -41,13 +40,13 @@ TEST(CertificationSubject, WithoutRoutes_IsOfASource) {
 
 TEST(CertifiedTarget, IsMadeOfTheConfiguration) {
   const Config both = config(kTargets);
-  const CertifiedTarget hub = make_certified_target(both.targets[0], "s", "a");
+  const CertifiedTarget hub = make_certified_target(both.targets[0], "a");
   EXPECT_EQ(hub.upstream_address, "[::1]:4223");
   EXPECT_FALSE(hub.local);
   EXPECT_TRUE(hub.keeps_order);
   EXPECT_NE(hub.readback, nullptr);
   EXPECT_NE(hub.make("127.0.0.1:1"), nullptr);
-  const CertifiedTarget disk = make_certified_target(both.targets[1], "s", "a");
+  const CertifiedTarget disk = make_certified_target(both.targets[1], "a");
   EXPECT_TRUE(disk.local);
   EXPECT_NE(disk.readback, nullptr);
 }

@@ -2,6 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "appliance/config/config_file.h"
+#include "forwarder/targets/file/file_factory.h"
+#include "tests/appliance/config/factory_of.h"
 
 namespace holdfast {
 namespace {
@@ -13,10 +15,10 @@ LoadedConfig with(const std::string& lines) {
       lines);
 }
 
-FileTargetConfig target_of(const std::string& lines) {
+FileTargetFactory target_of(const std::string& lines) {
   const LoadedConfig loaded = with(lines);
   EXPECT_TRUE(loaded.ok()) << lines;
-  return loaded.ok() ? std::get<FileTargetConfig>(loaded.config.targets[0].settings) : FileTargetConfig();
+  return factory_of<FileTargetFactory>(loaded.config.targets.at(0));
 }
 
 std::string errors_of(const std::string& lines) {
@@ -26,22 +28,22 @@ std::string errors_of(const std::string& lines) {
 }
 
 TEST(ConfigFileTarget, LayoutAndCompression_AreRead) {
-  const FileTargetConfig plain = target_of("");
-  EXPECT_EQ(plain.layout, FileLayout::flat);
-  EXPECT_EQ(plain.compression, Compression::none);
-  const FileTargetConfig all = target_of("layout = \"subject\"\ncompression = \"zstd\"\n");
-  EXPECT_EQ(all.layout, FileLayout::subject);
-  EXPECT_EQ(all.compression, Compression::zstd);
-  EXPECT_EQ(target_of("layout = \"date\"\ncompression = \"gzip\"\n").compression, Compression::gzip);
+  const FileTargetFactory plain = target_of("");
+  EXPECT_EQ(plain.options().layout, FileLayout::flat);
+  EXPECT_EQ(plain.options().compression, Compression::none);
+  const FileTargetFactory all = target_of("layout = \"subject\"\ncompression = \"zstd\"\n");
+  EXPECT_EQ(all.options().layout, FileLayout::subject);
+  EXPECT_EQ(all.options().compression, Compression::zstd);
+  EXPECT_EQ(target_of("layout = \"date\"\ncompression = \"gzip\"\n").options().compression, Compression::gzip);
 }
 
 TEST(ConfigFileTarget, AnArchive_HasItsRotation_AndNoFilesOfItsRecords) {
-  EXPECT_FALSE(target_of("").archive);
-  const FileTargetConfig archive = target_of("format = \"ndjson\"\nrotate_bytes = \"1MiB\"\nrotate_after = \"5s\"\n");
-  EXPECT_TRUE(archive.archive);
-  EXPECT_EQ(archive.rotate_bytes, 1u << 20);
-  EXPECT_EQ(archive.rotate_after, std::chrono::seconds(5));
-  EXPECT_EQ(target_of("format = \"ndjson\"\n").rotate_bytes, 64u << 20);
+  EXPECT_FALSE(target_of("").archive());
+  const FileTargetFactory archive = target_of("format = \"ndjson\"\nrotate_bytes = \"1MiB\"\nrotate_after = \"5s\"\n");
+  EXPECT_TRUE(archive.archive());
+  EXPECT_EQ(archive.archive().value().rotate_bytes, 1u << 20);
+  EXPECT_EQ(archive.archive().value().rotate_after, std::chrono::seconds(5));
+  EXPECT_EQ(target_of("format = \"ndjson\"\n").archive().value().rotate_bytes, 64u << 20);
   EXPECT_EQ(errors_of("format = \"ndjson\"\nlayout = \"date\"\ncompression = \"gzip\""),
             "target.layout is for one file a record, not for format = \"ndjson\" (format: line 9)\n"
             "target.compression is for one file a record, not for format = \"ndjson\" (format: line 9)\n");

@@ -4,6 +4,8 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/surroundings.h"
+#include "forwarder/targets/http/http_factory.h"
+#include "tests/appliance/config/factory_of.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -34,17 +36,17 @@ std::string findings_text(const std::vector<Finding>& findings) {
   return text;
 }
 
-HttpTargetConfig read(const std::string& more) {
+HttpTargetFactory read(const std::string& more) {
   const LoadedConfig loaded = parse_config(kGood + kTarget + kUrl + more);
   EXPECT_TRUE(loaded.ok()) << findings_text(loaded.errors);
-  return loaded.ok() ? std::get<HttpTargetConfig>(loaded.config.targets[0].settings) : HttpTargetConfig();
+  return factory_of<HttpTargetFactory>(loaded.config.targets.at(0));
 }
 
 TEST(ConfigHttp, Defaults_AreTheDocumentedOnes) {
   const LoadedConfig loaded = parse_config(kGood + kTarget + kUrl);
   ASSERT_TRUE(loaded.ok()) << findings_text(loaded.errors);
   EXPECT_EQ(findings_text(loaded.warnings), "");
-  const HttpTargetOptions http = std::get<HttpTargetConfig>(loaded.config.targets[0].settings).options;
+  const HttpTargetOptions http = factory_of<HttpTargetFactory>(loaded.config.targets[0]).options();
   EXPECT_EQ(http.url, "https://ingest.example/v1?a=b");
   EXPECT_EQ(http.method, "POST");
   EXPECT_EQ(http.key_header, "Idempotency-Key");
@@ -60,14 +62,14 @@ TEST(ConfigHttp, Defaults_AreTheDocumentedOnes) {
 }
 
 TEST(ConfigHttp, EveryKeyThatIsWritten_IsUsed) {
-  const HttpTargetConfig config = read(
+  const HttpTargetFactory config = read(
       "method = \"PATCH\"\nkey_header = \"X-Key\"\nbody = \"envelope\"\nbatch = 50\n"
       "headers = { X-A = \"1\", X-B = \"two words\" }\n"
       "expect = { statuses = [202, 207], header = \"X-Ingest: fleet-*\", body = \"*ok*\" }\n"
       "in_flight = 4\ntimeout = \"5s\"\nconnect_timeout = \"2s\"\nresponse_bytes = \"64KiB\"\n"
       "tls_ca = \"/ca\"\ntls_cert = \"/cert\"\ntls_key = \"/key\"\nproxy = \"socks5h://proxy:1080\"\n"
       "proxy_login_file = \"/pl\"\nbearer_file = \"/b\"\nverify_url = \"https://ingest.example/held\"\n");
-  const HttpTargetOptions& http = config.options;
+  const HttpTargetOptions& http = config.options();
   EXPECT_EQ(http.method, "PATCH");
   EXPECT_EQ(http.key_header, "X-Key");
   EXPECT_EQ(http.body, HttpBody::envelope);
@@ -87,14 +89,14 @@ TEST(ConfigHttp, EveryKeyThatIsWritten_IsUsed) {
   EXPECT_EQ(http.client.proxy, "socks5h://proxy:1080");
   EXPECT_EQ(http.proxy_login_file, "/pl");
   EXPECT_EQ(http.bearer_file, "/b");
-  EXPECT_EQ(config.verify_url, "https://ingest.example/held");
+  EXPECT_EQ(config.verify_url(), "https://ingest.example/held");
 }
 
 TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
   for (const char* url : {"http://127.0.0.1:8080/in", "http://localhost/in", "http://[::1]:8080", "HTTP://127.9.9.9"}) {
     const LoadedConfig loaded = parse_config(kGood + kTarget + "url = \"" + url + "\"\n");
     ASSERT_TRUE(loaded.ok()) << findings_text(loaded.errors);
-    EXPECT_FALSE(std::get<HttpTargetConfig>(loaded.config.targets[0].settings).options.client.https_only) << url;
+    EXPECT_FALSE(factory_of<HttpTargetFactory>(loaded.config.targets[0]).options().client.https_only) << url;
   }
   for (const char* url : {"http://ingest.example/", "http://192.0.2.1/", "http://localhost.example/",
                           "http://198.51.100.1", "http://127.0.0.1.example/", "http://[::2]/", "HTTP://hub/"}) {
@@ -224,7 +226,8 @@ TEST(ConfigHttp, Rules_AreOneTableOrSeveral) {
       read(
           "duplicate_on = { statuses = [409] }\n"
           "reject_on = [{ statuses = [500], body = 'Code: 27,*' }, { statuses = [403], header = 'X-Filter' }]\n")
-          .options.rules;
+          .options()
+          .rules;
   ASSERT_EQ(rules.duplicate.size(), 1u);
   EXPECT_EQ(rules.duplicate[0].statuses, std::vector<int>{409});
   ASSERT_EQ(rules.reject.size(), 2u);
@@ -233,8 +236,8 @@ TEST(ConfigHttp, Rules_AreOneTableOrSeveral) {
 }
 
 TEST(ConfigHttp, Authorization_MayHaveAnyScheme) {
-  EXPECT_EQ(read("headers = { Authorization = 'Token abc' }\n").options.headers.size(), 1u);
-  EXPECT_EQ(read("header_files = { Authorization = '/a', X-Key = '/b' }\n").options.header_files.size(), 2u);
+  EXPECT_EQ(read("headers = { Authorization = 'Token abc' }\n").options().headers.size(), 1u);
+  EXPECT_EQ(read("header_files = { Authorization = '/a', X-Key = '/b' }\n").options().header_files.size(), 2u);
 }
 
 TEST(ConfigHttp, UnsafeRulesAndConflictingHeaders_AreRefused) {

@@ -2,6 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "appliance/config/config_file.h"
+#include "forwarder/targets/nats/nats_factory.h"
+#include "tests/appliance/config/factory_of.h"
 
 namespace holdfast {
 namespace {
@@ -19,24 +21,34 @@ std::string errors_of(const std::string& lines) {
   return text;
 }
 
+std::optional<std::string> rendered(const std::optional<SubjectTemplate>& pattern) {
+  DueRecord record;
+  record.envelope.subject = "a.b";
+  return pattern.value().render({&record, "key"}, "truck-07");
+}
+
 TEST(ConfigNatsTarget, Stream_Subject_Bucket_AreRead) {
   const LoadedConfig plain = with("");
   ASSERT_TRUE(plain.ok());
-  const auto& defaults = std::get<NatsTargetConfig>(plain.config.targets[0].settings);
-  EXPECT_EQ(defaults.stream + defaults.subject + defaults.bucket + defaults.key, "");
-  EXPECT_EQ(defaults.existing, ExistingValue::fail);
+  const auto defaults = factory_of<NatsTargetFactory>(plain.config.targets[0]).options().to;
+  EXPECT_EQ(defaults.stream, "");
+  EXPECT_FALSE(defaults.subject);
+  EXPECT_FALSE(defaults.bucket);
+  const auto bare = factory_of<NatsTargetFactory>(with("bucket = \"B\"").config.targets[0]).options().to.bucket.value();
+  EXPECT_FALSE(bare.key);
+  EXPECT_EQ(bare.existing, ExistingValue::fail);
 
   const LoadedConfig stream = with("stream = \"HUB\"\nsubject = \"site.{site}.{subject}\"\n");
   ASSERT_TRUE(stream.ok());
-  const auto& to_stream = std::get<NatsTargetConfig>(stream.config.targets[0].settings);
+  const auto to_stream = factory_of<NatsTargetFactory>(stream.config.targets[0]).options().to;
   EXPECT_EQ(to_stream.stream, "HUB");
-  EXPECT_EQ(to_stream.subject, "site.{site}.{subject}");
+  EXPECT_EQ(rendered(to_stream.subject), "site.truck-07.a.b");
 
   const LoadedConfig bucket = with("bucket = \"STATE\"\nkey = \"{site}/{2}\"\nexisting = \"replace\"\n");
   ASSERT_TRUE(bucket.ok());
-  const auto& to_bucket = std::get<NatsTargetConfig>(bucket.config.targets[0].settings);
-  EXPECT_EQ(to_bucket.bucket, "STATE");
-  EXPECT_EQ(to_bucket.key, "{site}/{2}");
+  const auto to_bucket = factory_of<NatsTargetFactory>(bucket.config.targets[0]).options().to.bucket.value();
+  EXPECT_EQ(to_bucket.name, "STATE");
+  EXPECT_EQ(rendered(to_bucket.key), "truck-07/b");
   EXPECT_EQ(to_bucket.existing, ExistingValue::replace);
 }
 

@@ -4,7 +4,8 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/surroundings.h"
-#include "appliance/service/endpoints.h"
+#include "forwarder/targets/s3/s3_factory.h"
+#include "tests/appliance/config/factory_of.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -41,7 +42,7 @@ S3TargetOptions read(const std::string& more) {
   const LoadedConfig loaded = parse_config(kGood + kPlace + more);
   EXPECT_TRUE(loaded.ok()) << findings_text(loaded.errors);
   EXPECT_EQ(findings_text(loaded.warnings), "");
-  return loaded.ok() ? std::get<S3TargetConfig>(loaded.config.targets[0].settings).options : S3TargetOptions();
+  return factory_of<S3TargetFactory>(loaded.config.targets.at(0)).options();
 }
 
 TEST(ConfigS3, Defaults_AreTheDocumentedOnes) {
@@ -98,7 +99,7 @@ TEST(ConfigS3, EveryKeyThatIsWritten_IsUsed) {
 TEST(ConfigS3, ATargetIsMadeOfIt) {
   const LoadedConfig loaded = parse_config(kGood + kPlace);
   ASSERT_TRUE(loaded.ok());
-  EXPECT_NE(make_target(loaded.config.targets[0], "truck-07"), nullptr);
+  EXPECT_NE(make_target(loaded.config.targets[0]), nullptr);
 }
 
 struct Bad {

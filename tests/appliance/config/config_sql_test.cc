@@ -2,6 +2,8 @@
 #include <gtest/gtest.h>
 
 #include "appliance/config/config_file.h"
+#include "forwarder/targets/sql/sql_factory.h"
+#include "tests/appliance/config/factory_of.h"
 
 namespace holdfast {
 namespace {
@@ -53,16 +55,16 @@ std::string said(const std::vector<Finding>& findings) {
   return text;
 }
 
-SqlTargetConfig sql_of(const LoadedConfig& loaded) {
-  return std::get<SqlTargetConfig>(loaded.config.targets.at(0).settings);
+SqlTargetOptions sql_of(const LoadedConfig& loaded) {
+  return factory_of<SqlTargetFactory>(loaded.config.targets.at(0)).options();
 }
 
 TEST(ConfigSql, TheGoodFile_IsReadWhole) {
   const LoadedConfig loaded = parse_config(kGood);
   ASSERT_TRUE(loaded.ok()) << said(loaded.errors);
   EXPECT_EQ(said(loaded.warnings), "");
-  const SqlTargetConfig sql = sql_of(loaded);
-  EXPECT_EQ(sql.dialect, SqlDialect::postgres);
+  const SqlTargetOptions sql = sql_of(loaded);
+  EXPECT_EQ(factory_of<SqlTargetFactory>(loaded.config.targets[0]).dialect(), SqlDialect::postgres);
   EXPECT_EQ(sql.server.host, "db.example");
   EXPECT_EQ(sql.server.port, 5432);
   EXPECT_EQ(sql.server.tls, SqlTls::verify_full);

@@ -5,7 +5,11 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/config_rules.h"
-#include "appliance/sources/nats/consumer_fit.h"
+#include "appliance/sources/nats/nats_source_factory.h"
+#include "forwarder/targets/file/file_factory.h"
+#include "forwarder/targets/nats/nats_factory.h"
+#include "spool/record/subject.h"
+#include "tests/appliance/config/factory_of.h"
 
 namespace holdfast {
 namespace {
@@ -76,10 +80,10 @@ TEST(Config, TheGoodFile_IsReadWhole) {
   EXPECT_EQ(config.spool.site, "truck-07");
   EXPECT_EQ(config.key.file, "/etc/holdfast/spool.key");
   ASSERT_EQ(config.sources.size(), 1u);
-  EXPECT_EQ(config.sources[0].consumer.subjects, std::vector<std::string>{"telemetry.>"});
+  EXPECT_EQ(config.sources[0].subjects, std::vector<std::string>{"telemetry.>"});
   EXPECT_EQ(config.sources[0].lines.line, 7);
   ASSERT_EQ(config.targets.size(), 2u);
-  EXPECT_EQ(std::get<FileTargetConfig>(config.targets[1].settings).directory, "/media/shelf");
+  EXPECT_EQ(factory_of<FileTargetFactory>(config.targets[1]).directory(), "/media/shelf");
   EXPECT_FALSE(config.targets[1].required);
   ASSERT_EQ(config.routes.size(), 1u);
   EXPECT_EQ(config.routes[0].priority, kNormalPriority);
@@ -160,31 +164,32 @@ TEST(Config, EveryKeyThatIsWritten_IsUsed) {
   EXPECT_EQ(config.sources[0].identity.strategy, Strategy::message_id);
   EXPECT_EQ(config.sources[0].identity.scope, MessageIdScope::site);
   EXPECT_EQ(config.sources[0].batch, 64u);
-  const SourceConfig& source = config.sources[0];
+  const auto factory = factory_of<NatsSourceFactory>(config.sources[0]);
+  const NatsSourceOptions& source = factory.options();
   EXPECT_EQ(source.consumer.ack_wait, 10s);
   EXPECT_EQ(source.domain, "edge");
-  EXPECT_EQ(source.mode, ConsumerMode::bind);
+  EXPECT_TRUE(source.bind_only);
   EXPECT_EQ(source.consumer.deliver_policy, "by_start_time");
   EXPECT_EQ(source.consumer.start_time, "2026-01-31T12:00:00Z");
   EXPECT_TRUE(source.consumer.headers_only);
   EXPECT_EQ(source.consumer.max_ack_pending, 500);
   EXPECT_EQ(source.consumer.max_deliver, 7);
   EXPECT_EQ(source.consumer.backoff, (std::vector<Nanoseconds>{1s, 30s}));
-  EXPECT_EQ(source.ack, AckMode::confirmed);
-  EXPECT_EQ(source.dead_letter, "dead.telemetry");
-  EXPECT_EQ(source.on_conflict, OnConflict::forward);
-  EXPECT_EQ(source.on_duplicate, OnDuplicate::quarantine);
-  EXPECT_EQ(config.sources[0].address.creds_file, "/c");
-  EXPECT_EQ(config.sources[0].address.tls_ca, "/ca");
-  EXPECT_EQ(config.sources[0].address.tls_cert, "/cert");
-  EXPECT_EQ(config.sources[0].address.tls_key, "/key");
-  const auto& hub = std::get<NatsTargetConfig>(config.targets[0].settings);
-  EXPECT_EQ(hub.address.url, "tls://[2001:db8::1]:4222");
-  EXPECT_EQ(hub.address.nkey_file, "/n");
+  EXPECT_TRUE(source.confirmed);
+  EXPECT_EQ(factory.dead_letter(), "dead.telemetry");
+  EXPECT_EQ(config.sources[0].on_conflict, OnConflict::forward);
+  EXPECT_EQ(config.sources[0].on_duplicate, OnDuplicate::quarantine);
+  EXPECT_EQ(source.nats.creds_file, "/c");
+  EXPECT_EQ(source.nats.tls_ca, "/ca");
+  EXPECT_EQ(source.nats.tls_cert, "/cert");
+  EXPECT_EQ(source.nats.tls_key, "/key");
+  const auto hub = factory_of<NatsTargetFactory>(config.targets[0]);
+  EXPECT_EQ(hub.options().nats.url, "tls://[2001:db8::1]:4222");
+  EXPECT_EQ(hub.options().nats.nkey_file, "/n");
   EXPECT_EQ(config.targets[0].window, 10u);
   EXPECT_EQ(config.targets[0].window_bytes, 1u << 20);
   EXPECT_EQ(config.targets[0].order, Drain::priority);
-  EXPECT_EQ(std::get<FileTargetConfig>(config.targets[1].settings).format, FileFormat::raw);
+  EXPECT_EQ(factory_of<FileTargetFactory>(config.targets[1]).options().format, FileFormat::raw);
   EXPECT_EQ(config.routes[0].priority, 0);
   EXPECT_EQ(config.control.socket, "/tmp/c.sock");
 }

@@ -24,7 +24,7 @@ TEST(TakeAll, PatternsShareASubjectBetweenThem) {
 // One source of some subjects, routes of others, each to a target of its own.
 struct Land {
   explicit Land(Patterns subjects, std::vector<Patterns> routes) {
-    config.sources.emplace_back().consumer.subjects = std::move(subjects);
+    config.sources.emplace_back().subjects = std::move(subjects);
     for (Patterns& taken : routes) {
       const std::string name = "t" + std::to_string(config.targets.size());
       config.targets.emplace_back().name = name;

@@ -1,0 +1,66 @@
+// What a source type provides: configuration, validation and construction. Code outside the type's folder uses only
+// this interface. docs/extending.md shows how to add a type.
+#pragma once
+
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "appliance/intake/dead_letters.h"
+#include "appliance/intake/intake.h"
+#include "appliance/intake/source.h"
+#include "forwarder/target_type.h"
+
+namespace holdfast {
+
+class SourceFactory;
+struct SourceType;
+
+// One [[source]]: the keys that every type has, and a factory that holds the rest.
+struct SourceConfig : SourceTraits {
+  const SourceType* type = nullptr;
+  IdentityRule identity;
+  OnConflict on_conflict = OnConflict::quarantine;
+  OnDuplicate on_duplicate = OnDuplicate::skip;
+  std::size_t batch = 256;
+  std::shared_ptr<const SourceFactory> factory;
+};
+
+// An identity rule that applies to some of a source's messages, and the [[source]] or [[route]] that sets it.
+struct AppliedIdentity {
+  const IdentityRule& rule;
+  const KeyLines& lines;
+};
+
+// The type-specific keys of one [[source]]. Immutable. If the configuration has errors, only validate() is called.
+class SourceFactory {
+ public:
+  virtual ~SourceFactory() = default;
+  // Checks the keys against each other, the identities and the sources earlier in the file. No I/O.
+  virtual void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                        std::span<const SourceConfig> earlier, Findings& findings) const = 0;
+  // Checks the local files that the keys name. Changes nothing and does not connect.
+  virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
+  // Does not wait for a peer; the source reports problems in its status. `spool` outlives it.
+  virtual std::unique_ptr<Source> create(const SourceConfig& source, Spool& spool) const = 0;
+  // Where rejected messages go; by default, to the quarantine. `site` is the configured one.
+  virtual std::unique_ptr<DeadLetters> create_dead_letters(const std::string& /*site*/) const {
+    return std::make_unique<DeadLetters>(nullptr, "");
+  }
+  // Asks the source's server for a subject pattern. Certification uses it if the configuration names none.
+  virtual Result<std::string> discover_subject() const { return Error{ErrorKind::not_found, "it lists no subjects"}; }
+};
+
+struct SourceType {
+  std::string_view name;  // the value of `type`
+  // Reads the type's own keys and completes `traits`, whose name and lines are already set. Reports errors through
+  // `in`, and returns a factory even then.
+  std::unique_ptr<SourceFactory> (*parse)(ConfigTable& in, SourceTraits& traits);
+  IdentityRule default_identity;
+  // Optional. All sources of the type share the result, which is null if no target can deliver to them.
+  std::unique_ptr<OwnOutput> (*make_own_output)(const std::string& site,
+                                                std::span<const TargetConfig> targets) = nullptr;
+};
+
+}  // namespace holdfast

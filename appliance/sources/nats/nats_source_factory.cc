@@ -1,0 +1,219 @@
+#include "appliance/sources/nats/nats_source_factory.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "appliance/sources/nats/source_own_output.h"
+#include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/encoding/utc_time.h"
+#include "forwarder/settings/quantity.h"
+#include "forwarder/targets/nats/nats_factory.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+const char* deliver_policy_rule(std::string_view value) {
+  for (const char* policy : {"all", "new", "last", "by_start_sequence", "by_start_time"}) {
+    if (value == policy) return nullptr;
+  }
+  return "must be one of \"all\", \"new\", \"last\", \"by_start_sequence\", \"by_start_time\"";
+}
+
+const char* time_rule(std::string_view value) {
+  return parse_time(value) ? nullptr : "must be a time like \"2026-01-31T12:00:00Z\"";
+}
+
+const char* duration_rule(std::string_view value) {
+  const auto time = parse_duration(value);
+  const bool right = time && *time >= std::chrono::seconds(1) && *time <= std::chrono::hours(24);
+  return right ? nullptr : "must be a duration from 1s to 24h";
+}
+
+// As JetStream calls it all. What says where to begin counts only when the consumer is made for the first time.
+void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
+  ConsumerWish& consumer = source.consumer;
+  in.text("domain", source.domain, nats_name_rule);
+  in.text("consumer", consumer.name, nats_name_rule);
+  in.choice<bool>("consumer_mode", source.bind_only, {{"create", false}, {"bind", true}});
+  in.texts("subjects", consumer.subjects, pattern_rule, "is empty; name at least one, or leave the key out");
+  in.text("deliver_policy", consumer.deliver_policy, deliver_policy_rule);
+  in.count("start_sequence", consumer.start_sequence, 1, std::numeric_limits<std::int64_t>::max());
+  in.text("start_time", consumer.start_time, time_rule);
+  for (const auto& [key, policy] :
+       {std::pair{"start_sequence", "by_start_sequence"}, {"start_time", "by_start_time"}}) {
+    const bool given = in.has(key), wanted = consumer.deliver_policy == policy;
+    if (given && !wanted)
+      in.complain(key, std::string("belongs to deliver_policy = \"") + policy + '"', "deliver_policy");
+    if (wanted && !given)
+      in.complain(key, std::string("is missing; deliver_policy \"") + policy + "\" needs it", "deliver_policy");
+  }
+  in.flag("headers_only", consumer.headers_only);
+  in.duration("ack_wait", consumer.ack_wait, 1s, 1h);
+  in.count("max_ack_pending", consumer.max_ack_pending, 1, 1'000'000);
+  in.count("max_deliver", consumer.max_deliver, 1, 1'000'000);
+  std::vector<std::string> waits;
+  in.texts("backoff", waits, duration_rule, "is empty; leave the key out for none");
+  for (const std::string& wait : waits) consumer.backoff.push_back(parse_duration(wait).value_or(Nanoseconds(0)));
+  in.choice<bool>("ack", source.confirmed, {{"sent", false}, {"confirmed", true}});
+}
+
+// One name at one site is one stream, in every key.
+void check_streams(const NatsSourceOptions& source, const KeyLines& lines, const SourceConfig& earlier,
+                   Findings& findings) {
+  const auto* factory = dynamic_cast<const NatsSourceFactory*>(earlier.factory.get());
+  if (factory == nullptr || source.stream.empty() || source.stream != earlier.stream) return;
+  const NatsSourceOptions& other = factory->options();
+  if (source.nats.url != other.nats.url || source.domain != other.domain) {
+    findings.error(lines, "stream",
+                   '"' + source.stream + "\" is the stream of source \"" + earlier.name +
+                       "\", too, on another server or in another domain: the two would be one in every key" +
+                       earlier.lines.elsewhere("stream"));
+  } else if (source.consumer.name == other.consumer.name) {
+    findings.error(lines, "consumer",
+                   '"' + source.consumer.name + "\" is the consumer of source \"" + earlier.name +
+                       "\", too; give each a consumer of its own, or its messages go now to one, now to the other" +
+                       earlier.lines.elsewhere("consumer"));
+  }
+}
+
+// `msg:{id}:conflict:{hex}`, which a conflict has, reads as a key of such a stream (spool/IDENTITY.md).
+void check_scopes(const SourceConfig& source, std::span<const AppliedIdentity> identities, Findings& findings) {
+  if (source.stream != "conflict") return;
+  for (const auto& [rule, lines] : identities) {
+    if (rule.strategy != Strategy::message_id || rule.scope != MessageIdScope::stream) continue;
+    findings.error(lines, "message_id_scope",
+                   "cannot be \"stream\" for a stream called \"conflict\": its keys would read as those of conflicts; "
+                   "take \"site\"" +
+                       source.lines.elsewhere("stream"));
+  }
+}
+
+// Where a consumer began is kept as a place in a stream of its own name (none of NATS has a space), whose time is that
+// at which the stream was made.
+std::string beginnings_of(const NatsSourceOptions& options) {
+  return options.stream + ' ' + options.consumer.name;
+}
+
+Result<std::vector<Beginning>> beginnings(Spool& spool, const std::string& kept_as) {
+  std::vector<Beginning> found;
+  for (std::uint64_t below = std::numeric_limits<std::int64_t>::max();;) {
+    const auto places = spool.last_committed(kept_as, below);
+    if (!places) return places.error();
+    for (const StreamPosition& place : *places) found.push_back({place.sequence, place.timestamp_ns});
+    if (places->empty() || places->front().sequence == 0) return found;
+    below = places->front().sequence - 1;
+  }
+}
+
+void note_beginning(Spool& spool, const std::string& kept_as, const Beginning& beginning) {
+  Arrival place;
+  place.envelope.origin = {kept_as, beginning.sequence, beginning.stream_created_ns};
+  (void)spool.remember_places(std::vector<const Arrival*>{&place});
+}
+
+std::unique_ptr<OwnOutput> make_own_output(const std::string& site, std::span<const TargetConfig> targets) {
+  std::vector<NatsDestination> destinations;
+  for (const TargetConfig& target : targets) {
+    if (const auto* nats = dynamic_cast<const NatsTargetFactory*>(target.factory.get()))
+      destinations.push_back(nats->options().to);
+  }
+  return destinations.empty() ? nullptr : std::make_unique<OwnOutput>(site, std::move(destinations));
+}
+
+std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceTraits& traits) {
+  return std::make_unique<NatsSourceFactory>(in, traits);
+}
+
+}  // namespace
+
+NatsSourceFactory::NatsSourceFactory(ConfigTable& in, SourceTraits& traits) : consumer_named_(in.has("consumer")) {
+  options_.name = traits.name;
+  options_.nats = read_address(in, traits.name);
+  in.required_text("stream", options_.stream, nats_name_rule);
+  read_consumer(in, options_);
+  in.text("dead_letter", dead_letter_, subject_rule);
+
+  traits.subjects = options_.consumer.subjects;
+  traits.stream = options_.stream;
+  if (options_.consumer.headers_only) traits.payload_omitted_by = "headers_only";
+  traits.origin = SourceStream{options_.nats, {options_.stream, options_.domain}};
+}
+
+void NatsSourceFactory::validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                                 std::span<const SourceConfig> earlier, Findings& findings) const {
+  check_address(options_.nats, source.lines, findings);
+  const ConsumerWish& consumer = options_.consumer;
+  if (consumer.max_deliver > 0)
+    findings.warning(source.lines, "max_deliver",
+                     "limits how often a message is tried: it can be lost while the spool is full");
+  if (consumer.max_deliver > 0 && static_cast<std::size_t>(consumer.max_deliver) <= consumer.backoff.size())
+    findings.error(source.lines, "backoff", "must be shorter than max_deliver, or a server refuses it", "max_deliver");
+  if (consumer.max_deliver <= 0 && !consumer.backoff.empty())
+    findings.warning(source.lines, "backoff",
+                     "is refused without a max_deliver above its length by older servers (nats-server 2.9 is one)");
+  const bool own = std::any_of(consumer.subjects.begin(), consumer.subjects.end(),
+                               [&](const std::string& pattern) { return subject_matches(pattern, dead_letter_); });
+  if (!dead_letter_.empty() && own)
+    findings.error(source.lines, "dead_letter", "is one of the source's own subjects: dead letters would come round",
+                   "subjects");
+  if (!dead_letter_.empty() && consumer.subjects.empty())
+    findings.warning(source.lines, "dead_letter",
+                     "comes round if the stream takes it, too; name the source's subjects to be sure that it does not");
+  for (const SourceConfig& other : earlier) check_streams(options_, source.lines, other, findings);
+  check_scopes(source, identities, findings);
+}
+
+void NatsSourceFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_address_files(options_.nats, lines, findings);
+}
+
+std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, Spool& spool) const {
+  NatsSourceOptions options = options_;
+  if (!consumer_named_ && !options.bind_only) options.site = spool.site();
+  options.batch = source.batch;
+  StreamMemory memory;
+  memory.last_committed = [&spool, stream = options.stream](std::uint64_t at_or_below) {
+    return spool.last_committed(stream, at_or_below);
+  };
+  memory.first_committed = [&spool, stream = options.stream] { return spool.first_committed(stream); };
+  memory.note = [&spool, name = options.name](const StreamFloor& floor) { spool.note_stream(name, floor); };
+  memory.beginnings = [&spool, kept_as = beginnings_of(options)] { return beginnings(spool, kept_as); };
+  memory.note_beginning = [&spool, kept_as = beginnings_of(options)](const Beginning& beginning) {
+    note_beginning(spool, kept_as, beginning);
+  };
+  return std::make_unique<NatsSource>(std::move(options), std::move(memory));
+}
+
+std::unique_ptr<DeadLetters> NatsSourceFactory::create_dead_letters(const std::string& site) const {
+  if (dead_letter_.empty()) return SourceFactory::create_dead_letters(site);
+  NatsTargetOptions options;
+  options.site = site;
+  options.nats = options_.nats;
+  options.nats.client_name += "-dead-letters";
+  options.via_edge = true;
+  return std::make_unique<DeadLetters>(std::make_unique<NatsTarget>(std::move(options)), dead_letter_);
+}
+
+Result<std::string> NatsSourceFactory::discover_subject() const {
+  const auto connection = NatsConnection::connect(options_.nats);
+  if (!connection.ok()) return connection.error();
+  const auto reply =
+      (*connection)
+          ->request(in_domain(stream_info_subject(options_.stream), options_.domain), "", options_.nats.connect_limit);
+  if (!reply.ok()) return reply.error();
+  const auto parsed = parse_stream_info(reply->payload);
+  const auto* info = std::get_if<StreamInfo>(&parsed);
+  if (info == nullptr || info->subjects.empty())
+    return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
+  return info->subjects.front();
+}
+
+SourceType nats_source_type() {
+  return {"nats", parse_nats_source, IdentityRule{Strategy::stream_sequence}, make_own_output};
+}
+
+}  // namespace holdfast

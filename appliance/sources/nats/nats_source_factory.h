@@ -1,0 +1,29 @@
+// [[source]] of type "nats" (docs/sources/nats.md).
+#pragma once
+
+#include "appliance/intake/source_type.h"
+#include "appliance/sources/nats/nats_source.h"
+
+namespace holdfast {
+
+class NatsSourceFactory final : public SourceFactory {
+ public:
+  NatsSourceFactory(ConfigTable& in, SourceTraits& traits);
+
+  void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
+                std::span<const SourceConfig> earlier, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Source> create(const SourceConfig& source, Spool& spool) const override;
+  std::unique_ptr<DeadLetters> create_dead_letters(const std::string& site) const override;
+  Result<std::string> discover_subject() const override;
+
+  const NatsSourceOptions& options() const { return options_; }
+  const std::string& dead_letter() const { return dead_letter_; }
+
+ private:
+  NatsSourceOptions options_;    // create() adds `site` and `batch`
+  bool consumer_named_ = false;  // the configuration sets `consumer`
+  std::string dead_letter_;      // a subject; empty: what is refused goes to quarantine
+};
+
+}  // namespace holdfast

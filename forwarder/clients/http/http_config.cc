@@ -1,0 +1,58 @@
+#include "forwarder/clients/http/http_config.h"
+
+#include <fmt/format.h>
+
+#include "forwarder/settings/file_keys.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint64_t kMostInFlight = 256;  // a connection each with HTTP/1.1
+
+const char* proxy_rule(std::string_view value) {
+  const auto url = parse_http_url(value);
+  const bool known = url && (url->scheme == "http" || url->scheme == "https" || url->scheme == "socks5h");
+  return known && (url->rest.empty() || url->rest == "/")
+             ? nullptr
+             : "must be like \"http://proxy:3128\", \"https://proxy:3128\" or \"socks5h://proxy:1080\", without a "
+               "login";
+}
+
+}  // namespace
+
+const char* http_url_rule(std::string_view value) {
+  const auto url = parse_http_url(value);
+  if (!url || (url->scheme != "http" && url->scheme != "https"))
+    return "must be like \"https://host/path\", without a login or a fragment";
+  if (url->scheme == "http" && !url->is_loopback()) return "must begin with https:// where it leaves this machine";
+  return nullptr;
+}
+
+void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {
+  in.count("in_flight", client.window, 1, kMostInFlight);
+  in.duration("timeout", client.deadline, 1s, 1h);
+  in.duration("connect_timeout", client.connect_limit, 100ms, 5min);
+  read_tls_files(in, client);
+  in.text("proxy", client.proxy, proxy_rule);
+  in.text("proxy_login_file", proxy_login_file, path_rule);
+}
+
+void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
+                       const std::string& url, const char* key, Findings& findings) {
+  check_tls_pair(lines, client.tls_cert, client.tls_key, findings);
+  if (!proxy_login_file.empty() && client.proxy.empty())
+    findings.error(lines, "proxy_login_file", "says nothing without proxy");
+  // What is in the clear because it stays here would leave.
+  if (!client.proxy.empty() && !is_on_this_machine(client.proxy) && is_on_this_machine(url))
+    findings.error(lines, "proxy", fmt::format("must be on this machine where {} is", key), key);
+}
+
+std::string address_of(const HttpUrl& url) {
+  const std::string host = url.host.find(':') == std::string::npos ? url.host : '[' + url.host + ']';
+  const std::string port = !url.port.empty() ? url.port : url.scheme == "https" ? "443" : "80";
+  return host + ':' + port;
+}
+
+}  // namespace holdfast

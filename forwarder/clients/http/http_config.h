@@ -1,0 +1,40 @@
+// The configuration keys of the HTTP client, and its part in certification, for every type that uses it.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "forwarder/clients/http/http_client.h"
+#include "forwarder/clients/http/http_url.h"
+#include "forwarder/target_type.h"
+
+namespace holdfast {
+
+// https to anywhere, http to this machine alone; no login, no fragment.
+const char* http_url_rule(std::string_view value);
+
+void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file);
+// The rules between the keys, where `url` is the value of `key`.
+void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
+                       const std::string& url, const char* key, Findings& findings);
+
+// host:port of a URL, its scheme's own port where it names none.
+std::string address_of(const HttpUrl& url);
+
+// Fills in `make`, `upstream_address` and `deadline` for a target that reaches `url` with `options.client`.
+template <typename ConcreteTarget, typename Options>
+CertifiedTarget certified_over_http(const Options& options, const std::optional<HttpUrl>& url) {
+  CertifiedTarget target;
+  // A proxy is what is connected to, and would be asked for the address of ours.
+  if (url && options.client.proxy.empty()) target.upstream_address = address_of(*url);
+  target.make = [options, address = target.upstream_address](const std::string& connect_to) {
+    Options led = options;
+    if (!connect_to.empty()) led.client.connect_to = {address + ':' + connect_to};
+    return std::make_unique<ConcreteTarget>(std::move(led));
+  };
+  target.deadline = options.client.connect_limit + options.client.deadline + kConnectSlack;
+  return target;
+}
+
+}  // namespace holdfast

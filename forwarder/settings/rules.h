@@ -1,0 +1,25 @@
+// Rules for configuration values that several kinds of table have. Pure.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "forwarder/settings/config_finding.h"
+
+namespace holdfast {
+
+inline constexpr std::size_t kMaxSubject = 1024;
+
+// Nothing when the value is right, otherwise what is right: "must be an absolute path".
+using TextRule = const char* (*)(std::string_view value);
+const char* path_rule(std::string_view value);
+const char* pattern_rule(std::string_view value);
+const char* subject_rule(std::string_view value);
+
+// Whether `value` has 1 to `max_size` printable ASCII characters, with no space and none of `forbidden`.
+bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden);
+
+void check_tls_pair(const KeyLines& lines, const std::string& cert, const std::string& key, Findings& findings);
+
+}  // namespace holdfast

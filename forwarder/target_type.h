@@ -1,0 +1,104 @@
+// What a target type provides: configuration, validation, construction, certification and status codes. Code outside
+// the type's folder uses only this interface. docs/extending.md shows how to add a type.
+#pragma once
+
+#include <any>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "forwarder/certified_target.h"
+#include "forwarder/code.h"
+#include "forwarder/settings/config_table.h"
+#include "forwarder/target.h"
+
+namespace holdfast {
+
+// For CertifiedTarget::deadline: how far a connect may overrun its limit.
+inline constexpr auto kConnectSlack = std::chrono::seconds(2);
+
+// What routes and targets know about a [[source]], whatever its type.
+struct SourceTraits {
+  std::string name;
+  KeyLines lines;
+  std::vector<std::string> subjects;  // patterns; empty: any subject
+  std::string stream;                 // empty: its messages have no stream position
+  std::string payload_omitted_by;     // the key that turns payloads off; empty: messages have their payload
+  std::any origin;  // where it reads from, so that a target of the same protocol can avoid delivering there
+
+  bool omits_payload() const { return !payload_omitted_by.empty(); }
+  // Whether one of its messages could match `pattern`.
+  bool may_produce(std::string_view pattern) const;
+};
+using SourceList = std::span<const SourceTraits* const>;
+
+inline bool is_of_payload(const IdentityRule& identity) {
+  return identity.strategy == Strategy::payload_field || identity.strategy == Strategy::payload_hash;
+}
+
+class TargetFactory;
+
+// One [[target]]: the keys that every type has, and a factory that holds the rest.
+struct TargetConfig {
+  std::string name;
+  bool required = true;
+  bool allow_discard = false;  // deliver even to an upstream that would not keep the record
+  Drain order = Drain::fifo;
+  std::size_t window = 1024;
+  std::size_t window_bytes = 16u << 20;
+  LagLimit backlog{8192, 64u << 20};  // of an optional one
+  std::shared_ptr<const TargetFactory> factory;
+  KeyLines lines;
+};
+
+// The type-specific keys of one [[target]]. Immutable. If the configuration has errors, only validate() is called.
+class TargetFactory {
+ public:
+  virtual ~TargetFactory() = default;
+  // Checks the keys against each other and against `inputs`, the sources whose messages can reach the target. No I/O.
+  virtual void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const = 0;
+  // Checks the local files that the keys name. Changes nothing and does not connect.
+  virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
+  // Does not connect.
+  virtual std::unique_ptr<Target> create() const = 0;
+  // `subject` is that of the test records.
+  virtual CertifiedTarget for_certification(const std::string& subject) const = 0;
+  // The subject patterns that the target can store; at least one.
+  virtual std::vector<std::string> subjects() const { return {">"}; }
+  // The output of `holdfast target schema`.
+  virtual std::optional<std::string> schema() const { return std::nullopt; }
+  // Whether a delivered record can come back through one of this appliance's sources.
+  virtual bool may_loop_back() const { return false; }
+};
+
+// Valid only during TargetType::parse.
+struct TargetContext {
+  std::string site;    // as configured, which may differ from the site in keys
+  std::string name;    // of the target
+  SourceList sources;  // all of them
+};
+
+struct TargetType {
+  std::string_view name;  // the value of `type`
+  // Reads the type's own keys. Reports errors through `in`, and returns a factory even then.
+  std::unique_ptr<TargetFactory> (*parse)(ConfigTable& in, const TargetContext& context);
+  std::span<const Code> codes;
+};
+
+// TargetType::parse for a factory whose constructor reads the keys.
+template <typename Factory>
+std::unique_ptr<TargetFactory> parse_target(ConfigTable& in, const TargetContext& context) {
+  return std::make_unique<Factory>(in, context);
+}
+
+// These call the factory and apply the keys that every type has.
+std::unique_ptr<Target> make_target(const TargetConfig& config);
+CertifiedTarget make_certified_target(const TargetConfig& config, const std::string& subject);
+
+// For validate(), when `key` makes the target store only the payload: warns about each input that omits it.
+void warn_of_empty_payloads(const TargetConfig& target, std::string_view key, SourceList inputs, Findings& findings);
+
+}  // namespace holdfast

@@ -1,0 +1,73 @@
+#include "forwarder/targets/file/file_factory.h"
+
+#include <utility>
+
+#include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/quantity.h"
+#include "forwarder/targets/file/file_readback.h"
+
+namespace holdfast {
+
+FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& context) {
+  options_.writer = context.site + '-' + context.name;
+  in.required_text("directory", directory_, path_rule);
+  std::optional<FileFormat> format = FileFormat::json;  // none: an archive
+  in.choice<std::optional<FileFormat>>(
+      "format", format, {{"json", FileFormat::json}, {"raw", FileFormat::raw}, {"ndjson", std::nullopt}});
+  options_.format = format.value_or(FileFormat::json);
+  in.choice<FileLayout>("layout", options_.layout,
+                        {{"flat", FileLayout::flat}, {"date", FileLayout::date}, {"subject", FileLayout::subject}});
+  in.choice<Compression>("compression", options_.compression,
+                         {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
+  ArchiveOptions archive{.writer = options_.writer};
+  in.bytes("rotate_bytes", archive.rotate_bytes, kMiB, 16 * kGiB);
+  in.duration("rotate_after", archive.rotate_after, std::chrono::seconds(1), std::chrono::hours(24 * 365));
+  if (!format) archive_ = std::move(archive);
+  for (const char* key : {"layout", "compression"}) {
+    if (archive_ && in.has(key)) in.complain(key, "is for one file a record, not for format = \"ndjson\"", "format");
+  }
+  for (const char* key : {"rotate_bytes", "rotate_after"}) {
+    if (!archive_ && in.has(key)) in.complain(key, "is for format = \"ndjson\" alone", "format");
+  }
+}
+
+void FileTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
+  if (options_.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
+}
+
+void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_file(directory_, "directory", lines, findings);
+}
+
+std::unique_ptr<Target> FileTargetFactory::create() const {
+  if (archive_) return std::make_unique<ArchiveTarget>(directory_at(directory_), *archive_);
+  return std::make_unique<FileTarget>(directory_at(directory_), options_);
+}
+
+CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subject*/) const {
+  const OpenDirectory open = directory_at(directory_);
+  CertifiedTarget target;
+  target.local = true;
+  if (archive_) {
+    // Of an archive each writer has files of its own: what another process makes of a repeat cannot be tried.
+    ArchiveOptions options = *archive_;
+    options.writer += "-certify";
+    target.make = [open, options](const std::string&) { return std::make_unique<ArchiveTarget>(open, options); };
+    target.readback = make_archive_readback(open, options);
+    return target;
+  }
+  // Two that write to one directory need two names.
+  target.make = [open, options = options_, writers = 0](const std::string&) mutable {
+    FileTargetOptions own = options;
+    own.writer += "-certify-" + std::to_string(++writers);
+    return std::make_unique<FileTarget>(open, std::move(own));
+  };
+  target.readback = make_file_readback(open, options_);
+  return target;
+}
+
+TargetType file_target_type() {
+  return {"file", parse_target<FileTargetFactory>, file_codes()};
+}
+
+}  // namespace holdfast

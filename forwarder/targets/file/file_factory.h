@@ -1,0 +1,31 @@
+// [[target]] of type "file" (docs/targets/file.md).
+#pragma once
+
+#include "forwarder/target_type.h"
+#include "forwarder/targets/file/archive_target.h"
+#include "forwarder/targets/file/file_target.h"
+
+namespace holdfast {
+
+std::span<const Code> file_codes();
+
+class FileTargetFactory final : public TargetFactory {
+ public:
+  FileTargetFactory(ConfigTable& in, const TargetContext& context);
+
+  void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Target> create() const override;
+  CertifiedTarget for_certification(const std::string& subject) const override;
+
+  const FileTargetOptions& options() const { return options_; }
+  const std::string& directory() const { return directory_; }
+  const std::optional<ArchiveOptions>& archive() const { return archive_; }
+
+ private:
+  FileTargetOptions options_;
+  std::string directory_;
+  std::optional<ArchiveOptions> archive_;  // with format = "ndjson", used instead of options_
+};
+
+}  // namespace holdfast

@@ -1,0 +1,134 @@
+#include "forwarder/targets/nats/nats_factory.h"
+
+#include <any>
+#include <utility>
+
+#include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/net/nats_url.h"
+#include "forwarder/targets/nats/nats_conditions.h"
+#include "forwarder/targets/nats/nats_readback.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+const char* subject_template_rule(std::string_view value) {
+  const auto parsed = SubjectTemplate::parse(value);
+  const bool right = parsed && value.size() <= kMaxSubject && valid_subject(parsed->shape());
+  return right ? nullptr
+               : "must be a subject with {subject}, {site}, {stream}, {key} or {1} to {99} in it, like "
+                 "\"site.{site}.{subject}\"";
+}
+
+const char* bucket_rule(std::string_view value) {
+  return valid_bucket_name(value) ? nullptr : "must be the name of a bucket: letters, digits, '-' and '_'";
+}
+
+const char* key_template_rule(std::string_view value) {
+  const bool right = value.size() <= kMaxSubject && valid_key_template(value);
+  return right ? nullptr
+               : "must be a key with {key}, {subject}, {site}, {stream} or {1} to {99} in it, like \"{site}/{2}\": "
+                 "letters, digits, '-', '_', '/' and single dots between them";
+}
+
+std::optional<NatsBucket> read_bucket(ConfigTable& in) {
+  NatsBucket bucket;
+  std::string key_template;
+  in.text("bucket", bucket.name, bucket_rule);
+  in.text("key", key_template, key_template_rule);
+  bucket.key = SubjectTemplate::parse(key_template);
+  in.choice<ExistingValue>(
+      "existing", bucket.existing,
+      {{"fail", ExistingValue::fail}, {"skip", ExistingValue::skip}, {"replace", ExistingValue::replace}});
+  for (const char* key : {"stream", "subject", "domain"}) {
+    if (in.has("bucket") && in.has(key))
+      in.complain(key, "cannot be used together with bucket, which has its own", "bucket");
+  }
+  for (const char* key : {"key", "existing"}) {
+    if (!in.has("bucket") && in.has(key)) in.complain(key, "is for a bucket; name one, or leave it out");
+  }
+  if (bucket.name.empty()) return std::nullopt;
+  return bucket;
+}
+
+// What a target delivers to the very place that its records come from comes in again, under another identity each time.
+void warn_of_circles(const NatsTargetOptions& target, const KeyLines& lines, SourceList inputs, Findings& findings) {
+  for (const SourceTraits* source : inputs) {
+    const auto* origin = std::any_cast<SourceStream>(&source->origin);
+    if (origin == nullptr) continue;
+    const NatsOptions &from = origin->nats, &to = target.nats;
+    const bool same_user = from.url == to.url && from.creds_file == to.creds_file && from.nkey_file == to.nkey_file;
+    const bool same_stream = target.to.stream.empty() || target.to.stream == source->stream;
+    if (!same_user || !same_stream) continue;
+    findings.warning(lines, "url",
+                     "is the server of source \"" + source->name +
+                         "\": its stream takes what is delivered there, and it comes in again, without end; give it "
+                         "another subject, like subject = \"out.{subject}\"" +
+                         source->lines.elsewhere("url"));
+  }
+}
+
+// A record that no server takes: it is refused here, and nothing is sent.
+void make_oversize(DueRecord& record) {
+  constexpr std::size_t kAboveAnyServer = (64u << 20) + 1;  // nats-server allows max_payload up to 64 MiB
+  record.envelope.payload.assign(kAboveAnyServer, '.');
+}
+
+// A header that would be two on the wire.
+void make_unencodable(DueRecord& record) {
+  record.envelope.headers.push_back({"Holdfast-Certification\r\nA", "line too many"});
+}
+
+}  // namespace
+
+NatsTargetFactory::NatsTargetFactory(ConfigTable& in, const TargetContext& context) {
+  options_.site = context.site;
+  options_.nats = read_address(in, context.name);
+  in.text("stream", options_.to.stream, nats_name_rule);
+  in.text("domain", options_.to.domain, nats_name_rule);
+  std::string subject;
+  in.text("subject", subject, subject_template_rule);
+  options_.to.subject = SubjectTemplate::parse(subject);  // nothing of an empty one
+  options_.to.bucket = read_bucket(in);
+  keeps_subjects_ = !options_.to.bucket && (subject.empty() || subject == "{subject}");
+  for (const SourceTraits* source : context.sources) {
+    if (const auto* origin = std::any_cast<SourceStream>(&source->origin))
+      options_.sources.emplace_back(*origin).nats.client_name = options_.nats.client_name;
+  }
+}
+
+void NatsTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
+  check_address(options_.nats, target.lines, findings);
+  if (options_.to.bucket) warn_of_empty_payloads(target, "bucket", inputs, findings);
+  if (keeps_subjects_) warn_of_circles(options_, target.lines, inputs, findings);
+}
+
+void NatsTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  check_address_files(options_.nats, lines, findings);
+}
+
+CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject) const {
+  CertifiedTarget target;
+  target.make = [options = options_](const std::string& connect_to) {
+    NatsTargetOptions led = options;
+    led.nats.connect_to = connect_to;
+    return std::make_unique<NatsTarget>(std::move(led));
+  };
+  const auto endpoints = parse_nats_url(options_.nats.url);
+  if (endpoints) target.upstream_address = host_and_port(endpoints->front());
+  target.readback = make_nats_readback(options_);
+  target.keeps_order = true;
+  target.deadline = options_.nats.connect_limit + options_.progress_limit + kConnectSlack;
+  target.conditions = [options = options_, subject](const DueRecord&) { return ask_nats_conditions(options, subject); };
+  target.provocations.push_back(
+      {"oversize", make_oversize, OutcomeKind::rejected, "a record that no server takes is refused before it is sent"});
+  target.provocations.push_back({"unencodable", make_unencodable, OutcomeKind::rejected,
+                                 "a record that the protocol cannot carry is refused before it is sent"});
+  return target;
+}
+
+TargetType nats_target_type() {
+  return {"nats", parse_target<NatsTargetFactory>, nats_codes()};
+}
+
+}  // namespace holdfast

@@ -1,0 +1,28 @@
+// [[target]] of type "nats" (docs/targets/nats.md).
+#pragma once
+
+#include "forwarder/target_type.h"
+#include "forwarder/targets/nats/nats_target.h"
+
+namespace holdfast {
+
+std::span<const Code> nats_codes();
+
+class NatsTargetFactory final : public TargetFactory {
+ public:
+  NatsTargetFactory(ConfigTable& in, const TargetContext& context);
+
+  void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
+  void check_environment(const KeyLines& lines, Findings& findings) const override;
+  std::unique_ptr<Target> create() const override { return std::make_unique<NatsTarget>(options_); }
+  CertifiedTarget for_certification(const std::string& subject) const override;
+  bool may_loop_back() const override { return true; }
+
+  const NatsTargetOptions& options() const { return options_; }
+
+ private:
+  NatsTargetOptions options_;
+  bool keeps_subjects_ = false;  // each record is published on its original subject
+};
+
+}  // namespace holdfast
