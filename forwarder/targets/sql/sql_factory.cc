@@ -7,6 +7,7 @@
 #include "crypto/text.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
@@ -255,19 +256,19 @@ bool hides_its_copies(const SqlTable& table) {
   return table.mode == SqlMode::append && !has(table, ColumnSource::key);
 }
 
-template <auto dialect>
+template <const SqlDialect& (*dialect)()>
 std::unique_ptr<TargetFactory> parse_sql_target(ConfigTable& in, const TargetContext& context) {
-  return std::make_unique<SqlTargetFactory>(in, context, dialect);
+  return std::make_unique<SqlTargetFactory>(in, context, dialect());
 }
 
 }  // namespace
 
-SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, SqlDialect dialect)
+SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect)
     : dialect_(dialect) {
   options_.site = context.site;
   SqlServer& server = options_.server;
   server.client_name = "holdfast-" + context.name;
-  server.port = dialect == SqlDialect::postgres ? 5432 : 3306;
+  server.port = dialect.traits().default_port;
   in.required_text("host", server.host, host_rule);
   in.count("port", server.port, 1, 65535);
   in.required_text("database", server.database, word_rule);
@@ -317,17 +318,17 @@ CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) 
   const SqlServer& server = options_.server;
   const bool is_socket = server.host.starts_with('/');
   // A certificate that MariaDB's library compares with the name of the proxy says nothing of the server.
-  const bool name_is_lost = dialect_ == SqlDialect::mysql && server.tls != SqlTls::off;
+  const bool name_is_lost = !dialect_.traits().tls_through_proxy && server.tls != SqlTls::off;
   if (!is_socket && !name_is_lost) {
     const std::string host = server.host.find(':') == std::string::npos ? server.host : '[' + server.host + ']';
     target.upstream_address = server.connect_to.empty() ? host + ':' + std::to_string(server.port) : server.connect_to;
   }
-  target.make = [options = options_, dialect = dialect_](const std::string& connect_to) {
+  target.make = [options = options_, &dialect = dialect_](const std::string& connect_to) {
     SqlTargetOptions led = options;
     if (!connect_to.empty()) led.server.connect_to = connect_to;
     return std::make_unique<SqlTarget>(dialect, std::move(led));
   };
-  target.readback = dialect_ == SqlDialect::postgres ? make_postgres_readback(options_) : make_mysql_readback(options_);
+  target.readback = make_sql_readback(dialect_, options_);
   target.deadline = server.connect_limit + server.statement_limit + server.statement_limit / 2 + kConnectSlack;
   return target;
 }
@@ -343,11 +344,11 @@ std::optional<std::string> SqlTargetFactory::schema() const {
 }
 
 TargetType postgres_target_type() {
-  return {"postgres", parse_sql_target<SqlDialect::postgres>, sql_codes()};
+  return {"postgres", parse_sql_target<postgres_dialect>, sql_codes()};
 }
 
 TargetType mysql_target_type() {
-  return {"mysql", parse_sql_target<SqlDialect::mysql>, sql_codes()};
+  return {"mysql", parse_sql_target<mysql_dialect>, sql_codes()};
 }
 
 }  // namespace holdfast

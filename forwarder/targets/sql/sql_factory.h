@@ -11,7 +11,7 @@ std::span<const Code> sql_codes();
 
 class SqlTargetFactory final : public TargetFactory {
  public:
-  SqlTargetFactory(ConfigTable& in, const TargetContext& context, SqlDialect dialect);
+  SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect);
 
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
@@ -21,11 +21,11 @@ class SqlTargetFactory final : public TargetFactory {
   std::optional<std::string> schema() const override;
 
   const SqlTargetOptions& options() const { return options_; }
-  SqlDialect dialect() const { return dialect_; }
+  const SqlDialect& dialect() const { return dialect_; }
 
  private:
   SqlTargetOptions options_;
-  SqlDialect dialect_;
+  const SqlDialect& dialect_;
 };
 
 }  // namespace holdfast

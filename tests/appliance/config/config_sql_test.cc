@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include "appliance/config/config_file.h"
+#include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_factory.h"
 #include "tests/appliance/config/factory_of.h"
 
@@ -64,7 +65,7 @@ TEST(ConfigSql, TheGoodFile_IsReadWhole) {
   ASSERT_TRUE(loaded.ok()) << said(loaded.errors);
   EXPECT_EQ(said(loaded.warnings), "");
   const SqlTargetOptions sql = sql_of(loaded);
-  EXPECT_EQ(factory_of<SqlTargetFactory>(loaded.config.targets[0]).dialect(), SqlDialect::postgres);
+  EXPECT_EQ(&factory_of<SqlTargetFactory>(loaded.config.targets[0]).dialect(), &postgres_dialect());
   EXPECT_EQ(sql.server.host, "db.example");
   EXPECT_EQ(sql.server.port, 5432);
   EXPECT_EQ(sql.server.tls, SqlTls::verify_full);
