@@ -6,18 +6,18 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"unreachable", "no connection to it"},
-    {"credentials_refused", "it refuses the credentials", CodeKind::of_error},
-    {"file_unusable", "a file of credentials or TLS cannot be used", CodeKind::of_error},
-    {"unreported", "it said nothing of some records"},
-    {"refused", "it wants the record later"},
-    {"rejected_unproven", "it has accepted nothing else since"},
-    {"no_resources", "the server has no room", CodeKind::of_error},
-    {"in_progress", "the server is still storing it"},
-    {"unknown_error", "the server gave an error that is not known here"},
+    {"unreachable", "connection failed or lost"},
+    {"credentials_refused", "authentication failed; check the credentials", CodeKind::of_error},
+    {"file_unusable", "a credentials or TLS file is unreadable or invalid", CodeKind::of_error},
+    {"unreported", "no result was reported for some records"},
+    {"refused", "the target asked for a retry"},
+    {"rejected_unproven", "a record was rejected, and no other has been accepted since"},
+    {"no_resources", "the server is out of storage or other resources", CodeKind::of_error},
+    {"in_progress", "the server is still storing the record"},
+    {"unknown_error", "the server returned an unrecognised error"},
     {"disk_full", "the target's disk is full"},
-    {"certificate_refused", "its certificate is expired, of another name, or not trusted", CodeKind::of_error},
-    {"no_answer", "it took the request and gave no answer"},
+    {"certificate_refused", "the TLS certificate is expired, untrusted or for another host", CodeKind::of_error},
+    {"no_answer", "the request was sent but got no response"},
 };
 
 const Code* find_code(const CodeFilter& matches) {

@@ -31,9 +31,9 @@ CertifiedTarget make_certified_target(const TargetConfig& config, const std::str
 void warn_of_empty_payloads(const TargetConfig& target, std::string_view key, SourceList inputs, Findings& findings) {
   for (const SourceTraits* source : inputs) {
     if (!source->omits_payload()) continue;
-    findings.warning(source->lines, source->payload_omitted_by,
-                     "leaves out the payload, and target \"" + target.name +
-                         "\" writes nothing else: what it gets is empty" + target.lines.elsewhere(key));
+    findings.warning(
+        source->lines, source->payload_omitted_by,
+        "omits the payload, so target \"" + target.name + "\" will store empty content" + target.lines.elsewhere(key));
   }
 }
 

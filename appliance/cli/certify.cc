@@ -23,7 +23,7 @@ namespace {
 constexpr std::size_t kMostPayload = 1u << 20;  // a target is tried with small records
 constexpr Nanoseconds kShortest = std::chrono::seconds(1);
 constexpr Nanoseconds kLongest = std::chrono::hours(1);
-constexpr const char* kStopping = "holdfast: stopping; what was sent is removed (once more, and it is left there)";
+constexpr const char* kStopping = "holdfast: stopping and removing the test records; interrupt again to leave them";
 
 void say(const std::string& text) {
   fmt::print(stderr, "{}\n", text);
@@ -64,7 +64,7 @@ std::string without_wildcards(std::string_view pattern) {
 Result<std::string> choose_subject(const CertifyOptions& options, const Config& config) {
   if (!options.subject.empty()) return options.subject;
   if (auto subject = certification_subject(config, options.target)) return *std::move(subject);
-  std::string why = "no route or source names a subject that goes to the target";
+  std::string why = "no route or source lists a subject for this target";
   if (config.routes.empty()) {
     for (const SourceConfig& source : config.sources) {
       const auto subject = source.factory->discover_subject();
@@ -72,7 +72,7 @@ Result<std::string> choose_subject(const CertifyOptions& options, const Config& 
       why += fmt::format("; asking source {} failed ({})", source.name, subject.error().text);
     }
   }
-  return Error{ErrorKind::invalid, why + "; say one with --subject"};
+  return Error{ErrorKind::invalid, why + "; specify one with --subject"};
 }
 
 // Falls back to a subject of the target's own if it cannot store `subject`.
@@ -101,13 +101,13 @@ Result<CertificationOptions> read_options(const CertifyOptions& options, const C
   read.site = config.appliance.site;
   read.run = options.remove.empty() ? new_run() : options.remove;
   read.keep = options.keep;
-  if (!is_run(read.run)) return invalid("--remove takes the run as it was printed, like 0f1e2d3c-...");
+  if (!is_run(read.run)) return invalid("--remove must be the id of an earlier run, like 0f1e2d3c-...");
   const auto subject = choose_subject(options, config);
   if (!subject.ok()) return subject.error();
-  if (!valid_subject(*subject)) return invalid("--subject takes a subject without wildcards, like telemetry.certify");
+  if (!valid_subject(*subject)) return invalid("--subject must be a subject without wildcards, like telemetry.certify");
   read.subject = *subject;
   const auto limit = parse_duration(options.timeout);
-  if (!limit || *limit < kShortest || *limit > kLongest) return invalid("--timeout takes 1s to 1h");
+  if (!limit || *limit < kShortest || *limit > kLongest) return invalid("--timeout must be from 1s to 1h");
   read.limit = *limit;
   if (options.payload.empty()) return read;
   auto payload = read_payload(options.payload);
@@ -122,7 +122,7 @@ int remove_earlier(const CertifyOptions& options, const TargetConfig& target, co
     removed = remove_certification_records(make_certified_target(target, meant.subject), meant);
   });
   if (removed.ok()) {
-    say(removed->empty() ? fmt::format("holdfast: nothing of run {} is left at {}", meant.run, options.target)
+    say(removed->empty() ? fmt::format("holdfast: no records of run {} remain at {}", meant.run, options.target)
                          : fmt::format("holdfast: the records of run {} were deleted at {}, but {}", meant.run,
                                        options.target, *removed));
     return kExitGood;
@@ -185,8 +185,9 @@ int run_certify(const CertifyOptions& options) {
   if (!loaded.ok()) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, options.target);
   if (target == nullptr)
-    return refuse(fmt::format("no target is called {}; there are {}", options.target, names_of(loaded.config)));
-  if (!init_crypto()) return refuse("there is no source of random numbers");
+    return refuse(
+        fmt::format("target \"{}\" not found; configured targets: {}", options.target, names_of(loaded.config)));
+  if (!init_crypto()) return refuse("cannot initialize the random number generator");
   (void)std::signal(SIGPIPE, SIG_IGN);
   auto meant = read_options(options, loaded.config);
   if (!meant.ok()) return refuse(meant.error().text);
@@ -196,7 +197,7 @@ int run_certify(const CertifyOptions& options) {
   say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));
   std::stop_source stop;
   meant->stop = stop.get_token();
-  meant->on_begin = [](std::string_view property) { say(fmt::format("  trying: {}", property)); };
+  meant->on_begin = [](std::string_view property) { say(fmt::format("  checking: {}", property)); };
   CertificationReport report;
   run_interruptible(stop, kStopping, [&] { report = certify(make_certified_target(*target, meant->subject), *meant); });
   const Json answer = certification_answer(report, *meant, options.target);

@@ -59,7 +59,7 @@ bool guard_secrets() {
   const rlimit none{0, 0};
   (void)::setrlimit(RLIMIT_CORE, &none);
   if (init_crypto()) return true;
-  say("holdfast: there is no source of random numbers");
+  say("holdfast: cannot initialize the random number generator");
   return false;
 }
 
@@ -100,10 +100,10 @@ int print_answer(const CommonOptions& options, const std::string& command, const
 void note_offline(const std::string& command, const Json& arguments, const Json& answer) {
   if (right_of(command) != Right::change || answer["changed"].is_null()) return;
   const std::string what = about(arguments), why = arguments["reason"].text();
-  const std::string line = fmt::format(
-      "an operator's command while no appliance runs command=\"{}\"{} uid={} dry_run={} records={}{}", command,
-      what.empty() ? "" : " about=\"" + what + '"', ::getuid(), answer["dry_run"].flag() ? "yes" : "no",
-      answer["changed"].count(), why.empty() ? "" : " reason=\"" + why + '"');
+  const std::string line =
+      fmt::format("offline operator command command=\"{}\"{} uid={} dry_run={} records={}{}", command,
+                  what.empty() ? "" : " about=\"" + what + '"', ::getuid(), answer["dry_run"].flag() ? "yes" : "no",
+                  answer["changed"].count(), why.empty() ? "" : " reason=\"" + why + '"');
   if (!tell_journal(line)) say("holdfast: " + line);
 }
 
@@ -128,9 +128,9 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   result.set("bad_records", bad);
   result.set("bad", std::move(all));
   if (options.json) put(pretty_json_text(result) + '\n');
-  say(bad == 0   ? "every record can be opened"
-      : bad == 1 ? "1 record cannot be opened"
-                 : fmt::format("{} records cannot be opened", bad));
+  say(bad == 0   ? "all records are readable"
+      : bad == 1 ? "1 record is unreadable"
+                 : fmt::format("{} records are unreadable", bad));
   return bad == 0 ? kExitGood : kExitFailed;
 }
 
@@ -167,9 +167,9 @@ int keygen(const std::string& path, bool json) {
   answer.set("path", path);
   put(json ? pretty_json_text(answer) + '\n' : fmt::format("key id {}\n", *id));
   say(
-      fmt::format("Without {} nobody can read a spool sealed with it, and nobody can make it again.\n"
-                  "Keep a copy where neither the box nor its disk is, under the id above.\n"
-                  "Key and spool on one medium protect against nothing but disposal.",
+      fmt::format("The spool cannot be decrypted without {}, and a lost key cannot be recreated.\n"
+                  "Back it up off this device, labelled with its key id.\n"
+                  "If the key is on the same disk as the spool, anyone who steals the disk can read the data.",
                   path));
   return kExitGood;
 }
@@ -194,7 +194,7 @@ int check(const CommonOptions& options) {
   tell_errors(options.config, loaded);
   for (const Finding& finding : loaded.warnings) say(finding_text(options.config, finding) + " (warning)");
   if (!loaded.ok()) return kExitUsage;
-  put(fmt::format("{}: good; sources {}, targets {}, routes {}\n", options.config, loaded.config.sources.size(),
+  put(fmt::format("{}: valid; sources {}, targets {}, routes {}\n", options.config, loaded.config.sources.size(),
                   loaded.config.targets.size(), loaded.config.routes.size()));
   return kExitGood;
 }
@@ -258,7 +258,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
   if (!respondent) return fail(respondent.error(), exit_code(respondent.error()));
   const bool running = (*respondent)->is_running();
   const bool orders = command.starts_with("target ");
-  if (!running && !orders) say("holdfast: no appliance runs; this is the spool itself");
+  if (!running && !orders) say("holdfast: the service is not running; using the spool on disk");
   if (command == "spool verify") return verify(**respondent, options);
   const auto answer = (*respondent)->ask(command, arguments);
   if (answer.ok() && !running) note_offline(command, arguments, *answer);

@@ -69,10 +69,9 @@ void read_spool(ConfigTable& in, Config& config) {
   in.text("key_file", config.key.file, path_rule);
   in.text("credential", config.key.credential, credential_rule);
   if (!in.has("key_file") && !in.has("credential"))
-    in.complain("key_file",
-                "is missing; name the file that `holdfast keygen` made, or a systemd credential with credential");
+    in.complain("key_file", "is missing; set it to a file from `holdfast keygen`, or set credential");
   if (in.has("key_file") && in.has("credential"))
-    in.complain("credential", "cannot be used together with key_file; keep one of them", "key_file");
+    in.complain("credential", "conflicts with key_file; keep one of them", "key_file");
 
   in.bytes("max_bytes", spool.limits.max_bytes, 32 * kMiB, 1024 * kTiB);
   in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
@@ -107,8 +106,7 @@ IdentityRule read_identity(ConfigTable& in, IdentityRule identity) {
       "message_id_scope", identity.scope,
       {{"global", MessageIdScope::global}, {"site", MessageIdScope::site}, {"stream", MessageIdScope::stream}});
   if (in.has("message_id_scope") && identity.strategy != Strategy::message_id)
-    in.complain("message_id_scope", "says nothing with this identity; it belongs to identity = \"message_id\"",
-                "identity");
+    in.complain("message_id_scope", "requires identity = \"message_id\"", "identity");
   return identity;
 }
 
@@ -149,8 +147,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   in.count("backlog_records", target.backlog.records, 0, 65536);
   in.bytes("backlog_bytes", target.backlog.bytes, 0, 16 * kGiB);
   for (const char* key : {"backlog_records", "backlog_bytes"}) {
-    if (target.required && in.has(key))
-      in.complain(key, "is for required = false; a record waits for this target anyway");
+    if (target.required && in.has(key)) in.complain(key, "applies only with required = false");
   }
   std::vector<const SourceTraits*> sources;
   for (const SourceConfig& source : config.sources) sources.push_back(&source);
@@ -161,10 +158,10 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
 RouteConfig read_route(ConfigTable& in) {
   RouteConfig route;
   route.lines = in.lines();
-  if (!in.has("subjects")) in.complain("subjects", "is missing; name what this route takes, \">\" for everything");
-  in.texts("subjects", route.subjects, pattern_rule, "is empty; name at least one");
-  if (!in.has("targets")) in.complain("targets", "is missing; name where this route leads");
-  in.texts("targets", route.targets, name_rule, "is empty; name at least one");
+  if (!in.has("subjects")) in.complain("subjects", "is missing; list the subjects to match, or \">\" for all");
+  in.texts("subjects", route.subjects, pattern_rule, "is empty; add an entry");
+  if (!in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
+  in.texts("targets", route.targets, name_rule, "is empty; add an entry");
   std::string word = "normal";
   in.text("priority", word, [](std::string_view value) -> const char* {
     if (priority_from_text(value)) return nullptr;
@@ -217,7 +214,7 @@ Result<std::string> read_text(const std::string& path) {
 }  // namespace
 
 LoadedConfig parse_config(std::string_view text) {
-  if (text.size() > kMaxConfigBytes) return failed(1, "is larger than 1 MiB; that is no configuration");
+  if (text.size() > kMaxConfigBytes) return failed(1, "exceeds the 1 MiB limit for a configuration file");
   LoadedConfig loaded;
   Findings findings;
   const auto fault = ConfigTable::parse(text, findings, [&](ConfigTable& top) { read_all(top, loaded.config); });

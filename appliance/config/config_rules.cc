@@ -24,7 +24,7 @@ void check_names(const std::vector<Named>& all, const char* what, Findings& find
   for (const Named& one : all) {
     if (one.name.empty() || seen.emplace(one.name, &one.lines).second) continue;
     findings.error(one.lines, "name",
-                   in_quotes(one.name) + " is used twice; give each " + what + " a name of its own" +
+                   in_quotes(one.name) + " is used twice; give each " + what + " a unique name" +
                        seen.find(one.name)->second->elsewhere("name"));
   }
 }
@@ -35,18 +35,16 @@ void check_route_targets(const Config& config, const RouteConfig& route, Finding
   bool known = true;
   for (const std::string& name : route.targets) {
     if (!seen.insert(name).second)
-      findings.error(route.lines, "targets", in_quotes(name) + " is named twice; name each target once");
+      findings.error(route.lines, "targets", in_quotes(name) + " is listed twice; remove one");
     if (find_target(config, name) == nullptr) {
       known = false;
-      findings.error(
-          route.lines, "targets",
-          in_quotes(name) + " is no target of this file; add a [[target]] of that name or correct the route");
+      findings.error(route.lines, "targets", in_quotes(name) + " not found; correct the name or add that [[target]]");
     }
     required = required || std::ranges::any_of(config.targets, [&](auto& t) { return t.name == name && t.required; });
   }
   if (!known || required) return;
   findings.error(route.lines, "targets",
-                 "has no required target, so its records could never leave; add one with required = true" +
+                 "must include a target with required = true" +
                      find_target(config, route.targets.front())->lines.elsewhere("required"));
 }
 
@@ -57,7 +55,7 @@ void warn_of_unreachable_routes(const Config& config, Findings& findings) {
     const bool hidden = !route.subjects.empty() && std::all_of(route.subjects.begin(), route.subjects.end(),
                                                                [&](const auto& s) { return take_all(earlier, s); });
     if (hidden)
-      findings.warning(route.lines, "subjects", "no message reaches this route: the ones before it take them all");
+      findings.warning(route.lines, "subjects", "route is unreachable: earlier routes match all its subjects");
     earlier.insert(earlier.end(), route.subjects.begin(), route.subjects.end());
   }
 }
@@ -71,7 +69,7 @@ void warn_of_idle_routes(const Config& config, Findings& findings) {
   for (const RouteConfig& route : config.routes) {
     for (const std::string& subject : route.subjects) {
       if (!incoming.empty() && !take_some(incoming, subject))
-        findings.warning(route.lines, "subjects", "no source brings " + in_quotes(subject));
+        findings.warning(route.lines, "subjects", "no source receives " + in_quotes(subject));
     }
   }
 }
@@ -84,13 +82,12 @@ void warn_of_unrouted_subjects(const Config& config, Findings& findings) {
   for (const SourceConfig& source : config.sources) {
     for (const std::string& subject : source.subjects) {
       if (!take_some(routed, subject)) {
+        findings.warning(source.lines, "subjects",
+                         "no route can match " + in_quotes(subject) + "; its messages will be quarantined as no_route");
+      } else if (!take_all(routed, subject)) {
         findings.warning(
             source.lines, "subjects",
-            "no route can match " + in_quotes(subject) + "; its messages will go to quarantine as no_route");
-      } else if (!take_all(routed, subject)) {
-        findings.warning(source.lines, "subjects",
-                         "the routes do not take all of " + in_quotes(subject) +
-                             "; what none takes will go to quarantine as no_route");
+            "routes match only part of " + in_quotes(subject) + "; the rest will be quarantined as no_route");
       }
     }
   }
@@ -108,14 +105,12 @@ void warn_of_idle_policies(const Config& config, Findings& findings) {
   for (const SourceConfig& source : config.sources) {
     if (source.on_duplicate != OnDuplicate::skip &&
         !has_strategy(config, source, {Strategy::message_id, Strategy::payload_field, Strategy::payload_hash}))
-      findings.warning(source.lines, "on_duplicate",
-                       "has no effect: by \"stream_sequence\" no two messages have one identity, and a redelivery is "
-                       "skipped in any case",
+      findings.warning(source.lines, "on_duplicate", "has no effect: \"stream_sequence\" identities are unique",
                        "identity");
     if (source.on_conflict != OnConflict::quarantine &&
         !has_strategy(config, source, {Strategy::message_id, Strategy::payload_field}))
       findings.warning(source.lines, "on_conflict",
-                       "has no effect: by \"stream_sequence\" and \"payload_hash\" other content is another identity",
+                       "has no effect: \"stream_sequence\" and \"payload_hash\" identities cannot conflict",
                        "identity");
   }
 }
@@ -123,13 +118,10 @@ void warn_of_idle_policies(const Config& config, Findings& findings) {
 // What can never be is an error; what leaves something out, or is so for some messages only, a warning.
 void check_omitted_payloads(const Config& config, const SourceConfig& source, Findings& findings) {
   if (is_of_payload(source.identity))
-    findings.error(source.lines, source.payload_omitted_by, "leaves out the payload, which the identity is made of",
-                   "identity");
+    findings.error(source.lines, source.payload_omitted_by, "omits the payload, which the identity needs", "identity");
   if (has_strategy(config, source, {Strategy::message_id}))
-    findings.warning(
-        source.lines, source.payload_omitted_by,
-        "leaves out the payload, so that other content under a known message id is noticed only by its size",
-        "identity");
+    findings.warning(source.lines, source.payload_omitted_by,
+                     "omits the payload, so message id conflicts are detected only by size", "identity");
 }
 
 void check_omitted_payloads(const Config& config, const RouteConfig& route, Findings& findings) {
@@ -144,11 +136,10 @@ void check_omitted_payloads(const Config& config, const RouteConfig& route, Find
     const std::string where = source->lines.elsewhere(source->payload_omitted_by);
     if (some_give_it) {
       findings.warning(route.lines, "identity",
-                       "is made of the payload, which source \"" + source->name +
-                           "\" leaves out: what it brings here goes to quarantine as payload_omitted" + where);
+                       "needs the payload, which source \"" + source->name +
+                           "\" omits; its messages on this route will be quarantined as payload_omitted" + where);
     } else {
-      findings.error(route.lines, "identity",
-                     "is made of the payload, which source \"" + source->name + "\" leaves out" + where);
+      findings.error(route.lines, "identity", "needs the payload, which source \"" + source->name + "\" omits" + where);
     }
   }
 }
@@ -157,7 +148,7 @@ void check_spool(const Config& config, Findings& findings) {
   const SpoolOptions& spool = config.spool;
   if (spool.limits.max_bytes < spool.journal_bytes + kRoomBesideJournal)
     findings.error(config.spool_lines, "max_bytes",
-                   "leaves no room for records beside the journal; must be at least " +
+                   "is too small for the journal plus records; must be at least " +
                        bytes_text(spool.journal_bytes + kRoomBesideJournal) + " with this journal_bytes",
                    "journal_bytes");
   if (spool.limits.quarantine_max_bytes > spool.limits.max_bytes)
@@ -177,9 +168,9 @@ void check_optional_backlogs(const Config& config, Findings& findings) {
     const bool many = sum.records > limits.max_records / 2;
     if (!many && sum.bytes <= room / 2) continue;
     findings.error(target.lines, many ? "backlog_records" : "backlog_bytes",
-                   std::string("those of all optional targets together must be at most half of ") +
-                       (many ? "spool.max_records" : "what spool.max_bytes leaves beside the journal") +
-                       ", or what waits for them alone could stop the intake");
+                   std::string("the total for optional targets must be at most half of ") +
+                       (many ? "spool.max_records" : "(spool.max_bytes - spool.journal_bytes)") +
+                       ", or their backlog could pause intake");
     return;
   }
 }
@@ -202,12 +193,11 @@ void check_rules(const Config& config, Findings& findings) {
   check_optional_backlogs(config, findings);
 
   if (config.targets.empty()) {
-    findings.error(0, "target", "there is none, so no record could ever leave; add a [[target]]");
+    findings.error(0, "target", "is missing; add a [[target]]");
   } else if (config.routes.empty() && std::ranges::none_of(config.targets, &TargetConfig::required)) {
-    findings.error(config.targets.front().lines, "required",
-                   "no target is required, so no record could ever leave; set required = true on one");
+    findings.error(config.targets.front().lines, "required", "must be true for at least one target");
   }
-  if (config.sources.empty()) findings.warning(0, "source", "there is none: nothing will be taken in");
+  if (config.sources.empty()) findings.warning(0, "source", "is missing, so nothing is received; add a [[source]]");
   warn_of_idle_policies(config, findings);
   warn_of_unreachable_routes(config, findings);
   warn_of_idle_routes(config, findings);

@@ -52,7 +52,7 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
   // The service manager lets the service in with an access list, which shows as a group permission.
   if (kept == Kept::as_credential) return std::nullopt;
   if ((facts.st_mode & 077) != 0)
-    return "can be read or written by others; chmod 0600 it, and think about who may have copied it";
+    return "can be read or written by others; run chmod 0600 on it, and check who could have copied it";
   if (facts.st_uid != 0 && facts.st_uid != ::geteuid() && facts.st_uid != also_owner)
     return "belongs to user id " + std::to_string(facts.st_uid) + "; it must belong to root or to the service's user";
   return std::nullopt;
@@ -60,10 +60,10 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
 
 Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_owner) {
   const OpenFile file(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (file.fd() < 0 && errno == ELOOP) return refuse(path, "is a symbolic link; name the file itself");
+  if (file.fd() < 0 && errno == ELOOP) return refuse(path, "is a symbolic link; use the real path");
   if (file.fd() < 0) return system_error("open", path);
   struct stat facts {};
-  if (::fstat(file.fd(), &facts) != 0) return system_error("look at", path);
+  if (::fstat(file.fd(), &facts) != 0) return system_error("stat", path);
   if (const auto why = objection(facts, kept, also_owner)) return refuse(path, *why);
 
   std::array<std::uint8_t, kMaxKeyFile> text{};
@@ -74,9 +74,11 @@ Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_own
   if (got < 0) return system_error("read", path);
   if (!key && kept == Kept::as_credential)
     return refuse(path,
-                  "does not hold a key: the file that the unit loads it from (`systemctl cat holdfast`) is not there, "
-                  "or was not made by `holdfast keygen`");
-  if (!key) return refuse(path, "does not hold a key; `holdfast keygen` makes one");
+                  "is invalid: the file that the unit loads (see `systemctl cat holdfast`) is missing or not a key; "
+                  "restore it from backup, or run `holdfast keygen` if there is no spool yet");
+  if (!key)
+    return refuse(
+        path, "is invalid; restore it from backup (a new key from `holdfast keygen` cannot open an existing spool)");
   return std::move(*key);
 }
 
@@ -104,15 +106,15 @@ Result<SecretKey> read_key(const KeyPlace& place, uid_t also_owner) {
   const char* directory = std::getenv("CREDENTIALS_DIRECTORY");
   if (directory == nullptr || *directory != '/')
     return Error{ErrorKind::not_found, "the key is the systemd credential " + place.credential +
-                                           ", which only the service is given; use --key-file to name a copy of it"};
+                                           ", which only the service can read; pass a copy with --key-file"};
   return read_key_at(std::string(directory) + '/' + place.credential, Kept::as_credential, also_owner);
 }
 
 Result<std::string> make_key_file(const std::string& path) {
   const OpenFile file(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0600);
   if (file.fd() < 0 && errno == EEXIST)
-    return Error{ErrorKind::exists, path + " is there already and will not be overwritten: a spool may need it"};
-  if (file.fd() < 0) return system_error("make", path);
+    return Error{ErrorKind::exists, path + " already exists and will not be overwritten: a spool may need it"};
+  if (file.fd() < 0) return system_error("create", path);
   const SecretKey key = SecretKey::random();
   Bytes text;
   render_key_file(key, text);

@@ -45,17 +45,16 @@ void check_room(const Config& config, Findings& findings) {
   const KeyLines& lines = config.spool_lines;
   if (!space->safe && !config.spool.allow_unsafe_fs)
     findings.warning(config.appliance.lines, "state_dir",
-                     "is on " + space->type +
-                         ", whose syncs cannot be believed; `run` will refuse it without allow_unsafe_fs = true" +
+                     "is on " + space->type + ", which can lose synced data; move it, or set allow_unsafe_fs = true" +
                          lines.beside("allow_unsafe_fs"));
   if (limits.max_bytes + limits.min_free_bytes > space->total_bytes)
     findings.warning(lines, "max_bytes",
-                     "with min_free_bytes is more than the file system has, " + bytes_text(space->total_bytes) +
+                     "plus min_free_bytes exceeds the file system's size, " + bytes_text(space->total_bytes) +
                          "; the disk will be full first");
   if (space->total_inodes != 0 && limits.max_records > space->total_inodes)
-    findings.warning(lines, "max_records",
-                     "is more than the file system has inodes, " + count_text(space->total_inodes) +
-                         "; each waiting record takes one");
+    findings.warning(
+        lines, "max_records",
+        "exceeds the file system's inode count, " + count_text(space->total_inodes) + "; each queued record needs one");
 }
 
 }  // namespace

@@ -30,7 +30,7 @@ class NewDirectories {
 Result<void> NewDirectories::make(const std::string& path) {
   if (::mkdir(path.c_str(), 0700) != 0) {
     if (errno == EEXIST) return {};
-    return Error{ErrorKind::invalid, "cannot make " + path + ": " + std::strerror(errno)};
+    return Error{ErrorKind::invalid, "cannot create " + path + ": " + std::strerror(errno)};
   }
   made_.push_back(path);
   const std::string parent = parent_path(path).empty() ? "/" : parent_path(path);

@@ -123,7 +123,7 @@ class Service {
 // Without it the appliance does its work, so it is no reason not to start.
 void Service::open_control() {
   const auto listening = listen_at(config_.control.socket);
-  if (!listening) return log_.error("there will be no control socket", {{"error", listening.error()}});
+  if (!listening) return log_.error("cannot open the control socket", {{"error", listening.error()}});
   control_ = std::make_unique<ControlServer>(
       loop_, *listening, [this](const CommandCall& call, const Peer& peer) { return answer(call, peer); });
 }
@@ -181,23 +181,23 @@ void Service::start_watching() {
 }
 
 void Service::heard(int signal) {
-  if (signal == SIGHUP) return log_.info("the configuration is read at the start only; restart to apply a change");
-  log_.info("told to stop", {{"signal", signal}});
+  if (signal == SIGHUP) return log_.info("SIGHUP ignored; restart to apply configuration changes");
+  log_.info("shutting down", {{"signal", signal}});
   loop_.stop();
 }
 
 Fixed hang_text(LoopKind kind) {
   switch (kind) {
     case LoopKind::upkeep:
-      return "the spool's upkeep hangs";
+      return "spool maintenance is hung";
     case LoopKind::watch:
-      return "the watch over the status hangs";
+      return "the status monitor is hung";
     case LoopKind::source:
-      return "a source hangs";
+      return "a source is hung";
     case LoopKind::target:
-      return "a target hangs, and nothing is coming in";
+      return "a target is hung and intake is idle";
   }
-  return "a loop hangs";
+  return "a worker is hung";
 }
 
 // Leaves for a loop that hangs, if it is one to leave for (watchdog.h). For this very one the service manager does.
@@ -235,14 +235,14 @@ void Service::watch() {
   for (const Attention& one : changes.began)
     log_.warning("needs attention", {{"code", OwnWords{one.code}}, {"what", OwnWords{one.text}}});
   for (const Attention& one : changes.ended)
-    log_.info("is well again", {{"code", OwnWords{one.code}}, {"about", ConfigName{one.about}}});
-  const std::string waiting = count_text(status.spool.in_custody) + " records in custody";
+    log_.info("resolved", {{"code", OwnWords{one.code}}, {"about", ConfigName{one.about}}});
+  const std::string waiting = count_text(status.spool.in_custody) + " records queued";
   notify_status(looks.empty() ? waiting : waiting + "; " + looks.front().text);
 }
 
 void Service::tell_notices(const SpoolStatus& spool) {
   for (; notices_told_ < spool.notices.size(); ++notices_told_)
-    log_.warning("the spool noticed", {{"what", OwnWords{spool.notices[notices_told_]}}});
+    log_.warning("spool warning", {{"what", OwnWords{spool.notices[notices_told_]}}});
 }
 
 void Service::tell_finds(const std::vector<SourceView>& sources) {
@@ -250,7 +250,7 @@ void Service::tell_finds(const std::vector<SourceView>& sources) {
   for (std::size_t place = 0; place < sources.size(); ++place) {
     const SourceStatus& source = sources[place].status;
     if (std::exchange(finds_told_[place], source.finds) < source.finds)
-      log_.warning("the stream is not as it was",
+      log_.warning("stream or consumer changed",
                    {{"source", ConfigName{source.name}}, {"found", OwnWords{source.last_find}}});
   }
 }
@@ -274,9 +274,10 @@ void Service::tell_verdicts(const std::vector<SourceView>& sources) {
                            {"last", OwnWords{id}},
                            {"reason", OwnWords{reason}}});
       };
-      tell("duplicates recognised", told.counts.duplicates(), now.counts.duplicates(), now.last_duplicate);
-      tell("conflicts kept", told.counts.conflicts, now.counts.conflicts, now.last_conflict);
-      tell("messages refused", told.counts.refused, now.counts.refused, now.last_refused, reason_text(now.last_reason));
+      tell("duplicates detected", told.counts.duplicates(), now.counts.duplicates(), now.last_duplicate);
+      tell("conflicting messages stored", told.counts.conflicts, now.counts.conflicts, now.last_conflict);
+      tell("messages rejected", told.counts.refused, now.counts.refused, now.last_refused,
+           reason_text(now.last_reason));
       told = now;
     }
   }
@@ -288,7 +289,7 @@ void Service::tell_dead_letters(const std::vector<SourceView>& sources) {
     const DeadLetterCounts& now = sources[place].dead_letters;
     const std::uint64_t told = std::exchange(failures_told_[place], now.failed);
     if (told == now.failed) continue;
-    log_.warning("dead letters were not stored; they go to quarantine",
+    log_.warning("dead letters were not stored; quarantined instead",
                  {{"source", ConfigName{sources[place].status.name}},
                   {"messages", now.failed - told},
                   {"reason", OwnWords{now.last_reason}}});
@@ -314,10 +315,10 @@ ApplianceStatus Service::view() const {
 
 CallAnswer Service::answer(const CommandCall& call, const Peer& peer) {
   const auto right = right_of(call.command);
-  if (!right) return {Error{ErrorKind::not_found, "there is no such command"}};
+  if (!right) return {Error{ErrorKind::not_found, "unknown command"}};
   if (!may(*right, peer.uid, ::geteuid())) {
-    log_.warning("refused a command", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
-    return {Error{ErrorKind::invalid, "only root and the service's own user may do that"}, 403};
+    log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
+    return {Error{ErrorKind::invalid, "permission denied; run as root or as the service's user"}, 403};
   }
   const Premises premises{spool_, router_, config_.sources, [this] { return view(); },
                           [this](const std::string& name, TargetOrder what) { return order(name, what); }};
@@ -329,13 +330,13 @@ CallAnswer Service::answer(const CommandCall& call, const Peer& peer) {
 
 void Service::note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result) {
   const std::uint64_t records = result.ok() ? (*result)["changed"].count() : 0;
-  log_.info("an operator's command", {{"command", OwnWords{call.command}},
-                                      {"about", OwnWords{result.ok() ? about(call.arguments) : ""}},
-                                      {"uid", peer.uid},
-                                      {"done", result.ok()},
-                                      {"dry_run", call.arguments["dry_run"].flag()},
-                                      {"records", records},
-                                      {"reason", OwnWords{call.arguments["reason"].text()}}});
+  log_.info("operator command", {{"command", OwnWords{call.command}},
+                                 {"about", OwnWords{result.ok() ? about(call.arguments) : ""}},
+                                 {"uid", peer.uid},
+                                 {"done", result.ok()},
+                                 {"dry_run", call.arguments["dry_run"].flag()},
+                                 {"records", records},
+                                 {"reason", OwnWords{call.arguments["reason"].text()}}});
 }
 
 Result<void> Service::order(const std::string& name, TargetOrder what) {
@@ -343,11 +344,11 @@ Result<void> Service::order(const std::string& name, TargetOrder what) {
     if (target->name() != name) continue;
     const bool held = target->view().status.state == ForwarderState::held_by_operator;
     if (what == TargetOrder::kick && held)
-      return Error{ErrorKind::unavailable, "target " + name + " is held by an operator; `target resume` lets it go on"};
+      return Error{ErrorKind::unavailable, "target " + name + " is held by an operator; run `target resume` first"};
     target->order(what);
     return {};
   }
-  return Error{ErrorKind::not_found, "no target of the configuration is called that"};
+  return Error{ErrorKind::not_found, "target not found in the running configuration"};
 }
 
 // Nothing that is in flight is cut short before its time, and nothing that hangs keeps the process.
@@ -374,7 +375,7 @@ int Service::stop() {
   if (quiet) {
     const Nanoseconds left = began + kEndFlush - Progress::now();
     const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
-    if (!closed) log_.error("the spool could not be closed", {{"error", closed.error()}});
+    if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});
     code = closed.ok() ? 0 : kExitTemporary;
   }
   log_.info("stopped", {{"took", Progress::now() - began}, {"everything_ended", ended && quiet}});
@@ -396,7 +397,7 @@ bool Service::end_loops(Nanoseconds began) {
 }
 
 void Service::end_of_life(const Error& error) {
-  if (!stopping_) leave("the spool's life is over", {{"error", error}});
+  if (!stopping_) leave("fatal spool error", {{"error", error}});
 }
 
 // From any thread, past everything that may hang: what was acknowledged is on the disk.
@@ -404,7 +405,7 @@ void Service::leave(Fixed why, LogFields fields) {
   static std::atomic<bool> left = false;
   if (!left.exchange(true)) {
     log_.error(why, fields);
-    notify_status(std::string("leaving: ") + why.text);
+    notify_status(std::string("exiting: ") + why.text);
     ::_exit(kExitTemporary);
   }
   for (;;) ::pause();

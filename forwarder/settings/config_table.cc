@@ -101,8 +101,8 @@ struct ConfigTable::Inside {
       if (known.contains(std::string(key.str()))) continue;
       std::string names;
       for (const std::string& one : known) names += (names.empty() ? "" : ", ") + one;
-      complain(key.str(), "is not a key of " + (lines.table.empty() ? "this file" : '[' + lines.table + ']') +
-                              "; known are " + names);
+      complain(key.str(), "unknown key in " + (lines.table.empty() ? "this file" : '[' + lines.table + ']') +
+                              "; valid keys: " + names);
     }
   }
 };
@@ -113,7 +113,7 @@ ConfigTable::~ConfigTable() = default;
 
 std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findings, const Read& read) {
   if (const auto line = line_beyond_ascii(text))
-    return Finding{*line, "", "has a character beyond ASCII outside a string or comment of one line"};
+    return Finding{*line, "", "non-ASCII characters are allowed only in comments and single-line strings"};
   const toml::parse_result parsed = toml::parse(text);
   if (!parsed) return Finding{line_of(parsed.error().source()), "", std::string(parsed.error().description())};
   ConfigTable top(std::unique_ptr<Inside>(new Inside(parsed.table(), "", 1, findings)));
@@ -151,7 +151,7 @@ void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const 
   if (node == nullptr) return;
   const toml::array& array = *node->as_array();
   if (array.empty()) complain(key, empty);
-  if (array.size() > kMaxListed) return complain(key, "names more than 64");
+  if (array.size() > kMaxListed) return complain(key, "has more than 64 entries");
   for (const toml::node& entry : array) {
     if (!entry.is_string()) {
       complain(key, std::string("has ") + type_text(entry) + " in it; must be an array of strings");
@@ -166,8 +166,8 @@ void ConfigTable::counts(std::string_view key, std::vector<int>& into, int least
   const toml::node* node = inside_->find_typed<toml::array>(key, "an array of integers");
   if (node == nullptr) return;
   const toml::array& array = *node->as_array();
-  if (array.empty()) return complain(key, "is empty; name at least one, or leave the key out");
-  if (array.size() > kMaxListed) return complain(key, "names more than 64");
+  if (array.empty()) return complain(key, "is empty; add an entry or remove the key");
+  if (array.size() > kMaxListed) return complain(key, "has more than 64 entries");
   into.clear();
   for (const toml::node& entry : array) {
     const auto* number = entry.as_integer();
@@ -194,7 +194,7 @@ void ConfigTable::duration(std::string_view key, Nanoseconds& into, Nanoseconds 
 }
 
 void ConfigTable::percent(std::string_view key, double& into) {
-  const auto value = inside_->quantity(key, "a share like \"1%\"", parse_percent);
+  const auto value = inside_->quantity(key, "a percentage like \"1%\"", parse_percent);
   if (value) into = *value;
 }
 
@@ -245,7 +245,7 @@ void ConfigTable::pairs(std::string_view key, Pairs& into, TextRule name_rule, T
   const toml::node* node = inside_->find_typed<toml::table>(key, "a table of strings, { name = \"text\" }");
   if (node == nullptr) return;
   const toml::table& table = *node->as_table();
-  if (table.size() > kMaxListed) return complain(key, "names more than 64");
+  if (table.size() > kMaxListed) return complain(key, "has more than 64 entries");
   inside_->read(table, key, inside_->lines.of(key), [&](ConfigTable& in) {
     for (const auto& [name, value] : table) {
       const std::string word(name.str());
@@ -280,7 +280,7 @@ std::optional<std::ptrdiff_t> ConfigTable::one_of(std::string_view key, const st
   if (node == nullptr) return std::nullopt;
   const std::string& word = **node->as_string();
   if (const auto found = std::ranges::find(words, word); found != words.end()) return found - words.begin();
-  complain(key, '"' + word + "\" is not known; must be one of " + quoted_list(words));
+  complain(key, '"' + word + "\" is invalid; must be one of " + quoted_list(words));
   return std::nullopt;
 }
 

@@ -18,7 +18,7 @@ bool check_file(const std::string& path, const char* key, const KeyLines& lines,
 
 void check_secret(const std::string& path, const char* key, const KeyLines& lines, Findings& findings) {
   if (check_file(path, key, lines, findings) && !SecretFile(path).read().ok())
-    findings.error(lines, key, path + " holds no single line of printable characters");
+    findings.error(lines, key, path + " must contain one line of printable characters");
 }
 
 }  // namespace holdfast

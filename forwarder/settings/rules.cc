@@ -14,15 +14,13 @@ const char* path_rule(std::string_view value) {
 
 const char* pattern_rule(std::string_view value) {
   const bool right = value.size() <= kMaxSubject && valid_pattern(value);
-  return right ? nullptr
-               : "must be a subject, like \"telemetry.>\": tokens between dots, '*' for one token, a last '>' for all "
-                 "that follow";
+  return right ? nullptr : "must be a pattern like \"telemetry.>\" ('*': one token; a final '>': the rest)";
 }
 
 const char* subject_rule(std::string_view value) {
   const bool right = pattern_rule(value) == nullptr && value.find_first_of("*>") == std::string_view::npos &&
                      !value.starts_with('$');  // the server's own: a message there may be a command
-  return right ? nullptr : "must be a subject without wildcards or a '$' before it, like \"dead.telemetry\"";
+  return right ? nullptr : "must be a subject without wildcards or a leading '$', like \"dead.telemetry\"";
 }
 
 bool is_printable_word(std::string_view value, std::size_t max_size, std::string_view forbidden) {
@@ -32,7 +30,7 @@ bool is_printable_word(std::string_view value, std::size_t max_size, std::string
 
 void check_tls_pair(const KeyLines& lines, const std::string& cert, const std::string& key, Findings& findings) {
   if (cert.empty() == key.empty()) return;
-  findings.error(lines, key.empty() ? "tls_key" : "tls_cert", "is missing; tls_cert and tls_key go together",
+  findings.error(lines, key.empty() ? "tls_key" : "tls_cert", "is missing; set both tls_cert and tls_key",
                  key.empty() ? "tls_cert" : "tls_key");
 }
 

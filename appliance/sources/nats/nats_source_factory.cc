@@ -39,7 +39,7 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
   in.text("domain", source.domain, nats_name_rule);
   in.text("consumer", consumer.name, nats_name_rule);
   in.choice<bool>("consumer_mode", source.bind_only, {{"create", false}, {"bind", true}});
-  in.texts("subjects", consumer.subjects, pattern_rule, "is empty; name at least one, or leave the key out");
+  in.texts("subjects", consumer.subjects, pattern_rule, "is empty; add an entry or remove the key");
   in.text("deliver_policy", consumer.deliver_policy, deliver_policy_rule);
   in.count("start_sequence", consumer.start_sequence, 1, std::numeric_limits<std::int64_t>::max());
   in.text("start_time", consumer.start_time, time_rule);
@@ -47,7 +47,7 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
        {std::pair{"start_sequence", "by_start_sequence"}, {"start_time", "by_start_time"}}) {
     const bool given = in.has(key), wanted = consumer.deliver_policy == policy;
     if (given && !wanted)
-      in.complain(key, std::string("belongs to deliver_policy = \"") + policy + '"', "deliver_policy");
+      in.complain(key, std::string("requires deliver_policy = \"") + policy + '"', "deliver_policy");
     if (wanted && !given)
       in.complain(key, std::string("is missing; deliver_policy \"") + policy + "\" needs it", "deliver_policy");
   }
@@ -56,7 +56,7 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
   in.count("max_ack_pending", consumer.max_ack_pending, 1, 1'000'000);
   in.count("max_deliver", consumer.max_deliver, 1, 1'000'000);
   std::vector<std::string> waits;
-  in.texts("backoff", waits, duration_rule, "is empty; leave the key out for none");
+  in.texts("backoff", waits, duration_rule, "is empty; add an entry or remove the key");
   for (const std::string& wait : waits) consumer.backoff.push_back(parse_duration(wait).value_or(Nanoseconds(0)));
   in.choice<bool>("ack", source.confirmed, {{"sent", false}, {"confirmed", true}});
 }
@@ -69,13 +69,13 @@ void check_streams(const NatsSourceOptions& source, const KeyLines& lines, const
   const NatsSourceOptions& other = factory->options();
   if (source.nats.url != other.nats.url || source.domain != other.domain) {
     findings.error(lines, "stream",
-                   '"' + source.stream + "\" is the stream of source \"" + earlier.name +
-                       "\", too, on another server or in another domain: the two would be one in every key" +
+                   '"' + source.stream + "\" is also read by source \"" + earlier.name +
+                       "\" from another server or domain, so their keys could collide; use distinct stream names" +
                        earlier.lines.elsewhere("stream"));
   } else if (source.consumer.name == other.consumer.name) {
     findings.error(lines, "consumer",
-                   '"' + source.consumer.name + "\" is the consumer of source \"" + earlier.name +
-                       "\", too; give each a consumer of its own, or its messages go now to one, now to the other" +
+                   '"' + source.consumer.name + "\" is also used by source \"" + earlier.name +
+                       "\", so they would split its messages; give each its own consumer" +
                        earlier.lines.elsewhere("consumer"));
   }
 }
@@ -85,10 +85,10 @@ void check_scopes(const SourceConfig& source, std::span<const AppliedIdentity> i
   if (source.stream != "conflict") return;
   for (const auto& [rule, lines] : identities) {
     if (rule.strategy != Strategy::message_id || rule.scope != MessageIdScope::stream) continue;
-    findings.error(lines, "message_id_scope",
-                   "cannot be \"stream\" for a stream called \"conflict\": its keys would read as those of conflicts; "
-                   "take \"site\"" +
-                       source.lines.elsewhere("stream"));
+    findings.error(
+        lines, "message_id_scope",
+        "cannot be \"stream\" for a stream named \"conflict\": its keys would look like conflict keys; use \"site\"" +
+            source.lines.elsewhere("stream"));
   }
 }
 
@@ -148,21 +148,20 @@ void NatsSourceFactory::validate(const SourceConfig& source, std::span<const App
   check_address(options_.nats, source.lines, findings);
   const ConsumerWish& consumer = options_.consumer;
   if (consumer.max_deliver > 0)
-    findings.warning(source.lines, "max_deliver",
-                     "limits how often a message is tried: it can be lost while the spool is full");
+    findings.warning(source.lines, "max_deliver", "can lose messages while the spool is full; remove it");
   if (consumer.max_deliver > 0 && static_cast<std::size_t>(consumer.max_deliver) <= consumer.backoff.size())
-    findings.error(source.lines, "backoff", "must be shorter than max_deliver, or a server refuses it", "max_deliver");
+    findings.error(source.lines, "backoff", "must have fewer entries than max_deliver", "max_deliver");
   if (consumer.max_deliver <= 0 && !consumer.backoff.empty())
-    findings.warning(source.lines, "backoff",
-                     "is refused without a max_deliver above its length by older servers (nats-server 2.9 is one)");
+    findings.warning(
+        source.lines, "backoff",
+        "older servers, such as nats-server 2.9, require a max_deliver greater than the number of entries");
   const bool own = std::any_of(consumer.subjects.begin(), consumer.subjects.end(),
                                [&](const std::string& pattern) { return subject_matches(pattern, dead_letter_); });
   if (!dead_letter_.empty() && own)
-    findings.error(source.lines, "dead_letter", "is one of the source's own subjects: dead letters would come round",
+    findings.error(source.lines, "dead_letter", "would loop; choose a subject that the source does not read",
                    "subjects");
   if (!dead_letter_.empty() && consumer.subjects.empty())
-    findings.warning(source.lines, "dead_letter",
-                     "comes round if the stream takes it, too; name the source's subjects to be sure that it does not");
+    findings.warning(source.lines, "dead_letter", "loops if the source's stream stores it; set subjects to exclude it");
   for (const SourceConfig& other : earlier) check_streams(options_, source.lines, other, findings);
   check_scopes(source, identities, findings);
 }

@@ -26,7 +26,7 @@ const char* http_url_rule(std::string_view value) {
   const auto url = parse_http_url(value);
   if (!url || (url->scheme != "http" && url->scheme != "https"))
     return "must be like \"https://host/path\", without a login or a fragment";
-  if (url->scheme == "http" && !url->is_loopback()) return "must begin with https:// where it leaves this machine";
+  if (url->scheme == "http" && !url->is_loopback()) return "must use https:// unless the host is loopback";
   return nullptr;
 }
 
@@ -42,11 +42,10 @@ void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& p
 void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,
                        const std::string& url, const char* key, Findings& findings) {
   check_tls_pair(lines, client.tls_cert, client.tls_key, findings);
-  if (!proxy_login_file.empty() && client.proxy.empty())
-    findings.error(lines, "proxy_login_file", "says nothing without proxy");
+  if (!proxy_login_file.empty() && client.proxy.empty()) findings.error(lines, "proxy_login_file", "requires proxy");
   // What is in the clear because it stays here would leave.
   if (!client.proxy.empty() && !is_on_this_machine(client.proxy) && is_on_this_machine(url))
-    findings.error(lines, "proxy", fmt::format("must be on this machine where {} is", key), key);
+    findings.error(lines, "proxy", fmt::format("must be a loopback address when {} is", key), key);
 }
 
 std::string address_of(const HttpUrl& url) {

@@ -9,14 +9,14 @@ namespace {
 
 const char* nats_url_rule(std::string_view value) {
   if (parse_nats_url(value)) return nullptr;
-  return "must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between them";
+  return "must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with commas";
 }
 
 }  // namespace
 
 const char* nats_name_rule(std::string_view value) {
   if (is_printable_word(value, 255, ".*>/\\")) return nullptr;
-  return "must be a name as JetStream takes it: printable, without spaces, '.', '*', '>', '/' or '\\'";
+  return "must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or '\\'";
 }
 
 NatsOptions read_address(ConfigTable& in, const std::string& name) {
@@ -31,21 +31,20 @@ NatsOptions read_address(ConfigTable& in, const std::string& name) {
 
 void check_address(const NatsOptions& address, const KeyLines& lines, Findings& findings) {
   if (!address.creds_file.empty() && !address.nkey_file.empty())
-    findings.error(lines, "nkey_file", "cannot be used together with creds_file; keep one of them", "creds_file");
+    findings.error(lines, "nkey_file", "conflicts with creds_file; keep one of them", "creds_file");
   check_tls_pair(lines, address.tls_cert, address.tls_key, findings);
   for (const NatsEndpoint& endpoint : parse_nats_url(address.url).value_or(std::vector<NatsEndpoint>())) {
     if (endpoint.login.empty()) continue;
-    findings.warning(lines, "url",
-                     "holds a login that who reads this file can read; creds_file or nkey_file keeps it apart");
+    findings.warning(lines, "url", "exposes credentials to anyone who can read this file; use creds_file or nkey_file");
     break;
   }
 }
 
 void check_address_files(const NatsOptions& address, const KeyLines& lines, Findings& findings) {
   if (check_file(address.creds_file, "creds_file", lines, findings) && !holds_credentials(address.creds_file))
-    findings.error(lines, "creds_file", address.creds_file + " holds no user's credentials (JWT and seed)");
+    findings.error(lines, "creds_file", address.creds_file + " must contain a user JWT and seed");
   if (check_file(address.nkey_file, "nkey_file", lines, findings) && !public_key_of_seed_file(address.nkey_file))
-    findings.error(lines, "nkey_file", address.nkey_file + " holds no seed of a user");
+    findings.error(lines, "nkey_file", address.nkey_file + " must contain a user NKey seed");
   check_tls_files(address, lines, findings);
 }
 

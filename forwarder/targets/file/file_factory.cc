@@ -24,10 +24,10 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   in.duration("rotate_after", archive.rotate_after, std::chrono::seconds(1), std::chrono::hours(24 * 365));
   if (!format) archive_ = std::move(archive);
   for (const char* key : {"layout", "compression"}) {
-    if (archive_ && in.has(key)) in.complain(key, "is for one file a record, not for format = \"ndjson\"", "format");
+    if (archive_ && in.has(key)) in.complain(key, "is not supported with format = \"ndjson\"", "format");
   }
   for (const char* key : {"rotate_bytes", "rotate_after"}) {
-    if (!archive_ && in.has(key)) in.complain(key, "is for format = \"ndjson\" alone", "format");
+    if (!archive_ && in.has(key)) in.complain(key, "requires format = \"ndjson\"", "format");
   }
 }
 

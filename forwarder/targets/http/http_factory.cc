@@ -30,8 +30,8 @@ bool is_reserved(std::string_view name) {
 
 const char* header_name_rule(std::string_view value) {
   if (value.empty() || value.size() > 100 || !std::ranges::all_of(value, is_http_token_character))
-    return "must be the name of a header, like \"X-Fleet\"";
-  return is_reserved(value) ? "is a header that the request has of itself; choose another" : nullptr;
+    return "must be a header name, like \"X-Fleet\"";
+  return is_reserved(value) ? "is a reserved header; choose another name" : nullptr;
 }
 
 const char* extra_header_name_rule(std::string_view value) {
@@ -41,7 +41,7 @@ const char* extra_header_name_rule(std::string_view value) {
 const char* header_value_rule(std::string_view value) {
   return value.size() <= 8192 && http_header_fits({"Name", std::string(value)})
              ? nullptr
-             : "must be the value of a header: no control characters, no space at either end";
+             : "must be a header value: no control characters, no space at either end";
 }
 
 const char* media_type_rule(std::string_view value) {
@@ -136,7 +136,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.text("key_header", options_.key_header, header_name_rule);
   in.choice<HttpBody>("body", options_.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
   if (in.has("content_type") && options_.body == HttpBody::envelope)
-    in.complain("content_type", "is that of raw bodies; an envelope has its own", "body");
+    in.complain("content_type", "requires body = \"raw\"", "body");
   in.text("content_type", options_.content_type, media_type_rule);
   ConfigTable::Pairs headers;
   if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
@@ -159,20 +159,20 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
 void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   const KeyLines& lines = target.lines;
   if (!options_.bearer_file.empty() && !options_.basic_file.empty())
-    findings.error(lines, "basic_file", "cannot be used together with bearer_file; keep one of them", "bearer_file");
+    findings.error(lines, "basic_file", "conflicts with bearer_file; keep one of them", "bearer_file");
   check_http_client(lines, options_.client, options_.proxy_login_file, options_.url, "url", findings);
   if (options_.batch > 1 && options_.body == HttpBody::raw)
-    findings.error(lines, "batch", "needs body = \"envelope\": raw bodies go one by one", "body");
+    findings.error(lines, "batch", "needs body = \"envelope\"; raw bodies cannot be batched", "body");
   for (const Header& header : options_.headers) {
     if (equal_ignoring_case(header.name, options_.key_header))
-      findings.error(lines, "headers", "names the header of the key, \"" + header.name + "\"", "key_header");
+      findings.error(lines, "headers", "must not set the idempotency key header \"" + header.name + "\"", "key_header");
   }
   check_header_sources(lines, options_, findings);
   check_duplicate_rules(lines, options_, findings);
   if (options_.client.window * options_.batch > target.window)
     findings.warning(
         lines, "window",
-        "is less than in_flight times batch: fewer requests will go side by side" + lines.beside("in_flight"), "batch");
+        "is less than in_flight times batch, which limits concurrency; raise it" + lines.beside("in_flight"), "batch");
   if (options_.body == HttpBody::raw) warn_of_empty_payloads(target, "body", inputs, findings);
 }
 
@@ -187,7 +187,7 @@ void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {
   CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(options_.url));
   if (!verify_url_.empty()) target.readback = make_http_readback(verify_url_, options_);
-  target.to_see = "give it a verify_url";
+  target.to_see = "set verify_url";
   return target;
 }
 

@@ -16,8 +16,7 @@ const char* subject_template_rule(std::string_view value) {
   const auto parsed = SubjectTemplate::parse(value);
   const bool right = parsed && value.size() <= kMaxSubject && valid_subject(parsed->shape());
   return right ? nullptr
-               : "must be a subject with {subject}, {site}, {stream}, {key} or {1} to {99} in it, like "
-                 "\"site.{site}.{subject}\"";
+               : "must be like \"site.{site}.{subject}\"; variables: {subject}, {site}, {stream}, {key}, {1} to {99}";
 }
 
 const char* bucket_rule(std::string_view value) {
@@ -27,8 +26,8 @@ const char* bucket_rule(std::string_view value) {
 const char* key_template_rule(std::string_view value) {
   const bool right = value.size() <= kMaxSubject && valid_key_template(value);
   return right ? nullptr
-               : "must be a key with {key}, {subject}, {site}, {stream} or {1} to {99} in it, like \"{site}/{2}\": "
-                 "letters, digits, '-', '_', '/' and single dots between them";
+               : "must be like \"{site}/{2}\", with letters, digits, '-', '_', '/' and single inner dots; variables: "
+                 "{subject}, {site}, {stream}, {key}, {1} to {99}";
 }
 
 std::optional<NatsBucket> read_bucket(ConfigTable& in) {
@@ -41,11 +40,10 @@ std::optional<NatsBucket> read_bucket(ConfigTable& in) {
       "existing", bucket.existing,
       {{"fail", ExistingValue::fail}, {"skip", ExistingValue::skip}, {"replace", ExistingValue::replace}});
   for (const char* key : {"stream", "subject", "domain"}) {
-    if (in.has("bucket") && in.has(key))
-      in.complain(key, "cannot be used together with bucket, which has its own", "bucket");
+    if (in.has("bucket") && in.has(key)) in.complain(key, "cannot be combined with bucket", "bucket");
   }
   for (const char* key : {"key", "existing"}) {
-    if (!in.has("bucket") && in.has(key)) in.complain(key, "is for a bucket; name one, or leave it out");
+    if (!in.has("bucket") && in.has(key)) in.complain(key, "requires bucket");
   }
   if (bucket.name.empty()) return std::nullopt;
   return bucket;
@@ -61,9 +59,8 @@ void warn_of_circles(const NatsTargetOptions& target, const KeyLines& lines, Sou
     const bool same_stream = target.to.stream.empty() || target.to.stream == source->stream;
     if (!same_user || !same_stream) continue;
     findings.warning(lines, "url",
-                     "is the server of source \"" + source->name +
-                         "\": its stream takes what is delivered there, and it comes in again, without end; give it "
-                         "another subject, like subject = \"out.{subject}\"" +
+                     "is also the server of source \"" + source->name +
+                         "\", so records would loop back into its stream; set subject, like \"out.{subject}\"" +
                          source->lines.elsewhere("url"));
   }
 }
@@ -121,9 +118,9 @@ CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject)
   target.deadline = options_.nats.connect_limit + options_.progress_limit + kConnectSlack;
   target.conditions = [options = options_, subject](const DueRecord&) { return ask_nats_conditions(options, subject); };
   target.provocations.push_back(
-      {"oversize", make_oversize, OutcomeKind::rejected, "a record that no server takes is refused before it is sent"});
+      {"oversize", make_oversize, OutcomeKind::rejected, "an oversized record is rejected before sending"});
   target.provocations.push_back({"unencodable", make_unencodable, OutcomeKind::rejected,
-                                 "a record that the protocol cannot carry is refused before it is sent"});
+                                 "a record with an invalid header is rejected before sending"});
   return target;
 }
 

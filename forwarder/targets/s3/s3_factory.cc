@@ -26,8 +26,7 @@ bool is_of(std::string_view text, std::string_view marks) {
 
 const char* endpoint_rule(std::string_view value) {
   if (const char* fault = http_url_rule(value)) return fault;
-  return parse_s3_endpoint(value) ? nullptr
-                                  : "must be like \"https://host\", without a path; the bucket is a key of its own";
+  return parse_s3_endpoint(value) ? nullptr : "must be like \"https://host\", without a path; set bucket separately";
 }
 
 const char* bucket_name_rule(std::string_view value) {
@@ -118,18 +117,15 @@ void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Fi
   const KeyLines& lines = target.lines;
   check_http_client(lines, options_.client, options_.proxy_login_file, options_.place.endpoint, "endpoint", findings);
   if (!options_.compare && options_.on_existing == S3OnExisting::fail)
-    findings.error(lines, "compare", "cannot be false with on_existing = \"fail\", which is about what is there",
-                   "on_existing");
+    findings.error(lines, "compare", "cannot be false with on_existing = \"fail\"", "on_existing");
   const auto endpoint = parse_s3_endpoint(options_.place.endpoint);
   if (options_.place.virtual_host && endpoint && is_address(*endpoint))
-    findings.error(lines, "addressing", "cannot be \"virtual_host\" where the endpoint is an address", "endpoint");
+    findings.error(lines, "addressing", "cannot be \"virtual_host\" when the endpoint is an IP address", "endpoint");
   if (options_.place.virtual_host && options_.client.https_only && options_.place.bucket.find('.') != std::string::npos)
-    findings.warning(
-        lines, "bucket",
-        "has dots in it, which a store's certificate for *.host does not cover; addressing = \"path\" does",
-        "addressing");
+    findings.warning(lines, "bucket", "has dots, which wildcard certificates do not match; use addressing = \"path\"",
+                     "addressing");
   if (options_.client.window > target.window)
-    findings.warning(lines, "window", "is less than in_flight: fewer requests will go side by side", "in_flight");
+    findings.warning(lines, "window", "is less than in_flight, which limits concurrency; raise it", "in_flight");
   if (options_.naming.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
 }
 
@@ -139,7 +135,7 @@ void S3TargetFactory::check_environment(const KeyLines& lines, Findings& finding
   if (!check_file(options_.credentials_file, "credentials_file", lines, findings)) return;
   if (S3CredentialsFile(options_.credentials_file, options_.profile).refresh().ok()) return;
   findings.error(lines, "credentials_file",
-                 options_.credentials_file + " holds no aws_access_key_id and aws_secret_access_key under [" +
+                 options_.credentials_file + " must contain aws_access_key_id and aws_secret_access_key under [" +
                      options_.profile + "]");
 }
 

@@ -46,7 +46,7 @@ bool is_printable(std::string_view text) {
 const char* host_rule(std::string_view value) {
   const bool right =
       !value.empty() && value.size() <= kMaxWord && value.find_first_of(" ,=@\t") == value.npos && is_printable(value);
-  return right ? nullptr : "must be one host's name or address, or the absolute path of a socket";
+  return right ? nullptr : "must be a single host name, IP address or absolute socket path";
 }
 
 const char* word_rule(std::string_view value) {
@@ -74,7 +74,7 @@ const char* column_rule(std::string_view value) {
 const char* type_rule(std::string_view value) {
   const bool right =
       !value.empty() && value.size() <= kMaxType && is_printable(value) && value.find_first_of(";\"`\\-") == value.npos;
-  return right ? nullptr : "must be a type as the database has it, like \"numeric(12,2)\"";
+  return right ? nullptr : "must be a SQL type, like \"numeric(12,2)\"";
 }
 
 const char* source_rule(std::string_view value) {
@@ -82,7 +82,7 @@ const char* source_rule(std::string_view value) {
   const bool header = value.starts_with(kHeader) && value.size() > kHeader.size() && is_printable(value);
   const bool field = value.starts_with(kField) && parse_field_path(value.substr(kField.size())).ok();
   if (value.starts_with(kField) && !field)
-    return "must name a field by its keys, with dots between them and no \"$.\" before them, like \"field:order.id\"";
+    return "must be a dotted field path without a leading \"$.\", like \"field:order.id\"";
   return named || header || field
              ? nullptr
              : "must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", \"key\", \"subject\", "
@@ -118,12 +118,12 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Texts required, rounded;
   in.pairs("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
-  in.texts("required", required, column_rule, "names no column; leave it out");
-  in.texts("allow_rounding", rounded, column_rule, "names no column; leave it out");
+  in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
+  in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
   const auto named_by = [&](const char* key, const std::string& name) {
     SqlColumn* column = find_column(table, name);
-    if (column == nullptr) in.complain(key, '"' + name + "\" is none of the columns", "columns");
+    if (column == nullptr) in.complain(key, '"' + name + "\" is not listed in columns", "columns");
     return column;
   };
   for (const auto& [name, type] : types) {
@@ -160,32 +160,32 @@ bool is_keyed(SqlMode mode) {
 void check_table(ConfigTable& in, SqlTable& table, bool allow_duplicates) {
   const bool append = table.mode == SqlMode::append;
   if (append && !allow_duplicates)
-    in.complain("mode", "\"append\" makes a second row of whatever is sent twice; allow_duplicates = true says so",
+    in.complain("mode", "\"append\" can store a retry twice; set allow_duplicates = true to accept that",
                 "allow_duplicates");
-  if (append && table.effect_key) in.complain("effect_key", "is of no use with mode \"append\"", "mode");
-  if (!append && allow_duplicates) in.complain("allow_duplicates", "is for mode \"append\" alone", "mode");
-  if (table.mode != SqlMode::inbox && in.has("inbox")) in.complain("inbox", "is for mode \"inbox\" alone", "mode");
+  if (append && table.effect_key) in.complain("effect_key", "is not supported with mode \"append\"", "mode");
+  if (!append && allow_duplicates) in.complain("allow_duplicates", "requires mode \"append\"", "mode");
+  if (table.mode != SqlMode::inbox && in.has("inbox")) in.complain("inbox", "requires mode \"inbox\"", "mode");
   if (table.mode == SqlMode::inbox && table.inbox == table.name)
-    in.complain("inbox", "is the table itself; the claims need one of their own", "table");
-  if (!table.effect_key && in.has("effect_column")) in.complain("effect_column", "is of no use without effect_key");
+    in.complain("inbox", "must differ from table", "table");
+  if (!table.effect_key && in.has("effect_column")) in.complain("effect_column", "requires effect_key");
   const bool writes = !table.columns.empty() || (table.effect_key && table.mode != SqlMode::upsert);
-  if (!writes) in.complain("columns", "is missing; name what the table is given, like { amount = \"field:amount\" }");
+  if (!writes) in.complain("columns", "is missing; list the columns to write, like { amount = \"field:amount\" }");
   if (table.effect_key && find_column(table, table.effect_column) != nullptr)
-    in.complain("columns", '"' + table.effect_column + "\" is given the effect's key; name another effect_column",
+    in.complain("columns", '"' + table.effect_column + "\" is reserved for the effect key; change effect_column",
                 "effect_column");
   if (table.mode == SqlMode::insert && find_column(table, kDigestColumn) != nullptr)
-    in.complain("columns", std::string("\"") + kDigestColumn + "\" is given the content's digest", "mode");
+    in.complain("columns", std::string("\"") + kDigestColumn + "\" is reserved for the content digest", "mode");
   if (table.version_column.empty()) return;
-  if (table.mode != SqlMode::upsert) in.complain("version_column", "is for mode \"upsert\" alone", "mode");
+  if (table.mode != SqlMode::upsert) in.complain("version_column", "requires mode \"upsert\"", "mode");
   if (find_column(table, table.version_column) == nullptr)
-    in.complain("version_column", "is none of the columns", "columns");
+    in.complain("version_column", "is not listed in columns", "columns");
 }
 
 SqlTable read_table(ConfigTable& in) {
   SqlTable table;
   bool allow_duplicates = false;
   table.line = in.lines().line;
-  in.texts("subjects", table.subjects, pattern_rule, "is empty; leave it out for all subjects");
+  in.texts("subjects", table.subjects, pattern_rule, "is empty; remove the key to match all subjects");
   if (table.subjects.empty()) table.subjects = {">"};
   in.required_text("table", table.name, table_rule);
   in.choice<SqlMode>("mode", table.mode,
@@ -236,9 +236,9 @@ void check_tables(const SourceTraits& source, const TargetConfig& target, const 
     const std::string where = " (target.table: line " + std::to_string(table.line) + ')';
     findings.warning(
         source.lines, source.payload_omitted_by,
-        "leaves out the payload, " +
-            (use == Use::required ? "which " + what + " needs: its records go to quarantine as payload_omitted"
-                                  : "of which " + what + " has columns: they will be NULL") +
+        "omits the payload, " +
+            (use == Use::required ? "which " + what + " requires; its records will be quarantined as payload_omitted"
+                                  : "which " + what + " uses; those columns will be NULL") +
             where);
   }
 }
@@ -281,19 +281,20 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   in.count("batch", options_.batch, 1, 4096);
   in.bytes("batch_bytes", options_.batch_bytes, 64 * kKiB, 64 * kMiB);
   in.each("table", [&](ConfigTable& table) { options_.tables.push_back(read_table(table)); });
-  if (options_.tables.empty()) in.complain("table", "there is none; add a [[target.table]]");
+  if (options_.tables.empty()) in.complain("table", "is missing; add a [[target.table]]");
 }
 
 void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   check_tls_pair(target.lines, options_.server.tls_cert, options_.server.tls_key, findings);
   if (options_.server.tls == SqlTls::off && !is_of_this_machine(options_.server.host))
-    findings.warning(target.lines, "tls", "is off: who is on the way reads the records, and may be the server");
+    findings.warning(target.lines, "tls",
+                     "is off: traffic is unencrypted and the server unverified; use \"verify-full\"");
   std::vector<std::string> taken;
   for (const SqlTable& table : options_.tables) {
     const bool idle = std::ranges::all_of(table.subjects, [&](const std::string& subject) {
       return std::ranges::any_of(taken, [&](const std::string& wide) { return pattern_covers(wide, subject); });
     });
-    if (idle) findings.warning(table.line, "target.table.subjects", "are all taken by tables before it");
+    if (idle) findings.warning(table.line, "target.table.subjects", "table is unreachable: earlier tables match first");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
   }
   for (const SourceTraits* source : inputs) {
@@ -310,10 +311,10 @@ CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) 
   CertifiedTarget target;
   const auto table = table_for(options_.tables, subject);
   if (table && hides_its_copies(options_.tables[*table]))
-    target.unsafe = "mode \"append\" makes a second row of whatever is sent twice, and no column has the key";
+    target.unsafe = "mode \"append\" can store a retry twice, and no column has the key";
   if (table && has(options_.tables[*table], ColumnSource::payload_text))
     target.provocations.push_back(
-        {"unencodable", make_no_text, OutcomeKind::rejected, "a record that is no text is refused before it is sent"});
+        {"unencodable", make_no_text, OutcomeKind::rejected, "a payload that is not UTF-8 is rejected before sending"});
   target.stores_by_key = table && options_.tables[*table].mode != SqlMode::append;
   const SqlServer& server = options_.server;
   const bool is_socket = server.host.starts_with('/');

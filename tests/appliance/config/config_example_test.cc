@@ -127,7 +127,7 @@ std::set<std::string> known_in(const std::vector<Section>& sections, const Secti
   std::string text = section.text();
   const std::size_t behind = text.find('\n', text.find(heading)) + 1;
   const std::string errors = errors_of(file_with(sections, section, text.insert(behind, "bogus_key = 1\n")));
-  const std::string before = "known are ";
+  const std::string before = "valid keys: ";
   const std::size_t from = errors.find(before);
   EXPECT_NE(from, std::string::npos) << errors;
   std::istringstream names(errors.substr(from + before.size(), errors.find('\n', from) - from - before.size()));

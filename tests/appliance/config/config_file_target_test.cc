@@ -45,11 +45,11 @@ TEST(ConfigFileTarget, AnArchive_HasItsRotation_AndNoFilesOfItsRecords) {
   EXPECT_EQ(archive.archive().value().rotate_after, std::chrono::seconds(5));
   EXPECT_EQ(target_of("format = \"ndjson\"\n").archive().value().rotate_bytes, 64u << 20);
   EXPECT_EQ(errors_of("format = \"ndjson\"\nlayout = \"date\"\ncompression = \"gzip\""),
-            "target.layout is for one file a record, not for format = \"ndjson\" (format: line 9)\n"
-            "target.compression is for one file a record, not for format = \"ndjson\" (format: line 9)\n");
+            "target.layout is not supported with format = \"ndjson\" (format: line 9)\n"
+            "target.compression is not supported with format = \"ndjson\" (format: line 9)\n");
   EXPECT_EQ(errors_of("rotate_bytes = \"1MiB\"\nrotate_after = \"5s\""),
-            "target.rotate_bytes is for format = \"ndjson\" alone\n"
-            "target.rotate_after is for format = \"ndjson\" alone\n");
+            "target.rotate_bytes requires format = \"ndjson\"\n"
+            "target.rotate_after requires format = \"ndjson\"\n");
 }
 
 TEST(ConfigFileTarget, WhatCannotBe_IsNamed) {

@@ -101,7 +101,7 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
   for (const char* url : {"http://ingest.example/", "http://192.0.2.1/", "http://localhost.example/",
                           "http://198.51.100.1", "http://127.0.0.1.example/", "http://[::2]/", "HTTP://hub/"}) {
     EXPECT_EQ(findings_text(parse_config(kGood + kTarget + "url = \"" + url + "\"\n").errors),
-              "h.toml:15: target.url: must begin with https:// where it leaves this machine\n")
+              "h.toml:15: target.url: must use https:// unless the host is loopback\n")
         << url;
   }
   for (const char* url : {"", "ingest.example", "ftp://h/", "https://", "https://user:pw@h/", "https://h/#part",
@@ -115,7 +115,7 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
 TEST(ConfigHttp, OnThisMachine_NotThroughAProxyElsewhere) {
   const std::string here = kGood + kTarget + "url = \"http://127.0.0.1:8080/in\"\n";
   EXPECT_EQ(findings_text(parse_config(here + "proxy = \"http://gateway:3128\"\n").errors),
-            "h.toml:16: target.proxy: must be on this machine where url is (url: line 15)\n");
+            "h.toml:16: target.proxy: must be a loopback address when url is (url: line 15)\n");
   EXPECT_EQ(findings_text(parse_config(here + "proxy = \"http://127.0.0.1:3128\"\n").errors), "");
 }
 
@@ -127,31 +127,29 @@ struct Bad {
 // Each addition, and all that must be said of it.
 const Bad kBad[] = {
     {"method = \"GET\"\n",
-     "h.toml:16: target.method: \"GET\" is not known; must be one of \"POST\", \"PUT\", \"PATCH\"\n"},
-    {"key_header = \"Two words\"\n", "h.toml:16: target.key_header: must be the name of a header, like \"X-Fleet\"\n"},
-    {"key_header = \"Content-Length\"\n",
-     "h.toml:16: target.key_header: is a header that the request has of itself; choose another\n"},
+     "h.toml:16: target.method: \"GET\" is invalid; must be one of \"POST\", \"PUT\", \"PATCH\"\n"},
+    {"key_header = \"Two words\"\n", "h.toml:16: target.key_header: must be a header name, like \"X-Fleet\"\n"},
+    {"key_header = \"Content-Length\"\n", "h.toml:16: target.key_header: is a reserved header; choose another name\n"},
     {"headers = { proxy-authorization = \"Bearer x\" }\n",
-     "h.toml:16: target.headers.proxy-authorization: is a header that the request has of itself; choose another\n"},
+     "h.toml:16: target.headers.proxy-authorization: is a reserved header; choose another name\n"},
     {"headers = { Holdfast-Site = \"x\" }\n",
-     "h.toml:16: target.headers.Holdfast-Site: is a header that the request has of itself; choose another\n"},
+     "h.toml:16: target.headers.Holdfast-Site: is a reserved header; choose another name\n"},
     {"headers = { X = \"a\\r\\nb\" }\n",
-     "h.toml:16: target.headers.X: must be the value of a header: no control characters, no space at either end\n"},
+     "h.toml:16: target.headers.X: must be a header value: no control characters, no space at either end\n"},
     {"headers = { idempotency-key = \"a\" }\n",
-     "h.toml:16: target.headers: names the header of the key, \"idempotency-key\"\n"},
+     "h.toml:16: target.headers: must not set the idempotency key header \"idempotency-key\"\n"},
     {"headers = \"X: y\"\n",
      "h.toml:16: target.headers: is a string; must be a table of strings, { name = \"text\" }\n"},
-    {"body = \"xml\"\n", "h.toml:16: target.body: \"xml\" is not known; must be one of \"raw\", \"envelope\"\n"},
+    {"body = \"xml\"\n", "h.toml:16: target.body: \"xml\" is invalid; must be one of \"raw\", \"envelope\"\n"},
     {"body = \"envelope\"\ncontent_type = \"a/b\"\n",
-     "h.toml:17: target.content_type: is that of raw bodies; an envelope has its own (body: line 16)\n"},
+     "h.toml:17: target.content_type: requires body = \"raw\" (body: line 16)\n"},
     {"content_type = \"text\"\n", "h.toml:16: target.content_type: must be a media type, like \"text/plain\"\n"},
-    {"batch = 5\n", "h.toml:16: target.batch: needs body = \"envelope\": raw bodies go one by one\n"},
+    {"batch = 5\n", "h.toml:16: target.batch: needs body = \"envelope\"; raw bodies cannot be batched\n"},
     {"batch = 0\n", "h.toml:16: target.batch: must be from 1 to 10,000\n"},
     {"in_flight = 257\n", "h.toml:16: target.in_flight: must be from 1 to 256\n"},
     {"timeout = \"0s\"\n", "h.toml:16: target.timeout: must be from 1 s to 1 h 0 min\n"},
     {"response_bytes = \"1B\"\n", "h.toml:16: target.response_bytes: must be from 1.0 KiB to 64.0 MiB\n"},
-    {"expect = { statuses = [] }\n",
-     "h.toml:16: target.expect.statuses: is empty; name at least one, or leave the key out\n"},
+    {"expect = { statuses = [] }\n", "h.toml:16: target.expect.statuses: is empty; add an entry or remove the key\n"},
     {"expect = { statuses = [302] }\n", "h.toml:16: target.expect.statuses: must be integers from 200 to 299\n"},
     {"expect = { statuses = [\"200\"] }\n",
      "h.toml:16: target.expect.statuses: has a string in it; must be an array of integers\n"},
@@ -160,23 +158,21 @@ const Bad kBad[] = {
     {"expect = { body = \"\" }\n",
      "h.toml:16: target.expect.body: must be 1 to 1024 bytes; '*' stands for any bytes\n"},
     {"expect = { status = 200 }\n",
-     "h.toml:16: target.expect.status: is not a key of [target.expect]; known are body, header, statuses\n"},
+     "h.toml:16: target.expect.status: unknown key in [target.expect]; valid keys: body, header, statuses\n"},
     {"bearer_file = \"token\"\n", "h.toml:16: target.bearer_file: must be an absolute path\n"},
     {"bearer_file = \"/a\"\nbasic_file = \"/b\"\n",
-     "h.toml:17: target.basic_file: cannot be used together with bearer_file; keep one of them (bearer_file: line "
-     "16)\n"},
+     "h.toml:17: target.basic_file: conflicts with bearer_file; keep one of them (bearer_file: line 16)\n"},
     {"tls_cert = \"/a\"\n",
-     "h.toml:12: target.tls_key: is missing; tls_cert and tls_key go together (tls_cert: line 16)\n"},
+     "h.toml:12: target.tls_key: is missing; set both tls_cert and tls_key (tls_cert: line 16)\n"},
     {"tls_key = \"/a\"\n",
-     "h.toml:12: target.tls_cert: is missing; tls_cert and tls_key go together (tls_key: line 16)\n"},
+     "h.toml:12: target.tls_cert: is missing; set both tls_cert and tls_key (tls_key: line 16)\n"},
     {"proxy = \"http://u:p@proxy:1\"\n",
      "h.toml:16: target.proxy: must be like \"http://proxy:3128\", \"https://proxy:3128\" or \"socks5h://proxy:1080\", "
      "without a login\n"},
-    {"proxy_login_file = \"/a\"\n", "h.toml:16: target.proxy_login_file: says nothing without proxy\n"},
-    {"verify_url = \"http://h/\"\n",
-     "h.toml:16: target.verify_url: must begin with https:// where it leaves this machine\n"},
+    {"proxy_login_file = \"/a\"\n", "h.toml:16: target.proxy_login_file: requires proxy\n"},
+    {"verify_url = \"http://h/\"\n", "h.toml:16: target.verify_url: must use https:// unless the host is loopback\n"},
     {"directory = \"/x\"\n",
-     "h.toml:16: target.directory: is not a key of [target]; known are allow_discard, backlog_bytes, backlog_records, "
+     "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "basic_file, batch, bearer_file, body, connect_timeout, content_type, duplicate_on, expect, header_files, "
      "headers, in_flight, key_header, method, name, order, proxy, proxy_login_file, reject_on, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, url, verify_url, window, window_bytes\n"},
@@ -193,7 +189,7 @@ TEST(ConfigHttp, EachFault_NamesLineAndKey) {
 TEST(ConfigHttp, AWindowThatIsTooSmallForItsRequests_IsWarnedOf) {
   const LoadedConfig loaded = parse_config(kGood + kTarget + kUrl + "body = \"envelope\"\nbatch = 100\n");
   EXPECT_EQ(findings_text(loaded.warnings),
-            "h.toml:12: target.window: is less than in_flight times batch: fewer requests will go side by side (batch: "
+            "h.toml:12: target.window: is less than in_flight times batch, which limits concurrency; raise it (batch: "
             "line 17)\n");
 }
 

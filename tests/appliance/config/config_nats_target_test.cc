@@ -53,31 +53,29 @@ TEST(ConfigNatsTarget, Stream_Subject_Bucket_AreRead) {
 }
 
 TEST(ConfigNatsTarget, WhatCannotBe_IsNamed) {
-  EXPECT_EQ(
-      errors_of("stream = \"A.B\""),
-      "target.stream must be a name as JetStream takes it: printable, without spaces, '.', '*', '>', '/' or '\\'\n");
+  EXPECT_EQ(errors_of("stream = \"A.B\""),
+            "target.stream must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or '\\'\n");
   for (const char* subject : {"", "site.{nobody}", "a..{subject}", "a.*", "{subject}.>", "{subject", "a b"}) {
     EXPECT_EQ(errors_of(std::string("subject = \"") + subject + '"'),
-              "target.subject must be a subject with {subject}, {site}, {stream}, {key} or {1} to {99} in it, like "
-              "\"site.{site}.{subject}\"\n")
+              "target.subject must be like \"site.{site}.{subject}\"; variables: {subject}, {site}, {stream}, {key}, "
+              "{1} to {99}\n")
         << subject;
   }
   EXPECT_EQ(errors_of("bucket = \"A.B\""),
             "target.bucket must be the name of a bucket: letters, digits, '-' and '_'\n");
-  EXPECT_EQ(
-      errors_of("bucket = \"A\"\nkey = \"a:{key}\""),
-      "target.key must be a key with {key}, {subject}, {site}, {stream} or {1} to {99} in it, like \"{site}/{2}\": "
-      "letters, digits, '-', '_', '/' and single dots between them\n");
+  EXPECT_EQ(errors_of("bucket = \"A\"\nkey = \"a:{key}\""),
+            "target.key must be like \"{site}/{2}\", with letters, digits, '-', '_', '/' and single inner dots; "
+            "variables: {subject}, {site}, {stream}, {key}, {1} to {99}\n");
   EXPECT_NE(errors_of("bucket = \"A\"\nexisting = \"overwrite\"").find("target.existing"), std::string::npos);
 }
 
 TEST(ConfigNatsTarget, ABucketHasItsOwnStreamAndSubject_AndItsKeysAreItsAlone) {
   EXPECT_EQ(errors_of("bucket = \"A\"\nstream = \"B\"\nsubject = \"c\""),
-            "target.stream cannot be used together with bucket, which has its own (bucket: line 9)\n"
-            "target.subject cannot be used together with bucket, which has its own (bucket: line 9)\n");
+            "target.stream cannot be combined with bucket (bucket: line 9)\n"
+            "target.subject cannot be combined with bucket (bucket: line 9)\n");
   EXPECT_EQ(errors_of("key = \"{key}\"\nexisting = \"skip\""),
-            "target.key is for a bucket; name one, or leave it out\n"
-            "target.existing is for a bucket; name one, or leave it out\n");
+            "target.key requires bucket\n"
+            "target.existing requires bucket\n");
 }
 
 // Who tries it out with one server has both there.
@@ -92,8 +90,8 @@ TEST(ConfigNatsTarget, ThatDeliversToWhereItsRecordsComeFrom_IsWarnedOf) {
   };
   const std::string there = "url = \"nats://hub.example:4222\"\n";
   EXPECT_EQ(warnings(there, ""),
-            "target.url is the server of source \"local\": its stream takes what is delivered there, and it comes in "
-            "again, without end; give it another subject, like subject = \"out.{subject}\" (source.url: line 14)\n");
+            "target.url is also the server of source \"local\", so records would loop back into its stream; set "
+            "subject, like \"out.{subject}\" (source.url: line 14)\n");
   EXPECT_NE(warnings(there, "stream = \"S\""), "");
   EXPECT_EQ(warnings(there, "stream = \"T\""), "");
   EXPECT_EQ(warnings(there, "subject = \"out.{subject}\""), "");

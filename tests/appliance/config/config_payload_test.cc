@@ -33,8 +33,7 @@ std::string warnings_of(const std::string& source, const std::string& rest) {
 TEST(HeadersOnly, WithAnIdentityOfThePayload_IsRefused) {
   for (const char* identity : {"identity = \"payload_hash\"\n", "identity = { payload_field = \"id\" }\n"})
     EXPECT_EQ(said_of(std::string(identity) + "headers_only = true\n", kHub),
-              "error h:11: source.headers_only: leaves out the payload, which the identity is made of (identity: line "
-              "10)\n");
+              "error h:11: source.headers_only: omits the payload, which the identity needs (identity: line 10)\n");
   EXPECT_EQ(said_of("headers_only = false\nidentity = \"payload_hash\"\n", kHub), "");
   EXPECT_EQ(warnings_of("", kHub), "") << "a stream is given the headers";
 }
@@ -44,14 +43,11 @@ TEST(HeadersOnly, WithAnIdentityOfARoute_IsRefusedWhereTheRouteGetsNothingElse) 
       "[[route]]\nsubjects = [\"a.>\"]\ntargets = [\"hub\"]\nidentity = { payload_field = \"id\" }\n"
       "[[route]]\nsubjects = [\">\"]\ntargets = [\"hub\"]\n";
   const std::string refused =
-      "error h:19: route.identity: is made of the payload, which source \"local\" leaves out (source.headers_only: "
-      "line "
-      "10)\n";
+      "error h:19: route.identity: needs the payload, which source \"local\" omits (source.headers_only: line 10)\n";
   EXPECT_EQ(said_of("headers_only = true\nsubjects = [\"a.b\"]\n", kHub + route), refused);
   EXPECT_EQ(said_of("headers_only = true\n#\n", kHub + route), refused) << "whatever the stream has";
   EXPECT_EQ(said_of("headers_only = true\nsubjects = [\"b.>\"]\n", kHub + route),
-            "h:17: route.subjects: no source brings "
-            "\"a.>\"\n")
+            "h:17: route.subjects: no source receives \"a.>\"\n")
       << "nothing of it gets there";
 }
 
@@ -59,16 +55,14 @@ TEST(HeadersOnly, WithARouteThatOthersReachToo_IsWarnedOf) {
   const std::string rest =
       "[[source]]\nname = \"whole\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:4222\"\nstream = \"W\"\n" + kHub +
       "[[route]]\nsubjects = [\">\"]\ntargets = [\"hub\"]\nidentity = \"payload_hash\"\n";
-  EXPECT_EQ(
-      warnings_of("", rest),
-      "h:23: route.identity: is made of the payload, which source \"local\" leaves out: what it brings here goes to "
-      "quarantine as payload_omitted (source.headers_only: line 10)\n");
+  EXPECT_EQ(warnings_of("", rest),
+            "h:23: route.identity: needs the payload, which source \"local\" omits; its messages on this route will be "
+            "quarantined as payload_omitted (source.headers_only: line 10)\n");
 }
 
 TEST(HeadersOnly, WithATargetThatWritesPayloadsAlone_IsWarnedOf) {
   const std::string empty =
-      "h:10: source.headers_only: leaves out the payload, and target \"t\" writes nothing else: what "
-      "it gets is empty (target.";
+      "h:10: source.headers_only: omits the payload, so target \"t\" will store empty content (target.";
   const std::string file = "[[target]]\nname = \"t\"\ntype = \"file\"\ndirectory = \"/d\"\n";
   EXPECT_EQ(warnings_of("", file + "format = \"raw\"\n"), empty + "format: line 15)\n");
   EXPECT_EQ(warnings_of("", file), "");
@@ -92,16 +86,16 @@ TEST(HeadersOnly, WithColumnsOfThePayload_IsWarnedOf) {
   const std::string table =
       "[[target]]\nname = \"db\"\ntype = \"postgres\"\nhost = \"127.0.0.1\"\ndatabase = \"d\"\nuser = \"u\"\n"
       "[[target.table]]\ntable = \"t\"\nsubjects = [\"a.>\"]\n";
-  const std::string said = "h:10: source.headers_only: leaves out the payload, ";
+  const std::string said = "h:10: source.headers_only: omits the payload, ";
   const std::string in_line = " (target.table: line 18)\n";
   const std::string needs = said +
-                            "which table \"t\" of target \"db\" needs: its records go to quarantine as "
+                            "which table \"t\" of target \"db\" requires; its records will be quarantined as "
                             "payload_omitted (target.table: line 18)\n";
   const auto of = [&](const std::string& more) { return warnings_of("subjects = [\"a.b\"]\n", table + more); };
   EXPECT_EQ(of("columns = { s = \"subject\", h = \"header:H\" }\n"), "");
   for (const char* source : {"payload", "payload:text", "field:amount"}) {
     const std::string columns = std::string("columns = { c = \"") + source + "\", s = \"subject\" }\n";
-    EXPECT_EQ(of(columns), said + "of which table \"t\" of target \"db\" has columns: they will be NULL" + in_line);
+    EXPECT_EQ(of(columns), said + "which table \"t\" of target \"db\" uses; those columns will be NULL" + in_line);
     EXPECT_EQ(of(columns + "required = [\"c\"]\n"), needs);
     EXPECT_EQ(warnings_of("subjects = [\"b\"]\n", table + columns), "") << "the table takes nothing of it";
   }
@@ -110,20 +104,16 @@ TEST(HeadersOnly, WithColumnsOfThePayload_IsWarnedOf) {
 
 TEST(HeadersOnly, WithMessageIds_IsWarnedOf) {
   const std::string said =
-      "h:10: source.headers_only: leaves out the payload, so that other content under a known message "
-      "id is noticed only by its size";
+      "h:10: source.headers_only: omits the payload, so message id conflicts are detected only by size";
   EXPECT_EQ(warnings_of("identity = \"message_id\"\n", kHub), said + " (identity: line 11)\n");
   EXPECT_EQ(warnings_of("", kHub + "[[route]]\nsubjects = [\">\"]\ntargets = [\"hub\"]\nidentity = \"message_id\"\n"),
             said + "\n");
 }
 
 TEST(Policies, ThatHaveNoEffect_AreWarnedOf) {
-  const std::string duplicate =
-      "source.on_duplicate: has no effect: by \"stream_sequence\" no two messages have one "
-      "identity, and a redelivery is skipped in any case";
+  const std::string duplicate = "source.on_duplicate: has no effect: \"stream_sequence\" identities are unique";
   const std::string conflict =
-      "source.on_conflict: has no effect: by \"stream_sequence\" and \"payload_hash\" other "
-      "content is another identity";
+      "source.on_conflict: has no effect: \"stream_sequence\" and \"payload_hash\" identities cannot conflict";
   const std::string kDuplicate = "on_duplicate = \"quarantine\"\n", kConflict = "on_conflict = \"forward\"\n";
   EXPECT_EQ(said_of(kDuplicate, kHub), "h:10: " + duplicate + "\n");
   EXPECT_EQ(said_of(kConflict, kHub), "h:10: " + conflict + "\n");
@@ -139,17 +129,18 @@ TEST(Policies, ThatHaveNoEffect_AreWarnedOf) {
       "[[route]]\nsubjects = [\"b\"]\ntargets = [\"hub\"]\n";
   EXPECT_EQ(said_of("subjects = [\"a\", \"b\"]\n" + kDuplicate + kConflict, kHub + route), "") << "of a route";
   EXPECT_EQ(said_of("subjects = [\"b\"]\n" + kDuplicate, kHub + route),
-            "h:11: " + duplicate + "\nh:17: route.subjects: no source brings \"a\"\n")
+            "h:11: " + duplicate +
+                "\n"
+                "h:17: route.subjects: no source receives \"a\"\n")
       << "of one that nothing reaches";
 }
 
 TEST(Backoff, WithoutMaxDeliver_IsWarnedOf) {
+  EXPECT_EQ(said_of("backoff = [\"1s\", \"5s\"]\n", kHub),
+            "h:10: source.backoff: older servers, such as nats-server 2.9, require a max_deliver greater than the "
+            "number of entries\n");
   EXPECT_EQ(
-      said_of("backoff = [\"1s\", \"5s\"]\n", kHub),
-      "h:10: source.backoff: is refused without a max_deliver above its length by older servers (nats-server 2.9 is "
-      "one)\n");
-  EXPECT_EQ(said_of("backoff = [\"1s\", \"5s\"]\nmax_deliver = 2\n", kHub).find("error h:10: source.backoff: must be"),
-            0u);
+      said_of("backoff = [\"1s\", \"5s\"]\nmax_deliver = 2\n", kHub).find("error h:10: source.backoff: must have"), 0u);
 }
 
 TEST(PayloadField, WrittenAsJsonPath_IsToldHowToWriteIt) {

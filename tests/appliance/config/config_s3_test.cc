@@ -111,25 +111,23 @@ struct Bad {
 const Bad kBad[] = {
     {"region = \"eu/1\"\n", "h.toml:18: target.region: must be 1 to 64 letters, digits, '-' and '_'\n"},
     {"addressing = \"dns\"\n",
-     "h.toml:18: target.addressing: \"dns\" is not known; must be one of \"path\", \"virtual_host\"\n"},
+     "h.toml:18: target.addressing: \"dns\" is invalid; must be one of \"path\", \"virtual_host\"\n"},
     {"profile = \"[x]\"\n",
      "h.toml:18: target.profile: must be the name of a profile of the credentials file, like \"default\"\n"},
     {"suffix = \"/x\"\n", "h.toml:18: target.suffix: must be like \".bin\": at most 32 letters, digits and -._~\n"},
-    {"format = \"xml\"\n", "h.toml:18: target.format: \"xml\" is not known; must be one of \"raw\", \"json\"\n"},
+    {"format = \"xml\"\n", "h.toml:18: target.format: \"xml\" is invalid; must be one of \"raw\", \"json\"\n"},
     {"on_existing = \"overwrite\"\n",
-     "h.toml:18: target.on_existing: \"overwrite\" is not known; must be one of \"skip\", \"replace\", \"fail\"\n"},
+     "h.toml:18: target.on_existing: \"overwrite\" is invalid; must be one of \"skip\", \"replace\", \"fail\"\n"},
     {"conditional = \"no\"\n",
-     "h.toml:18: target.conditional: \"no\" is not known; must be one of \"required\", \"if_supported\"\n"},
+     "h.toml:18: target.conditional: \"no\" is invalid; must be one of \"required\", \"if_supported\"\n"},
     {"compare = false\non_existing = \"fail\"\n",
-     "h.toml:18: target.compare: cannot be false with on_existing = \"fail\", which is about what is there "
-     "(on_existing: "
-     "line 19)\n"},
+     "h.toml:18: target.compare: cannot be false with on_existing = \"fail\" (on_existing: line 19)\n"},
     {"kms_key = \"k\"\n", "h.toml:18: target.kms_key: needs encryption = \"aws:kms\" or \"aws:kms:dsse\"\n"},
     {"storage_class = \"A B\"\n", "h.toml:18: target.storage_class: must be 1 to 64 letters, digits, '-' and '_'\n"},
     {"in_flight = 0\n", "h.toml:18: target.in_flight: must be from 1 to 256\n"},
     {"tls_cert = \"/a\"\n",
-     "h.toml:12: target.tls_key: is missing; tls_cert and tls_key go together (tls_cert: line 18)\n"},
-    {"proxy_login_file = \"/a\"\n", "h.toml:18: target.proxy_login_file: says nothing without proxy\n"},
+     "h.toml:12: target.tls_key: is missing; set both tls_cert and tls_key (tls_cert: line 18)\n"},
+    {"proxy_login_file = \"/a\"\n", "h.toml:18: target.proxy_login_file: requires proxy\n"},
 };
 
 TEST(ConfigS3, EachFault_NamesLineAndKey) {
@@ -163,7 +161,7 @@ TEST(ConfigS3, Places) {
   };
   EXPECT_EQ(errors("http://127.0.0.1:9000", "abc"), "");
   EXPECT_EQ(errors("http://127.0.0.1:9000", "abc", "proxy = \"http://gateway:3128\"\n"),
-            "h.toml:18: target.proxy: must be on this machine where endpoint is (endpoint: line 15)\n");
+            "h.toml:18: target.proxy: must be a loopback address when endpoint is (endpoint: line 15)\n");
   EXPECT_NE(errors("http://s3.example", "abc"), "");
   EXPECT_NE(errors("https://s3.example/path", "abc"), "");
   for (const char* bucket : {"ab", "Abc", "a_b", "-ab", "a..b", "abc-"})

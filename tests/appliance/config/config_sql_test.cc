@@ -101,9 +101,9 @@ TEST(ConfigSql, Defaults_GoByTypeAndHost) {
 
 TEST(ConfigSql, WhatWouldSurprise_IsAWarning) {
   EXPECT_EQ(said(parse_config(replaced(kGood, "batch = 100", "tls = \"off\"")).warnings),
-            "h.toml:17: target.tls: is off: who is on the way reads the records, and may be the server\n");
+            "h.toml:17: target.tls: is off: traffic is unencrypted and the server unverified; use \"verify-full\"\n");
   EXPECT_EQ(said(parse_config(replaced(kGood, "[\"payments.refund\"]", "[\">\"]")).warnings),
-            "h.toml:26: target.table.subjects: are all taken by tables before it\n");
+            "h.toml:26: target.table.subjects: table is unreachable: earlier tables match first\n");
 }
 
 struct BadFile {
@@ -116,42 +116,39 @@ struct BadFile {
 const BadFile kBadFiles[] = {
     {"NoHost", "host = \"db.example\"\n", "", "h.toml:10: target.host: is missing; it has no default\n"},
     {"TwoHosts", "db.example", "a,b",
-     "h.toml:13: target.host: must be one host's name or address, or the absolute path of a socket\n"},
+     "h.toml:13: target.host: must be a single host name, IP address or absolute socket path\n"},
     {"NoTable", "[[target.table]]\nsubjects = [\"payments.refund\"]\ntable", "[[target.table]]\nname",
      "h.toml:18: target.table.table: is missing; it has no default\n"
-     "h.toml:19: target.table.name: is not a key of [target.table]; known are allow_duplicates, allow_rounding, "
-     "columns, effect_column, "
-     "effect_key, inbox, mode, required, subjects, table, types, version_column\n"},
+     "h.toml:19: target.table.name: unknown key in [target.table]; valid keys: allow_duplicates, allow_rounding, "
+     "columns, effect_column, effect_key, inbox, mode, required, subjects, table, types, version_column\n"},
     {"TableOfAttack", "\"ledger.refunds\"", "\"refunds; DROP TABLE x\"",
      "h.toml:20: target.table.table: must be a name of letters, digits and '_', at most 63, like \"refunds\" or "
      "\"ledger.refunds\"\n"},
     {"TypeOfAttack", "numeric(12,2)", "int); DROP TABLE x; --",
-     "h.toml:25: target.table.types.amount: must be a type as the database has it, like \"numeric(12,2)\"\n"},
+     "h.toml:25: target.table.types.amount: must be a SQL type, like \"numeric(12,2)\"\n"},
     {"Append", "mode = \"upsert\"\neffect_key = \"message_id\"\nversion_column = \"version\"", "mode = \"append\"",
-     "h.toml:29: target.table.mode: \"append\" makes a second row of whatever is sent twice; allow_duplicates = true "
-     "says "
-     "so\n"},
+     "h.toml:29: target.table.mode: \"append\" can store a retry twice; set allow_duplicates = true to accept that\n"},
     {"Mode", "mode = \"upsert\"", "mode = \"merge\"",
-     "h.toml:29: target.table.mode: \"merge\" is not known; must be one of \"inbox\", \"upsert\", \"insert_ignore\", "
+     "h.toml:29: target.table.mode: \"merge\" is invalid; must be one of \"inbox\", \"upsert\", \"insert_ignore\", "
      "\"insert\", \"append\"\n"
-     "h.toml:31: target.table.version_column: is for mode \"upsert\" alone (mode: line 29)\n"},
+     "h.toml:31: target.table.version_column: requires mode \"upsert\" (mode: line 29)\n"},
     {"Source", "\"field:amount\"", "\"body:amount\"",
      "h.toml:23: target.table.columns.amount: must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", "
      "\"key\", \"subject\", \"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
      "\"spool_sequence\", \"accepted_at\", \"clock\" or \"priority\"\n"},
     {"RequiredOfNothing", "required = [\"amount\"]", "required = [\"sum\"]",
-     "h.toml:24: target.table.required: \"sum\" is none of the columns (columns: line 23)\n"},
+     "h.toml:24: target.table.required: \"sum\" is not listed in columns (columns: line 23)\n"},
     {"RoundingOfUnknownColumn", "required = [\"amount\"]", "allow_rounding = [\"amount\", \"sum\"]",
-     "h.toml:24: target.table.allow_rounding: \"sum\" is none of the columns (columns: line 23)\n"},
+     "h.toml:24: target.table.allow_rounding: \"sum\" is not listed in columns (columns: line 23)\n"},
     {"VersionOfNothing", "version_column = \"version\"", "version_column = \"newest\"",
-     "h.toml:31: target.table.version_column: is none of the columns (columns: line 32)\n"},
+     "h.toml:31: target.table.version_column: is not listed in columns (columns: line 32)\n"},
     {"EffectColumnTwice", "effect_column = \"refund_id\"", "effect_column = \"amount\"",
-     "h.toml:23: target.table.columns: \"amount\" is given the effect's key; name another effect_column "
-     "(effect_column: line 22)\n"},
+     "h.toml:23: target.table.columns: \"amount\" is reserved for the effect key; change effect_column (effect_column: "
+     "line 22)\n"},
     {"InboxIsTheTable", "table = \"ledger.refunds\"", "table = \"inbox\"",
-     "h.toml:18: target.table.inbox: is the table itself; the claims need one of their own (table: line 20)\n"},
+     "h.toml:18: target.table.inbox: must differ from table (table: line 20)\n"},
     {"CertificateAlone", "batch = 100", "tls_cert = \"/a\"",
-     "h.toml:10: target.tls_key: is missing; tls_cert and tls_key go together (tls_cert: line 17)\n"},
+     "h.toml:10: target.tls_key: is missing; set both tls_cert and tls_key (tls_cert: line 17)\n"},
 };
 
 class ConfigSqlRefusal : public ::testing::TestWithParam<BadFile> {};

@@ -236,13 +236,13 @@ constexpr const char* kKeyLine = "key_file = \"/etc/holdfast/spool.key\"";
 
 const BadFile kBadFiles[] = {
     {"UnknownTable", "[control]", "[controls]",
-     "h.toml:32: controls: is not a key of this file; known are appliance, control, route, source, spool, target\n"},
+     "h.toml:32: controls: unknown key in this file; valid keys: appliance, control, route, source, spool, target\n"},
     {"UnknownKey", kSiteLine, "site = \"truck-07\"\nsiet = 1",
-     "h.toml:3: appliance.siet: is not a key of [appliance]; known are log_format, log_level, site, state_dir\n"},
+     "h.toml:3: appliance.siet: unknown key in [appliance]; valid keys: log_format, log_level, site, state_dir\n"},
     {"KeyAtTheTop", "[appliance]", "verbose = true\n[appliance]",
-     "h.toml:1: verbose: is not a key of this file; known are appliance, control, route, source, spool, target\n"},
+     "h.toml:1: verbose: unknown key in this file; valid keys: appliance, control, route, source, spool, target\n"},
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
-     "h.toml:25: target.url: is not a key of [target]; known are allow_discard, backlog_bytes, backlog_records, "
+     "h.toml:25: target.url: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "compression, directory, format, layout, name, order, required, rotate_after, rotate_bytes, type, window, "
      "window_bytes\n"},
     {"NoSite", kSiteLine, "", "h.toml:1: appliance.site: is missing; it has no default\n"},
@@ -256,13 +256,12 @@ const BadFile kBadFiles[] = {
     {"RelativeStateDir", kSiteLine, "site = \"a\"\nstate_dir = \"var\"",
      "h.toml:3: appliance.state_dir: must be an absolute path\n"},
     {"LogLevel", kSiteLine, "site = \"a\"\nlog_level = \"loud\"",
-     "h.toml:3: appliance.log_level: \"loud\" is not known; must be one of \"debug\", \"info\", \"warning\", "
+     "h.toml:3: appliance.log_level: \"loud\" is invalid; must be one of \"debug\", \"info\", \"warning\", "
      "\"error\"\n"},
     {"NoKey", kKeyLine, "",
-     "h.toml:4: spool.key_file: is missing; name the file that `holdfast keygen` made, or a systemd credential with "
-     "credential\n"},
+     "h.toml:4: spool.key_file: is missing; set it to a file from `holdfast keygen`, or set credential\n"},
     {"KeyTwice", kKeyLine, "key_file = \"/k\"\ncredential = \"k\"",
-     "h.toml:6: spool.credential: cannot be used together with key_file; keep one of them (key_file: line 5)\n"},
+     "h.toml:6: spool.credential: conflicts with key_file; keep one of them (key_file: line 5)\n"},
     {"CredentialIsPath", kKeyLine, "credential = \"../k\"",
      "h.toml:5: spool.credential: must be the name of a systemd credential, like \"spool.key\", not a path\n"},
     {"CredentialIsDots", kKeyLine, "credential = \"..\"",
@@ -278,9 +277,10 @@ const BadFile kBadFiles[] = {
     {"SizeTooSmall", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"1KiB\"",
      "h.toml:6: spool.max_bytes: must be from 32.0 MiB to 1024 TiB\n"},
     {"NoRoomBesideJournal", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"64MiB\"",
-     "h.toml:6: spool.max_bytes: leaves no room for records beside the journal; must be at least 80.0 MiB with this "
-     "journal_bytes\nh.toml:22: target.backlog_bytes: those of all optional targets together must be at most half of "
-     "what spool.max_bytes leaves beside the journal, or what waits for them alone could stop the intake\n"},
+     "h.toml:6: spool.max_bytes: is too small for the journal plus records; must be at least 80.0 MiB with this "
+     "journal_bytes\n"
+     "h.toml:22: target.backlog_bytes: the total for optional targets must be at most half of (spool.max_bytes - "
+     "spool.journal_bytes), or their backlog could pause intake\n"},
     {"JournalOdd", kKeyLine, "key_file = \"/k\"\njournal_bytes = \"5000001B\"",
      "h.toml:6: spool.journal_bytes: must be a multiple of 16KiB: four segments of whole 4 KiB blocks\n"},
     {"JournalTiny", kKeyLine, "key_file = \"/k\"\njournal_bytes = \"16KiB\"",
@@ -292,9 +292,9 @@ const BadFile kBadFiles[] = {
     {"FloatingRecords", kKeyLine, "key_file = \"/k\"\nmax_records = 1e6",
      "h.toml:6: spool.max_records: is a floating-point number; must be an integer\n"},
     {"Inodes", kKeyLine, "key_file = \"/k\"\nmin_free_inodes = \"101%\"",
-     "h.toml:6: spool.min_free_inodes: \"101%\" is not a share like \"1%\"\n"},
+     "h.toml:6: spool.min_free_inodes: \"101%\" is not a percentage like \"1%\"\n"},
     {"InodesIsNumber", kKeyLine, "key_file = \"/k\"\nmin_free_inodes = 1",
-     "h.toml:6: spool.min_free_inodes: is an integer; must be a share like \"1%\"\n"},
+     "h.toml:6: spool.min_free_inodes: is an integer; must be a percentage like \"1%\"\n"},
     {"Linger", kKeyLine, "key_file = \"/k\"\nlinger = \"1 s\"",
      "h.toml:6: spool.linger: \"1 s\" is not a duration like \"500ms\" (ms, s, m, h, d)\n"},
     {"LingerTooLong", kKeyLine, "key_file = \"/k\"\nlinger = \"2h\"",
@@ -302,7 +302,7 @@ const BadFile kBadFiles[] = {
     {"LedgerWindow", kKeyLine, "key_file = \"/k\"\nledger_window = \"1w\"",
      "h.toml:6: spool.ledger_window: \"1w\" is not a duration like \"500ms\" (ms, s, m, h, d)\n"},
     {"Sync", kKeyLine, "key_file = \"/k\"\nsync = \"never\"",
-     "h.toml:6: spool.sync: \"never\" is not known; must be one of \"auto\", \"files\"\n"},
+     "h.toml:6: spool.sync: \"never\" is invalid; must be one of \"auto\", \"files\"\n"},
     {"UnsafeIsWord", kKeyLine, "key_file = \"/k\"\nallow_unsafe_fs = \"yes\"",
      "h.toml:6: spool.allow_unsafe_fs: is a string; must be true or false\n"},
     {"NoSourceName", "name = \"local\"", "", "h.toml:7: source.name: is missing; it has no default\n"},
@@ -310,41 +310,41 @@ const BadFile kBadFiles[] = {
      "h.toml:8: source.name: must be 1 to 64 letters, digits, '-', '_' or '.'\n"},
     {"NoSourceType", "type = \"nats\"", "", "h.toml:7: source.type: is missing; must be one of \"nats\"\n"},
     {"SourceType", "type = \"nats\"", "type = \"mqtt\"",
-     "h.toml:9: source.type: \"mqtt\" is not known; must be one of \"nats\"\n"},
+     "h.toml:9: source.type: \"mqtt\" is invalid; must be one of \"nats\"\n"},
     {"NoUrl", "url = \"nats://127.0.0.1:4222\"", "", "h.toml:7: source.url: is missing; it has no default\n"},
     {"UrlScheme", "url = \"nats://127.0.0.1:4222\"", "url = \"http://127.0.0.1\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between "
-     "them\n"},
+     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
+     "commas\n"},
     {"UrlPort", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://127.0.0.1:70000\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between "
-     "them\n"},
+     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
+     "commas\n"},
     {"UrlNoHost", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://:4222\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between "
-     "them\n"},
+     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
+     "commas\n"},
     {"UrlPath", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://127.0.0.1:4222/x\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between "
-     "them\n"},
+     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
+     "commas\n"},
     {"UrlTwoServersOneBad", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://a:1,http://b:2\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\", several with commas between "
-     "them\n"},
+     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
+     "commas\n"},
     {"NoStream", "stream = \"TELEMETRY\"", "", "h.toml:7: source.stream: is missing; it has no default\n"},
     {"StreamWithDot", "stream = \"TELEMETRY\"", "stream = \"TELE.METRY\"",
-     "h.toml:11: source.stream: must be a name as JetStream takes it: printable, without spaces, '.', '*', '>', '/' or "
+     "h.toml:11: source.stream: must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or "
      "'\\'\n"},
     {"EmptyConsumer", "consumer = \"holdfast\"", "consumer = \"\"",
-     "h.toml:12: source.consumer: must be a name as JetStream takes it: printable, without spaces, '.', '*', '>', '/' "
-     "or '\\'\n"},
+     "h.toml:12: source.consumer: must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or "
+     "'\\'\n"},
     {"SubjectsIsText", "subjects = [\"telemetry.>\"]\nidentity", "subjects = \"telemetry.>\"\nidentity",
      "h.toml:13: source.subjects: is a string; must be an array of strings\n"},
     {"SubjectsEmpty", "subjects = [\"telemetry.>\"]\nidentity", "subjects = []\nidentity",
-     "h.toml:13: source.subjects: is empty; name at least one, or leave the key out\n"},
+     "h.toml:13: source.subjects: is empty; add an entry or remove the key\n"},
     {"SubjectsMixed", "subjects = [\"telemetry.>\"]\nidentity", "subjects = [\"telemetry.>\", 7]\nidentity",
      "h.toml:13: source.subjects: has an integer in it; must be an array of strings\n"},
     {"SubjectBad", "subjects = [\"telemetry.>\"]\nidentity", "subjects = [\"telemetry.>.x\"]\nidentity",
-     "h.toml:13: source.subjects: \"telemetry.>.x\" must be a subject, like \"telemetry.>\": tokens between dots, '*' "
-     "for one token, a last '>' for all that follow\n"},
+     "h.toml:13: source.subjects: \"telemetry.>.x\" must be a pattern like \"telemetry.>\" ('*': one token; a final "
+     "'>': the rest)\n"},
     {"Identity", "identity = \"stream_sequence\"", "identity = \"random\"",
-     "h.toml:14: source.identity: \"random\" is not known; must be one of \"stream_sequence\", \"message_id\", "
+     "h.toml:14: source.identity: \"random\" is invalid; must be one of \"stream_sequence\", \"message_id\", "
      "\"payload_field\", \"payload_hash\"\n"},
     {"FieldBlank", "identity = \"stream_sequence\"", "identity = { payload_field = \" \" }",
      "h.toml:14: source.identity.payload_field: is blank; must name a field, like \"order.id\"\n"},
@@ -364,40 +364,36 @@ const BadFile kBadFiles[] = {
     {"FieldMissing", "identity = \"stream_sequence\"", "identity = {}",
      "h.toml:14: source.identity.payload_field: is missing; must name a field, like \"order.id\"\n"},
     {"FieldAndMore", "identity = \"stream_sequence\"", "identity = { payload_field = \"id\", scope = \"site\" }",
-     "h.toml:14: source.identity.scope: is not a key of [source.identity]; known are payload_field\n"},
+     "h.toml:14: source.identity.scope: unknown key in [source.identity]; valid keys: payload_field\n"},
     {"FieldWithoutName", "identity = \"stream_sequence\"", "identity = \"payload_field\"",
      "h.toml:14: source.identity: names no field; must be like { payload_field = \"order.id\" }\n"},
     {"FieldWithScope", "identity = \"stream_sequence\"",
      "identity = { payload_field = \"id\" }\nmessage_id_scope = \"site\"",
-     "h.toml:15: source.message_id_scope: says nothing with this identity; it belongs to identity = \"message_id\" "
-     "(identity: line 14)\n"},
+     "h.toml:15: source.message_id_scope: requires identity = \"message_id\" (identity: line 14)\n"},
     {"RouteIdentity", "priority = \"normal\"", "identity = \"random\"",
-     "h.toml:30: route.identity: \"random\" is not known; must be one of \"stream_sequence\", \"message_id\", "
+     "h.toml:30: route.identity: \"random\" is invalid; must be one of \"stream_sequence\", \"message_id\", "
      "\"payload_field\", \"payload_hash\"\n"},
     {"RouteField", "priority = \"normal\"", "identity = { payload_field = \"a.\" }",
      "h.toml:30: route.identity.payload_field: has an empty key; each dot stands between two keys, \\. is a dot in "
      "one\n"},
     {"RouteScopeAlone", "priority = \"normal\"", "message_id_scope = \"site\"",
-     "h.toml:30: route.message_id_scope: says nothing with this identity; it belongs to identity = \"message_id\"\n"},
+     "h.toml:30: route.message_id_scope: requires identity = \"message_id\"\n"},
     {"ScopeWithoutMessageId", "identity = \"stream_sequence\"", "message_id_scope = \"site\"",
-     "h.toml:14: source.message_id_scope: says nothing with this identity; it belongs to identity = \"message_id\"\n"},
+     "h.toml:14: source.message_id_scope: requires identity = \"message_id\"\n"},
     {"BatchZero", "identity = \"stream_sequence\"", "batch = 0", "h.toml:14: source.batch: must be from 1 to 4,096\n"},
     {"AckWait", "identity = \"stream_sequence\"", "ack_wait = \"10ms\"",
      "h.toml:14: source.ack_wait: must be from 1 s to 1 h 0 min\n"},
     {"DeadLetterPattern", "identity = \"stream_sequence\"", "dead_letter = \"dlq.>\"",
-     "h.toml:14: source.dead_letter: must be a subject without wildcards or a '$' before it, like "
-     "\"dead.telemetry\"\n"},
+     "h.toml:14: source.dead_letter: must be a subject without wildcards or a leading '$', like \"dead.telemetry\"\n"},
     {"DeadLetterToTheServer", "identity = \"stream_sequence\"", "dead_letter = \"$JS.API.STREAM.DELETE.TELEMETRY\"",
-     "h.toml:14: source.dead_letter: must be a subject without wildcards or a '$' before it, like "
-     "\"dead.telemetry\"\n"},
+     "h.toml:14: source.dead_letter: must be a subject without wildcards or a leading '$', like \"dead.telemetry\"\n"},
     {"DeadLetterOfItsOwn", "identity = \"stream_sequence\"", "dead_letter = \"telemetry.dead\"",
-     "h.toml:14: source.dead_letter: is one of the source's own subjects: dead letters would come round "
-     "(subjects: line 13)\n"},
+     "h.toml:14: source.dead_letter: would loop; choose a subject that the source does not read (subjects: line 13)\n"},
     {"DeliverPolicy", "identity = \"stream_sequence\"", "deliver_policy = \"oldest\"",
      "h.toml:14: source.deliver_policy: must be one of \"all\", \"new\", \"last\", \"by_start_sequence\", "
      "\"by_start_time\"\n"},
     {"StartWithoutPolicy", "identity = \"stream_sequence\"", "start_sequence = 5",
-     "h.toml:14: source.start_sequence: belongs to deliver_policy = \"by_start_sequence\"\n"},
+     "h.toml:14: source.start_sequence: requires deliver_policy = \"by_start_sequence\"\n"},
     {"PolicyWithoutStart", "identity = \"stream_sequence\"", "deliver_policy = \"by_start_time\"",
      "h.toml:7: source.start_time: is missing; deliver_policy \"by_start_time\" needs it (deliver_policy: line 14)\n"},
     {"StartTime", "identity = \"stream_sequence\"", "deliver_policy = \"by_start_time\"\nstart_time = \"yesterday\"",
@@ -405,75 +401,71 @@ const BadFile kBadFiles[] = {
     {"Backoff", "identity = \"stream_sequence\"", "backoff = [\"1s\", \"10ms\"]",
      "h.toml:14: source.backoff: \"10ms\" must be a duration from 1s to 24h\n"},
     {"BackoffTooLong", "identity = \"stream_sequence\"", "backoff = [\"1s\", \"2s\"]\nmax_deliver = 1",
-     "h.toml:14: source.backoff: must be shorter than max_deliver, or a server refuses it (max_deliver: line 15)\n"},
+     "h.toml:14: source.backoff: must have fewer entries than max_deliver (max_deliver: line 15)\n"},
     {"HeadersOnlyWithoutPayload", "identity = \"stream_sequence\"", "identity = \"payload_hash\"\nheaders_only = true",
-     "h.toml:15: source.headers_only: leaves out the payload, which the identity is made of (identity: line 14)\n"},
+     "h.toml:15: source.headers_only: omits the payload, which the identity needs (identity: line 14)\n"},
     {"OneStreamOnTwoServers", "[[target]]\nname = \"hub\"",
      "[[source]]\nname = \"far\"\ntype = \"nats\"\nurl = \"nats://far:4222\"\nstream = \"TELEMETRY\"\n[[target]]\nname "
      "= "
      "\"hub\"",
-     "h.toml:20: source.stream: \"TELEMETRY\" is the stream of source \"local\", too, on another server or in another "
-     "domain: the two would be one in every key (source.stream: line 11)\n"},
+     "h.toml:20: source.stream: \"TELEMETRY\" is also read by source \"local\" from another server or domain, so their "
+     "keys could collide; use distinct stream names (source.stream: line 11)\n"},
     {"ConsumerOfTwo", "[[target]]\nname = \"hub\"",
      "[[source]]\nname = \"too\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:4222\"\nstream = "
      "\"TELEMETRY\"\n[[target]]\n"
      "name = \"hub\"",
-     "h.toml:16: source.consumer: \"holdfast\" is the consumer of source \"local\", too; give each a consumer of its "
-     "own, "
-     "or its messages go now to one, now to the other (source.consumer: line 12)\n"},
+     "h.toml:16: source.consumer: \"holdfast\" is also used by source \"local\", so they would split its messages; "
+     "give each its own consumer (source.consumer: line 12)\n"},
     {"TwoCredentials", "identity = \"stream_sequence\"", "creds_file = \"/a\"\nnkey_file = \"/b\"",
-     "h.toml:15: source.nkey_file: cannot be used together with creds_file; keep one of them (creds_file: line 14)\n"},
+     "h.toml:15: source.nkey_file: conflicts with creds_file; keep one of them (creds_file: line 14)\n"},
     {"CertWithoutKey", "identity = \"stream_sequence\"", "tls_ca = \"/ca\"\ntls_cert = \"/a\"",
-     "h.toml:7: source.tls_key: is missing; tls_cert and tls_key go together (tls_cert: line 15)\n"},
+     "h.toml:7: source.tls_key: is missing; set both tls_cert and tls_key (tls_cert: line 15)\n"},
     {"KeyWithoutCert", "identity = \"stream_sequence\"", "tls_ca = \"/ca\"\ntls_key = \"/a\"",
-     "h.toml:7: source.tls_cert: is missing; tls_cert and tls_key go together (tls_key: line 15)\n"},
+     "h.toml:7: source.tls_cert: is missing; set both tls_cert and tls_key (tls_key: line 15)\n"},
     {"TargetNameTwice", "name = \"shelf\"", "name = \"hub\"",
-     "h.toml:22: target.name: \"hub\" is used twice; give each target a name of its own (target.name: line 17)\n"
-     "h.toml:29: route.targets: "
-     "\"shelf\" is no target of this file; add a [[target]] of that name or correct the route\n"},
+     "h.toml:22: target.name: \"hub\" is used twice; give each target a unique name (target.name: line 17)\n"
+     "h.toml:29: route.targets: \"shelf\" not found; correct the name or add that [[target]]\n"},
     {"TargetType", "type = \"file\"\ndirectory = \"/media/shelf\"", "type = \"smtp\"\nurl = \"nats://h\"",
-     "h.toml:23: target.type: \"smtp\" is not known; must be one of \"nats\", \"file\", \"http\", \"s3\", "
-     "\"postgres\", \"mysql\"\n"},
+     "h.toml:23: target.type: \"smtp\" is invalid; must be one of \"nats\", \"file\", \"http\", \"s3\", \"postgres\", "
+     "\"mysql\"\n"},
     {"NoDirectory", "directory = \"/media/shelf\"", "", "h.toml:21: target.directory: is missing; it has no default\n"},
     {"RelativeDirectory", "directory = \"/media/shelf\"", "directory = \"shelf\"",
      "h.toml:24: target.directory: must be an absolute path\n"},
     {"Format", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nformat = \"xml\"",
-     "h.toml:25: target.format: \"xml\" is not known; must be one of \"json\", \"raw\", \"ndjson\"\n"},
+     "h.toml:25: target.format: \"xml\" is invalid; must be one of \"json\", \"raw\", \"ndjson\"\n"},
     {"Window", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nwindow = 0",
      "h.toml:20: target.window: must be from 1 to 65,536\n"},
     {"WindowBytes", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nwindow_bytes = \"1B\"",
      "h.toml:20: target.window_bytes: must be from 64.0 KiB to 1.0 GiB\n"},
     {"BacklogOfARequiredTarget", "url = \"nats://hub.example:4222\"",
      "url = \"nats://hub.example:4222\"\nbacklog_records = 10",
-     "h.toml:20: target.backlog_records: is for required = false; a record waits for this target anyway\n"},
+     "h.toml:20: target.backlog_records: applies only with required = false\n"},
     {"BacklogRecords", "required = false", "required = false\nbacklog_records = 65537",
      "h.toml:26: target.backlog_records: must be from 0 to 65,536\n"},
     {"BacklogAboveTheSpool", "required = false", "required = false\nbacklog_bytes = \"6GiB\"",
-     "h.toml:26: target.backlog_bytes: those of all optional targets together must be at most half of "
-     "what spool.max_bytes leaves beside the journal, or what waits for them alone could stop the intake\n"},
+     "h.toml:26: target.backlog_bytes: the total for optional targets must be at most half of (spool.max_bytes - "
+     "spool.journal_bytes), or their backlog could pause intake\n"},
     {"BacklogAboveWhatTheJournalLeaves", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"128MiB\"",
-     "h.toml:22: target.backlog_bytes: those of all optional targets together must be at most half of "
-     "what spool.max_bytes leaves beside the journal, or what waits for them alone could stop the intake\n"},
+     "h.toml:22: target.backlog_bytes: the total for optional targets must be at most half of (spool.max_bytes - "
+     "spool.journal_bytes), or their backlog could pause intake\n"},
     {"BacklogRecordsAboveTheSpool", "key_file = \"/etc/holdfast/spool.key\"",
      "key_file = \"/etc/holdfast/spool.key\"\nmax_records = 16000",
-     "h.toml:22: target.backlog_records: those of all optional targets together must be at most half of "
-     "spool.max_records, or what waits for them alone could stop the intake\n"},
+     "h.toml:22: target.backlog_records: the total for optional targets must be at most half of spool.max_records, or "
+     "their backlog could pause intake\n"},
     {"Order", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\norder = \"lifo\"",
-     "h.toml:20: target.order: \"lifo\" is not known; must be one of \"fifo\", \"priority\"\n"},
+     "h.toml:20: target.order: \"lifo\" is invalid; must be one of \"fifo\", \"priority\"\n"},
     {"RequiredIsNumber", "required = false", "required = 0",
      "h.toml:25: target.required: is an integer; must be true or false\n"},
     {"UnknownTarget", "targets = [\"hub\", \"shelf\"]", "targets = [\"hub\", \"self\"]",
-     "h.toml:29: route.targets: \"self\" is no target of this file; add a [[target]] of that name or correct the "
-     "route\n"},
+     "h.toml:29: route.targets: \"self\" not found; correct the name or add that [[target]]\n"},
     {"TargetTwiceInRoute", "targets = [\"hub\", \"shelf\"]", "targets = [\"hub\", \"hub\"]",
-     "h.toml:29: route.targets: \"hub\" is named twice; name each target once\n"},
+     "h.toml:29: route.targets: \"hub\" is listed twice; remove one\n"},
     {"NoRequiredTarget", "targets = [\"hub\", \"shelf\"]", "targets = [\"shelf\"]",
-     "h.toml:29: route.targets: has no required target, so its records could never leave; add one with required = "
-     "true (target.required: line 25)\n"},
+     "h.toml:29: route.targets: must include a target with required = true (target.required: line 25)\n"},
     {"NoRouteTargets", "targets = [\"hub\", \"shelf\"]", "",
-     "h.toml:27: route.targets: is missing; name where this route leads\n"},
+     "h.toml:27: route.targets: is missing; list the targets to deliver to\n"},
     {"NoRouteSubjects", "subjects = [\"telemetry.>\"]\ntargets", "targets",
-     "h.toml:27: route.subjects: is missing; name what this route takes, \">\" for everything\n"},
+     "h.toml:27: route.subjects: is missing; list the subjects to match, or \">\" for all\n"},
     {"Priority", "priority = \"normal\"", "priority = \"asap\"",
      "h.toml:30: route.priority: must be one of flash, immediate, urgent, high, normal, none, low, deferred\n"},
     {"SingleBrackets", "[[route]]", "[route]", "h.toml:27: route: is a table; must be written as [[route]]\n"},
@@ -513,8 +505,8 @@ TEST(Config, AStreamCalledConflict_CannotBeAMessageIdsScope) {
     return all_errors(parse_config(replaced(text, in_place_of, rule + scope)));
   };
   const std::string why =
-      "message_id_scope: cannot be \"stream\" for a stream called \"conflict\": its keys would read as those of "
-      "conflicts; take \"site\" (source.stream: line 11)\n";
+      "message_id_scope: cannot be \"stream\" for a stream named \"conflict\": its keys would look like conflict keys; "
+      "use \"site\" (source.stream: line 11)\n";
   EXPECT_EQ(errors_with("\"stream\"", "identity = \"stream_sequence\""), "h.toml:15: source." + why);
   EXPECT_EQ(errors_with("\"stream\"", "priority = \"normal\""), "h.toml:31: route." + why);
   EXPECT_EQ(errors_with("\"site\"", "identity = \"stream_sequence\""), "");
@@ -531,16 +523,15 @@ TEST(Config, AllErrors_AreFoundInOneReading) {
       "h.toml:2: appliance.site: must be 1 to 64 printable ASCII characters without a space or '/', like \"truck-07\"\n"
       "h.toml:11: source.stream: is an integer; must be a string\n"
       "h.toml:25: target.required: is a string; must be true or false\n"
-      "h.toml:30: route.prority: is not a key of [route]; known are identity, message_id_scope, priority, subjects, "
+      "h.toml:30: route.prority: unknown key in [route]; valid keys: identity, message_id_scope, priority, subjects, "
       "targets\n");
 }
 
 TEST(Config, AnEmptyFile_NamesEverythingThatIsMissing) {
   EXPECT_EQ(all_errors(parse_config("")),
             "h.toml:1: appliance.site: is missing; it has no default\n"
-            "h.toml:1: spool.key_file: is missing; name the file that `holdfast keygen` made, or a systemd credential "
-            "with credential\n"
-            "h.toml:1: target: there is none, so no record could ever leave; add a [[target]]\n");
+            "h.toml:1: spool.key_file: is missing; set it to a file from `holdfast keygen`, or set credential\n"
+            "h.toml:1: target: is missing; add a [[target]]\n");
 }
 
 TEST(Config, AFileOfErrors_IsReportedUpToABound) {
@@ -555,9 +546,7 @@ TEST(Config, WithoutRoutes_OneTargetMustBeRequired) {
   std::string text = kGood.substr(0, kGood.find("[[route]]"));
   EXPECT_TRUE(parse_config(text).ok()) << all_errors(parse_config(text));
   text = replaced(text, "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nrequired = false");
-  EXPECT_EQ(
-      all_errors(parse_config(text)),
-      "h.toml:20: target.required: no target is required, so no record could ever leave; set required = true on one\n");
+  EXPECT_EQ(all_errors(parse_config(text)), "h.toml:20: target.required: must be true for at least one target\n");
 }
 
 TEST(Config, WhatWouldSurprise_IsWarnedOf) {
@@ -568,21 +557,21 @@ TEST(Config, WhatWouldSurprise_IsWarnedOf) {
       "\"video.>\"]\ntargets = [\"hub\"]\n";
   const LoadedConfig loaded = parse_config(text);
   EXPECT_TRUE(loaded.ok()) << all_errors(loaded);
-  EXPECT_EQ(all_warnings(loaded),
-            "h.toml:13: source.subjects: the routes do not take all of \"alarm.*\"; what none takes will go to "
-            "quarantine as no_route\n"
-            "h.toml:13: source.subjects: no route can match \"log\"; its messages will go to quarantine as no_route\n"
-            "h.toml:36: route.subjects: no message reaches this route: the ones before it take them all\n"
-            "h.toml:40: route.subjects: no source brings \"video.>\"\n");
+  EXPECT_EQ(
+      all_warnings(loaded),
+      "h.toml:13: source.subjects: routes match only part of \"alarm.*\"; the rest will be quarantined as no_route\n"
+      "h.toml:13: source.subjects: no route can match \"log\"; its messages will be quarantined as no_route\n"
+      "h.toml:36: route.subjects: route is unreachable: earlier routes match all its subjects\n"
+      "h.toml:40: route.subjects: no source receives \"video.>\"\n");
 }
 
 TEST(Config, ALoginInAUrl_IsTakenAndWarnedOf) {
   const LoadedConfig loaded =
       parse_config(replaced(kGood, "nats://127.0.0.1:4222", "nats://user:secret@a:1,nats://b:2"));
   EXPECT_TRUE(loaded.ok()) << all_errors(loaded);
-  EXPECT_EQ(all_warnings(loaded),
-            "h.toml:10: source.url: holds a login that who reads this file can read; creds_file or nkey_file keeps it "
-            "apart\n");
+  EXPECT_EQ(
+      all_warnings(loaded),
+      "h.toml:10: source.url: exposes credentials to anyone who can read this file; use creds_file or nkey_file\n");
 }
 
 TEST(Config, WithoutASource_ThereIsAWarning) {
@@ -591,7 +580,7 @@ TEST(Config, WithoutASource_ThereIsAWarning) {
   text.erase(from, text.find("[[target]]") - from);
   const LoadedConfig loaded = parse_config(text);
   EXPECT_TRUE(loaded.ok()) << all_errors(loaded);
-  EXPECT_EQ(all_warnings(loaded), "h.toml:1: source: there is none: nothing will be taken in\n");
+  EXPECT_EQ(all_warnings(loaded), "h.toml:1: source: is missing, so nothing is received; add a [[source]]\n");
 }
 
 TEST(Config, PatternCovers_IsInclusionOfSubjects) {
@@ -637,12 +626,12 @@ TEST_F(ConfigOnDisk, AHugeFile_IsRefusedWithoutReadingIt) {
   const auto path = directory_ / "huge";
   std::ofstream(path) << "x";
   std::filesystem::resize_file(path, 1ull << 33);
-  EXPECT_EQ(load_config(path.string()).errors.at(0).text, "is larger than 1 MiB; that is no configuration");
+  EXPECT_EQ(load_config(path.string()).errors.at(0).text, "exceeds the 1 MiB limit for a configuration file");
 }
 
 // The parser would look at it, and what it does then is undefined.
 TEST(Config, CharactersBeyondAscii_AreForStringsAndCommentsOfOneLine) {
-  const std::string beyond = "has a character beyond ASCII outside a string or comment of one line";
+  const std::string beyond = "non-ASCII characters are allowed only in comments and single-line strings";
   for (const char* text :
        {"\u01e0?", "\u01fcber = 1", "a = \u01e0", "[\u0100]", "a = 'x' \u01e0", "a = \"\\\"\" \u01e0",
         "a = \"\"\"\nx \\\n \u01e0\"\"\"", "a = \"\"\" \"x \\\n\u01e0\"\"\"", "a = '''\u01e0'''", "a = 0\"^\ufebf\"",

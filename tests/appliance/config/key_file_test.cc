@@ -116,7 +116,7 @@ TEST_F(KeyFile, WhatIsNoKey_IsRefused_AndNotQuoted) {
         std::string(64, '0'), good.substr(0, good.size() - 2)}) {
     write(directory_ / "bad", text);
     const std::string why = refusal(directory_ / "bad");
-    EXPECT_NE(why.find("does not hold a key"), std::string::npos) << why;
+    EXPECT_NE(why.find("is invalid; restore it from backup"), std::string::npos) << why;
     EXPECT_EQ(why.find("secret words"), std::string::npos);
   }
 }
@@ -132,7 +132,7 @@ TEST_F(KeyFile, ACredential_IsFoundInItsDirectory_AndThatThereIsNoneIsSaid) {
   const auto none = read_key({"", "none"}, ::geteuid());
   ASSERT_FALSE(none.ok());
   EXPECT_EQ(none.error().kind, ErrorKind::invalid);
-  EXPECT_NE(none.error().text.find("is not there"), std::string::npos) << none.error().text;
+  EXPECT_NE(none.error().text.find("is missing or not a key"), std::string::npos) << none.error().text;
   ASSERT_EQ(::unsetenv("CREDENTIALS_DIRECTORY"), 0);
   EXPECT_EQ(read_key({"", "spool.key"}, ::geteuid()).error().kind, ErrorKind::not_found);
 }
