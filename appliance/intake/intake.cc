@@ -6,8 +6,6 @@
 #include <utility>
 #include <variant>
 
-#include "appliance/sources/nats/source_own_output.h"
-
 namespace holdfast {
 namespace {
 
@@ -157,9 +155,8 @@ void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
   status.own_output = own_output_;
   if (now >= loop_alert_until_.load()) return;
   status.alerts.push_back({"source_loop",
-                           fmt::format("holdfast's own output loops back into the source stream ({} skipped so far); "
-                                       "give the NATS target a `subject` that this stream does not capture",
-                                       status.own_output),
+                           fmt::format("holdfast's own output loops back into the source ({} skipped so far); {}",
+                                       status.own_output, rules_.own_output->remedy()),
                            false});
 }
 

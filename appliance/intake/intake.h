@@ -5,7 +5,7 @@
 // them in hand nothing more is pulled from this source (I9). A message that cannot be delivered (no identity, no
 // route, unreadable) is committed too, as one to set aside, and acknowledged like the rest: it blocks nothing (I6).
 // Where the source has a dead-letter subject, it is published there instead, and acknowledged once that is stored.
-// The appliance's own output is acknowledged and not committed (source_own_output.h).
+// The appliance's own output is acknowledged and not committed (own_output.h).
 //
 // Threads: one calls step; status may be asked by any.
 #pragma once
@@ -18,14 +18,13 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/intake/dead_letters.h"
+#include "appliance/intake/own_output.h"
 #include "appliance/intake/router.h"
 #include "appliance/intake/source.h"
 #include "crypto/frame.h"
 #include "spool/spool.h"
 
 namespace holdfast {
-
-class OwnOutput;
 
 struct IntakeRules {
   std::string site;       // the one in keys
@@ -34,7 +33,7 @@ struct IntakeRules {
   OnConflict on_conflict = OnConflict::quarantine;
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::uint64_t max_record_bytes = kMaxFrameBody;
-  const OwnOutput* own_output = nullptr;  // none: there is no NATS target
+  const OwnOutput* own_output = nullptr;  // none: no target can send to this source
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody

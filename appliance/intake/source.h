@@ -8,9 +8,11 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "spool/base/clock.h"
@@ -47,17 +49,14 @@ struct SourceStatus {
   std::string why;  // one line of ours: what was tried, where, and why not; no peer's words
   std::uint64_t pulled = 0;
   std::uint64_t acknowledged = 0;
-  std::uint64_t unconfirmed = 0;  // acknowledgements that the server was to confirm, and did not in time
-  std::uint64_t redelivered = 0;  // came with a delivery count above 1
-  std::uint64_t pending = 0;      // waiting in the stream, as the server last said
-  std::uint64_t reconnects = 0;
-  std::uint64_t in_progress_sent = 0;
-  std::uint64_t went_back = 0;  // times the stream was found to have gone back
-  std::uint64_t finds = 0;      // of that, and of a consumer that was gone
-  std::string last_find;        // what was found then, and done; one line of ours
+  std::uint64_t pending = 0;     // waiting at the source, as it last reported
+  std::uint64_t own_output = 0;  // messages skipped because this appliance had published them; set by Intake
+  std::uint64_t finds = 0;       // events that the source recovered from, such as a rollback; each is logged
+  std::string last_find;         // what was found then, and done; one line of ours
   std::vector<SourceAlert> alerts;
-  std::string consumer;          // the name in use; empty until the first bind
-  std::uint64_t own_output = 0;  // messages skipped because this appliance had published them
+  // Specific to the source's type. Each key is a string literal and becomes a field of the source in `status --json`.
+  std::map<std::string_view, std::uint64_t> counters;
+  std::map<std::string_view, std::string> labels;
 };
 
 class Source {

@@ -87,14 +87,10 @@ Json source_fields(const SourceView& source, bool paused) {
   json.set("pending", status.pending);
   json.set("pulled", status.pulled);
   json.set("acknowledged", status.acknowledged);
-  json.set("redelivered", status.redelivered);
-  json.set("reconnects", status.reconnects);
-  json.set("in_progress_sent", status.in_progress_sent);
-  json.set("went_back", status.went_back);
+  for (const auto& [key, count] : status.counters) json.set(std::string(key), count);
+  for (const auto& [key, text] : status.labels) json.set(std::string(key), text);
   json.set("last_find", status.last_find);
-  json.set("consumer", status.consumer);
   json.set("own_output", status.own_output);
-  json.set("unconfirmed", status.unconfirmed);
   json.set("dead_letters", dead_letter_fields(source.dead_letters));
   Json verdicts{Json::Fields()};
   for (std::size_t strategy = 0; strategy < kStrategies; ++strategy) {

@@ -139,8 +139,7 @@ std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bi
   const std::lock_guard lock(mutex_);
   if (!seen_.created.empty()) {
     // After a restart, the earlier name is not known if holdfast chose it.
-    const std::string& earlier =
-        status_.consumer.empty() && consumer_ == options_.consumer.name ? consumer_ : status_.consumer;
+    const std::string& earlier = bound_name_.empty() && consumer_ == options_.consumer.name ? consumer_ : bound_name_;
     note_find(
         fmt::format("{} was gone; created consumer {}, which reads {}{}",
                     earlier.empty() ? "the previous consumer" : "consumer " + earlier, consumer_,
@@ -383,7 +382,7 @@ bool NatsSource::return_to_stream(NatsConnection& connection, Found& found, cons
   }
   if (!make_again(connection, found, verdict.resume_at, end)) return false;
   const std::lock_guard lock(mutex_);
-  ++status_.went_back;
+  ++went_back_;
   note_find(fmt::format("stream {} went back (its last sequence is {}); consumer {} was made again and hands out {}",
                         options_.stream, found.stream.last_sequence, consumer_, start_text(verdict.resume_at)));
   seen_ = {found.stream.created, 0};
@@ -406,7 +405,7 @@ bool NatsSource::note_common_return(NatsConnection& connection, const Found& fou
   }
   if (!*together) return true;
   const std::lock_guard lock(mutex_);
-  ++status_.went_back;
+  ++went_back_;
   note_find(fmt::format("stream {} went back (its last sequence is {}) together with consumer {}, which hands out {}",
                         options_.stream, found.stream.last_sequence, consumer_,
                         start_text(found.consumer.floor_sequence + 1)));
@@ -504,7 +503,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, std::stri
   const bool other_consumer = known_.created != found.consumer.created;
   const std::string start = start_text(acknowledged_up_to(found.consumer) + 1);
   if (other_stream && !seen_.created.empty()) {
-    ++status_.went_back;
+    ++went_back_;
     note_find(fmt::format("stream {} was made again; it is read {}", options_.stream, start));
   } else if (other_consumer && !known_.created.empty() && found.consumer.created != made_ &&
              !survived_restart(known_, found.consumer)) {
@@ -529,7 +528,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, std::stri
   expiry_warning_ = expiry_warning(found.consumer.config, found.stream);
   rename_advice_ = rename_advice(found.stream);
   denied_request_.clear();
-  status_.consumer = consumer_;
+  bound_name_ = consumer_;
   rebind_ = false;
   status_.state = SourceState::flowing;
   status_.why = std::move(drift);

@@ -90,7 +90,7 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   }
   known_.delivered_sequence = std::max(known_.delivered_sequence, ack.stream_sequence);
   in_hand_.add(ack.stream_sequence, std::string(message.reply()), now);
-  if (ack.deliveries > 1) ++status_.redelivered;
+  if (ack.deliveries > 1) ++redelivered_;
   if (ack.deliveries == 1) stall_.reset();
   pull_denied_ = false;
   pull_problem_.clear();
@@ -223,7 +223,7 @@ Result<void> NatsSource::send_acknowledgements(NatsConnection& connection, std::
   const auto all = [&] { return confirmed_ >= replies.size(); };
   confirmation_.wait_for(lock, kConfirmLimit, [&] { return all() || binding != binding_ || !connection_; });
   if (all()) return {};
-  status_.unconfirmed += replies.size() - confirmed_;
+  unconfirmed_ += replies.size() - confirmed_;
   return Error{ErrorKind::unavailable, "the server did not confirm every acknowledgement"};
 }
 
@@ -253,7 +253,7 @@ void NatsSource::keep_alive() {
     ++sent;
   }
   const std::lock_guard lock(mutex_);
-  status_.in_progress_sent += sent;
+  in_progress_sent_ += sent;
 }
 
 void NatsSource::pause(bool paused) {
@@ -276,6 +276,12 @@ SourceStatus NatsSource::status() const {
   const std::lock_guard lock(mutex_);
   SourceStatus status = status_;
   status.alerts = alerts();
+  status.counters = {{"redelivered", redelivered_},
+                     {"reconnects", reconnects_},
+                     {"in_progress_sent", in_progress_sent_},
+                     {"went_back", went_back_},
+                     {"unconfirmed", unconfirmed_}};
+  status.labels = {{"consumer", bound_name_}};
   return status;
 }
 

@@ -96,7 +96,7 @@ void NatsSource::run(const std::stop_token& stop) {
         const std::lock_guard lock(mutex_);
         live_ = connection;
         probe_.next_at = {};
-        if (connected_before) ++status_.reconnects;
+        if (connected_before) ++reconnects_;
       }
       connected_before = true;
       if (attend(connection, stop)) backoff.reset();

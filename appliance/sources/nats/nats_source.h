@@ -156,6 +156,11 @@ class NatsSource : public Source {
   std::condition_variable arrived_;        // for pull
   std::condition_variable_any attention_;  // for the thread
   SourceStatus status_;
+  std::uint64_t unconfirmed_ = 0;  // acknowledgements that the server was to confirm, and did not in time
+  std::uint64_t redelivered_ = 0;  // came with a delivery count above 1
+  std::uint64_t reconnects_ = 0, in_progress_sent_ = 0;
+  std::uint64_t went_back_ = 0;  // times the stream was found to have gone back
+  std::string bound_name_;       // the consumer name in use; empty until the first bind
   std::deque<Incoming> queue_;
   InHand in_hand_;
   PullCredit credit_;

@@ -32,16 +32,16 @@ std::optional<RouteNumber> route_of(const Router& router, std::string_view subje
 
 }  // namespace
 
-OwnOutput::OwnOutput(std::string site, std::vector<NatsDestination> destinations)
+NatsOwnOutput::NatsOwnOutput(std::string site, std::vector<NatsDestination> destinations)
     : site_(std::move(site)), destinations_(std::move(destinations)), fingerprints_(kRemembered) {}
 
-void OwnOutput::note(const DueRecord& record) {
+void NatsOwnOutput::note(const DueRecord& record) {
   fingerprints_[record.sequence % kRemembered] =
       fingerprint(record.accepted_wall_ns, wire_key(record.key), record.envelope.subject, record.envelope.payload);
 }
 
 // Each appliance puts its headers in front of those it received, and its Holdfast-Subject before its Holdfast-Site.
-std::optional<OwnOutput::Claim> OwnOutput::claim(const Envelope& message) const {
+std::optional<OwnOutput::Claim> NatsOwnOutput::claim(const Envelope& message) const {
   const auto& headers = message.headers;
   const auto site = std::ranges::find(headers, kSiteHeader, &Header::name);
   if (site == headers.end() || site->value != site_) return std::nullopt;
@@ -59,7 +59,7 @@ std::optional<OwnOutput::Claim> OwnOutput::claim(const Envelope& message) const 
                .passes = static_cast<std::size_t>(std::ranges::count(headers, *site))};
 }
 
-bool OwnOutput::would_loop(const Claim& claim, const Envelope& message, const Router& router) const {
+bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, const Router& router) const {
   if (message.subject == claim.subject) return true;
   DueRecord record;
   record.envelope.subject = claim.subject;
@@ -83,7 +83,7 @@ bool OwnOutput::would_loop(const Claim& claim, const Envelope& message, const Ro
   return earlier > 1;
 }
 
-bool OwnOutput::remembers(const Claim& claim, const Envelope& message) const {
+bool NatsOwnOutput::remembers(const Claim& claim, const Envelope& message) const {
   return fingerprints_[claim.spool_sequence % kRemembered] ==
          fingerprint(claim.accepted_wall_ns, claim.key, claim.subject, message.payload);
 }

@@ -50,7 +50,7 @@ TEST_F(NatsSourceTest, ManyMessages_AllComeOnceAndInOrder) {
     ASSERT_TRUE(source->acknowledge(*pulled).ok());
   }
   EXPECT_TRUE(eventually([&] { return client.consumer("S", "holdfast")->floor_sequence == 5000; }));
-  EXPECT_EQ(source->status().redelivered, 0u);
+  EXPECT_EQ(source->status().counters.at("redelivered"), 0u);
 }
 
 TEST_F(NatsSourceTest, TrickleOverTheEndOfRequests_ComesAtOnce) {
@@ -66,7 +66,7 @@ TEST_F(NatsSourceTest, TrickleOverTheEndOfRequests_ComesAtOnce) {
     EXPECT_LT(steady_clock::now() - begin, milliseconds(900)) << i;
     EXPECT_TRUE(stays([&] { return source->status().state == SourceState::flowing; }, milliseconds(100)));
   }
-  EXPECT_EQ(source->status().reconnects, 0u);
+  EXPECT_EQ(source->status().counters.at("reconnects"), 0u);
 }
 
 // The third request follows at once where the server reports a completed batch (2.10), and otherwise within a second.
@@ -93,14 +93,14 @@ TEST_F(NatsSourceTest, Paused_AsksForNothingMoreAndKeepsWhatCameAlive) {
   auto held = pull_some(*source, 10);
   source->pause(true);
   const auto four_times_ack_wait = seconds(4);
-  EXPECT_TRUE(stays([&] { return source->status().redelivered == 0; }, four_times_ack_wait));
-  EXPECT_GT(source->status().in_progress_sent, 0u);
+  EXPECT_TRUE(stays([&] { return source->status().counters.at("redelivered") == 0; }, four_times_ack_wait));
+  EXPECT_GT(source->status().counters.at("in_progress_sent"), 0u);
   EXPECT_LE(client.consumer("S", "holdfast")->delivered_sequence, 10u + 128u + 64u);
   source->pause(false);
   for (const Incoming& incoming : held) ledger_.commit(incoming.envelope.origin);
   ASSERT_TRUE(source->acknowledge(held).ok());
   EXPECT_EQ(take(*source, 990), numbers(11, 990));
-  EXPECT_EQ(source->status().redelivered, 0u);
+  EXPECT_EQ(source->status().counters.at("redelivered"), 0u);
 }
 
 TEST_F(NatsSourceTest, LostAcknowledgement_ComesAgain) {
@@ -116,7 +116,7 @@ TEST_F(NatsSourceTest, LostAcknowledgement_ComesAgain) {
   const auto again = pull_some(*source, 3);
   ASSERT_EQ(again.size(), 3u);
   for (const Incoming& incoming : again) EXPECT_GT(incoming.deliveries, 1u);
-  EXPECT_EQ(source->status().redelivered, 3u);
+  EXPECT_EQ(source->status().counters.at("redelivered"), 3u);
 }
 
 TEST_F(NatsSourceTest, Destroyed_SendsWhatWasAcknowledged) {
@@ -219,8 +219,8 @@ TEST_F(NatsSourceTest, ServerKilledAndRestarted_NothingIsLost) {
   const auto rest = take(*source, 300 - all.size());
   all.insert(all.end(), rest.begin(), rest.end());
   EXPECT_EQ(sorted(all), numbers(1, 300));
-  EXPECT_GE(source->status().reconnects, 3u);
-  EXPECT_EQ(source->status().went_back, 0u);
+  EXPECT_GE(source->status().counters.at("reconnects"), 3u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 0u);
 }
 
 TEST_F(NatsSourceTest, ServerFrozen_IsNoticedAndRecovered) {
@@ -251,7 +251,7 @@ TEST_F(NatsSourceTest, ConsumerDeleted_IsNoticedAndMadeAgainWhereItStood) {
   EXPECT_EQ(take(*source, 10), numbers(101, 10));
   EXPECT_LT(steady_clock::now() - begin, seconds(8));
   EXPECT_EQ(client.consumer("S", "holdfast")->config.start_sequence, 101u);
-  EXPECT_EQ(source->status().went_back, 0u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 0u);
 }
 
 TEST_F(NatsSourceTest, ConsumerDeletedBeforeStart_IsMadeFromTheBeginning) {
@@ -278,7 +278,7 @@ TEST_F(NatsSourceTest, StreamDeletedAndMadeAgain_NothingNewIsSkipped) {
   client.make_stream("S", {"s.>"});
   client.publish_many("s.a", 1001, 50);  // with sequences that were there before
   EXPECT_EQ(take(*source, 50), numbers(1001, 50));
-  EXPECT_EQ(source->status().went_back, 1u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 1u);
 }
 
 TEST_F(NatsSourceTest, StreamMadeAgainInABlink_NothingNewIsSkipped) {
@@ -438,7 +438,8 @@ TEST_F(NatsSourceTest, ConsumerEditedInWhatIsNoReasonToHold_IsUsedAsItIsNow) {
   ASSERT_TRUE(reaches(*source, SourceState::flowing));
   client.publish_many("s.a", 1, 5);
   const auto kept = pull_some(*source, 5);
-  EXPECT_TRUE(stays([&] { return source->status().redelivered == 0; }, seconds(3))) << "kept alive in time";
+  EXPECT_TRUE(stays([&] { return source->status().counters.at("redelivered") == 0; }, seconds(3)))
+      << "kept alive in time";
 }
 
 TEST_F(NatsSourceTest, PushConsumer_IsHeld) {

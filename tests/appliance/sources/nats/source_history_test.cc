@@ -67,7 +67,7 @@ TEST_F(StreamThatGoesBack, WhileWeLive_NothingNewIsSkipped) {
   go_back();
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
   EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
-  EXPECT_GE(source->status().went_back, 1u);
+  EXPECT_GE(source->status().counters.at("went_back"), 1u);
   EXPECT_EQ(ledger_.size(), 210u);
 }
 
@@ -82,7 +82,7 @@ TEST_F(StreamThatGoesBack, WhileWeAreDownAndManyNewCame_NothingNewIsSkipped) {
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
   source = start(options());
   EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
-  EXPECT_EQ(source->status().went_back, 1u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 1u);
   JetStreamClient client(server_.url());
   EXPECT_EQ(client.consumer("S", "holdfast")->config.start_sequence, rewound ? 0u : 101u);
 }
@@ -123,7 +123,7 @@ TEST_F(StreamThatGoesBack, InAnotherDomain_NothingNewIsSkipped) {
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
   source = start(in_edge);
   EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
-  EXPECT_EQ(source->status().went_back, 1u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 1u);
 }
 
 // Such a stream drops what no consumer waits for: what is in it when its only one is deleted, and what comes before
@@ -144,7 +144,7 @@ TEST_F(StreamThatGoesBack, KeptByInterest_NothingIsLostWithTheConsumerThatIsMade
   std::jthread producer([&] { JetStreamClient(server_.url()).publish_many("s.a", 1061, 20'000); });
   source = start(options());
   EXPECT_EQ(sorted(take(*source, 20'060)).size(), 20'060u);
-  EXPECT_EQ(source->status().went_back, 1u);
+  EXPECT_EQ(source->status().counters.at("went_back"), 1u);
   EXPECT_TRUE(eventually([&] { return JetStreamClient(server_.url()).stream("S").messages == 100; }))
       << "nothing waits for the others any more";
 }
@@ -190,7 +190,7 @@ TEST_F(StreamThatGoesBack, ConsumerOfOthers_IsHeldAndSaid) {
   source = start(options());
   if (rewound) {  // it skips nothing, so the rollback is only reported
     EXPECT_EQ(sorted(take(*source, 60)), numbers(1001, 60));
-    EXPECT_EQ(source->status().went_back, 1u);
+    EXPECT_EQ(source->status().counters.at("went_back"), 1u);
     return;
   }
   ASSERT_TRUE(reaches(*source, SourceState::held));
@@ -212,7 +212,7 @@ TEST_F(StreamThatGoesBack, NothingWentBack_NothingIsMadeAgain) {
   server_.start();
   { JetStreamClient(server_.url()).publish_many("s.a", 101, 500); }
   ASSERT_EQ(take(*source, 500).size(), 500u);
-  EXPECT_TRUE(stays([&] { return source->status().went_back == 0; }, seconds(1)));  // ten checks
+  EXPECT_TRUE(stays([&] { return source->status().counters.at("went_back") == 0; }, seconds(1)));  // ten checks
 }
 
 // What a life that ended between two steps has left is no reason to keep messages for ever.
@@ -318,7 +318,7 @@ TEST_F(SkippedMessages, ByASpoolThatIsAnOlderCopy_AreHandedOutAgain) {
   auto source = start(options());
   EXPECT_EQ(sorted(take(*source, 90)), numbers(61, 90));
   const SourceStatus status = source->status();
-  EXPECT_EQ(status.went_back, 0u);
+  EXPECT_EQ(status.counters.at("went_back"), 0u);
   EXPECT_EQ(status.finds, 1u);
   EXPECT_NE(status.last_find.find("stood behind sequence 61 to 100 of stream S, which was never taken"),
             std::string::npos)
