@@ -1,21 +1,20 @@
-// The part of the source that finds what to pull from: the stream, the consumer, and whether they can be trusted.
+#include "appliance/sources/nats/consumer_binding.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <limits>
 #include <utility>
 
-#include "appliance/sources/nats/nats_source.h"
+#include "appliance/sources/nats/acknowledged_mark.h"
 
 namespace holdfast {
 namespace {
 
 constexpr auto kAnswerLimit = std::chrono::seconds(4);       // for one question to JetStream
 constexpr auto kLookAgain = std::chrono::milliseconds(600);  // before it is believed that a stream went back
-constexpr auto kPauseForArrival = std::chrono::milliseconds(10);
 constexpr int kNobody = 503;
 constexpr const char* kAnotherStream = "earlier";  // in place of a time of creation that is no longer known
-constexpr Nanoseconds kShortestBackoff = std::chrono::seconds(1);
 
 // The answer of JetStream; an error of the connection where there is none.
 template <typename T>
@@ -30,6 +29,18 @@ Result<ApiReply<T>> ask(NatsConnection& connection, const std::string& domain, c
 bool means_no_stream(const ApiError& error) {
   return error.is(ApiCode::stream_not_found) || error.is(ApiCode::not_enabled) ||
          error.is(ApiCode::not_enabled_for_account) || (error.code == kNobody && error.err_code == 0);
+}
+
+Error failed(const Error& cause) {
+  return {ErrorKind::unavailable, cause.text};
+}
+
+Error unanswered(const Error& cause, std::string_view advice = "") {
+  return {ErrorKind::unavailable, fmt::format("JetStream does not answer: {}{}", cause.text, advice)};
+}
+
+Error held(std::string why) {
+  return {ErrorKind::invalid, std::move(why)};
 }
 
 // What a question about one stored message came to; a message that is not there is an answer.
@@ -62,112 +73,81 @@ bool survived_restart(const ConsumerInfo& before, const ConsumerInfo& now) {
 
 }  // namespace
 
-void NatsSource::note_find(std::string text) {
-  ++status_.finds;
-  status_.last_find = std::move(text);
-}
+ConsumerBinding::ConsumerBinding(const NatsSourceOptions& options, const StreamMemory& memory, Owner& owner)
+    : options_(options),
+      memory_(memory),
+      owner_(owner),
+      naming_(options, [&owner] { return owner.take_denied_request(); }) {}
 
-NatsSource::Bind NatsSource::refuse(SourceState state, std::string why) {
-  const std::lock_guard lock(mutex_);
-  status_.state = state;
-  status_.why = std::move(why);
-  return Bind::not_yet;
-}
-
-NatsSource::Bind NatsSource::fail(std::string why) {
-  const std::lock_guard lock(mutex_);
-  status_.state = SourceState::connecting;
-  status_.why = denied_request_.empty() ? std::move(why) : denial_text(std::exchange(denied_request_, {}));
-  return Bind::failed;
-}
-
-// Stream and consumer as they are; the consumer is made when it is not there. Nothing: `end` says how it went.
-std::optional<NatsSource::Found> NatsSource::find(NatsConnection& connection, Bind& end) {
+// Stream and consumer as they are; the consumer is made when it is not there.
+Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection) {
   Found found;
   const auto stream = ask(connection, options_.domain, stream_info_subject(options_.stream), "", parse_stream_info);
-  if (!stream.ok()) {
-    end = fail("JetStream does not answer: " + stream.error().text +
-               (connection.alive() ? "; check that the NATS user has the permission to subscribe to _INBOX.>" : ""));
-    return std::nullopt;
-  }
+  if (!stream.ok())
+    return unanswered(stream.error(), connection.alive()
+                                          ? "; check that the NATS user has the permission to subscribe to _INBOX.>"
+                                          : "");
   if (const auto* error = std::get_if<ApiError>(&*stream)) {
     const std::string why =
         fmt::format("stream {}{}", options_.stream,
                     error->is(ApiCode::stream_not_found) ? " is not there" : ": " + error_name(*error));
-    end = means_no_stream(*error) ? refuse(SourceState::no_stream, why) : fail(why);
-    return std::nullopt;
+    return Error{means_no_stream(*error) ? ErrorKind::not_found : ErrorKind::unavailable, why};
   }
   found.stream = std::get<StreamInfo>(*stream);
-  if (!recall(found.stream, end)) return std::nullopt;
-  if (const auto chosen = choose_consumer(connection, found.stream); !chosen.ok()) {
-    end = fail(chosen.error().text);
-    return std::nullopt;
-  }
+  HOLDFAST_TRY(recall(found.stream));
+  const auto chosen = naming_.choose_consumer(connection, found.stream, consumer_, owner_.name_is_shared());
+  if (!chosen.ok()) return failed(chosen.error());
+  use_consumer(*chosen);
 
-  const auto consumer =
-      ask(connection, options_.domain, consumer_info_subject(options_.stream, consumer_), "", parse_consumer_info);
-  if (!consumer.ok()) {
-    end = fail("JetStream does not answer: " + consumer.error().text);
-    return std::nullopt;
-  }
+  const auto consumer = consumer_info(connection, consumer_);
+  if (!consumer.ok()) return unanswered(consumer.error());
   const auto* info = std::get_if<ConsumerInfo>(&*consumer);
-  if (const auto compared = recognise_edited_stream(connection, found.stream, info); !compared.ok()) {
-    end = fail(compared.error().text);
-    return std::nullopt;
-  }
+  if (const auto compared = recognise_edited_stream(connection, found.stream, info); !compared.ok())
+    return failed(compared.error());
   if (info != nullptr) {
     found.consumer = *info;
-    const std::lock_guard lock(mutex_);
-    status_.pending = info->pending;  // also shown while the source is on hold
+    owner_.note_pending(info->pending);  // also shown while the source is on hold
     return found;
   }
   const ApiError& error = std::get<ApiError>(*consumer);
   if (!error.is(ApiCode::consumer_not_found)) {
     const std::string why = fmt::format("consumer {}: {}", consumer_, error_name(error));
-    end = means_no_stream(error) ? refuse(SourceState::no_stream, why) : fail(why);
-    return std::nullopt;
+    return Error{means_no_stream(error) ? ErrorKind::not_found : ErrorKind::unavailable, why};
   }
   if (options_.bind_only) {
-    end = refuse(SourceState::held, fmt::format("consumer {} of stream {} is not there, and consumer_mode is \"bind\"",
-                                                consumer_, options_.stream));
-    return std::nullopt;
+    return held(fmt::format("consumer {} of stream {} is not there, and consumer_mode is \"bind\"", consumer_,
+                            options_.stream));
   }
   const auto start = start_of_missing(connection, found.stream);
-  auto made = make_consumer(connection, start, end);
-  if (!made) return std::nullopt;
-  found.consumer = *std::move(made);
-  const std::lock_guard lock(mutex_);
+  HOLDFAST_TRY(make_consumer(connection, found, start));
   if (!seen_.created.empty()) {
     // After a restart, the earlier name is not known if holdfast chose it.
     const std::string& earlier = bound_name_.empty() && consumer_ == options_.consumer.name ? consumer_ : bound_name_;
-    note_find(
+    owner_.note_find(
         fmt::format("{} was gone; created consumer {}, which reads {}{}",
                     earlier.empty() ? "the previous consumer" : "consumer " + earlier, consumer_,
                     found.stream.work_queue ? "the messages that remain in the work queue"
                                             : "the stream " + start_text(start.value_or(0)),
                     found.stream.by_interest
                         ? "; this interest stream has discarded any messages that no other consumer was waiting for"
-                        : ""));
+                        : ""),
+        /*went_back=*/false);
   }
   return found;
 }
 
 // What earlier lives have left, asked once: whether this consumer is known, and its stream is still the same.
-bool NatsSource::recall(const StreamInfo& stream, Bind& end) {
-  if (beginnings_) return true;
+Result<void> ConsumerBinding::recall(const StreamInfo& stream) {
+  if (beginnings_) return {};
   auto known = memory_.beginnings();
-  if (!known.ok()) {
-    end = fail(known.error().text);
-    return false;
-  }
+  if (!known.ok()) return failed(known.error());
   beginnings_ = *std::move(known);
-  if (beginnings_->empty()) return true;
-  const std::lock_guard lock(mutex_);
+  if (beginnings_->empty()) return {};
   seen_.created = beginning_in(stream) == nullptr ? kAnotherStream : stream.created;
-  return true;
+  return {};
 }
 
-const Beginning* NatsSource::beginning_in(const StreamInfo& stream) const {
+const Beginning* ConsumerBinding::beginning_in(const StreamInfo& stream) const {
   const std::int64_t created = parse_time(stream.created).value_or(0);
   const auto at = std::ranges::find(*beginnings_, created, &Beginning::stream_created_ns);
   return at == beginnings_->end() ? nullptr : &*at;
@@ -176,17 +156,11 @@ const Beginning* NatsSource::beginning_in(const StreamInfo& stream) const {
 // On 2.9 and 2.10, a stream that was edited between two server restarts reports a new creation time. It is still the
 // same stream if its consumer is older than that, or if it has the last committed message (a new mirror would have it
 // too).
-Result<void> NatsSource::recognise_edited_stream(NatsConnection& connection, const StreamInfo& stream,
-                                                 const ConsumerInfo* consumer) {
-  std::string earlier;
-  bool same = false;
-  {
-    const std::lock_guard lock(mutex_);
-    earlier = seen_.created;
-    same = consumer != nullptr &&
-           (consumer->created == known_.created || parse_time(consumer->created) < parse_time(stream.created));
-  }
-  if (earlier.empty() || earlier == stream.created || beginnings_->empty()) return {};
+Result<void> ConsumerBinding::recognise_edited_stream(NatsConnection& connection, const StreamInfo& stream,
+                                                      const ConsumerInfo* consumer) {
+  bool same = consumer != nullptr && (consumer->created == owner_.known().created ||
+                                      parse_time(consumer->created) < parse_time(stream.created));
+  if (seen_.created.empty() || seen_.created == stream.created || beginnings_->empty()) return {};
   if (!same && stream.only_subjects) {
     const auto last = memory_.last_committed(stream.last_sequence);
     if (!last.ok()) return last.error();
@@ -203,13 +177,12 @@ Result<void> NatsSource::recognise_edited_stream(NatsConnection& connection, con
     beginnings_->push_back({sequence, parse_time(stream.created).value_or(0)});
     memory_.note_beginning(beginnings_->back());
   }
-  const std::lock_guard lock(mutex_);
   seen_.created = stream.created;
   return {};
 }
 
 // The floor is 0 until the first acknowledgement, even if the consumer started later in the stream.
-std::uint64_t NatsSource::first_unacknowledged(const Found& found) const {
+std::uint64_t ConsumerBinding::first_unacknowledged(const Found& found) const {
   const ConsumerInfo& consumer = found.consumer;
   if (consumer.floor_sequence > 0 || consumer.config.deliver_policy == "all") return consumer.floor_sequence + 1;
   const Beginning* began = beginning_in(found.stream);
@@ -219,7 +192,7 @@ std::uint64_t NatsSource::first_unacknowledged(const Found& found) const {
 }
 
 // All that lies before is not for this consumer, or was acknowledged to whoever read from it before us.
-void NatsSource::note_beginning(const Found& found) {
+void ConsumerBinding::note_beginning(const Found& found) {
   if (beginning_in(found.stream) != nullptr) return;
   beginnings_->push_back({acknowledged_up_to(found.consumer) + 1, parse_time(found.stream.created).value_or(0)});
   memory_.note_beginning(beginnings_->back());
@@ -229,15 +202,11 @@ void NatsSource::note_beginning(const Found& found) {
 // (and in a work queue, which has nothing of what was acknowledged, and lets its consumers begin at the beginning
 // only). Else behind its floor, if the stream is the one that it belonged to: all up to there was acknowledged. One
 // that only an earlier life knew: where it began then, whatever has come meanwhile; "new" would skip it.
-std::optional<std::uint64_t> NatsSource::start_of_missing(NatsConnection& connection, const StreamInfo& stream) {
+std::optional<std::uint64_t> ConsumerBinding::start_of_missing(NatsConnection& connection, const StreamInfo& stream) {
   if (stream.work_queue) return std::nullopt;
-  Found before{stream, {}};
-  {
-    const std::lock_guard lock(mutex_);
-    if (seen_.created.empty()) return std::nullopt;
-    if (seen_.created != stream.created) return 0;
-    before.consumer = known_;
-  }
+  if (seen_.created.empty()) return std::nullopt;
+  if (seen_.created != stream.created) return 0;
+  Found before{stream, owner_.known()};
   std::uint64_t start = first_unacknowledged(before);
   if (before.consumer.created.empty()) {
     const auto last = memory_.last_committed(std::numeric_limits<std::int64_t>::max());
@@ -253,8 +222,12 @@ std::optional<std::uint64_t> NatsSource::start_of_missing(NatsConnection& connec
   return verdict->went_back ? verdict->resume_at : start;
 }
 
-std::optional<ConsumerInfo> NatsSource::make_consumer(NatsConnection& connection, std::optional<std::uint64_t> start,
-                                                      Bind& end) {
+void ConsumerBinding::use_consumer(const std::string& name) {
+  if (std::exchange(consumer_, name) != name) owner_.note_name(name);
+}
+
+Result<void> ConsumerBinding::make_consumer(NatsConnection& connection, Found& found,
+                                            std::optional<std::uint64_t> start) {
   ConsumerConfig config = asked_;
   config.name = consumer_;
   if (!options_.site.empty() && consumer_ == kDefaultConsumer) config.description = kRenamableDescription;
@@ -263,44 +236,47 @@ std::optional<ConsumerInfo> NatsSource::make_consumer(NatsConnection& connection
     config.start_sequence = *start > 1 ? *start : 0;
     config.start_time.clear();
   }
-  auto made = create(connection, config, end);
-  if (made) made_ = made->created;
-  return made;
+  auto made = create(connection, config);
+  if (!made) return made.error();
+  made_ = made->created;
+  found.consumer = *std::move(made);
+  return {};
 }
 
-std::optional<ConsumerInfo> NatsSource::create(NatsConnection& connection, const ConsumerConfig& config, Bind& end) {
+Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const ConsumerConfig& config) {
   const auto made = ask(connection, options_.domain, create_consumer_subject(options_.stream, config.name),
                         create_consumer_request(options_.stream, config), parse_consumer_info);
-  if (!made.ok()) {
-    end = fail("JetStream does not answer: " + made.error().text);
-    return std::nullopt;
-  }
+  if (!made.ok()) return unanswered(made.error());
   if (const auto* error = std::get_if<ApiError>(&*made)) {
     if (error->is(ApiCode::consumer_create_failed) && config.name == consumer_) {
       ConsumerConfig other = config;
-      other.name = replacement_name();
+      other.name = naming_.replacement_name(consumer_);
       other.description = asked_.description;
-      if (auto replacement = other.name.empty() ? std::nullopt : create(connection, other, end)) {
-        use_consumer(other.name);
-        return replacement;
+      if (!other.name.empty()) {
+        auto replacement = create(connection, other);
+        if (replacement.ok()) {
+          use_consumer(other.name);
+          return replacement;
+        }
+        // The first error is the one to report, so a denial of this attempt is dropped.
+        if (replacement.error().kind == ErrorKind::unavailable) owner_.take_denied_request();
       }
     }
     const std::string why = fmt::format("consumer {} cannot be made: {}; {}", config.name, error_name(*error),
                                         creation_advice(*error, options_.stream, config.name));
-    end = means_no_stream(*error) ? refuse(SourceState::no_stream, why) : refuse(SourceState::held, why);
-    return std::nullopt;
+    return Error{means_no_stream(*error) ? ErrorKind::not_found : ErrorKind::invalid, why};
   }
   return std::get<ConsumerInfo>(*made);
 }
 
-bool NatsSource::remove(NatsConnection& connection, const std::string& consumer, Bind& end) {
+Result<void> ConsumerBinding::remove(NatsConnection& connection, const std::string& consumer) {
   const auto deleted = connection.request(
       in_domain(delete_consumer_subject(options_.stream, consumer), options_.domain), "", kAnswerLimit);
-  if (!deleted.ok()) end = fail("JetStream does not answer: " + deleted.error().text);
-  return deleted.ok();
+  if (!deleted.ok()) return unanswered(deleted.error());
+  return {};
 }
 
-StreamQuestions NatsSource::questions(NatsConnection& connection) {
+StreamQuestions ConsumerBinding::questions(NatsConnection& connection) {
   const std::string subject = get_message_subject(options_.stream);
   StreamQuestions questions;
   questions.committed = memory_.last_committed;
@@ -313,23 +289,14 @@ StreamQuestions NatsSource::questions(NatsConnection& connection) {
     return stored_or_none(
         ask(connection, options_.domain, subject, next_message_request(at_or_above, filter), parse_stored_message));
   };
-  questions.in_hand = [this](std::uint64_t sequence) {
-    const std::lock_guard lock(mutex_);
-    return in_hand_.has(sequence);
-  };
+  questions.in_hand = [this](std::uint64_t sequence) { return owner_.in_hand(sequence); };
   return questions;
 }
 
-std::optional<Envelope> NatsSource::stored(std::uint64_t sequence) {
-  Connection connection;
-  {
-    const std::lock_guard lock(mutex_);
-    connection = connection_;
-  }
-  if (!connection) return std::nullopt;
-  auto reply = ask(*connection, options_.domain, get_message_subject(options_.stream), get_message_request(sequence),
+std::optional<Envelope> ConsumerBinding::stored(NatsConnection& connection, std::uint64_t sequence) const {
+  auto reply = ask(connection, options_.domain, get_message_subject(options_.stream), get_message_request(sequence),
                    parse_stored_content);
-  if (!reply.ok()) connection->abort();  // or each message of a batch would wait as long
+  if (!reply.ok()) connection.abort();  // or each message of a batch would wait as long
   auto* content = reply.ok() ? std::get_if<StoredContent>(&*reply) : nullptr;
   if (content == nullptr) return std::nullopt;
   return Envelope{options_.name,
@@ -339,89 +306,93 @@ std::optional<Envelope> NatsSource::stored(std::uint64_t sequence) {
                   {options_.stream, sequence, content->place.timestamp_ns}};
 }
 
-Result<StreamVerdict> NatsSource::check(NatsConnection& connection, const Found& found) {
-  StreamSeen seen;
-  {
-    const std::lock_guard lock(mutex_);
-    // Of a consumer that is new nothing can be concluded from what was seen before it.
-    if (known_.created == found.consumer.created) seen = seen_;
-  }
+Result<StreamVerdict> ConsumerBinding::check(NatsConnection& connection, const Found& found) {
+  // Of a consumer that is new nothing can be concluded from what was seen before it.
+  const StreamSeen seen = owner_.known().created == found.consumer.created ? seen_ : StreamSeen();
   return check_stream(found.stream, found.consumer, seen, questions(connection));
 }
 
-// Deletes the consumer and makes it anew. False: `end` says how it went. A stream that keeps by interest would drop
-// what waits for it, and what comes meanwhile: there a spare one waits, too, until all is well (bind), in whatever
-// life.
-bool NatsSource::make_again(NatsConnection& connection, Found& found, std::uint64_t start, Bind& end) {
-  if (found.stream.by_interest && !create(connection, spare_consumer(options_.consumer.name), end)) return false;
-  if (!remove(connection, consumer_, end)) return false;
-  auto made = make_consumer(connection, start, end);
-  if (!made) return false;
-  found.consumer = *std::move(made);
-  return true;
+// Deletes the consumer and makes it anew. A stream that keeps by interest would drop what waits for it, and what comes
+// meanwhile: there a spare one waits, too, until all is well (bind), in whatever life.
+Result<void> ConsumerBinding::make_again(NatsConnection& connection, Found& found, std::uint64_t start) {
+  if (found.stream.by_interest) HOLDFAST_TRY(create(connection, spare_consumer(options_.consumer.name)));
+  HOLDFAST_TRY(remove(connection, consumer_));
+  return make_consumer(connection, found, start);
 }
 
-bool NatsSource::remove_spare(NatsConnection& connection, Bind& end) {
+Result<void> ConsumerBinding::remove_spare(NatsConnection& connection) {
   const ConsumerConfig spare = spare_consumer(options_.consumer.name);
-  const auto there =
-      ask(connection, options_.domain, consumer_info_subject(options_.stream, spare.name), "", parse_consumer_info);
+  const auto there = consumer_info(connection, spare.name);
   if (!there.ok()) {
-    if (connection.alive()) return true;  // who may not ask for it gets no answer, and has made none
-    end = fail("JetStream does not answer: " + there.error().text);
-    return false;
+    if (connection.alive()) return {};  // who may not ask for it gets no answer, and has made none
+    return unanswered(there.error());
   }
   const auto* info = std::get_if<ConsumerInfo>(&*there);
-  return info == nullptr || info->config.description != spare.description || remove(connection, spare.name, end);
+  if (info == nullptr || info->config.description != spare.description) return {};
+  return remove(connection, spare.name);
 }
 
-bool NatsSource::return_to_stream(NatsConnection& connection, Found& found, const StreamVerdict& verdict, Bind& end) {
-  if (options_.bind_only || !is_ours(found.consumer.config)) {
-    end = refuse(SourceState::held, fmt::format("stream {} went back and consumer {} is not ours: {}make it again",
-                                                options_.stream, consumer_, precaution(found.stream)));
-    return false;
+// The old consumer holds the position, so it is removed last: after an interruption, the next bind starts over. Where
+// the stream allows no second consumer, the old one goes first, unless the stream would then discard its messages.
+Result<void> ConsumerBinding::rename_consumer(NatsConnection& connection, Found& found) {
+  const std::uint64_t start = found.stream.work_queue ? 0 : first_unacknowledged(found);
+  note_beginning(found);  // if both consumers are gone, the next one must not start at deliver_policy
+  use_consumer(naming_.rename_to());
+  bool made = false;
+  if (!found.stream.work_queue) {
+    HOLDFAST_TRY(remove(connection, naming_.rename_to()));
+    auto attempt = make_consumer(connection, found, start);
+    made = attempt.ok();
+    if (!made && (found.stream.by_interest || attempt.error().kind == ErrorKind::unavailable)) return attempt;
   }
-  if (!make_again(connection, found, verdict.resume_at, end)) return false;
-  const std::lock_guard lock(mutex_);
-  ++went_back_;
-  note_find(fmt::format("stream {} went back (its last sequence is {}); consumer {} was made again and hands out {}",
-                        options_.stream, found.stream.last_sequence, consumer_, start_text(verdict.resume_at)));
+  HOLDFAST_TRY(remove(connection, kDefaultConsumer));
+  if (!made) HOLDFAST_TRY(make_consumer(connection, found, start));
+  owner_.note_find(
+      fmt::format("the server joined a leaf node network; consumer {} was renamed to {} and keeps its position",
+                  kDefaultConsumer, consumer_),
+      /*went_back=*/false);
+  return {};
+}
+
+Result<void> ConsumerBinding::return_to_stream(NatsConnection& connection, Found& found, const StreamVerdict& verdict) {
+  if (options_.bind_only || !is_ours(found.consumer.config)) {
+    return held(fmt::format("stream {} went back and consumer {} is not ours: {}make it again", options_.stream,
+                            consumer_, precaution(found.stream)));
+  }
+  HOLDFAST_TRY(make_again(connection, found, verdict.resume_at));
+  owner_.note_find(
+      fmt::format("stream {} went back (its last sequence is {}); consumer {} was made again and hands out {}",
+                  options_.stream, found.stream.last_sequence, consumer_, start_text(verdict.resume_at)),
+      /*went_back=*/true);
   seen_ = {found.stream.created, 0};
-  return true;
+  return {};
 }
 
 // The store was replaced by an older copy of all of it, while we were away or the connection was.
-bool NatsSource::note_common_return(NatsConnection& connection, const Found& found, Bind& end) {
-  {
-    const std::lock_guard lock(mutex_);
-    const bool is_first_look = known_.created.empty();
-    const bool fell =
-        known_.created == found.consumer.created && found.consumer.delivered_sequence < known_.delivered_sequence;
-    if (seen_.created != found.stream.created || !(is_first_look || fell)) return true;
-  }
+Result<void> ConsumerBinding::note_common_return(NatsConnection& connection, const Found& found) {
+  const ConsumerInfo known = owner_.known();
+  const bool is_first_look = known.created.empty();
+  const bool fell =
+      known.created == found.consumer.created && found.consumer.delivered_sequence < known.delivered_sequence;
+  if (seen_.created != found.stream.created || !(is_first_look || fell)) return {};
   const auto together = went_back_together(found.stream, found.consumer, questions(connection));
-  if (!together.ok()) {
-    end = fail(together.error().text);
-    return false;
-  }
-  if (!*together) return true;
-  const std::lock_guard lock(mutex_);
-  ++went_back_;
-  note_find(fmt::format("stream {} went back (its last sequence is {}) together with consumer {}, which hands out {}",
-                        options_.stream, found.stream.last_sequence, consumer_,
-                        start_text(found.consumer.floor_sequence + 1)));
-  known_ = {};  // what was pulled from it is of the other history
-  return true;
+  if (!together.ok()) return failed(together.error());
+  if (!*together) return {};
+  owner_.note_find(
+      fmt::format("stream {} went back (its last sequence is {}) together with consumer {}, which hands out {}",
+                  options_.stream, found.stream.last_sequence, consumer_,
+                  start_text(found.consumer.floor_sequence + 1)),
+      /*went_back=*/true);
+  owner_.forget_known();  // what was pulled from it is of the other history
+  return {};
 }
 
 // A consumer that stands behind what was never taken hands it out after all. Of somebody else's, who named the place
 // where it begins has said that what lies before is left out; else it is for him to decide.
-bool NatsSource::return_to_skipped(NatsConnection& connection, Found& found, std::string& drift, Bind& end) {
+Result<void> ConsumerBinding::return_to_skipped(NatsConnection& connection, Found& found, std::string& drift) {
   const auto skipped = find_skipped(found.stream, found.consumer, questions(connection));
-  if (!skipped.ok()) {
-    end = fail(skipped.error().text);
-    return false;
-  }
-  if (skipped->first == 0) return true;
+  if (!skipped.ok()) return failed(skipped.error());
+  if (skipped->first == 0) return {};
   const ConsumerConfig& config = found.consumer.config;
   const std::string& name = consumer_;
   if (options_.bind_only || !is_ours(config)) {
@@ -429,194 +400,99 @@ bool NatsSource::return_to_skipped(NatsConnection& connection, Found& found, std
     if (said) {
       drift += fmt::format("{}begins behind sequence {} of stream {}, which was not taken", drift.empty() ? "" : "; ",
                            range_text(*skipped), options_.stream);
-      return true;
+      return {};
     }
-    end = refuse(SourceState::held,
-                 fmt::format("consumer {} stands behind sequence {} of stream {}, which was never taken, and is not "
-                             "ours: {}make it again with that as its start sequence, or with {} to leave it out",
-                             name, range_text(*skipped), options_.stream, precaution(found.stream), skipped->last + 1));
-    return false;
+    return held(
+        fmt::format("consumer {} stands behind sequence {} of stream {}, which was never taken, and is not "
+                    "ours: {}make it again with that as its start sequence, or with {} to leave it out",
+                    name, range_text(*skipped), options_.stream, precaution(found.stream), skipped->last + 1));
   }
-  if (!make_again(connection, found, skipped->first, end)) return false;
-  const std::lock_guard lock(mutex_);
-  note_find(
+  HOLDFAST_TRY(make_again(connection, found, skipped->first));
+  owner_.note_find(
       fmt::format("consumer {} stood behind sequence {} of stream {}, which was never taken; it was made again "
                   "and hands out {}",
-                  name, range_text(*skipped), options_.stream, start_text(skipped->first)));
-  return true;
+                  name, range_text(*skipped), options_.stream, start_text(skipped->first)),
+      /*went_back=*/false);
+  return {};
 }
 
-bool NatsSource::handed_out_foreign() {
-  const std::lock_guard lock(mutex_);
-  return std::exchange(foreign_, false);
-}
-
-NatsSource::Bind NatsSource::bind(NatsConnection& connection, const std::stop_token& stop) {
-  Bind end = Bind::failed;
-  const Moment asked_at = std::chrono::steady_clock::now();
-  auto found = find(connection, end);
-  if (!found) return end;
+Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
+                                                     const std::function<void(Nanoseconds)>& rest) {
+  auto found = find(connection);
+  if (!found) return found;
   auto verdict = check(connection, *found);
   if (verdict.ok() && verdict->went_back) {
     // Once more, of a fresh look: an acknowledged message of a work queue takes a moment to go, a new one to come.
-    rest(kLookAgain, stop);
-    found = find(connection, end);
-    if (!found) return end;
+    rest(kLookAgain);
+    found = find(connection);
+    if (!found) return found;
     verdict = check(connection, *found);
   }
-  if (!verdict.ok()) return fail(verdict.error().text);
-  if (verdict->went_back ? !return_to_stream(connection, *found, *verdict, end)
-                         : !note_common_return(connection, *found, end))
-    return end;
+  if (!verdict.ok()) return failed(verdict.error());
+  HOLDFAST_TRY(verdict->went_back ? return_to_stream(connection, *found, *verdict)
+                                  : note_common_return(connection, *found));
 
   if (found->consumer.paused) {
-    return refuse(SourceState::held,
-                  fmt::format("consumer {0} is paused (pause_until); wait, or run `nats consumer resume {1} {0}`",
-                              consumer_, options_.stream));
+    return held(fmt::format("consumer {0} is paused (pause_until); wait, or run `nats consumer resume {1} {0}`",
+                            consumer_, options_.stream));
   }
-  if (handed_out_foreign()) {
-    return refuse(SourceState::held, fmt::format("consumer {} of stream {} hands out messages outside the subjects",
-                                                 consumer_, options_.stream));
+  if (owner_.handed_out_foreign()) {
+    return held(
+        fmt::format("consumer {} of stream {} hands out messages outside the subjects", consumer_, options_.stream));
   }
   ConsumerFit fit = fit_of(asked_, found->consumer.config, found->stream);
   if (!fit.hold.empty()) {
-    return refuse(SourceState::held, fmt::format("consumer {} of stream {}: {}", consumer_, options_.stream, fit.hold));
+    return held(fmt::format("consumer {} of stream {}: {}", consumer_, options_.stream, fit.hold));
   }
-  if (!return_to_skipped(connection, *found, fit.drift, end)) return end;
-  if (!rename_to_.empty()) {
-    if (!rename_consumer(connection, *found, end)) return end;
+  HOLDFAST_TRY(return_to_skipped(connection, *found, fit.drift));
+  if (!naming_.rename_to().empty()) {
+    HOLDFAST_TRY(rename_consumer(connection, *found));
     fit = fit_of(asked_, found->consumer.config, found->stream);
   }
   const bool may_be_spare = found->stream.by_interest && !options_.bind_only && is_ours(found->consumer.config);
-  if (may_be_spare && !remove_spare(connection, end)) return end;
-  note_floor(*found, found->stream.last_sequence, asked_at);
-  note_beginning(*found);
-  enter(connection, *found, fit.drift.empty() ? "" : fmt::format("consumer {}: {}", consumer_, fit.drift));
-  watch_progress(connection, found->consumer);
-  return Bind::bound;
+  if (may_be_spare) HOLDFAST_TRY(remove_spare(connection));
+  if (!fit.drift.empty()) found->drift = fmt::format("consumer {}: {}", consumer_, fit.drift);
+  return found;
 }
 
-void NatsSource::enter(NatsConnection& connection, const Found& found, std::string drift) {
-  const std::size_t max_payload = connection.max_payload();
-  const std::lock_guard lock(mutex_);
+ConsumerBinding::Change ConsumerBinding::enter(const Found& found, const ConsumerInfo& known) {
   const bool other_stream = seen_.created != found.stream.created;
-  const bool other_consumer = known_.created != found.consumer.created;
+  const bool other_consumer = known.created != found.consumer.created;
   const std::string start = start_text(acknowledged_up_to(found.consumer) + 1);
+  Change change{.replaced = other_stream || other_consumer};
   if (other_stream && !seen_.created.empty()) {
-    ++went_back_;
-    note_find(fmt::format("stream {} was made again; it is read {}", options_.stream, start));
-  } else if (other_consumer && !known_.created.empty() && found.consumer.created != made_ &&
-             !survived_restart(known_, found.consumer)) {
-    note_find(fmt::format("consumer {} was replaced by another; it hands out {}", consumer_, start));
+    change.went_back = true;
+    change.find = fmt::format("stream {} was made again; it is read {}", options_.stream, start);
+  } else if (other_consumer && !known.created.empty() && found.consumer.created != made_ &&
+             !survived_restart(known, found.consumer)) {
+    change.find = fmt::format("consumer {} was replaced by another; it hands out {}", consumer_, start);
   }
-  // What was pulled from another incarnation comes again, and so must what may have been left out.
-  if (other_stream || other_consumer || omitted_at_) {
-    ++incarnation_;
-    queue_.clear();
-    in_hand_.forget();
-    omitted_at_.reset();
-  }
-  ++binding_;
-  credit_.forget();
-  inbox_ = connection.new_inbox();
-  const auto& [its_own, backoff] = std::tie(found.consumer.config.ack_wait, found.consumer.config.backoff);
-  ack_wait_ = its_own > Nanoseconds(0) ? its_own : options_.consumer.ack_wait;
-  for (const Nanoseconds wait : backoff) ack_wait_ = std::min(ack_wait_, std::max(wait, kShortestBackoff));
   seen_ = {found.stream.created, found.stream.last_sequence};
-  known_ = found.consumer;
-  request_ = pull_within_limits(found.consumer.config, options_.batch, max_payload);
-  expiry_warning_ = expiry_warning(found.consumer.config, found.stream);
-  rename_advice_ = rename_advice(found.stream);
-  denied_request_.clear();
   bound_name_ = consumer_;
-  rebind_ = false;
-  status_.state = SourceState::flowing;
-  status_.why = std::move(drift);
-  status_.pending = found.consumer.pending;
+  return change;
 }
 
-// A consumer that has handed out all that is for it stands still while others fill the stream: of that it hands out
-// nothing again. Nor does it of what lies behind a message that we hold, for months perhaps, until the quarantine has
-// room for it: where those are all that it misses, the rest is acknowledged.
-void NatsSource::note_floor(const Found& found, std::uint64_t end, Moment asked_at) {
-  const auto behind = [end](const ConsumerInfo& consumer) {
-    const bool at_end = consumer.pending == 0 && consumer.unacknowledged == 0;
-    return std::max(acknowledged_up_to(consumer), at_end ? end : 0) + 1;
-  };
-  // What an earlier consumer was told to have is handed out again by this one.
-  const auto last = memory_.last_committed(std::numeric_limits<std::int64_t>::max());
-  const std::uint64_t committed = !last.ok()      ? std::numeric_limits<std::uint64_t>::max()
-                                  : last->empty() ? 0
-                                                  : last->front().sequence;
-  const auto until = acknowledged_.see(found.consumer, committed, asked_at);
-
-  const std::lock_guard lock(mutex_);
-  ConsumerInfo but_for_ours = found.consumer;
-  const bool same = known_.created == found.consumer.created;
-  if (same && found.consumer.unacknowledged <= in_hand_.count_since(asked_at)) but_for_ours.unacknowledged = 0;
-  floor_ = {options_.stream, std::min(found.stream.first_sequence, behind(found.consumer)), behind(but_for_ours),
-            std::nullopt};
-  floor_told_at_ = std::chrono::steady_clock::now();
-  if (until) floor_.acknowledged_ago = floor_told_at_ - *until;
-  memory_.note(floor_);
-}
-
-// Until all that the server has handed out is here, and all that was acknowledged has been taken off: it sends
-// messages beside its answers, so that no answer says that those before it have come.
-void NatsSource::await_handed_out(NatsConnection& connection, Moment deadline) {
-  std::string subject;
-  {
-    const std::lock_guard lock(mutex_);
-    subject = consumer_info_subject(options_.stream, consumer_);
-  }
-  while (std::chrono::steady_clock::now() < deadline) {
-    const auto told = ask(connection, options_.domain, subject, "", parse_consumer_info);
-    const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
-    std::unique_lock lock(mutex_);
-    if (consumer == nullptr || consumer->unacknowledged <= in_hand_.count_since(Moment::max())) return;
-    attention_.wait_for(lock, kPauseForArrival);
-  }
-}
-
-// The consumer, and when it is time the stream, are still those that we are bound to. False: look at everything anew.
-bool NatsSource::still_good(const Connection& connection, bool check_stream_too) {
-  const Moment asked_at = std::chrono::steady_clock::now();
-  std::uint64_t last = 0;
-  {
-    const std::lock_guard lock(mutex_);
-    last = seen_.last_sequence;
-  }
-  const auto told =
-      ask(*connection, options_.domain, consumer_info_subject(options_.stream, consumer_), "", parse_consumer_info);
-  if (!told.ok()) {
-    connection->abort();  // it does not even answer this
-    return false;
-  }
-  const auto* consumer = std::get_if<ConsumerInfo>(&*told);
-  {
-    const std::lock_guard lock(mutex_);
-    if (consumer == nullptr || consumer->created != known_.created) return false;
-    // Edited: it may hand out less than was asked for. What was known of it before stays, for one that replaces it.
-    if (consumer->config != known_.config || consumer->paused) return false;
-    if (omitted_at_ && *omitted_at_ < asked_at) {  // it is stored so
-      omitted_at_.reset();
-      arrived_.notify_all();
-    }
-    known_ = *consumer;
-    status_.pending = consumer->pending;
-    credit_.heard(std::chrono::steady_clock::now());
-  }
-  watch_progress(*connection, *consumer);
-  if (!check_stream_too) return true;
-  const auto stream = ask(*connection, options_.domain, stream_info_subject(options_.stream), "", parse_stream_info);
+std::optional<StreamInfo> ConsumerBinding::recheck_stream(NatsConnection& connection, const ConsumerInfo& consumer) {
+  const auto stream = ask(connection, options_.domain, stream_info_subject(options_.stream), "", parse_stream_info);
   const auto* info = stream.ok() ? std::get_if<StreamInfo>(&*stream) : nullptr;
-  if (info == nullptr) return false;
-  const auto verdict = check(*connection, {*info, *consumer});
-  if (!verdict.ok() || verdict->went_back) return false;
-  note_floor({*info, *consumer}, last, asked_at);
-  const std::lock_guard lock(mutex_);
+  if (info == nullptr) return std::nullopt;
+  const auto verdict = check(connection, {*info, consumer});
+  if (!verdict.ok() || verdict->went_back) return std::nullopt;
   seen_.last_sequence = std::max(seen_.last_sequence, info->last_sequence);
-  return true;
+  return *info;
+}
+
+bool ConsumerBinding::has_next_message(NatsConnection& connection, const ConsumerInfo& consumer) {
+  const auto may_have = [&](const std::string& filter) {
+    const auto next = questions(connection).next(consumer.delivered_sequence + 1, filter);
+    return !next.ok() || next->has_value();
+  };
+  return consumer.config.filters.empty() ? may_have(">") : std::ranges::any_of(consumer.config.filters, may_have);
+}
+
+Result<ApiReply<ConsumerInfo>> ConsumerBinding::consumer_info(NatsConnection& connection,
+                                                              const std::string& name) const {
+  return ask(connection, options_.domain, consumer_info_subject(options_.stream, name), "", parse_consumer_info);
 }
 
 }  // namespace holdfast

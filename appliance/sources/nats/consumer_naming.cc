@@ -1,14 +1,11 @@
-// The part of the source that chooses the consumer's name when the configuration gives none (docs/sources/nats.md).
-//
-// An acknowledgement subject has no JetStream domain and crosses leaf node connections, so in a leaf node network each
-// site needs its own name. The choice depends only on the site and on what the server has: it survives a lost spool.
+#include "appliance/sources/nats/consumer_naming.h"
+
 #include <fmt/format.h>
 
 #include <algorithm>
 #include <cctype>
 #include <utility>
 
-#include "appliance/sources/nats/nats_source.h"
 #include "crypto/digest.h"
 
 namespace holdfast {
@@ -42,25 +39,20 @@ bool is_unique_name(const std::string& site, const std::string& name) {
 
 }  // namespace
 
-Result<std::optional<std::string>> NatsSource::ask_if_permitted(NatsConnection& connection,
-                                                                const std::string& subject) {
+Result<std::optional<std::string>> ConsumerNaming::ask_if_permitted(NatsConnection& connection,
+                                                                    const std::string& subject) {
   for (const Nanoseconds wait : kWaits) {
     auto reply = connection.request(subject, "", wait);
     if (reply.ok() && reply->status == kNoResponders) return std::optional<std::string>();
     if (reply.ok()) return std::optional(std::move(reply->payload));
-    const std::lock_guard lock(mutex_);
-    const std::string denied = std::exchange(denied_request_, {});  // the client library may have truncated it
+    const std::string denied = take_denied_request_();  // the client library may have truncated it
     if (!denied.empty() && subject.starts_with(denied)) return std::optional<std::string>();
   }
   return Error{ErrorKind::unavailable, "no response to " + subject};
 }
 
-bool NatsSource::detect_leaf_network(NatsConnection& connection, const StreamInfo& stream) {
+bool ConsumerNaming::detect_leaf_network(NatsConnection& connection, const StreamInfo& stream) {
   if (!stream.domain.empty() || (!stream.cluster.empty() && stream.cluster == stream.server)) return true;
-  {
-    const std::lock_guard lock(mutex_);
-    if (probe_.shared) return true;
-  }
   const auto reply = ask_if_permitted(connection, kAccountStatsSubject);
   if (!reply.ok() || !*reply) return false;
   const auto parsed = parse_leaf_count(**reply);
@@ -68,17 +60,11 @@ bool NatsSource::detect_leaf_network(NatsConnection& connection, const StreamInf
   return count != nullptr && *count > 0;
 }
 
-void NatsSource::use_consumer(std::string name) {
-  const std::lock_guard lock(mutex_);
-  if (name == consumer_) return;
-  consumer_ = std::move(name);
-  probe_ = {.number = probe_.number + 1};
-}
-
-Result<void> NatsSource::choose_consumer(NatsConnection& connection, const StreamInfo& stream) {
-  if (options_.consumer.name != kDefaultConsumer) return {};
-  if (!leaf_network_) leaf_network_ = detect_leaf_network(connection, stream);
-  if (options_.site.empty()) return {};
+Result<std::string> ConsumerNaming::choose_consumer(NatsConnection& connection, const StreamInfo& stream,
+                                                    const std::string& current, bool shared) {
+  if (options_.consumer.name != kDefaultConsumer) return current;
+  if (!leaf_network_) leaf_network_ = shared || detect_leaf_network(connection, stream);
+  if (options_.site.empty()) return current;
   const auto ask = [&](const std::string& subject) {
     return ask_if_permitted(connection, in_domain(subject, options_.domain));
   };
@@ -93,18 +79,15 @@ Result<void> NatsSource::choose_consumer(NatsConnection& connection, const Strea
       *plain_reply && error != nullptr && !error->is(ApiCode::consumer_not_found))
     return Error{unclear.kind, unclear.text + ": " + error_name(*error)};
   rename_to_.clear();
-  if (plain != nullptr && !leaf_network_) {
-    use_consumer(kDefaultConsumer);
-    return {};
-  }
+  if (plain != nullptr && !leaf_network_) return std::string(kDefaultConsumer);
 
   // A leaf node connection drops a denied request silently. That must not stop a consumer that keeps its name anyway.
   const bool renamable = plain != nullptr && plain->config.description == kRenamableDescription;
-  const bool can_continue = plain != nullptr && !renamable && consumer_ == kDefaultConsumer;
-  const auto unanswered = [&](const Error& error) -> Result<void> {
+  const bool can_continue = plain != nullptr && !renamable && current == kDefaultConsumer;
+  const auto unanswered = [&](const Error& error) -> Result<std::string> {
     if (!can_continue) return error;
     unique_name_denied_ = true;
-    return {};
+    return current;
   };
   const auto names_reply = ask(consumer_names_subject(options_.stream));
   if (!names_reply.ok()) return unanswered(names_reply.error());
@@ -129,43 +112,20 @@ Result<void> NatsSource::choose_consumer(NatsConnection& connection, const Strea
 
   if (renamable && !unique_name_denied_) rename_to_ = unique;
   const bool use_unique = !renamable && (exists || (plain == nullptr && leaf_network_ && !unique_name_denied_));
-  use_consumer(use_unique ? unique : kDefaultConsumer);
-  return {};
+  return use_unique ? unique : kDefaultConsumer;
 }
 
 // A server that cannot load a consumer's state may also refuse to create that name again.
-std::string NatsSource::replacement_name() const {
+std::string ConsumerNaming::replacement_name(const std::string& current) const {
   if (options_.site.empty() || !may_list_consumers_ || unique_name_denied_) return {};
-  return unique_name(options_.site, fmt::format("{} {}", consumer_, system_clock().wall().since_1970.count()));
+  return unique_name(options_.site, fmt::format("{} {}", current, system_clock().wall().since_1970.count()));
 }
 
-// The old consumer holds the position, so it is removed last: after an interruption, the next bind starts over. Where
-// the stream allows no second consumer, the old one goes first, unless the stream would then discard its messages.
-bool NatsSource::rename_consumer(NatsConnection& connection, Found& found, Bind& end) {
-  const std::uint64_t start = found.stream.work_queue ? 0 : first_unacknowledged(found);
-  note_beginning(found);  // if both consumers are gone, the next one must not start at deliver_policy
-  use_consumer(rename_to_);
-  std::optional<ConsumerInfo> made;
-  if (!found.stream.work_queue) {
-    if (!remove(connection, rename_to_, end)) return false;
-    made = make_consumer(connection, start, end);
-    if (!made && (found.stream.by_interest || end == Bind::failed)) return false;
-  }
-  if (!remove(connection, kDefaultConsumer, end)) return false;
-  if (!made) made = make_consumer(connection, start, end);
-  if (!made) return false;
-  found.consumer = *std::move(made);
-  const std::lock_guard lock(mutex_);
-  note_find(fmt::format("the server joined a leaf node network; consumer {} was renamed to {} and keeps its position",
-                        kDefaultConsumer, consumer_));
-  return true;
-}
-
-std::string NatsSource::rename_advice(const StreamInfo& stream) const {
-  if (options_.site.empty() || consumer_ != kDefaultConsumer || unique_name_denied_)
+std::string ConsumerNaming::rename_advice(const StreamInfo& stream, const std::string& current) const {
+  if (options_.site.empty() || current != kDefaultConsumer || unique_name_denied_)
     return "give each site its own `consumer` name, as docs/sources/nats.md describes under \"Changing the name\"";
   return fmt::format("{}run `nats consumer rm {} {}`, and holdfast continues from its position under a unique name",
-                     precaution(stream), options_.stream, consumer_);
+                     precaution(stream), options_.stream, current);
 }
 
 }  // namespace holdfast

@@ -1,13 +1,17 @@
-// The thread of the source: connects, binds, looks after what it is bound to, and begins again.
 #include "appliance/sources/nats/nats_source.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
+#include <limits>
 #include <random>
+#include <utility>
 
+#include "crypto/text.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/backoff.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -25,12 +29,54 @@ constexpr auto kSilence = seconds(5);  // three heartbeats and a half
 constexpr auto kGoodbye = seconds(1);  // for what is on its way to arrive, and again for what is given back to leave
 constexpr auto kGiveBackDelay = seconds(1);
 constexpr int kMostBindings = 32;  // on one connection: each leaves a subscription behind
+constexpr auto kPauseForArrival = std::chrono::milliseconds(10);
+constexpr Nanoseconds kShortestBackoff = std::chrono::seconds(1);
+constexpr auto kRefusedPause = std::chrono::seconds(1);  // after a request that was refused, not served
+constexpr std::int64_t kFewWaiting = 8;  // below this max_waiting, partly served requests could fill all slots
+constexpr int kKeepAlivesPerAckWait = 3;
+constexpr auto kConfirmLimit = std::chrono::seconds(5);                      // for all of a batch
+constexpr std::string_view kUndecodedHeader = "Holdfast-Undecoded-Headers";  // base64: nothing of a message is lost
+constexpr char kReceiptMark = ' ';
+
+// Of a binding's inbox: where confirmations of acknowledgements come.
+constexpr const char* kConfirmation = ".acknowledged.";
+constexpr const char* kProbeReply = ".probe.";
+
+std::string make_receipt(std::uint64_t incarnation, std::string_view reply) {
+  return std::to_string(incarnation).append(1, kReceiptMark).append(reply);
+}
+
+struct Receipt {
+  std::uint64_t incarnation = 0;
+  std::string_view reply;
+};
+
+std::optional<Receipt> read_receipt(std::string_view text) {
+  Receipt receipt;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), receipt.incarnation);
+  const auto used = static_cast<std::size_t>(end - text.data());
+  if (error != std::errc{} || used == text.size() || *end != kReceiptMark) return std::nullopt;
+  receipt.reply = text.substr(used + 1);
+  return receipt;
+}
+
+bool asked_for(const std::vector<std::string>& subjects, std::string_view subject) {
+  return subjects.empty() || std::any_of(subjects.begin(), subjects.end(),
+                                         [&](const std::string& pattern) { return subject_matches(pattern, subject); });
+}
+
+// The last token of a reply's subject, which numbers the request.
+std::optional<std::uint64_t> number_of(const NatsMessage& message) {
+  const std::string_view subject = message.subject();
+  return parse_decimal<std::uint64_t>(subject.substr(subject.rfind('.') + 1));
+}
 
 }  // namespace
 
 NatsSource::NatsSource(NatsSourceOptions options, StreamMemory memory)
-    : options_(std::move(options)), asked_(asked_consumer(options_.consumer)), memory_(std::move(memory)) {
+    : options_(std::move(options)), memory_(std::move(memory)) {
   status_.name = options_.name;
+  status_.labels["consumer"] = "";  // until the first bind
   if (!valid_api_name(options_.stream) || !valid_api_name(options_.consumer.name)) {
     status_.state = SourceState::held;
     status_.why = "the name of the stream or the consumer is not one that NATS allows";
@@ -71,6 +117,23 @@ void NatsSource::give_back(NatsConnection& connection) {
   if (!replies.empty()) (void)connection.flush(kGoodbye);
 }
 
+// Until all that the server has handed out is here, and all that was acknowledged has been taken off: it sends
+// messages beside its answers, so that no answer says that those before it have come.
+void NatsSource::await_handed_out(NatsConnection& connection, Moment deadline) {
+  std::string name;
+  {
+    const std::lock_guard lock(mutex_);
+    name = consumer_;
+  }
+  while (steady_clock::now() < deadline) {
+    const auto told = consumer_binding_.consumer_info(connection, name);
+    const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
+    std::unique_lock lock(mutex_);
+    if (consumer == nullptr || consumer->unacknowledged <= in_hand_.count_since(Moment::max())) return;
+    attention_.wait_for(lock, kPauseForArrival);
+  }
+}
+
 void NatsSource::rest(Nanoseconds time, const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
   attention_.wait_for(lock, stop, time, [&] { return stop.stop_requested(); });
@@ -86,16 +149,19 @@ void NatsSource::run(const std::stop_token& stop) {
       const std::lock_guard lock(mutex_);
       attention_.notify_all();
     };
-    events.publish_refused = [this](std::string subject) { note_denial(std::move(subject)); };
+    events.publish_refused = [this](std::string subject) {
+      const std::lock_guard lock(mutex_);
+      health_.note_denial(std::move(subject));
+    };
     auto made = NatsConnection::connect(options_.nats, std::move(events), stop);
     if (!made.ok()) {
-      (void)fail(made.error().text);
+      fail(made.error().text);
     } else {
       const Connection connection = *std::move(made);
       {
         const std::lock_guard lock(mutex_);
         live_ = connection;
-        probe_.next_at = {};
+        health_.note_connected();
         if (connected_before) ++reconnects_;
       }
       connected_before = true;
@@ -111,22 +177,102 @@ void NatsSource::run(const std::stop_token& stop) {
 bool NatsSource::attend(const Connection& connection, const std::stop_token& stop) {
   bool bound = false;
   for (int bindings = 0; bindings < kMostBindings && connection->alive() && !stop.stop_requested();) {
-    switch (bind(*connection, stop)) {
-      case Bind::failed:
-        return bound;
-      case Bind::not_yet:
-        rest(status().state == SourceState::no_stream ? Nanoseconds(kPoll) : Nanoseconds(kHeldPoll), stop);
-        break;
-      case Bind::bound:
-        bound = true;
-        ++bindings;
-        serve(connection, stop);
-        rest(kRebindPause, stop);
-        break;
+    const auto attempt = bind(*connection, stop);
+    if (attempt.ok()) {
+      bound = true;
+      ++bindings;
+      serve(connection, stop);
+      rest(kRebindPause, stop);
+    } else if (attempt.error().kind == ErrorKind::unavailable) {
+      fail(attempt.error().text);
+      return bound;
+    } else {
+      const bool no_stream = attempt.error().kind == ErrorKind::not_found;
+      refuse(no_stream ? SourceState::no_stream : SourceState::held, attempt.error().text);
+      rest(no_stream ? kPoll : kHeldPoll, stop);
     }
   }
-  if (!connection->alive()) (void)fail("the connection was lost");
+  if (!connection->alive()) fail("the connection was lost");
   return bound;
+}
+
+void NatsSource::refuse(SourceState state, std::string why) {
+  const std::lock_guard lock(mutex_);
+  status_.state = state;
+  status_.why = std::move(why);
+}
+
+void NatsSource::fail(std::string why) {
+  const std::lock_guard lock(mutex_);
+  const std::string denied = health_.take_denied_request();
+  status_.state = SourceState::connecting;
+  status_.why = denied.empty() ? std::move(why) : denial_text(denied);
+}
+
+Result<void> NatsSource::bind(NatsConnection& connection, const std::stop_token& stop) {
+  const Moment asked_at = steady_clock::now();
+  const auto found = consumer_binding_.bind(connection, [&](Nanoseconds time) { rest(time, stop); });
+  if (!found) return found.error();
+  note_floor(*found, found->stream.last_sequence, asked_at);
+  consumer_binding_.note_beginning(*found);
+  enter(connection, *found);
+  watch_progress(connection, found->consumer);
+  return {};
+}
+
+void NatsSource::enter(NatsConnection& connection, const Found& found) {
+  const std::size_t max_payload = connection.max_payload();
+  const std::lock_guard lock(mutex_);
+  auto change = consumer_binding_.enter(found, known_);
+  if (!change.find.empty()) count_find(std::move(change.find), change.went_back);
+  // What was pulled from another incarnation comes again, and so must what may have been left out.
+  if (change.replaced || omitted_at_) {
+    ++incarnation_;
+    queue_.clear();
+    in_hand_.forget();
+    omitted_at_.reset();
+  }
+  ++binding_;
+  credit_.forget();
+  inbox_ = connection.new_inbox();
+  const auto& [its_own, backoff] = std::tie(found.consumer.config.ack_wait, found.consumer.config.backoff);
+  ack_wait_ = its_own > Nanoseconds(0) ? its_own : options_.consumer.ack_wait;
+  for (const Nanoseconds wait : backoff) ack_wait_ = std::min(ack_wait_, std::max(wait, kShortestBackoff));
+  known_ = found.consumer;
+  request_ = pull_within_limits(found.consumer.config, options_.batch, max_payload);
+  health_.note_bound(expiry_warning(found.consumer.config, found.stream),
+                     consumer_binding_.naming().rename_advice(found.stream, consumer_));
+  status_.labels["consumer"] = consumer_;
+  rebind_ = false;
+  status_.state = SourceState::flowing;
+  status_.why = found.drift;
+  status_.pending = found.consumer.pending;
+}
+
+// A consumer that has handed out all that is for it stands still while others fill the stream: of that it hands out
+// nothing again. Nor does it of what lies behind a message that we hold, for months perhaps, until the quarantine has
+// room for it: where those are all that it misses, the rest is acknowledged.
+void NatsSource::note_floor(const Found& found, std::uint64_t end, Moment asked_at) {
+  const auto behind = [end](const ConsumerInfo& consumer) {
+    const bool at_end = consumer.pending == 0 && consumer.unacknowledged == 0;
+    return std::max(acknowledged_up_to(consumer), at_end ? end : 0) + 1;
+  };
+  // What an earlier consumer was told to have is handed out again by this one.
+  const auto last = memory_.last_committed(std::numeric_limits<std::int64_t>::max());
+  const std::uint64_t committed = !last.ok()      ? std::numeric_limits<std::uint64_t>::max()
+                                  : last->empty() ? 0
+                                                  : last->front().sequence;
+  const auto until = acknowledged_.see(found.consumer, committed, asked_at);
+
+  const std::lock_guard lock(mutex_);
+  ConsumerInfo but_for_ours = found.consumer;
+  const bool same = known_.created == found.consumer.created;
+  if (same && found.consumer.unacknowledged <= in_hand_.count_since(asked_at)) but_for_ours.unacknowledged = 0;
+  floor_ = {options_.stream, std::min(found.stream.first_sequence, behind(found.consumer)), behind(but_for_ours),
+            std::nullopt};
+  floor_told_at_ = steady_clock::now();
+  if (until) floor_.acknowledged_ago = floor_told_at_ - *until;
+  memory_.note(floor_);
 }
 
 // Until the connection is lost or something must be looked at anew.
@@ -168,7 +314,7 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
       });
       credit_.expire(steady_clock::now());
       if (rebind_) break;
-      if (must_look(steady_clock::now())) look_at = {};
+      if (omitted_at_ || credit_.silent(steady_clock::now(), kSilence)) look_at = {};
     }
     const Moment now = steady_clock::now();
     const bool check = now >= check_at;
@@ -181,8 +327,375 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
   connection_ = nullptr;  // nothing is asked for or acknowledged before all has been looked at again
 }
 
-bool NatsSource::must_look(Moment now) const {
-  return omitted_at_ || credit_.silent(now, kSilence);
+// The consumer, and when it is time the stream, are still those that we are bound to. False: look at everything anew.
+bool NatsSource::still_good(const Connection& connection, bool check_stream_too) {
+  const Moment asked_at = steady_clock::now();
+  const std::uint64_t last = consumer_binding_.last_sequence();
+  const auto told = consumer_binding_.consumer_info(*connection, consumer_);
+  if (!told.ok()) {
+    connection->abort();  // it does not even answer this
+    return false;
+  }
+  const auto* consumer = std::get_if<ConsumerInfo>(&*told);
+  {
+    const std::lock_guard lock(mutex_);
+    if (consumer == nullptr || consumer->created != known_.created) return false;
+    // Edited: it may hand out less than was asked for. What was known of it before stays, for one that replaces it.
+    if (consumer->config != known_.config || consumer->paused) return false;
+    if (omitted_at_ && *omitted_at_ < asked_at) {  // it is stored so
+      omitted_at_.reset();
+      arrived_.notify_all();
+    }
+    known_ = *consumer;
+    status_.pending = consumer->pending;
+    credit_.heard(steady_clock::now());
+  }
+  watch_progress(*connection, *consumer);
+  if (!check_stream_too) return true;
+  const auto stream = consumer_binding_.recheck_stream(*connection, *consumer);
+  if (!stream) return false;
+  note_floor({*stream, *consumer}, last, asked_at);
+  return true;
+}
+
+void NatsSource::watch_progress(NatsConnection& connection, const ConsumerInfo& consumer) {
+  StallDetector next(options_.stall_after);
+  const Moment now = steady_clock::now();
+  {
+    const std::lock_guard lock(mutex_);
+    health_.note_consumer(consumer);
+    const bool back_pressure = paused_ || in_hand_.count_since(now - options_.look_every) > 0;
+    if (back_pressure) return health_.stall().reset();
+    next = health_.stall();
+  }
+  next.observe(consumer, now);
+  // The server's pending count can include messages that the stream has since removed.
+  const bool miscounted =
+      next.stalled() && consumer.unacknowledged == 0 && !consumer_binding_.has_next_message(connection, consumer);
+  const std::lock_guard lock(mutex_);
+  if (miscounted) return health_.stall().reset();
+  health_.stall().observe(consumer, now);
+}
+
+bool NatsSource::name_may_be_shared() const {
+  return consumer_binding_.naming().leaf_network() && consumer_ == kDefaultConsumer;
+}
+
+// Every consumer that receives an acknowledgement replies to it, so a second reply comes from another site.
+void NatsSource::probe_ack_subject(NatsConnection& connection) {
+  std::string reply;
+  {
+    const Moment now = steady_clock::now();
+    const std::lock_guard lock(mutex_);
+    const auto number = health_.next_probe(name_may_be_shared(), now);
+    if (!number) return;
+    reply = fmt::format("{}{}{}", inbox_, kProbeReply, *number);
+  }
+  const std::string subject = fmt::format("$JS.ACK.{}.{}{}", options_.stream, consumer_, kProbeSuffix);
+  (void)connection.publish(subject, reply, {}, as_bytes("+WPI"));
+}
+
+void NatsSource::probe_answered(const NatsMessage& message) {
+  if (message.status() != 0 || !message.payload().empty()) return;
+  const auto number = number_of(message);
+  const std::lock_guard lock(mutex_);
+  if (health_.probe_answered(number, steady_clock::now()) && known_.config.description == kRenamableDescription) {
+    rebind_ = true;
+    attention_.notify_all();
+  }
+}
+
+void NatsSource::arrived(const NatsMessage& message, std::uint64_t binding, std::uint64_t incarnation) {
+  // A status may have a reply subject too, so it is the reply's form that tells.
+  if (const auto ack = parse_ack_subject(message.reply())) {
+    delivered(message, *ack, incarnation);
+  } else {
+    told(message, binding);
+  }
+}
+
+void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, std::uint64_t incarnation) {
+  Incoming incoming;
+  Envelope& envelope = incoming.envelope;
+  envelope.source = options_.name;
+  envelope.subject = message.subject();
+  const ByteView payload = message.payload();
+  envelope.payload.assign(payload.begin(), payload.end());
+  envelope.origin = {std::string(ack.stream), ack.stream_sequence, ack.timestamp_ns};
+  if (auto headers = message.headers()) {
+    envelope.headers = *std::move(headers);
+    note_omitted_payload(envelope);
+  } else {
+    incoming.unreadable = Reason::undecodable_headers;
+    envelope.headers.push_back({std::string(kUndecodedHeader), to_base64(as_bytes(message.head_bytes()))});
+  }
+  incoming.receipt = make_receipt(incarnation, message.reply());
+  incoming.deliveries = ack.deliveries;
+
+  const Moment now = steady_clock::now();
+  const std::lock_guard lock(mutex_);
+  if (incarnation != incarnation_) return;  // of a consumer that is no more: comes again from the new one
+  credit_.heard(now);
+  credit_.came();
+  if (!asked_for(options_.consumer.subjects, envelope.subject)) {  // never acknowledged, nor kept alive
+    foreign_ = rebind_ = true;
+    attention_.notify_all();
+    return;
+  }
+  if (envelope.payload_omitted && !options_.consumer.headers_only) {  // stored so, or the consumer was edited
+    omitted_at_ = now;
+    attention_.notify_all();
+  }
+  known_.delivered_sequence = std::max(known_.delivered_sequence, ack.stream_sequence);
+  in_hand_.add(ack.stream_sequence, std::string(message.reply()), now);
+  if (ack.deliveries > 1) ++redelivered_;
+  health_.note_delivery(ack.deliveries == 1);
+  status_.pending = ack.pending;
+  queue_.push_back(std::move(incoming));
+  if (queue_.size() == 1) arrived_.notify_all();
+}
+
+// A status of the server's: a heartbeat, or the end of a request.
+void NatsSource::told(const NatsMessage& message, std::uint64_t binding) {
+  constexpr int kHeartbeatStatus = 100;
+  const NatsHead head = message.head().value_or(NatsHead());
+  const std::uint64_t number = number_of(message).value_or(0);
+  const std::uint64_t left = parse_decimal<std::uint64_t>(head.value("Nats-Pending-Messages")).value_or(0);
+
+  const Moment now = steady_clock::now();
+  const std::lock_guard lock(mutex_);
+  if (binding != binding_) return;
+  credit_.heard(now);
+  health_.note_pull_status();
+  if (!message.payload().empty() || head.status == 0 || head.status == kHeartbeatStatus) return;
+  const bool was_open = credit_.ended(number, left);
+  if (was_open && !ends_served_request(head.status, head.description)) {
+    // The consumer or its stream is gone, or it refuses such requests: look, and do not ask in a circle.
+    health_.note_pull_rejected(head.status);
+    ask_again_at_ = now + kRefusedPause;
+    rebind_ = true;
+  }
+  attention_.notify_all();
+}
+
+bool NatsSource::wants_more(Moment now) const {
+  if (!connection_ || paused_ || rebind_ || now < ask_again_at_) return false;
+  const std::size_t open = credit_.open();
+  const bool one_at_a_time = known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting;
+  return open <= (one_at_a_time ? 0 : request_.batch) && open + queue_.size() <= 2 * options_.batch;
+}
+
+void NatsSource::ask_for_more() {
+  Connection connection;
+  std::vector<std::string> inboxes;
+  PullRequest request;
+  std::string subject;
+  {
+    const Moment now = steady_clock::now();
+    const std::lock_guard lock(mutex_);
+    connection = connection_;
+    while (wants_more(now)) {
+      inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(request_.batch, request_.expires, now)));
+    }
+    if (inboxes.empty()) return;
+    request = request_;
+    subject = in_domain(pull_subject(options_.stream, consumer_), options_.domain);
+  }
+  const std::string text = pull_request(request);
+  for (const std::string& inbox : inboxes) {
+    if (!connection->publish(subject, inbox, {}, as_bytes(text)).ok()) return;  // lost: the thread sees it
+  }
+}
+
+Result<std::vector<Incoming>> NatsSource::pull(std::size_t max, Nanoseconds wait) {
+  ask_for_more();
+  std::vector<Incoming> taken;
+  {
+    std::unique_lock lock(mutex_);
+    arrived_.wait_for(lock, wait, [&] { return (!queue_.empty() && !omitted_at_) || interrupted_; });
+    interrupted_ = false;
+    const std::size_t count = omitted_at_ ? 0 : std::min(max, queue_.size());
+    taken.reserve(count);
+    const auto end = queue_.begin() + static_cast<std::ptrdiff_t>(count);
+    std::move(queue_.begin(), end, std::back_inserter(taken));
+    queue_.erase(queue_.begin(), end);
+    status_.pulled += count;
+  }
+  if (!taken.empty()) ask_for_more();
+  return taken;
+}
+
+// Whatever comes of it, what is named here is not kept alive any longer: if the server has not heard, it comes again,
+// and must be known then: what was told of the stream left out what we held.
+Result<void> NatsSource::acknowledge(std::span<const Incoming> committed) {
+  Connection connection;
+  std::vector<std::string_view> replies;
+  replies.reserve(committed.size());
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_;
+    const std::uint64_t told = floor_.acknowledged;
+    for (const Incoming& incoming : committed) {
+      const auto receipt = read_receipt(incoming.receipt);
+      if (!receipt || receipt->incarnation != incarnation_) continue;
+      const auto ack = parse_ack_subject(receipt->reply);
+      if (!ack) continue;
+      in_hand_.remove(ack->stream_sequence);
+      floor_.acknowledged = std::min(floor_.acknowledged, ack->stream_sequence);
+      replies.push_back(receipt->reply);
+    }
+    if (floor_.acknowledged < told) {
+      const Moment now = steady_clock::now();
+      if (floor_.acknowledged_ago) *floor_.acknowledged_ago += now - floor_told_at_;
+      floor_told_at_ = now;
+      memory_.note(floor_);
+    }
+  }
+  if (!connection) return Error{ErrorKind::unavailable, "there is no connection to acknowledge on"};
+  HOLDFAST_TRY(send_acknowledgements(*connection, replies));
+  const std::lock_guard lock(mutex_);
+  status_.acknowledged += replies.size();
+  return {};
+}
+
+Result<void> NatsSource::send_acknowledgements(NatsConnection& connection, std::span<const std::string_view> replies) {
+  std::string inbox;
+  std::uint64_t binding = 0;
+  if (options_.confirmed) {
+    const std::lock_guard lock(mutex_);
+    inbox = fmt::format("{}{}{}", inbox_, kConfirmation, ++acknowledging_);
+    confirmed_ = 0;
+    binding = binding_;
+  }
+  std::string subject;
+  for (const std::string_view reply : replies) {
+    subject = reply;
+    HOLDFAST_TRY(connection.publish(subject, inbox, {}, as_bytes("+ACK")));
+  }
+  if (!options_.confirmed) return {};
+  std::unique_lock lock(mutex_);
+  const auto all = [&] { return confirmed_ >= replies.size(); };
+  confirmation_.wait_for(lock, kConfirmLimit, [&] { return all() || binding != binding_ || !connection_; });
+  if (all()) return {};
+  unconfirmed_ += replies.size() - confirmed_;
+  return Error{ErrorKind::unavailable, "the server did not confirm every acknowledgement"};
+}
+
+// It says that the server has taken an acknowledgement, not which: they are counted. One that is late counts for
+// nothing.
+void NatsSource::confirmed(const NatsMessage& message, std::uint64_t binding) {
+  const auto number = number_of(message);
+  const std::lock_guard lock(mutex_);
+  if (binding != binding_ || number != acknowledging_ || message.status() != 0) return;
+  ++confirmed_;
+  confirmation_.notify_all();
+}
+
+void NatsSource::keep_alive() {
+  Connection connection;
+  std::vector<std::string> due;
+  {
+    const std::lock_guard lock(mutex_);
+    if (!connection_) return;
+    connection = connection_;
+    due = in_hand_.due(ack_wait_ / kKeepAlivesPerAckWait, steady_clock::now());
+  }
+  std::uint64_t sent = 0;
+  for (const std::string& reply : due) {
+    if (!connection->publish(reply, {}, {}, as_bytes("+WPI")).ok()) break;
+    ++sent;
+  }
+  const std::lock_guard lock(mutex_);
+  in_progress_sent_ += sent;
+}
+
+void NatsSource::pause(bool paused) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (paused_ == paused) return;
+    paused_ = paused;
+    health_.stall().reset();
+  }
+  if (!paused) ask_for_more();
+}
+
+void NatsSource::interrupt() {
+  const std::lock_guard lock(mutex_);
+  interrupted_ = true;
+  arrived_.notify_all();
+}
+
+SourceStatus NatsSource::status() const {
+  const std::lock_guard lock(mutex_);
+  SourceStatus status = status_;
+  if (status.state == SourceState::flowing) status.alerts = health_.alerts(consumer_, known_, name_may_be_shared());
+  status.counters = {{"redelivered", redelivered_},
+                     {"reconnects", reconnects_},
+                     {"in_progress_sent", in_progress_sent_},
+                     {"went_back", went_back_},
+                     {"unconfirmed", unconfirmed_}};
+  return status;
+}
+
+std::optional<Envelope> NatsSource::stored(std::uint64_t sequence) {
+  Connection connection;
+  {
+    const std::lock_guard lock(mutex_);
+    connection = connection_;
+  }
+  return connection ? consumer_binding_.stored(*connection, sequence) : std::nullopt;
+}
+
+ConsumerInfo NatsSource::known() const {
+  const std::lock_guard lock(mutex_);
+  return known_;
+}
+
+void NatsSource::forget_known() {
+  const std::lock_guard lock(mutex_);
+  known_ = {};
+}
+
+bool NatsSource::in_hand(std::uint64_t sequence) const {
+  const std::lock_guard lock(mutex_);
+  return in_hand_.has(sequence);
+}
+
+bool NatsSource::handed_out_foreign() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(foreign_, false);
+}
+
+bool NatsSource::name_is_shared() const {
+  const std::lock_guard lock(mutex_);
+  return health_.name_is_shared();
+}
+
+std::string NatsSource::take_denied_request() {
+  const std::lock_guard lock(mutex_);
+  return health_.take_denied_request();
+}
+
+void NatsSource::note_name(const std::string& consumer) {
+  const std::lock_guard lock(mutex_);
+  consumer_ = consumer;
+  health_.note_renamed();
+}
+
+void NatsSource::note_pending(std::uint64_t messages) {
+  const std::lock_guard lock(mutex_);
+  status_.pending = messages;
+}
+
+void NatsSource::note_find(std::string text, bool went_back) {
+  const std::lock_guard lock(mutex_);
+  count_find(std::move(text), went_back);
+}
+
+void NatsSource::count_find(std::string text, bool went_back) {
+  if (went_back) ++went_back_;
+  ++status_.finds;
+  status_.last_find = std::move(text);
 }
 
 }  // namespace holdfast

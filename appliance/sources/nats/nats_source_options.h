@@ -1,0 +1,27 @@
+// The settings of a NatsSource.
+#pragma once
+
+#include <string>
+
+#include "appliance/sources/nats/consumer_fit.h"
+#include "forwarder/clients/nats/nats_connection.h"
+
+namespace holdfast {
+
+struct NatsSourceOptions {
+  std::string name;
+  NatsOptions nats;
+  std::string domain;  // of JetStream; none: the server's own
+  std::string stream;
+  ConsumerWish consumer;
+  std::string site;        // not empty: the source may replace the default consumer name with one unique to this site
+  bool bind_only = false;  // a consumer that is not there is waited for
+  // Waits until the server says that it has each acknowledgement.
+  bool confirmed = false;
+  std::size_t batch = 256;
+  Nanoseconds check_every = std::chrono::minutes(1);   // whether the stream went back
+  Nanoseconds look_every = std::chrono::seconds(5);    // between two requests for the consumer's state
+  Nanoseconds stall_after = std::chrono::seconds(14);  // without progress, while messages are waiting
+};
+
+}  // namespace holdfast
