@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "appliance/status/appliance_status.h"
 #include "forwarder/code.h"
@@ -11,109 +12,103 @@ namespace {
 
 constexpr Nanoseconds kBlip = std::chrono::seconds(30);  // a target that fails for no longer is no alarm
 
+std::string counted(std::uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
+}
+
 std::string records_text(std::uint64_t count) {
-  return count == 1 ? "1 record" : count_text(count) + " records";
+  return counted(count, "record");
 }
 
-std::string because(const char* code) {
-  const std::string_view text = code_text(code);
+// Ends in a remedy, so it goes last in an alert.
+std::string because(const char* code, std::string_view detail = "") {
   if (*code == '\0') return "";
-  return text.empty() ? fmt::format(" ({})", code) : fmt::format(" ({}: {})", code, text);
-}
-
-std::string because(const ForwarderStatus& status) {
-  return status.detail.empty() ? because(status.window.code)
-                               : fmt::format(" ({}: {})", status.window.code, status.detail);
+  const std::string_view text = detail.empty() ? code_text(code) : detail;
+  return fmt::format(" ({}){}{}", code, text.empty() ? "" : ": ", text);
 }
 
 std::string next_try(const ForwarderStatus& target, Nanoseconds now) {
   if (!target.next_attempt) return "";
-  if (*target.next_attempt - now < std::chrono::seconds(1)) return "; trying now";
-  return "; next try in " + duration_text(*target.next_attempt - now);
+  if (*target.next_attempt - now < std::chrono::seconds(1)) return ", retrying now";
+  return ", next retry in " + duration_text(*target.next_attempt - now);
+}
+
+// False if only some subjects or records are known to fail.
+bool whole_target_fails(const WindowStatus& window) {
+  if (window.standing == StandingKind::good) return window.lanes_held + window.refused + window.apart == 0;
+  return window.standing == StandingKind::cut_off || window.lanes_held == 0;
 }
 
 // Empty: it takes what it is given, or has not for some seconds only.
-std::string refusal_text(const ForwarderStatus& status, Nanoseconds lasted, const std::string& since) {
+std::string refusal_text(const ForwarderStatus& status, Nanoseconds lasted, const std::string& since,
+                         std::uint64_t queued) {
   const WindowStatus& window = status.window;
-  if (status.state == ForwarderState::holding) return "takes nothing" + since;
-  if (status.state == ForwarderState::retrying && lasted >= kBlip) {
-    return window.standing == StandingKind::good ? "has refused " + records_text(window.refused + window.apart) + since
-                                                 : "takes nothing" + since;
+  if (status.state == ForwarderState::holding || (status.state == ForwarderState::retrying && lasted >= kBlip)) {
+    if (whole_target_fails(window)) return fmt::format("has been failing{}, {} queued", since, records_text(queued));
+    return "has not accepted " + records_text(window.refused + window.apart + window.lane_records) + since;
   }
   if (window.stuck == 0 || status.state == ForwarderState::held_by_operator) return "";
-  return "has refused " + records_text(window.stuck) + " again and again, others go";
+  return "keeps refusing " + records_text(window.stuck) + " but accepts others";
 }
 
 void look_at_source(const SourceView& source, std::vector<Attention>& out) {
   const SourceStatus& status = source.status;
+  const auto add = [&](const char* code, const std::string& text, bool on_hold = true) {
+    out.push_back({code, status.name, "source " + status.name + text, on_hold});
+  };
   const std::string why = status.why.empty() ? "" : ": " + status.why;
-  if (source.hung)
-    out.push_back(
-        {"source_hung", status.name, fmt::format("source {} hangs in its client library", status.name), true});
-  if (status.state == SourceState::held)
-    out.push_back({"source_on_hold", status.name, fmt::format("source {} is on hold{}", status.name, why), true});
-  if (status.state == SourceState::no_stream)
-    out.push_back({"source_no_stream", status.name, fmt::format("source {} has no stream{}", status.name, why), true});
-  if (status.state == SourceState::connecting)
-    out.push_back(
-        {"source_not_connected", status.name, fmt::format("source {} is not connected{}", status.name, why), true});
+  if (source.hung) add("source_hung", " hangs in its client library; restart holdfast if this persists");
+  if (status.state == SourceState::held) add("source_on_hold", " is on hold" + why);
+  if (status.state == SourceState::no_stream) add("source_no_stream", " has no stream" + why);
+  if (status.state == SourceState::connecting) add("source_not_connected", " is not connected" + why);
   if (source.shut_out > 0)
-    out.push_back(
-        {"quarantine_full", status.name,
-         fmt::format("source {}{}: {} for room in the quarantine, which is full; requeue or drop what is in it, "
-                     "or raise spool.quarantine_max_bytes",
-                     status.name, source.held_by_quarantine ? " is held" : "",
-                     source.shut_out == 1 ? "1 message waits" : count_text(source.shut_out) + " messages wait"),
-         true});
-  for (const SourceAlert& alert : status.alerts)
-    out.push_back({alert.code, status.name, fmt::format("source {}: {}", status.name, alert.text), alert.on_hold});
+    add("quarantine_full",
+        fmt::format("{}: the quarantine is full, which blocks {}; requeue or drop quarantined records, or raise "
+                    "spool.quarantine_max_bytes",
+                    source.held_by_quarantine ? " is on hold" : "", counted(source.shut_out, "message")));
+  for (const SourceAlert& alert : status.alerts) add(alert.code, ": " + alert.text, alert.on_hold);
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
-    out.push_back({"source_differs", status.name, fmt::format("source {} flows, but{}", status.name, why), false});
+    add("source_differs", " works, but differs from its configuration" + why, false);
 }
 
-void look_at_target(const TargetView& target, Nanoseconds now, std::vector<Attention>& out) {
+void look_at_target(const TargetView& target, std::uint64_t queued, Nanoseconds now, std::vector<Attention>& out) {
   const ForwarderStatus& status = target.status;
+  const WindowStatus& window = status.window;
+  const auto add = [&](const char* code, const std::string& text, bool on_hold = true) {
+    out.push_back({code, status.target, fmt::format("target {} {}", status.target, text), on_hold});
+  };
+  // Several alerts can have the same cause. Only one of them explains it.
+  auto cause = [text = because(window.code, status.detail)]() mutable { return std::exchange(text, {}); };
   const Nanoseconds lasted = now - status.since;
   const std::string since = lasted < std::chrono::seconds(1) ? "" : " for " + duration_text(lasted);
-  if (target.hung)
-    out.push_back({"target_hung", status.target,
-                   fmt::format("target {} hangs in its client library; it is left alone", status.target), true});
+  if (target.hung) add("target_hung", "hangs in its client library; restart holdfast if this persists");
   if (status.state == ForwarderState::held_by_operator)
-    out.push_back(
-        {"target_held", status.target, fmt::format("target {} is held by an operator{}", status.target, since), true});
-  if (const std::string refusal = refusal_text(status, lasted, since); !refusal.empty())
-    out.push_back({"target_on_hold", status.target,
-                   fmt::format("target {} {}{}{}", status.target, refusal, because(status), next_try(status, now)),
-                   true});
-  if (status.window.lanes_held > 0)
-    out.push_back(
-        {"lane_on_hold", status.target,
-         fmt::format("target {} refuses {}{}; {} behind it", status.target,
-                     status.window.lanes_held == 1 ? "a subject" : fmt::format("{} subjects", status.window.lanes_held),
-                     because(status),
-                     status.window.lane_records == 1 ? "1 record waits"
-                                                     : count_text(status.window.lane_records) + " records wait"),
-         true});
+    add("target_held",
+        fmt::format("has been paused by an operator{}; run `holdfast target resume {}`", since, status.target));
+  if (const std::string refusal = refusal_text(status, lasted, since, queued); !refusal.empty()) {
+    const bool caused_by_lanes = window.lanes_held > 0 && !whole_target_fails(window);
+    add("target_on_hold", refusal + next_try(status, now) + (caused_by_lanes ? "" : cause()));
+  }
+  if (window.lanes_held > 0)
+    add("lane_on_hold", fmt::format("refuses {} (see `holdfast spool show ID`), with {} queued{}",
+                                    counted(window.lanes_held, "subject"), records_text(window.lane_records), cause()));
   // What is rejected before anything was accepted may be the target's fault: it waits, and somebody should know.
-  const bool rejects = std::string_view(status.window.code) == kRejectedUnproven;
-  if (rejects && status.window.apart > 0 && status.state != ForwarderState::flowing)
-    out.push_back({"target_rejects_all", status.target,
-                   fmt::format("target {} has rejected {}{} and accepted nothing since; they wait until it does",
-                               status.target, records_text(status.window.apart), because(status)),
-                   true});
-  if (status.window.fates.duplicates_unexpected > 0)
-    out.push_back({"duplicate_unexpected", status.target,
-                   fmt::format("target {} called {} a duplicate that was never sent before", status.target,
-                               records_text(status.window.fates.duplicates_unexpected)),
-                   false});
+  const bool rejects = std::string_view(window.code) == kRejectedUnproven;
+  if (rejects && window.apart > 0 && status.state != ForwarderState::flowing)
+    add("target_rejects_all", fmt::format("has rejected {}, which will stay queued until it accepts another{}",
+                                          records_text(window.apart), cause()));
+  if (window.fates.duplicates_unexpected > 0)
+    add("duplicate_unexpected",
+        fmt::format("discarded {} as already received, so data may be lost; check whether another device uses the same "
+                    "site name or message ids",
+                    counted(window.fates.duplicates_unexpected, "new record")),
+        false);
 }
 
-void look_at_upstream(const ForwarderStatus& status, const SpoolStatus& spool, std::vector<Attention>& out) {
+void look_at_upstream(const ForwarderStatus& status, bool optional, std::vector<Attention>& out) {
   const bool reported = status.state == ForwarderState::holding || status.state == ForwarderState::held_by_operator;
   if (!status.reached && !reported) {
-    const auto target = std::ranges::find(spool.targets, status.target, &TargetStatus::name);
-    const bool optional = target != spool.targets.end() && target->optional;
     const bool failed = *status.contact_code != '\0';
     out.push_back({"target_not_reached", status.target,
                    failed ? fmt::format("target {} has not been reached since holdfast started{}", status.target,
@@ -129,46 +124,59 @@ void look_at_upstream(const ForwarderStatus& status, const SpoolStatus& spool, s
     out.push_back({"target_at_risk", status.target, fmt::format("target {}: {}", status.target, weak), false});
 }
 
-void look_at_disk(const SpoolStatus& spool, std::vector<Attention>& out) {
-  if (spool.pressure.paused())
-    out.push_back(
-        {"intake_paused", "", fmt::format("nothing is taken in: {}", pressure_text(spool.pressure.kind)), true});
+std::string paused_text(const ApplianceStatus& status) {
+  std::uint64_t pending = 0;
+  for (const SourceView& source : status.sources) pending += source.status.pending;
+  const PressureKind kind = status.spool.pressure.kind;
+  const bool at_limit = kind == PressureKind::max_bytes || kind == PressureKind::max_records;
+  return fmt::format("intake is paused{}: {}; restore delivery or {}",
+                     pending == 0 ? "" : ", with " + counted(pending, "message") + " waiting at the source",
+                     pressure_text(kind), at_limit ? "raise the limit" : "free disk space");
+}
+
+void look_at_disk(const ApplianceStatus& status, std::vector<Attention>& out) {
+  const SpoolStatus& spool = status.spool;
+  if (spool.pressure.paused()) out.push_back({"intake_paused", "", paused_text(status), true});
   if (spool.slow_disk)
     out.push_back({"slow_disk", "",
-                   fmt::format("the disk is slow: a sync took {:.1f} s",
+                   fmt::format("the disk is slow: a sync took {:.1f} s; check its health and load",
                                std::chrono::duration<double>(spool.slowest_sync).count()),
                    false});
   if (spool.unsafe_file_system)
-    out.push_back({"unsafe_file_system", "", "the spool is on a file system whose syncs cannot be believed", false});
+    out.push_back({"unsafe_file_system", "",
+                   "the spool's file system may lose data in a power failure; move the spool to a local disk", false});
 }
 
 void look_at_records(const SpoolStatus& spool, std::vector<Attention>& out) {
   if (spool.totals.lost > 0)
-    out.push_back(
-        {"lost", "",
-         fmt::format("{} that had been acknowledged cannot be found or read any more", records_text(spool.totals.lost)),
-         true});
+    out.push_back({"lost", "",
+                   fmt::format("{} lost (missing or corrupt); check the disk and run `holdfast audit`",
+                               counted(spool.totals.lost, "acknowledged record")),
+                   true});
   for (const TargetStatus& target : spool.targets) {
     if (!target.active || target.may_lag == 0 || target.left_without_now == 0) continue;
     out.push_back({"target_left_behind", target.name,
-                   fmt::format("since the start {} left without optional target {}, which had fallen too far behind",
+                   fmt::format("{} skipped optional target {} since holdfast started, because it fell too far behind; "
+                               "fix the target, or raise its backlog_records and backlog_bytes",
                                records_text(target.left_without_now), target.name),
                    false});
   }
   for (const TargetStatus& target : spool.targets) {
     if (target.active || target.waiting_records == 0) continue;
     out.push_back({"target_gone", target.name,
-                   fmt::format("{} for target {}, which the configuration does not have",
-                               target.waiting_records == 1 ? "1 record waits"
-                                                           : count_text(target.waiting_records) + " records wait",
-                               target.name),
+                   fmt::format("target {0} is no longer configured but has {1} queued; restore it, or run `holdfast "
+                               "spool retarget {0} NEW`",
+                               target.name, records_text(target.waiting_records)),
                    true});
   }
   if (spool.quarantined > 0)
-    out.push_back({"quarantine", "", fmt::format("{} in quarantine", records_text(spool.quarantined)), false});
+    out.push_back({"quarantine", "",
+                   fmt::format("{} in quarantine; see `holdfast quarantine list`", records_text(spool.quarantined)),
+                   false});
   if (spool.site_changed)
     out.push_back({"site_changed", "",
-                   "the configuration names another site than the spool was begun with; keys keep the old one", false});
+                   "appliance.site has changed since the spool was created; idempotency keys keep the old name",
+                   false});
 }
 
 }  // namespace
@@ -189,11 +197,13 @@ const char* source_state_text(SourceState state) {
 
 std::vector<Attention> attentions(const ApplianceStatus& status) {
   std::vector<Attention> out;
-  look_at_disk(status.spool, out);
+  look_at_disk(status, out);
   for (const SourceView& source : status.sources) look_at_source(source, out);
   for (const TargetView& target : status.targets) {
-    look_at_target(target, status.monotonic, out);
-    look_at_upstream(target.status, status.spool, out);
+    const auto stored = std::ranges::find(status.spool.targets, target.status.target, &TargetStatus::name);
+    const bool known = stored != status.spool.targets.end();
+    look_at_target(target, known ? stored->waiting_records : 0, status.monotonic, out);
+    look_at_upstream(target.status, known && stored->optional, out);
   }
   look_at_records(status.spool, out);
   return out;

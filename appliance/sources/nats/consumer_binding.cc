@@ -36,7 +36,7 @@ Error failed(const Error& cause) {
 }
 
 Error unanswered(const Error& cause, std::string_view advice = "") {
-  return {ErrorKind::unavailable, fmt::format("JetStream does not answer: {}{}", cause.text, advice)};
+  return {ErrorKind::unavailable, fmt::format("JetStream request failed: {}{}", cause.text, advice)};
 }
 
 Error held(std::string why) {
@@ -49,11 +49,11 @@ Result<std::optional<StoredMessage>> stored_or_none(Result<ApiReply<StoredMessag
   if (auto* message = std::get_if<StoredMessage>(&*answer)) return std::optional(std::move(*message));
   const ApiError& error = std::get<ApiError>(*answer);
   if (error.is(ApiCode::no_message)) return std::optional<StoredMessage>{};
-  return Error{ErrorKind::unavailable, "asking for a stored message gave " + error_name(error)};
+  return Error{ErrorKind::unavailable, "cannot read a stored message: " + error_name(error)};
 }
 
 std::string start_text(std::uint64_t start) {
-  return start > 1 ? fmt::format("from sequence {} on", start) : "from its beginning on";
+  return start > 1 ? fmt::format("from sequence {}", start) : "from the beginning";
 }
 
 std::string range_text(const Skipped& skipped) {
@@ -90,7 +90,8 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
   if (const auto* error = std::get_if<ApiError>(&*stream)) {
     const std::string why =
         fmt::format("stream {}{}", options_.stream,
-                    error->is(ApiCode::stream_not_found) ? " is not there" : ": " + error_name(*error));
+                    error->is(ApiCode::stream_not_found) ? " not found; create it, or correct `stream`"
+                                                         : ": " + error_name(*error));
     return Error{means_no_stream(*error) ? ErrorKind::not_found : ErrorKind::unavailable, why};
   }
   found.stream = std::get<StreamInfo>(*stream);
@@ -115,8 +116,8 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
     return Error{means_no_stream(error) ? ErrorKind::not_found : ErrorKind::unavailable, why};
   }
   if (options_.bind_only) {
-    return held(fmt::format("consumer {} of stream {} is not there, and consumer_mode is \"bind\"", consumer_,
-                            options_.stream));
+    return held(fmt::format("consumer {} of stream {} not found; create it, or remove consumer_mode = \"bind\"",
+                            consumer_, options_.stream));
   }
   const auto start = start_of_missing(connection, found.stream);
   HOLDFAST_TRY(make_consumer(connection, found, start));
@@ -124,7 +125,7 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
     // After a restart, the earlier name is not known if holdfast chose it.
     const std::string& earlier = bound_name_.empty() && consumer_ == options_.consumer.name ? consumer_ : bound_name_;
     owner_.note_find(
-        fmt::format("{} was gone; created consumer {}, which reads {}{}",
+        fmt::format("{} no longer existed; created consumer {}, which reads {}{}",
                     earlier.empty() ? "the previous consumer" : "consumer " + earlier, consumer_,
                     found.stream.work_queue ? "the messages that remain in the work queue"
                                             : "the stream " + start_text(start.value_or(0)),
@@ -262,8 +263,8 @@ Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const C
         if (replacement.error().kind == ErrorKind::unavailable) owner_.take_denied_request();
       }
     }
-    const std::string why = fmt::format("consumer {} cannot be made: {}; {}", config.name, error_name(*error),
-                                        creation_advice(*error, options_.stream, config.name));
+    const std::string why = fmt::format("cannot create consumer {}: {} ({})", config.name,
+                                        creation_advice(*error, options_.stream, config.name), error_name(*error));
     return Error{means_no_stream(*error) ? ErrorKind::not_found : ErrorKind::invalid, why};
   }
   return std::get<ConsumerInfo>(*made);
@@ -356,12 +357,14 @@ Result<void> ConsumerBinding::rename_consumer(NatsConnection& connection, Found&
 
 Result<void> ConsumerBinding::return_to_stream(NatsConnection& connection, Found& found, const StreamVerdict& verdict) {
   if (options_.bind_only || !is_ours(found.consumer.config)) {
-    return held(fmt::format("stream {} went back and consumer {} is not ours: {}make it again", options_.stream,
-                            consumer_, precaution(found.stream)));
+    return held(
+        fmt::format("stream {} rolled back, so consumer {} would skip messages, and holdfast does not manage it; "
+                    "{}recreate the consumer",
+                    options_.stream, consumer_, precaution(found.stream)));
   }
   HOLDFAST_TRY(make_again(connection, found, verdict.resume_at));
   owner_.note_find(
-      fmt::format("stream {} went back (its last sequence is {}); consumer {} was made again and hands out {}",
+      fmt::format("stream {} rolled back (its last sequence is {}); consumer {} was recreated and reads {}",
                   options_.stream, found.stream.last_sequence, consumer_, start_text(verdict.resume_at)),
       /*went_back=*/true);
   seen_ = {found.stream.created, 0};
@@ -379,7 +382,7 @@ Result<void> ConsumerBinding::note_common_return(NatsConnection& connection, con
   if (!together.ok()) return failed(together.error());
   if (!*together) return {};
   owner_.note_find(
-      fmt::format("stream {} went back (its last sequence is {}) together with consumer {}, which hands out {}",
+      fmt::format("stream {} rolled back (its last sequence is {}) together with consumer {}, which reads {}",
                   options_.stream, found.stream.last_sequence, consumer_,
                   start_text(found.consumer.floor_sequence + 1)),
       /*went_back=*/true);
@@ -398,20 +401,20 @@ Result<void> ConsumerBinding::return_to_skipped(NatsConnection& connection, Foun
   if (options_.bind_only || !is_ours(config)) {
     const bool said = config.deliver_policy == "by_start_sequence" && config.start_sequence > skipped->last;
     if (said) {
-      drift += fmt::format("{}begins behind sequence {} of stream {}, which was not taken", drift.empty() ? "" : "; ",
-                           range_text(*skipped), options_.stream);
+      drift += fmt::format("{}it starts after sequence {} of stream {}, which holdfast has not stored",
+                           drift.empty() ? "" : "; ", range_text(*skipped), options_.stream);
       return {};
     }
-    return held(
-        fmt::format("consumer {} stands behind sequence {} of stream {}, which was never taken, and is not "
-                    "ours: {}make it again with that as its start sequence, or with {} to leave it out",
-                    name, range_text(*skipped), options_.stream, precaution(found.stream), skipped->last + 1));
+    return held(fmt::format(
+        "consumer {} is past sequence {} of stream {}, which holdfast has not stored; {}recreate the consumer with "
+        "start sequence {} to read those messages, or {} to skip them",
+        name, range_text(*skipped), options_.stream, precaution(found.stream), skipped->first, skipped->last + 1));
   }
   HOLDFAST_TRY(make_again(connection, found, skipped->first));
   owner_.note_find(
-      fmt::format("consumer {} stood behind sequence {} of stream {}, which was never taken; it was made again "
-                  "and hands out {}",
-                  name, range_text(*skipped), options_.stream, start_text(skipped->first)),
+      fmt::format(
+          "consumer {} was past sequence {} of stream {}, which holdfast had not stored; it was recreated and reads {}",
+          name, range_text(*skipped), options_.stream, start_text(skipped->first)),
       /*went_back=*/false);
   return {};
 }
@@ -438,7 +441,9 @@ Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
   }
   if (owner_.handed_out_foreign()) {
     return held(
-        fmt::format("consumer {} of stream {} hands out messages outside the subjects", consumer_, options_.stream));
+        fmt::format("consumer {} of stream {} delivers messages that do not match `subjects`; correct `subjects` or "
+                    "the consumer's filter",
+                    consumer_, options_.stream));
   }
   ConsumerFit fit = fit_of(asked_, found->consumer.config, found->stream);
   if (!fit.hold.empty()) {
@@ -462,10 +467,10 @@ ConsumerBinding::Change ConsumerBinding::enter(const Found& found, const Consume
   Change change{.replaced = other_stream || other_consumer};
   if (other_stream && !seen_.created.empty()) {
     change.went_back = true;
-    change.find = fmt::format("stream {} was made again; it is read {}", options_.stream, start);
+    change.find = fmt::format("stream {} was recreated; reading {}", options_.stream, start);
   } else if (other_consumer && !known.created.empty() && found.consumer.created != made_ &&
              !survived_restart(known, found.consumer)) {
-    change.find = fmt::format("consumer {} was replaced by another; it hands out {}", consumer_, start);
+    change.find = fmt::format("consumer {} was replaced; the new one reads {}", consumer_, start);
   }
   seen_ = {found.stream.created, found.stream.last_sequence};
   bound_name_ = consumer_;

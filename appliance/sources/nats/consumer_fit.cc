@@ -12,7 +12,7 @@ namespace {
 
 constexpr const char* kDescription = "made by holdfast";
 constexpr const char* kSpare = "waits for holdfast's messages while its own consumer is made again";
-constexpr const char* kSubjectsIgnored = "the server ignored the subjects: more than one needs nats-server 2.10";
+constexpr const char* kSubjectsIgnored = "the server ignored `subjects`; upgrade to nats-server 2.10, or list only one";
 
 using Filters = std::vector<std::string>;
 
@@ -39,23 +39,25 @@ void add(std::string& list, std::string text) {
 std::string cure(const ConsumerConfig& made, const StreamInfo& stream) {
   const std::string first = precaution(stream);
   const std::string it = stream.name + ' ' + made.name;
-  if (is_ours(made)) return fmt::format("{}`nats consumer rm {}` lets it be made again as configured", first, it);
+  if (is_ours(made))
+    return fmt::format("{}run `nats consumer rm {}`, and holdfast recreates it as configured", first, it);
   return fmt::format(
-      "it is not ours: {0}change it (`nats consumer edit {1}`), or remove it (`nats consumer rm {1}`) so that it is "
-      "made as configured",
+      "holdfast did not create it: {0}change it (`nats consumer edit {1}`), or remove it (`nats consumer rm {1}`) so "
+      "that it is "
+      "recreated as configured",
       first, it);
 }
 
 std::string hold_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream) {
-  if (made.push) return "it is a push consumer";
-  if (made.ack_policy != "explicit") return "its acknowledgement policy is not explicit";
+  if (made.push) return "it is a push consumer, not a pull consumer";
+  if (made.ack_policy != "explicit") return "its ack_policy is not explicit";
   if (made.priority_policy == "pinned_client") return "its priority_policy is pinned_client, which is not supported";
-  if (made.headers_only && !asked.headers_only) return "it hands out headers only, and payloads would be lost";
+  if (made.headers_only && !asked.headers_only) return "it delivers headers only, so payloads would be lost";
   if (filters_agree(asked.filters, made.filters, stream)) return {};
   if (asked.filters.size() > 1 && made.filters.empty()) {
     return kSubjectsIgnored;
   }
-  return "it hands out other subjects than the configured ones";
+  return "its filter differs from `subjects`";
 }
 
 // Where it began, in one notation.
@@ -77,15 +79,15 @@ std::string drift_of(const ConsumerConfig& asked, const ConsumerConfig& made) {
   } else if (made.max_deliver <= 0 && asked.max_deliver > 0) {
     add(drift, fmt::format("max_deliver is not limited to {}", asked.max_deliver));
   }
-  if (made.backoff != asked.backoff) add(drift, made.backoff.empty() ? "it has no backoff" : "it has another backoff");
+  if (made.backoff != asked.backoff) add(drift, made.backoff.empty() ? "it has no backoff" : "its backoff differs");
   // Ours began as it was asked to then, or where an earlier one stood; a new one would go on from there, too.
   if (!is_ours(made) && start_of(made) != start_of(asked))
     add(drift, fmt::format("its deliver_policy is {}, not {}", start_of(made), start_of(asked)));
   if (made.max_ack_pending > 0 && made.max_ack_pending != asked.max_ack_pending) {
     add(drift, fmt::format("max_ack_pending is {}, not {}", made.max_ack_pending, asked.max_ack_pending));
   }
-  if (asked.headers_only && !made.headers_only) add(drift, "it hands out payloads, too");
-  if (made.replay_policy == "original") add(drift, "it replays at the original pace");
+  if (asked.headers_only && !made.headers_only) add(drift, "it delivers payloads despite headers_only");
+  if (made.replay_policy == "original") add(drift, "its replay_policy is original, not instant");
   return drift;
 }
 
@@ -122,7 +124,8 @@ ConsumerConfig spare_consumer(const std::string& name) {
 std::string precaution(const StreamInfo& stream) {
   if (!stream.by_interest) return {};
   return fmt::format(
-      "this stream drops what no consumer waits for, so first `nats consumer add {} keep --pull --defaults`, and "
+      "this stream discards messages that have no consumer, so first run `nats consumer add {} keep --pull "
+      "--defaults`, and "
       "remove that one when messages flow again; then ",
       stream.name);
 }
@@ -151,7 +154,7 @@ std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream)
 
 std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer) {
   constexpr int kTooManyConsumers = 10026, kSecondUnfiltered = 10099, kFiltersOverlap = 10100, kMustDeliverAll = 10101,
-                kStoreFailed = 10104, kAckPendingTooHigh = 10121;
+                kStoreFailed = 10104, kAckPendingTooHigh = 10121, kFilterNotInStream = 10093;
   switch (error.err_code) {
     case static_cast<int>(ApiCode::consumer_create_failed):
     case kStoreFailed:
@@ -159,8 +162,12 @@ std::string creation_advice(const ApiError& error, const std::string& stream, co
           "its state on the server may be corrupt. If the server's log confirms that, stop nats-server, remove the "
           "directory streams/{}/obs/{} from its store and start it again; holdfast then recreates the consumer",
           stream, consumer);
+    case kFilterNotInStream:
+      return fmt::format(
+          "the filter does not match the subjects of stream {0}; correct `subjects`, using `nats stream info {0}`",
+          stream);
     case kTooManyConsumers:
-      return "raise max_consumers of the stream or account, or remove an unused consumer";
+      return "too many consumers; raise max_consumers of the stream or account, or remove an unused consumer";
     case kSecondUnfiltered:
     case kFiltersOverlap:
       return "another consumer of this work queue has the same subjects; remove it, or set `consumer` to its name";
@@ -169,7 +176,7 @@ std::string creation_advice(const ApiError& error, const std::string& stream, co
     case kAckPendingTooHigh:
       return "set the source's max_ack_pending to at most the limit of the server, account and stream";
     default:
-      return "look up the code with `nats errors lookup` and check the server's log";
+      return "check the server's log, and look up the code with `nats errors lookup`";
   }
 }
 

@@ -79,7 +79,7 @@ NatsSource::NatsSource(NatsSourceOptions options, StreamMemory memory)
   status_.labels["consumer"] = "";  // until the first bind
   if (!valid_api_name(options_.stream) || !valid_api_name(options_.consumer.name)) {
     status_.state = SourceState::held;
-    status_.why = "the name of the stream or the consumer is not one that NATS allows";
+    status_.why = "invalid stream or consumer name; correct `stream` or `consumer`";
     return;
   }
   thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
@@ -192,7 +192,7 @@ bool NatsSource::attend(const Connection& connection, const std::stop_token& sto
       rest(no_stream ? kPoll : kHeldPoll, stop);
     }
   }
-  if (!connection->alive()) fail("the connection was lost");
+  if (!connection->alive()) fail("connection lost; reconnecting");
   return bound;
 }
 
@@ -551,7 +551,7 @@ Result<void> NatsSource::acknowledge(std::span<const Incoming> committed) {
       memory_.note(floor_);
     }
   }
-  if (!connection) return Error{ErrorKind::unavailable, "there is no connection to acknowledge on"};
+  if (!connection) return Error{ErrorKind::unavailable, "cannot acknowledge: not connected"};
   HOLDFAST_TRY(send_acknowledgements(*connection, replies));
   const std::lock_guard lock(mutex_);
   status_.acknowledged += replies.size();

@@ -81,5 +81,20 @@ TEST(Progress, IsOverdueOnlyWithinAStep) {
   EXPECT_FALSE(progress.overdue(Progress::now() + 1h));
 }
 
+TEST(Attention, HeldSubject_IsExplainedOnceAndNotAsAFailingTarget) {
+  ApplianceStatus status;
+  ForwarderStatus& hub = status.targets.emplace_back().status;
+  hub.target = "hub";
+  hub.state = ForwarderState::holding;
+  hub.detail = "cause; remedy";
+  hub.window.code = "no_stream";
+  hub.window.lanes_held = 1;
+  hub.window.lane_records = 4;
+  const auto alerts = attentions(status);
+  ASSERT_EQ(alerts.size(), 2u);
+  EXPECT_EQ(alerts[0].text, "target hub has not accepted 4 records");
+  EXPECT_TRUE(alerts[1].text.ends_with("4 records queued (no_stream): cause; remedy")) << alerts[1].text;
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -82,10 +82,10 @@ TEST(ConsumerFit, PayloadsThatWouldBeLost_AreHeld) {
 
 // Whoever reads it at night knows what to type.
 TEST(ConsumerFit, ADifference_ComesWithTheCommandThatCuresIt) {
-  const std::string remade = "`nats consumer rm TELEMETRY holdfast` lets it be made again as configured";
+  const std::string remade = "run `nats consumer rm TELEMETRY holdfast`, and holdfast recreates it as configured";
   const std::string theirs =
-      "it is not ours: change it (`nats consumer edit TELEMETRY holdfast`), or remove it (`nats "
-      "consumer rm TELEMETRY holdfast`) so that it is made as configured";
+      "holdfast did not create it: change it (`nats consumer edit TELEMETRY holdfast`), or remove it (`nats "
+      "consumer rm TELEMETRY holdfast`) so that it is recreated as configured";
   StreamInfo stream = stream_of({"a.>", "b"});
   stream.name = "TELEMETRY";
   const ConsumerConfig asked = asked_for({"a.>"});
@@ -97,10 +97,10 @@ TEST(ConsumerFit, ADifference_ComesWithTheCommandThatCuresIt) {
     EXPECT_EQ(fit_of(asked, made, stream).drift, "max_ack_pending is 100, not 20000; " + cure);
     made.max_ack_pending = asked.max_ack_pending;
     made.filters = {"b"};
-    EXPECT_EQ(fit_of(asked, made, stream).hold, "it hands out other subjects than the configured ones; " + cure);
+    EXPECT_EQ(fit_of(asked, made, stream).hold, "its filter differs from `subjects`; " + cure);
     made.filters = asked.filters;
     made.headers_only = true;
-    EXPECT_EQ(fit_of(asked, made, stream).hold, "it hands out headers only, and payloads would be lost; " + cure);
+    EXPECT_EQ(fit_of(asked, made, stream).hold, "it delivers headers only, so payloads would be lost; " + cure);
   }
   ConsumerConfig ignored = asked_for({"a.>", "b"});
   const ConsumerConfig two = ignored;
@@ -120,7 +120,7 @@ TEST(ConsumerFit, WhereRemovingOneDestroysWhatWaits_SomethingElseComesFirst) {
     if (!ours) made.description.clear();
     made.max_ack_pending = 100;
     const std::string drift = fit_of(asked, made, stream).drift;
-    const std::size_t first = drift.find("first `nats consumer add TELEMETRY keep --pull --defaults`");
+    const std::size_t first = drift.find("first run `nats consumer add TELEMETRY keep --pull --defaults`");
     ASSERT_NE(first, std::string::npos) << drift;
     EXPECT_LT(first, drift.find("`nats consumer rm TELEMETRY holdfast`")) << drift;
   }
@@ -159,7 +159,8 @@ TEST(ConsumerFit, WhatWasAskedForInPlaceOfTheUsual_IsNoDrift) {
   made.max_deliver = -1;
   made.backoff.clear();
   const std::string drift = fit_of(asked, made, stream_of({"a"})).drift;
-  for (const char* what : {"no backoff", "payloads, too", "max_deliver is not limited", "deliver_policy"}) {
+  for (const char* what :
+       {"no backoff", "payloads despite headers_only", "max_deliver is not limited", "deliver_policy"}) {
     EXPECT_NE(drift.find(what), std::string::npos) << drift;
   }
 }

@@ -421,7 +421,7 @@ TEST_F(NatsSourceTest, ConsumerEditedToFewerSubjects_IsHeldAndNothingIsSkippedBy
   client.publish_many("s.a", 16, 5);
   ASSERT_EQ(take(*source, 5), numbers(16, 5));
   ASSERT_TRUE(reaches(*source, SourceState::held));
-  EXPECT_NE(source->status().why.find("other subjects"), std::string::npos) << source->status().why;
+  EXPECT_NE(source->status().why.find("filter differs from `subjects`"), std::string::npos) << source->status().why;
   client.delete_consumer("S", "holdfast");
   EXPECT_EQ(take(*source, 5), numbers(11, 5));
 }

@@ -194,7 +194,7 @@ TEST_F(StreamThatGoesBack, ConsumerOfOthers_IsHeldAndSaid) {
     return;
   }
   ASSERT_TRUE(reaches(*source, SourceState::held));
-  EXPECT_NE(source->status().why.find("went back"), std::string::npos) << source->status().why;
+  EXPECT_NE(source->status().why.find("rolled back"), std::string::npos) << source->status().why;
   EXPECT_TRUE(take(*source, 1, milliseconds(500)).empty());
   // Mended by the operator: it is made by us, from the beginning.
   JetStreamClient(server_.url()).delete_consumer("S", "holdfast");
@@ -298,7 +298,7 @@ TEST_F(SkippedMessages, ByAConsumerOfOthers_HoldTheSource) {
   client_.publish_many("s.a", 151, 50);
   auto source = start(options());
   ASSERT_TRUE(reaches(*source, SourceState::held));
-  EXPECT_NE(source->status().why.find("stands behind sequence 101 to 150 of stream S, which was never taken"),
+  EXPECT_NE(source->status().why.find("is past sequence 101 to 150 of stream S, which holdfast has not stored"),
             std::string::npos)
       << source->status().why;
   make_foreign("by_start_sequence", 101);
@@ -310,7 +310,7 @@ TEST_F(SkippedMessages, ByAConsumerThatNamesItsPlace_AreLeftOut) {
   client_.publish_many("s.a", 151, 50);
   auto source = start(options());
   EXPECT_EQ(take(*source, 50), numbers(151, 50));
-  EXPECT_NE(source->status().why.find("begins behind sequence 101 to 150"), std::string::npos) << source->status().why;
+  EXPECT_NE(source->status().why.find("starts after sequence 101 to 150"), std::string::npos) << source->status().why;
 }
 
 TEST_F(SkippedMessages, ByASpoolThatIsAnOlderCopy_AreHandedOutAgain) {
@@ -320,7 +320,7 @@ TEST_F(SkippedMessages, ByASpoolThatIsAnOlderCopy_AreHandedOutAgain) {
   const SourceStatus status = source->status();
   EXPECT_EQ(status.counters.at("went_back"), 0u);
   EXPECT_EQ(status.finds, 1u);
-  EXPECT_NE(status.last_find.find("stood behind sequence 61 to 100 of stream S, which was never taken"),
+  EXPECT_NE(status.last_find.find("was past sequence 61 to 100 of stream S, which holdfast had not stored"),
             std::string::npos)
       << status.last_find;
 }
@@ -339,7 +339,7 @@ TEST_F(SkippedMessages, GivenUpByTheConsumer_AreHandedOutAgainAtTheNextConnect) 
   source.reset();
   source = start(options());
   EXPECT_EQ(sorted(take(*source, 50)), numbers(101, 50));
-  EXPECT_NE(source->status().last_find.find("stood behind sequence 101 to 150"), std::string::npos)
+  EXPECT_NE(source->status().last_find.find("was past sequence 101 to 150"), std::string::npos)
       << source->status().last_find;
 }
 
