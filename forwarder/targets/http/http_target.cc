@@ -4,7 +4,7 @@
 #include <deque>
 #include <map>
 
-#include "forwarder/targets/http/http_contact.h"
+#include "forwarder/clients/http/http_contact.h"
 
 namespace holdfast {
 namespace {

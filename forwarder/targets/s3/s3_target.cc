@@ -4,7 +4,7 @@
 #include <deque>
 #include <map>
 
-#include "forwarder/targets/http/http_contact.h"
+#include "forwarder/clients/http/http_contact.h"
 #include "forwarder/targets/http/http_verdict.h"
 #include "forwarder/targets/s3/s3_error.h"
 

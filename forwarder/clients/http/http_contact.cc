@@ -1,4 +1,4 @@
-#include "forwarder/targets/http/http_contact.h"
+#include "forwarder/clients/http/http_contact.h"
 
 #include "forwarder/code.h"
 #include "forwarder/targets/http/http_verdict.h"
