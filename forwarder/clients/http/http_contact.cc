@@ -1,9 +1,44 @@
 #include "forwarder/clients/http/http_contact.h"
 
+#include "forwarder/clients/http/retry_after.h"
 #include "forwarder/code.h"
-#include "forwarder/targets/http/http_verdict.h"
 
 namespace holdfast {
+
+Outcome with_http_status(Outcome outcome, int status, std::string_view error_code) {
+  if (*outcome.state == '\0' || status == 0) return outcome;
+  std::string detail = "HTTP " + std::to_string(status);
+  if (!error_code.empty()) detail.append(" ").append(error_code);
+  detail.append(", ").append(outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
+  return with_detail(std::move(outcome), std::move(detail));
+}
+
+Outcome apply_retry_after(Outcome outcome, const HttpResponse& response) {
+  const bool about_record = response.status == 409 || response.status == 423 || response.status == 425;
+  if (*outcome.state == '\0' || about_record) return outcome;
+  const auto wait = retry_after(response);
+  if (!wait) return outcome;
+  if (outcome.kind != OutcomeKind::hold_target) outcome = hold_target("throttled");
+  outcome.retry_after = wait;
+  return outcome;
+}
+
+std::optional<Outcome> outcome_of_fault(const HttpResponse& response) {
+  switch (response.fault) {
+    case HttpFault::refused:
+      return hold_target("not_sendable");
+    case HttpFault::proxy:
+      return with_http_status(hold_target("proxy_refused"), response.proxy_status);
+    case HttpFault::certificate:
+      return hold_target("certificate_refused");
+    case HttpFault::own_identity:
+      return hold_target("credentials_refused");
+    case HttpFault::file_unusable:
+      return hold_target("file_unusable");
+    default:
+      return std::nullopt;
+  }
+}
 
 Result<void> contact_http_server(HttpClient& client, std::string url, std::string proxy_login) {
   HttpRequest request;

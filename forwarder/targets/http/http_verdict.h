@@ -3,7 +3,6 @@
 
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "forwarder/clients/http/http_client.h"
@@ -29,22 +28,11 @@ struct HttpRules {
 // statuses alone. Among equals a rejection wins, because it keeps the record.
 std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const HttpRules& rules);
 
-// Adds the HTTP status, and the server's error code if there is one, to a retry or a hold.
-Outcome with_http_status(Outcome outcome, int status, std::string_view error_code = {});
-
-// Turns a retry or a hold into a hold of the whole target if the response has a Retry-After that is not about this
-// record alone.
-Outcome apply_retry_after(Outcome outcome, const HttpResponse& response);
-
 // Whether it is a success by its status, and is what was expected.
 bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 
 // Of an exchange that brought a status. What is not known is a hold, with its code.
 Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect);
-
-// Of one that brought none, where that says something: the request surely did not arrive, and what is wrong is not the
-// record. Nothing: nothing is known.
-std::optional<Outcome> outcome_of_fault(const HttpResponse& response);
 
 // The server wants less of everything, not only of this record: nothing else is to go before then.
 bool asks_for_less(const HttpResponse& response);

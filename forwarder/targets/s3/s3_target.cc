@@ -5,7 +5,6 @@
 #include <map>
 
 #include "forwarder/clients/http/http_contact.h"
-#include "forwarder/targets/http/http_verdict.h"
 #include "forwarder/targets/s3/s3_error.h"
 
 namespace holdfast {
