@@ -4,7 +4,7 @@
 #include <deque>
 #include <map>
 
-#include "forwarder/clients/http/http_contact.h"
+#include "forwarder/clients/http/http_outcome.h"
 
 namespace holdfast {
 namespace {

@@ -4,7 +4,7 @@
 #include <deque>
 #include <map>
 
-#include "forwarder/clients/http/http_contact.h"
+#include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/targets/s3/s3_error.h"
 
 namespace holdfast {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "forwarder/clients/http/http_contact.h"
+#include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
 #include "forwarder/targets/http/wildcard.h"
 #include "tests/forwarder/targets/documented_answers.h"

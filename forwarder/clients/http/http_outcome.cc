@@ -1,4 +1,4 @@
-#include "forwarder/clients/http/http_contact.h"
+#include "forwarder/clients/http/http_outcome.h"
 
 #include "forwarder/clients/http/retry_after.h"
 #include "forwarder/code.h"
