@@ -106,7 +106,7 @@ class Window {
   const WindowRecord* scout(Nanoseconds now);
   void board(WindowRecord& entry);
 
-  // landing.cc
+  // Applying delivery outcomes.
   bool is_final(const Flown& flown) const;
   void settle(const Flown& flown);
   void make_room(WindowRecord& entry);

@@ -1,4 +1,4 @@
-// The JSON of nats_settings.h and nats_settings.h.
+// The JSON of nats_settings.h.
 #include <algorithm>
 #include <boost/json.hpp>
 
