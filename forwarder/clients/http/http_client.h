@@ -1,4 +1,4 @@
-// HTTP exchanges, a window of them at a time: the only door to libcurl, plain values in and out.
+// HTTP exchanges, a window of them at a time: a wrapper of libcurl's transfers, plain values in and out.
 //
 // carry() keeps up to `window` exchanges going until the caller has no more, and hands over each as it ends.
 // Connections are kept from one call to the next; HTTP/2 is used where a TLS peer offers it. Redirects are answers like

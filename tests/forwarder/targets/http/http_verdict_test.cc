@@ -208,8 +208,12 @@ TEST(HttpVerdict, HttpDates) {
   EXPECT_EQ(parse_http_date("Thu, 01 Jan 1970 00:00:00 GMT"), 0);
   EXPECT_EQ(parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT"), 784111777);
   EXPECT_EQ(parse_http_date("Tue, 29 Feb 2028 12:00:00 GMT"), 1835438400);
-  for (const char* wrong : {"", "now", "Sun, 06 Nov 1994 08:49:37", "Sun, 06 Nov 1994 8:49:37 GMT",
-                            "Sun, 06 Nov 1994 24:00:00 GMT", "Mon, 29 Feb 2027 12:00:00 GMT"}) {
+  for (const char* same :
+       {"Sunday, 06-Nov-94 08:49:37 GMT", "Sun Nov  6 08:49:37 1994", "Sun, 6 Nov 1994 08:49:37 GMT"})
+    EXPECT_EQ(parse_http_date(same), 784111777) << same;
+  for (const char* wrong :
+       {"", "now", "Sun, 06 Nov 1994", "Sun, 06 Nov 1994 08:49:37 CET", "Sun, 06 Nov 1994 08:49:37",
+        "Sun, 06 Nov 1994 8:49:37 GMT", "Sun, 06 Nov 1994 24:00:00 GMT", "Mon, 29 Feb 2027 12:00:00 GMT"}) {
     EXPECT_EQ(parse_http_date(wrong), std::nullopt) << wrong;
   }
 }
