@@ -53,4 +53,12 @@ inline Outcome with_detail(Outcome outcome, std::string detail) {
   return outcome;
 }
 
+// Whether the target has the record.
+inline bool is_accepted(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
+}
+inline bool is_accepted(const std::optional<Outcome>& outcome) {
+  return outcome && is_accepted(*outcome);
+}
+
 }  // namespace holdfast

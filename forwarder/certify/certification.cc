@@ -1,8 +1,7 @@
 #include "forwarder/certify/certification.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <functional>
 
 #include "forwarder/certify/certification_checks.h"
 
@@ -28,12 +27,13 @@ class Certification {
     add("delivery", check_delivery(trial_));
     const Proof delivered = report_.properties.front().verdict;
     if (delivered == Proof::passed || delivered == Proof::conditional) {
-      for (const Check& check : stored_checks()) try_out(check);
-      for (const Check& check : fault_checks()) try_out(check);
-      provoke();
+      for (const Check& check : stored_checks()) try_out(check.name, check.run);
+      for (const Check& check : fault_checks()) try_out(check.name, check.run);
+      for (const Provocation& provocation : trial_.about().provocations)
+        try_out(provocation.name, [&](Trial&) { return judge(provocation); });
       ask_conditions();
-      try_out({"in_the_end", check_in_the_end});
-      try_out({"other_content", check_other_content});
+      try_out("in_the_end", check_in_the_end);
+      try_out("other_content", check_other_content);
     }
     add_findings();
     remove();
@@ -61,21 +61,10 @@ class Certification {
     report_.properties.push_back({std::move(name), judgement.verdict, std::move(judgement.reason)});
   }
 
-  void try_out(const Check& check) {
-    if (trial_.over()) return add(check.name, {Proof::unproven, "there was no more time"});
-    begin(check.name);
-    add(check.name, check.run(trial_));
-  }
-
-  void provoke() {
-    for (const Provocation& provocation : trial_.about().provocations) {
-      if (trial_.over()) {
-        add(provocation.name, {Proof::unproven, "there was no more time"});
-        continue;
-      }
-      begin(provocation.name);
-      add(provocation.name, judge(provocation));
-    }
+  void try_out(const std::string& name, const std::function<Judgement(Trial&)>& check) {
+    if (trial_.over()) return add(name, judge_out_of_time());
+    begin(name);
+    add(name, check(trial_));
   }
 
   Judgement judge(const Provocation& provocation) {

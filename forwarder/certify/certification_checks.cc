@@ -75,7 +75,7 @@ Judgement check_concurrent(Trial& trial) {
     for (std::size_t n = 0; n < deliveries.size(); ++n) {
       const Attempt attempt = trial.finish(*deliveries[n], deadline);
       if (!attempt.returned) return judge_late();
-      if (attempt.broke_promise) return {Proof::failed, "it did not report each record once"};
+      if (attempt.broke_promise) return judge_misreported();
       if (attempt.rejected(0)) return {Proof::failed, "it rejects a record that it is given twice at once"};
       if (attempt.accepted(0)) continue;
       const Carried carried = trial.carry(targets[n], batch);
@@ -197,7 +197,7 @@ Judgement check_other_content(Trial& trial) {
   if (!carried.all()) return judge_untaken(trial, carried);
   const Carried other = trial.carry(target, {with_other_content(*first.front())});
   if (other.hung || other.broke_promise) return judge_untaken(trial, other);
-  if (!other.all() && trial.over()) return {Proof::unproven, "there was no more time"};
+  if (!other.all() && trial.over()) return judge_out_of_time();
   if (!other.all() && !other.rejected)
     return {Proof::conditional, "a second record with its key and another content would wait there: " + other.why};
   if (const auto held = trial.sees() ? trial.look(first) : std::vector<Held>(1); held.ok()) {

@@ -41,7 +41,7 @@ std::optional<Judgement> judge_unanswered(const Attempt& attempt) {
   if (!attempt.returned)
     return Judgement{Proof::failed, attempt.usable ? "a delivery came back only when it was interrupted"
                                                    : "a delivery did not return, interrupted either"};
-  if (attempt.broke_promise) return Judgement{Proof::failed, "it did not report each record once"};
+  if (attempt.broke_promise) return judge_misreported();
   if (attempt.count_accepted() > 0)
     return Judgement{Proof::failed, "it called a record delivered of which no answer had come"};
   if (attempt.rejected(0)) return Judgement{Proof::failed, "it takes a bad link for a rejection of the record"};
@@ -78,7 +78,7 @@ struct Cuts {
 // the connection stays open that much longer, and the record is waited for before it is sent again.
 std::optional<Judgement> cut_at(Trial& trial, const Led& led, Cuts& cuts, std::uint64_t answer,
                                 Nanoseconds extra = {}) {
-  if (trial.over()) return Judgement{Proof::unproven, "there was no more time"};
+  if (trial.over()) return judge_out_of_time();
   if (cuts.batch.size() == kMaxCutRecords)
     return Judgement{Proof::unproven, "a delivery has too many answers to cut before each"};
   const auto target = led.make_target(trial);
@@ -92,7 +92,7 @@ std::optional<Judgement> cut_at(Trial& trial, const Led& led, Cuts& cuts, std::u
   if (trial.options().stop.stop_requested()) return stopped();
   if (!attempt.returned && !was_cut) return judge_late();
   if (!attempt.returned) return Judgement{Proof::failed, "a delivery whose connection was cut did not return"};
-  if (attempt.broke_promise) return Judgement{Proof::failed, "it did not report each record once"};
+  if (attempt.broke_promise) return judge_misreported();
   if (attempt.rejected(0)) return Judgement{Proof::failed, "it takes a cut connection for a rejection of the record"};
   cuts.was_cut = was_cut;
   cuts.confirmed = attempt.accepted(0);

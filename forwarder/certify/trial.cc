@@ -23,10 +23,6 @@ constexpr auto kLongestPause = std::chrono::seconds(2);
 constexpr auto kLook = milliseconds(50);  // between two looks for a record that was confirmed
 constexpr const char* kStream = "holdfast-certification";
 
-bool is_accepted(const std::optional<Outcome>& outcome) {
-  return outcome && (outcome->kind == OutcomeKind::delivered || outcome->kind == OutcomeKind::duplicate);
-}
-
 std::vector<Delivery> deliveries_of(const TrialBatch& batch) {
   std::vector<Delivery> window;
   for (const TrialRecord& record : batch) window.push_back({record.get(), wire_key(record->key)});
@@ -86,7 +82,7 @@ bool Attempt::rejected(std::size_t place) const {
 }
 
 std::size_t Attempt::count_accepted() const {
-  return static_cast<std::size_t>(std::count_if(outcomes.begin(), outcomes.end(), is_accepted));
+  return static_cast<std::size_t>(std::ranges::count_if(outcomes, [](const auto& one) { return is_accepted(one); }));
 }
 
 bool Carried::all() const {
@@ -328,12 +324,20 @@ Judgement judge_late() {
   return {Proof::unproven, "a delivery did not return within its deadline"};
 }
 
+Judgement judge_out_of_time() {
+  return {Proof::unproven, "there was no more time"};
+}
+
+Judgement judge_misreported() {
+  return {Proof::failed, "it did not report each record once"};
+}
+
 Judgement judge_untaken(const Trial& trial, const Carried& carried) {
   if (carried.hung) return judge_late();
-  if (carried.broke_promise) return {Proof::failed, "it did not report each record once"};
+  if (carried.broke_promise) return judge_misreported();
   if (carried.rejected) return {Proof::failed, carried.why};
   if (carried.unfit) return {Proof::failed, "not safe as it is, so nothing is sent: " + carried.why};
-  if (trial.over()) return {Proof::unproven, "there was no more time"};
+  if (trial.over()) return judge_out_of_time();
   return {Proof::unproven, "not taken: " + carried.why};
 }
 

@@ -131,6 +131,8 @@ class Trial {
 
 // A delivery without an injected fault was too slow. That says nothing about safety.
 Judgement judge_late();
+Judgement judge_out_of_time();
+Judgement judge_misreported();
 
 // Of what a carry did not bring about: failed, or unproven where it may come later.
 Judgement judge_untaken(const Trial& trial, const Carried& carried);

@@ -4,10 +4,6 @@
 
 namespace holdfast {
 
-bool is_accepted(const std::optional<Outcome>& outcome) {
-  return outcome && (outcome->kind == OutcomeKind::delivered || outcome->kind == OutcomeKind::duplicate);
-}
-
 const char* code_of(const Outcome& outcome) {
   if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
   return outcome.state != nullptr && *outcome.state != '\0' ? outcome.state : "refused";

@@ -37,7 +37,6 @@ struct Answers {
 };
 Answers hear(const std::vector<Flown>& flight);
 
-bool is_accepted(const std::optional<Outcome>& outcome);
 // The fixed code for status: the target's, or ours where it gave none.
 const char* code_of(const Outcome& outcome);
 

@@ -40,4 +40,10 @@ Result<std::string_view> SecretFile::read() {
   return std::string_view(text_);
 }
 
+Result<std::string> SecretFile::read_if_named() {
+  const auto secret = is_named() ? read() : std::string_view();
+  if (!secret.ok()) return secret.error();
+  return std::string(*secret);
+}
+
 }  // namespace holdfast

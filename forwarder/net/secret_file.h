@@ -20,6 +20,8 @@ class SecretFile {
   bool is_named() const { return !path_.empty(); }
   // Without the end of its line. Printable ASCII, at least one character; good until the next call.
   Result<std::string_view> read();
+  // A copy of the secret, or an empty string if no file is configured.
+  Result<std::string> read_if_named();
 
  private:
   void forget();

@@ -29,11 +29,9 @@ Result<HttpSecrets> HttpCredentials::read() {
     while (value.ends_with(' ')) value.remove_suffix(1);
     secrets.headers.push_back({name, std::string(value)});
   }
-  if (proxy_login_.is_named()) {
-    const auto login = proxy_login_.read();
-    if (!login.ok()) return login.error();
-    secrets.proxy_login = std::string(*login);
-  }
+  auto proxy_login = proxy_login_.read_if_named();
+  if (!proxy_login.ok()) return proxy_login.error();
+  secrets.proxy_login = *std::move(proxy_login);
   return secrets;
 }
 

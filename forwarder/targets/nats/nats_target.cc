@@ -31,10 +31,6 @@ constexpr int kElectionLimits =
     3;  // progress limits within which a cluster elects a leader or reports that it has none
 constexpr auto kOverlapWait = std::chrono::milliseconds(500);  // for a source stream's response over a leaf connection
 
-bool confirms(const Outcome& outcome) {
-  return outcome.kind == OutcomeKind::delivered || outcome.kind == OutcomeKind::duplicate;
-}
-
 // Of a confirmation, or 0. This runs once per record, so it avoids parsing the JSON again.
 std::uint64_t sequence_in(std::string_view json) {
   json.remove_prefix(std::min(json.find_first_of("0123456789", json.find(R"("seq":)")), json.size()));
@@ -175,7 +171,7 @@ struct NatsTarget::Round {
   Result<void> hear(std::vector<Link::Answer> answers, const std::vector<std::string>& refused) {
     for (Link::Answer& answer : answers) {
       const auto sample = link.samples.find(answer.number);
-      if (sample != link.samples.end() && answer.outcome && confirms(*answer.outcome))
+      if (sample != link.samples.end() && answer.outcome && is_accepted(*answer.outcome))
         upstream.confirmed_twice(sample->second, answer.responder);
       if (sample != link.samples.end()) upstream.also_responded(answer.responder);
       if (answer.number < first || answer.number - first >= window.size() * steps) continue;
@@ -228,7 +224,7 @@ struct NatsTarget::Round {
       hear_content(place, *answer.content);
     } else if (!answer.outcome) {
       fallbacks.try_emplace(place, hold_lane("not_a_stream"));
-    } else if (confirms(*answer.outcome)) {
+    } else if (is_accepted(*answer.outcome)) {
       return hear_confirmation(place, answer);
     } else {
       hear_error(place, step, answer);

@@ -19,8 +19,7 @@ Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
     // Certification has already delivered with these settings, so an ambiguous 501 is about the condition.
     if (state == "setting_refused") return false;
   }
-  const bool accepted = said && (said->kind == OutcomeKind::delivered || said->kind == OutcomeKind::duplicate);
-  if (!accepted) return Error{ErrorKind::unavailable, "whether the store keeps the condition did not show"};
+  if (!is_accepted(said)) return Error{ErrorKind::unavailable, "whether the store keeps the condition did not show"};
   return true;
 }
 

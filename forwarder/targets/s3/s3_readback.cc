@@ -68,15 +68,11 @@ class S3Readback : public Readback {
 
   Result<HttpResponse> ask(const char* method, const std::string& key) {
     HOLDFAST_TRY(credentials_.refresh());
-    std::string proxy_login;
-    if (proxy_login_.is_named()) {
-      const auto login = proxy_login_.read();
-      if (!login.ok()) return login.error();
-      proxy_login = std::string(*login);
-    }
-    Result<HttpResponse> response = ask_once(method, key, proxy_login);
+    const auto proxy_login = proxy_login_.read_if_named();
+    if (!proxy_login.ok()) return proxy_login.error();
+    Result<HttpResponse> response = ask_once(method, key, *proxy_login);
     const bool other_clock = response.ok() && response->status / 100 == 4 && bucket_.learn_time(*response);
-    if (other_clock) response = ask_once(method, key, proxy_login);
+    if (other_clock) response = ask_once(method, key, *proxy_login);
     if (response.ok() && response->fault != HttpFault::none) {
       return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
     }

@@ -394,26 +394,21 @@ S3Target::S3Target(S3TargetOptions options)
 
 Result<void> S3Target::contact() {
   HOLDFAST_TRY(credentials_.refresh());
-  const auto login = proxy_login_.is_named() ? proxy_login_.read() : std::string_view();
+  const auto login = proxy_login_.read_if_named();
   if (!login.ok()) return login.error();
-  return contact_http_server(client_, bucket_.url(), std::string(*login));
+  return contact_http_server(client_, bucket_.url(), *login);
 }
 
 Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& report) {
-  const auto all_wait = [&](const char* code) {
-    for (std::size_t place = 0; place < window.size(); ++place) report(place, hold_target(code));
+  const auto all_wait = [&](const Outcome& hold) {
+    for (std::size_t place = 0; place < window.size(); ++place) report(place, hold);
     return Result<void>();
   };
-  if (!credentials_.refresh().ok()) return all_wait(hold_target("file_unusable").state);
-  std::string proxy_login;
-  if (proxy_login_.is_named()) {
-    const auto login = proxy_login_.read();
-    if (!login.ok()) return all_wait(hold_target("file_unusable").state);
-    proxy_login = std::string(*login);
-  }
+  const auto proxy_login = proxy_login_.read_if_named();
+  if (!credentials_.refresh().ok() || !proxy_login.ok()) return all_wait(hold_target("file_unusable"));
   const bool held = condition_ == Condition::ignored && options_.conditional == S3Conditional::required;
-  if (held) return all_wait(hold_target("condition_ignored").state);
-  Round round(*this, proxy_login, window, report);
+  if (held) return all_wait(hold_target("condition_ignored"));
+  Round round(*this, *proxy_login, window, report);
   HOLDFAST_TRY(client_.carry([&] { return round.next(); },
                              [&](std::size_t place, const HttpResponse& response) { round.ended(place, response); }));
   return round.end();
