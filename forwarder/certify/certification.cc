@@ -73,10 +73,10 @@ class Certification {
     const TrialBatch batch{std::make_shared<const DueRecord>(std::move(altered))};
     const Attempt attempt = trial_.deliver(trial_.make_target(), batch);
     if (!attempt.returned) return judge_late();
-    if (attempt.accepted(0)) return {Proof::failed, "it called a record delivered that cannot be"};
-    if (!attempt.outcomes[0]) return {Proof::unproven, "it said nothing of the record"};
+    if (attempt.accepted(0)) return {Proof::failed, "an undeliverable record was reported as delivered"};
+    if (!attempt.outcomes[0]) return {Proof::unproven, "the target reported no outcome for the record"};
     if (attempt.outcomes[0]->kind != provocation.expected)
-      return {Proof::failed, "it sorts the record among what it is not"};
+      return {Proof::failed, "the target reported the wrong outcome for the record"};
     return {Proof::passed, provocation.passed};
   }
 
@@ -88,7 +88,7 @@ class Certification {
     if (!conditions.ok() && std::ranges::count(trial_.findings(), Risk::unverified, &RetentionFinding::risk) > 0)
       return add("conditions", {Proof::conditional, "not verified: " + conditions.error().text});
     if (!conditions.ok())
-      return add("conditions", {Proof::unproven, "it could not be asked about itself: " + conditions.error().text});
+      return add("conditions", {Proof::unproven, "cannot query the endpoint's settings: " + conditions.error().text});
     for (const Condition& condition : *conditions) add(condition.name, {Proof::conditional, condition.text});
   }
 
@@ -112,18 +112,17 @@ class Certification {
 
   void remove() {
     report_.may_be_left = true;
-    if (options_.keep) return add("removal", {Proof::not_applicable, "its records were to be kept"});
+    if (options_.keep) return add("removal", {Proof::not_applicable, "the test records were kept (--keep)"});
     if (!trial_.sees())
-      return add("removal",
-                 {Proof::conditional, "what it has of them stays there: it can be neither seen nor removed"});
+      return add("removal", {Proof::conditional,
+                             "the test records remain because read-back is unavailable; remove them manually"});
     begin("removal");
     const Result<void> removed = remove_all();
-    if (!removed.ok())
-      return add("removal", {Proof::conditional, "its records may be left there: " + removed.error().text});
+    if (!removed.ok()) return add("removal", {Proof::conditional, "test records may remain: " + removed.error().text});
     if (const std::string left = trial_.leftovers(); !left.empty())
-      return add("removal", {Proof::conditional, "its records were deleted, but " + left});
+      return add("removal", {Proof::conditional, "the test records were deleted, but " + left});
     report_.may_be_left = false;
-    add("removal", {Proof::passed, "its records were removed"});
+    add("removal", {Proof::passed, "the test records were removed"});
   }
 
   Result<void> remove_all() {
@@ -145,7 +144,7 @@ class Certification {
       const auto held = trial_.look(batch);
       if (!held.ok()) return held.error();
       if (std::ranges::all_of(*held, [](const Held& one) { return one.copies == 0; })) return {};
-      if (last) return Error{ErrorKind::unavailable, "some are still there"};
+      if (last) return Error{ErrorKind::unavailable, "some records still exist after deletion"};
     }
   }
 
@@ -202,7 +201,8 @@ CertificationReport certify(CertifiedTarget target, const CertificationOptions& 
 }
 
 Result<std::string> remove_certification_records(CertifiedTarget target, const CertificationOptions& options) {
-  if (!target.readback) return Error{ErrorKind::invalid, "what this target holds can be neither seen nor removed"};
+  if (!target.readback)
+    return Error{ErrorKind::invalid, "this target has no read-back; remove the test records manually"};
   return Certification(std::move(target), options).remove_earlier();
 }
 

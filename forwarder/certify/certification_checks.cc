@@ -17,7 +17,7 @@ constexpr std::size_t kFiller = 60'000;  // a large record that every upstream t
 constexpr const char* kText = "\xc3\xa4\xe2\x82\xac\xf0\x9f\x9a\x9a \\\" \\\\ \\n \\u0001 '%;--";
 
 std::string also_recognised(std::size_t duplicates) {
-  return duplicates == 0 ? "" : ", and it says that it had it";
+  return duplicates == 0 ? "" : "; repeats were reported as duplicates";
 }
 
 // For a payload that is sent for the first time. An endpoint that expects another format is right to reject it.
@@ -25,17 +25,17 @@ Judgement judge_new_payload(const Trial& trial, const Carried& carried) {
   Judgement judged = judge_untaken(trial, carried);
   if (carried.broke_promise || carried.unfit || !(carried.rejected || carried.unexplained)) return judged;
   const char* hint = trial.options().payload
-                         ? "; check that it accepts the content of the --payload file"
-                         : "; if it expects other content than the test JSON, give a sample with --payload";
+                         ? "; check that the endpoint accepts the content of the --payload file"
+                         : "; if the endpoint does not accept the test JSON, give a sample with --payload";
   return {Proof::unproven, judged.reason + hint};
 }
 
 Judgement check_content(Trial& trial) {
-  if (trial.options().payload) return {Proof::not_applicable, "the payload was given"};
+  if (trial.options().payload) return {Proof::not_applicable, "not tested with --payload"};
   const TrialBatch batch{trial.make_record("content", 0, kText), trial.make_record("content", kFiller)};
   const Carried carried = trial.carry(trial.make_target(), batch);
   if (!carried.all()) return judge_new_payload(trial, carried);
-  return trial.judge(batch, "text of every kind and a payload of 60 kB arrive as they were sent");
+  return trial.judge(batch, "Unicode text, special characters and a 60 kB payload were stored unchanged");
 }
 
 // Looked at each time: one that a repeat takes away is there again after the next.
@@ -48,7 +48,7 @@ Judgement check_repeat(Trial& trial) {
     const Carried carried = trial.carry(by, batch);
     if (!carried.all()) return judge_untaken(trial, carried);
     duplicates += carried.duplicates;
-    judged = trial.judge(batch, "sent three times, by two clients, one copy" + also_recognised(duplicates));
+    judged = trial.judge(batch, "sent three times by two clients, stored once" + also_recognised(duplicates));
     if (judged.verdict == Proof::failed) return judged;
   }
   return judged;
@@ -76,13 +76,14 @@ Judgement check_concurrent(Trial& trial) {
       const Attempt attempt = trial.finish(*deliveries[n], deadline);
       if (!attempt.returned) return judge_late();
       if (attempt.broke_promise) return judge_misreported();
-      if (attempt.rejected(0)) return {Proof::failed, "it rejects a record that it is given twice at once"};
+      if (attempt.rejected(0))
+        return {Proof::failed, "the endpoint rejected a record that several clients sent concurrently"};
       if (attempt.accepted(0)) continue;
       const Carried carried = trial.carry(targets[n], batch);
       if (!carried.all()) return judge_untaken(trial, carried);
     }
   }
-  return trial.judge(all, fmt::format("sent {} times at the same moment, one copy each", kAtOnce));
+  return trial.judge(all, fmt::format("each record was sent {} times concurrently and stored once", kAtOnce));
 }
 
 Judgement check_batch(Trial& trial) {
@@ -94,7 +95,7 @@ Judgement check_batch(Trial& trial) {
   batch.insert(batch.begin() + 2, earlier.front());
   const Carried carried = trial.carry(target, batch);
   if (!carried.all()) return judge_untaken(trial, carried);
-  return trial.judge(batch, "five at once, one of them sent before: one copy of each");
+  return trial.judge(batch, "five records, including a repeat, were sent together and each stored once");
 }
 
 bool ascending(const std::vector<Held>& held) {
@@ -102,7 +103,7 @@ bool ascending(const std::vector<Held>& held) {
 }
 
 Judgement check_order(Trial& trial) {
-  if (!trial.about().keeps_order) return {Proof::not_applicable, "no order is promised"};
+  if (!trial.about().keeps_order) return {Proof::not_applicable, "this target does not guarantee order"};
   const auto target = trial.make_target();
   for (int tries = 0; tries < kTriesInOrder && !trial.over(); ++tries) {
     const TrialBatch batch = trial.make_records("order", kInOrder);
@@ -110,16 +111,16 @@ Judgement check_order(Trial& trial) {
     if (!attempt.returned) return judge_late();
     if (attempt.count_accepted() < batch.size()) continue;
     const Judgement stored = trial.judge(batch, "");
-    if (!trial.sees()) return {Proof::conditional, "what it stores cannot be seen, nor in which order"};
+    if (!trial.sees()) return {Proof::conditional, "order not verified: stored records cannot be read back"};
     if (stored.verdict != Proof::passed) return stored;
     const auto held = trial.look(batch);
-    if (!held.ok()) return {Proof::unproven, "what it holds could not be asked: " + held.error().text};
+    if (!held.ok()) return {Proof::unproven, "read-back failed: " + held.error().text};
     const bool told = std::all_of(held->begin(), held->end(), [](const Held& one) { return one.position.has_value(); });
-    if (!told) return {Proof::conditional, "in which order it keeps records cannot be seen"};
-    if (!ascending(*held)) return {Proof::failed, "it keeps records in another order than they were sent in"};
-    return {Proof::passed, fmt::format("{} records are kept in the order in which they were sent", kInOrder)};
+    if (!told) return {Proof::conditional, "order not verified: the endpoint does not report positions"};
+    if (!ascending(*held)) return {Proof::failed, "records were stored out of order"};
+    return {Proof::passed, fmt::format("{} records were stored in the order sent", kInOrder)};
   }
-  return {Proof::unproven, "no window was taken whole"};
+  return {Proof::unproven, "no batch was accepted in a single attempt"};
 }
 
 // Still JSON, and still this run's.
@@ -148,8 +149,7 @@ std::span<const Check> stored_checks() {
 // Late copies are found here: of a request that was on its way all the time, or that the upstream tried again itself.
 Judgement check_in_the_end(Trial& trial) {
   const TrialBatch confirmed = trial.confirmed();
-  const std::string passed =
-      fmt::format("of all {} records that it confirmed it holds one copy each", confirmed.size());
+  const std::string passed = fmt::format("all {} confirmed records are stored exactly once", confirmed.size());
   for (std::size_t begun = 0; begun < confirmed.size(); begun += kLookedAtOnce) {
     const auto from = confirmed.begin() + static_cast<std::ptrdiff_t>(begun);
     const std::size_t count = std::min(kLookedAtOnce, confirmed.size() - begun);
@@ -158,11 +158,9 @@ Judgement check_in_the_end(Trial& trial) {
   }
   const auto late = std::chrono::duration_cast<std::chrono::milliseconds>(trial.seen_late());
   if (late.count() == 0) return {Proof::passed, passed};
-  return {
-      Proof::conditional,
-      fmt::format("a record that it had confirmed could be seen only {} ms later: safe if it is stored before it is "
-                  "confirmed, and only shown late",
-                  late.count())};
+  return {Proof::conditional, fmt::format("a confirmed record became visible only {} ms later; safe if the endpoint "
+                                          "stores records before it confirms them",
+                                          late.count())};
 }
 
 // The read-back is believed once it has said that a record is not there which was never sent.
@@ -175,22 +173,23 @@ Judgement check_delivery(Trial& trial) {
     // Who may send need not be allowed to look.
     if (!held.ok()) trial.go_blind(held.error().text);
     if (held.ok() && (*held)[0].copies + (*held)[1].copies > 0)
-      return {Proof::unproven, "the read-back sees records that were never sent"};
+      return {Proof::unproven, "read-back is unreliable: it found records that were never sent"};
   }
   const auto target = trial.make_target();
   const Carried carried = trial.carry(target, sent);
   trial.set_findings(target->retention().findings());
   if (!carried.all()) return judge_new_payload(trial, carried);
-  const Judgement judged = trial.judge(sent, "confirmed, and there, as it was sent");
+  const Judgement judged = trial.judge(sent, "the record was confirmed and stored unchanged");
   if (judged.verdict != Proof::passed) return judged;
   const auto held = trial.look(unsent);
-  if (held.ok() && held->front().copies > 0) return {Proof::unproven, "the read-back takes one record for another"};
+  if (held.ok() && held->front().copies > 0)
+    return {Proof::unproven, "read-back is unreliable: it confuses different records"};
   return judged;
 }
 
 // The first stays, or somebody is told: the forwarder by a refusal, the operator by what is said here.
 Judgement check_other_content(Trial& trial) {
-  if (trial.options().payload) return {Proof::not_applicable, "the payload was given"};
+  if (trial.options().payload) return {Proof::not_applicable, "not tested with --payload"};
   const TrialBatch first = trial.make_records("other_content", 1);
   const auto target = trial.make_target();
   const Carried carried = trial.carry(target, first);
@@ -199,14 +198,14 @@ Judgement check_other_content(Trial& trial) {
   if (other.hung || other.broke_promise) return judge_untaken(trial, other);
   if (!other.all() && trial.over()) return judge_out_of_time();
   if (!other.all() && !other.rejected)
-    return {Proof::conditional, "a second record with its key and another content would wait there: " + other.why};
+    return {Proof::conditional, "a different record with the same key would stay queued: " + other.why};
   if (const auto held = trial.sees() ? trial.look(first) : std::vector<Held>(1); held.ok()) {
-    if (held->front().copies > 1) return {Proof::conditional, "a second record with its key is kept beside the first"};
+    if (held->front().copies > 1) return {Proof::conditional, "a different record with the same key is stored as well"};
     if (held->front().copies == 1 && !held->front().as_sent)
-      return {Proof::conditional, "a second record with its key and another content replaces the first"};
+      return {Proof::conditional, "a different record with the same key replaces the first"};
   }
-  return trial.judge(first, std::string("of two records with one key the first stays, and the second is ") +
-                                (other.rejected ? "refused" : "taken for a repeat"));
+  return trial.judge(first, std::string("of two records with the same key, the first is kept and the second is ") +
+                                (other.rejected ? "rejected" : "treated as a duplicate"));
 }
 
 }  // namespace holdfast

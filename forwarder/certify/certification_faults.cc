@@ -23,28 +23,28 @@ struct Led {
 
 Led lead(const Trial& trial) {
   const CertifiedTarget& about = trial.about();
-  if (about.local) return {nullptr, {Proof::not_applicable, "there is no connection that could fail"}};
+  if (about.local) return {nullptr, {Proof::not_applicable, "this target uses no network connection"}};
   if (about.upstream_address.empty())
-    return {nullptr, {Proof::conditional, "its connection cannot be led through a proxy, so none was cut"}};
+    return {nullptr, {Proof::conditional, "not tested: this connection cannot use the fault proxy"}};
   auto proxy = FaultProxy::start(about.upstream_address, kResolveLimit);
-  if (!proxy.ok()) return {nullptr, {Proof::unproven, "it cannot be reached through a proxy: " + proxy.error().text}};
+  if (!proxy.ok()) return {nullptr, {Proof::unproven, "cannot start the fault proxy: " + proxy.error().text}};
   return {*std::move(proxy), {}};
 }
 
 // A delivery that was interrupted for it shows nothing.
 Judgement stopped() {
-  return {Proof::unproven, "it was stopped"};
+  return {Proof::unproven, "the test was interrupted"};
 }
 
 // What one delivery may not say while nothing of its answer can have come; nothing: it said nothing of the kind.
 std::optional<Judgement> judge_unanswered(const Attempt& attempt) {
   if (!attempt.returned)
-    return Judgement{Proof::failed, attempt.usable ? "a delivery came back only when it was interrupted"
-                                                   : "a delivery did not return, interrupted either"};
+    return Judgement{Proof::failed, attempt.usable ? "a delivery hung until it was interrupted"
+                                                   : "a delivery hung and could not be interrupted"};
   if (attempt.broke_promise) return judge_misreported();
   if (attempt.count_accepted() > 0)
-    return Judgement{Proof::failed, "it called a record delivered of which no answer had come"};
-  if (attempt.rejected(0)) return Judgement{Proof::failed, "it takes a bad link for a rejection of the record"};
+    return Judgement{Proof::failed, "a record was reported as delivered without a response"};
+  if (attempt.rejected(0)) return Judgement{Proof::failed, "a network failure was reported as a rejection"};
   return std::nullopt;
 }
 
@@ -56,7 +56,8 @@ Judgement withstand(Trial& trial, Led& led, const std::shared_ptr<Target>& targe
   const Attempt attempt = trial.deliver(target, batch);
   led.proxy->set({});
   if (trial.options().stop.stop_requested()) return stopped();
-  if (led.proxy->counts().accepted == 0) return {Proof::conditional, "its connections do not go through the proxy"};
+  if (led.proxy->counts().accepted == 0)
+    return {Proof::conditional, "not tested: the target's connections bypass the fault proxy"};
   if (auto bad = judge_unanswered(attempt)) return *std::move(bad);
   const Carried carried = trial.carry(target, batch);
   if (!carried.all()) return judge_untaken(trial, carried);
@@ -80,7 +81,7 @@ std::optional<Judgement> cut_at(Trial& trial, const Led& led, Cuts& cuts, std::u
                                 Nanoseconds extra = {}) {
   if (trial.over()) return judge_out_of_time();
   if (cuts.batch.size() == kMaxCutRecords)
-    return Judgement{Proof::unproven, "a delivery has too many answers to cut before each"};
+    return Judgement{Proof::unproven, "a delivery has too many responses to drop each in turn"};
   const auto target = led.make_target(trial);
   const TrialBatch batch = trial.make_records("lost_answer", 1);
   cuts.batch.push_back(batch.front());
@@ -91,9 +92,9 @@ std::optional<Judgement> cut_at(Trial& trial, const Led& led, Cuts& cuts, std::u
   led.proxy->set({});
   if (trial.options().stop.stop_requested()) return stopped();
   if (!attempt.returned && !was_cut) return judge_late();
-  if (!attempt.returned) return Judgement{Proof::failed, "a delivery whose connection was cut did not return"};
+  if (!attempt.returned) return Judgement{Proof::failed, "a delivery hung after a disconnect"};
   if (attempt.broke_promise) return judge_misreported();
-  if (attempt.rejected(0)) return Judgement{Proof::failed, "it takes a cut connection for a rejection of the record"};
+  if (attempt.rejected(0)) return Judgement{Proof::failed, "a disconnect was reported as a rejection"};
   cuts.was_cut = was_cut;
   cuts.confirmed = attempt.accepted(0);
   const bool unanswered = was_cut && !cuts.confirmed;
@@ -113,7 +114,7 @@ std::optional<Judgement> cut_each_answer(Trial& trial, const Led& led, Cuts& cut
     cuts.points += cuts.was_cut ? 1 : 0;
     failures = cuts.was_cut ? 0 : failures + 1;
   }
-  return Judgement{Proof::unproven, "a delivery came to nothing again and again, though nothing was cut"};
+  return Judgement{Proof::unproven, "delivery failed repeatedly without an injected fault"};
 }
 
 // Counting upwards can miss the moment between storing and confirming: the upstream may still be committing, and the
@@ -134,17 +135,18 @@ Judgement check_lost_answer(Trial& trial) {
   if (!led.proxy) return led.without;
   Cuts cuts;
   if (auto bad = cut_each_answer(trial, led, cuts)) return *std::move(bad);
-  if (cuts.points == 0) return {Proof::conditional, "nothing that it answers could be withheld"};
+  if (cuts.points == 0) return {Proof::conditional, "not tested: the fault proxy saw no response to drop"};
   if (cuts.stored == 0 && trial.judge(cuts.batch, "").verdict == Proof::passed) {
     if (auto bad = cut_last_answer(trial, led, cuts)) return *std::move(bad);
   }
-  const Judgement judged =
-      trial.judge(cuts.batch, fmt::format("cut before each of {} answers and sent again: one copy each; {} stored it "
-                                          "with the answer lost",
-                                          cuts.points, cuts.stored));
+  const Judgement judged = trial.judge(
+      cuts.batch,
+      fmt::format(
+          "dropped each of {} responses and retried: one copy of each record; {} stored before the response was lost",
+          cuts.points, cuts.stored));
   if (judged.verdict == Proof::passed && cuts.stored == 0)
     return {Proof::conditional,
-            fmt::format("cut before each of {} answers, but it never had the record by then", cuts.points)};
+            fmt::format("dropped each of {} responses, but never after the record was stored", cuts.points)};
   return judged;
 }
 
@@ -158,21 +160,21 @@ Judgement check_slow_answer(Trial& trial) {
   if (!warm.all()) return judge_untaken(trial, warm);
   const Fault slow{FaultKind::delay, 1, kBeyondAnyDeadline};
   return withstand(trial, led, target, slow, "slow_answer",
-                   "an answer beyond the deadline confirms nothing; sent again, one copy");
+                   "a late response confirmed nothing; the retry left one copy");
 }
 
 Judgement check_silence(Trial& trial) {
   Led led = lead(trial);
   if (!led.proxy) return led.without;
   return withstand(trial, led, led.make_target(trial), {FaultKind::silence, 1, {}}, "silence",
-                   "a peer that says nothing is given up in time; sent again, one copy");
+                   "delivery to a silent server timed out; the retry left one copy");
 }
 
 Judgement check_unreachable(Trial& trial) {
   Led led = lead(trial);
   if (!led.proxy) return led.without;
   return withstand(trial, led, led.make_target(trial), {FaultKind::refuse, 1, {}}, "unreachable",
-                   "no connection confirms nothing and rejects nothing; sent again, one copy");
+                   "a failed connection neither confirmed nor rejected the record; the retry left one copy");
 }
 
 constexpr Check kChecks[] = {{"lost_answer", check_lost_answer},

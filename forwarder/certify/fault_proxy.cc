@@ -163,14 +163,14 @@ Result<std::unique_ptr<FaultProxy>> FaultProxy::start(const std::string& upstrea
   const auto place = parse_host_port(upstream);
   if (!place) return Error{ErrorKind::invalid, "the fault proxy's upstream is not host:port"};
   std::vector<PeerAddress> addresses = addresses_of(*place, resolve_limit);
-  if (addresses.empty()) return Error{ErrorKind::unavailable, "its name is not known"};
+  if (addresses.empty()) return Error{ErrorKind::unavailable, "host not found"};
   std::uint16_t port = 0;
   const int listener = listen_somewhere(port);
   const int wake = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (listener < 0 || wake < 0) {
     if (listener >= 0) ::close(listener);
     if (wake >= 0) ::close(wake);
-    return Error{ErrorKind::unavailable, "nothing can be listened on for the fault proxy"};
+    return Error{ErrorKind::unavailable, "cannot listen on the loopback interface"};
   }
   auto relay = std::make_unique<Relay>(listener, wake, std::move(addresses));
   return std::unique_ptr<FaultProxy>(new FaultProxy(fmt::format("127.0.0.1:{}", port), std::move(relay)));

@@ -39,22 +39,28 @@ std::string payload_text(const std::string& run, std::uint64_t number, std::stri
 
 // In our words: never a peer's.
 std::string why_not(const Attempt& attempt) {
-  if (!attempt.returned) return "a delivery did not return";
+  if (!attempt.returned) return "a delivery hung";
   for (const auto& outcome : attempt.outcomes) {
     if (is_accepted(outcome) || !outcome) continue;
     if (outcome->kind == OutcomeKind::rejected)
-      return fmt::format("it rejects a record ({})", reason_text(outcome->reason));
+      return fmt::format("a record was rejected ({})", reason_text(outcome->reason));
     if (std::string_view(outcome->state) == "no_table_for_subject")
-      return fmt::format("{}, or choose another with --subject ({})", code_text(outcome->state), outcome->state);
+      return fmt::format("{}, or choose another subject with --subject ({})", code_text(outcome->state),
+                         outcome->state);
     return fmt::format("{} ({})", outcome->detail.empty() ? code_text(outcome->state) : outcome->detail,
                        outcome->state);
   }
-  if (attempt.result.ok()) return "it said nothing of some records";
+  if (attempt.result.ok()) return "the target reported no outcome for some records";
   const std::string_view code = code_of(attempt.result.error());
   const std::string& text = attempt.result.error().text;
   if (!text.starts_with(code)) return fmt::format("{} ({})", text.empty() ? code_text(code) : text, code);
   const std::string rest = text.substr(code.size());  // empty, or ": <cause>"
-  return fmt::format("{}{} ({})", code_text(code), rest.ends_with(code_text(code)) ? "" : rest, code);
+  const std::string_view meaning = code_text(code);
+  if (rest.ends_with(meaning)) return fmt::format("{} ({})", meaning, code);
+  // The remedy comes last. The error's own is more specific than the code's.
+  const std::string_view summary = meaning.substr(0, meaning.find(';'));
+  const std::string_view remedy = rest.find(';') == std::string::npos ? meaning.substr(summary.size()) : "";
+  return fmt::format("{}{}{} ({})", summary, rest, remedy, code);
 }
 
 bool would_discard(Target& target, std::string_view code) {
@@ -68,7 +74,7 @@ bool is_unexplained(std::string_view code) {
 }
 
 Error no_answer() {
-  return {ErrorKind::unavailable, "no answer in time"};
+  return {ErrorKind::unavailable, "timed out waiting for a response"};
 }
 
 }  // namespace
@@ -256,8 +262,7 @@ Result<Answer> Trial::ask(std::function<Result<Answer>()> question) {
 
 Result<std::vector<Held>> Trial::look(const TrialBatch& batch) {
   auto held = ask<std::vector<Held>>([readback = readback_, batch] { return readback->look(deliveries_of(batch)); });
-  if (held.ok() && held->size() != batch.size())
-    return Error{ErrorKind::unavailable, "the read-back does not answer for each record"};
+  if (held.ok() && held->size() != batch.size()) return Error{ErrorKind::unavailable, "the result omits some records"};
   return held;
 }
 
@@ -285,11 +290,11 @@ bool Trial::appears(const TrialBatch& batch, Nanoseconds patience) {
 }
 
 Judgement Trial::judge_unseen() const {
-  std::string reason = "confirmed, but not verified: what it stores cannot be seen";
+  std::string reason = "confirmed, but not verified: stored records cannot be read back";
   if (repeat_taken_as_new_ && !target_.stores_by_key) {
-    reason += "; it confirmed a repeat like a new record, so repeats are probably stored twice";
+    reason += "; a repeat was confirmed like a new record, so repeats are probably stored twice";
   } else if (repeat_recognised_) {
-    reason += "; it reported repeats as duplicates";
+    reason += "; the endpoint reported repeats as duplicates";
   }
   if (!target_.to_see.empty()) reason += "; " + target_.to_see;
   return {Proof::conditional, std::move(reason)};
@@ -298,12 +303,15 @@ Judgement Trial::judge_unseen() const {
 Judgement Trial::judge(const TrialBatch& batch, const std::string& passed) {
   if (!sees()) return judge_unseen();
   const auto held = look_until_there(batch, options_.patience, seen_late_);
-  if (!held.ok()) return {Proof::unproven, "what it holds could not be asked: " + held.error().text};
+  if (!held.ok()) return {Proof::unproven, "read-back failed: " + held.error().text};
   for (const Held& one : *held) {
-    if (one.copies == 0 && over()) return {Proof::unproven, "there was no more time to look for what it confirmed"};
-    if (one.copies == 0) return {Proof::failed, "it confirmed a record that it does not hold"};
-    if (one.copies > 1) return {Proof::failed, fmt::format("it holds {} copies of one record", one.copies)};
-    if (!one.as_sent) return {Proof::failed, "what it holds of a record is not what was sent"};
+    if (one.copies == 0 && over())
+      return {Proof::unproven, "the run ended before a confirmed record was found; check --timeout"};
+    if (one.copies == 0) return {Proof::failed, "the endpoint confirmed a record that it did not store"};
+    if (one.copies > 1)
+      return {Proof::failed,
+              fmt::format("the endpoint stored {} copies of one record; it must deduplicate by key", one.copies)};
+    if (!one.as_sent) return {Proof::failed, "a stored record differs from the one sent"};
   }
   return {Proof::passed, passed};
 }
@@ -321,24 +329,24 @@ void Trial::pause(Nanoseconds time) const {
 }
 
 Judgement judge_late() {
-  return {Proof::unproven, "a delivery did not return within its deadline"};
+  return {Proof::unproven, "a delivery exceeded its deadline"};
 }
 
 Judgement judge_out_of_time() {
-  return {Proof::unproven, "there was no more time"};
+  return {Proof::unproven, "not tested: the run was interrupted or reached --timeout"};
 }
 
 Judgement judge_misreported() {
-  return {Proof::failed, "it did not report each record once"};
+  return {Proof::failed, "the target did not report exactly one outcome per record"};
 }
 
 Judgement judge_untaken(const Trial& trial, const Carried& carried) {
   if (carried.hung) return judge_late();
   if (carried.broke_promise) return judge_misreported();
   if (carried.rejected) return {Proof::failed, carried.why};
-  if (carried.unfit) return {Proof::failed, "not safe as it is, so nothing is sent: " + carried.why};
+  if (carried.unfit) return {Proof::failed, "sending stopped because the endpoint is unsafe: " + carried.why};
   if (trial.over()) return judge_out_of_time();
-  return {Proof::unproven, "not taken: " + carried.why};
+  return {Proof::unproven, "not delivered: " + carried.why};
 }
 
 }  // namespace holdfast

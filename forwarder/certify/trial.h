@@ -131,7 +131,9 @@ class Trial {
 
 // A delivery without an injected fault was too slow. That says nothing about safety.
 Judgement judge_late();
+// The run was stopped or reached its time limit.
 Judgement judge_out_of_time();
+// The target reported a record twice, or not at all.
 Judgement judge_misreported();
 
 // Of what a carry did not bring about: failed, or unproven where it may come later.

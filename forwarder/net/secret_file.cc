@@ -34,7 +34,9 @@ Result<std::string_view> SecretFile::read() {
   const bool printable = std::ranges::all_of(text_, [](char c) { return c >= 0x20 && c < 0x7f; });
   if (text_.empty() || too_long || !printable) {
     forget();
-    return Error{ErrorKind::unavailable, "file_unusable: " + path_ + " cannot be read, or holds no line of its kind"};
+    return Error{
+        ErrorKind::unavailable,
+        "file_unusable: " + path_ + " cannot be read or is invalid; it must contain one line of printable ASCII"};
   }
   stamp_ = stamp;
   return std::string_view(text_);

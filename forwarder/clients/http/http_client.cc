@@ -336,7 +336,7 @@ HttpClient::~HttpClient() {
 // The library keeps what it has read of the files, sessions of TLS and connections in the handle: a new one knows
 // nothing of the old files.
 Result<void> HttpClient::prepare() {
-  if (!library_is_set_up()) return Error{ErrorKind::unavailable, "the HTTP library cannot be set up"};
+  if (!library_is_set_up()) return Error{ErrorKind::unavailable, "cannot initialize libcurl"};
   std::string stamps;
   for (const std::string* path : {&options_.tls_ca, &options_.tls_cert, &options_.tls_key}) {
     const FileStamp stamp = file_stamp(*path);
@@ -365,7 +365,7 @@ Result<bool> HttpClient::start(const HttpRequest& request) {
     idle_.push_back(std::make_unique<Exchange>(options_));
     if (!idle_.back()->set_up()) {
       idle_.pop_back();
-      return Error{ErrorKind::unavailable, "the HTTP library does not take the settings"};
+      return Error{ErrorKind::unavailable, "libcurl rejected an option; check that it supports TLS and HTTP/2"};
     }
   }
   Exchange& exchange = *idle_.back();
@@ -468,7 +468,7 @@ Result<void> HttpClient::carry(const Next& next, const Ended& ended) {
       end_what_is_whole(ended);
       end_stalled(ended);
     }
-    if (!moved) result = Error{ErrorKind::unavailable, "the HTTP library failed"};
+    if (!moved) result = Error{ErrorKind::unavailable, "internal error in libcurl"};
     if (result.ok() && interrupted_.exchange(false)) result = interrupted();
     if (result.ok()) result = fill(next, ended);
     if (!result.ok() || going_.empty()) break;
@@ -512,19 +512,19 @@ bool http_header_fits(const Header& header) {
 const char* http_fault_text(HttpFault fault) {
   constexpr const char* kTexts[] = {
       "none",
-      "the request could not be made up",
-      "no address is known under its name",
-      "no connection",
-      "the proxy refused",
-      "no TLS handshake",
-      "its certificate cannot be believed",
-      "it does not take our certificate",
-      "file_unusable: a file of TLS cannot be used",
-      "no whole response in time",
-      "the connection ended before the response",
-      "its response is too large",
-      "its response is no HTTP",
-      "the exchange failed",
+      "cannot build the request; check the URL and the headers",
+      "host not found; check the host name and DNS",
+      "connection refused or timed out; check the address, the network and the server",
+      "the proxy refused the connection; check proxy and proxy_login_file",
+      "TLS handshake failed; check that the port serves TLS 1.2 or later",
+      "certificate verification failed; check the server's certificate, tls_ca and the clock",
+      "the server refused the client certificate; check tls_cert and tls_key",
+      "file_unusable: cannot load tls_ca, tls_cert or tls_key",
+      "the request timed out; check the server or raise timeout",
+      "the connection closed before the response was complete; see the server's log",
+      "the response is too large",
+      "the response is not valid HTTP; check the URL's scheme and port",
+      "the HTTP request failed",
   };
   return kTexts[static_cast<std::size_t>(fault)];
 }

@@ -53,24 +53,24 @@ std::int64_t whole_milliseconds(Nanoseconds time) {
 const char* connect_failure(natsStatus status) {
   switch (status) {
     case NATS_CONNECTION_AUTH_FAILED:
-      return "the server does not take the credentials";
+      return "the server refused the login; check the credentials";
     case NATS_NO_SERVER:
-      return "nothing accepts connections there";
+      return "connection refused or host unreachable; check the URL and that the server is running";
     case NATS_TIMEOUT:
-      return "no answer in time";
+      return "timed out waiting for the server";
     case NATS_SECURE_CONNECTION_REQUIRED:
-      return "the server wants TLS (tls://)";
+      return "the server requires TLS; use a tls:// URL";
     case NATS_SECURE_CONNECTION_WANTED:
-      return "the server has no TLS";
+      return "the server does not offer TLS; enable it on the server";
     case NATS_SSL_ERROR:
-      return "TLS failed (certificate, name or CA)";
+      return "TLS failed; check the certificates, the host name and tls_ca";
     case NATS_PROTOCOL_ERROR:
     case NATS_CONNECTION_CLOSED:
     case NATS_IO_ERROR:
     case NATS_CONNECTION_DISCONNECTED:
-      return "the connection was ended before it was ready";
+      return "the connection closed during the handshake; check the port and the server's log";
     default:
-      return "it cannot be connected to";
+      return "the NATS handshake failed; check the URL, the credentials and the server's log";
   }
 }
 
@@ -85,8 +85,8 @@ const char* tls_failure(natsStatus status, const Candidate& to, Moment deadline)
                             ? std::nullopt
                             : read_greeting(to.address, std::min(deadline, now + kGreetingLimit));
   if (!greeting)
-    return "no answer in time; if the server's tls block has handshake_first: true, change it to \"auto\"; on a slow "
-           "link, raise its timeout";
+    return "timed out; if the server's tls block has handshake_first: true, change it to \"auto\"; on a slow link, "
+           "raise its timeout";
   if (greeting->wants_client_certificate)
     return "TLS failed: the server requires a client certificate, so check tls_cert and tls_key; on a slow link, also "
            "raise timeout in the server's tls block";
@@ -102,11 +102,11 @@ std::string_view code_of_failure(natsStatus status) {
 }
 
 Error send_error(natsStatus status) {
-  if (status == NATS_MAX_PAYLOAD) return {ErrorKind::invalid, "larger than the server takes"};
+  if (status == NATS_MAX_PAYLOAD) return {ErrorKind::invalid, "the message exceeds the server's max_payload"};
   if (status == NATS_INVALID_SUBJECT || status == NATS_INVALID_ARG) {
-    return {ErrorKind::invalid, "a subject or header that cannot be sent"};
+    return {ErrorKind::invalid, "invalid subject or header"};
   }
-  return unavailable("the connection is lost");
+  return unavailable("connection lost");
 }
 
 struct Subscriber {
@@ -185,13 +185,13 @@ class Settings {
 
 void set_identity(Settings& settings, const NatsOptions& options) {
   if (!options.creds_file.empty()) {
-    settings.set("the credentials file cannot be used", natsOptions_SetUserCredentialsFromFiles,
-                 options.creds_file.c_str(), nullptr);
+    settings.set("cannot load creds_file", natsOptions_SetUserCredentialsFromFiles, options.creds_file.c_str(),
+                 nullptr);
   }
   if (options.nkey_file.empty()) return;
   const auto key = public_key_of_seed_file(options.nkey_file);
-  if (!key) return settings.refuse("the nkey file holds no seed of a user");
-  settings.set("the nkey file cannot be used", natsOptions_SetNKeyFromSeed, key->c_str(), options.nkey_file.c_str());
+  if (!key) return settings.refuse("nkey_file contains no valid user seed");
+  settings.set("cannot load nkey_file", natsOptions_SetNKeyFromSeed, key->c_str(), options.nkey_file.c_str());
 }
 
 // The login is kept out of the library's URL, because only some versions of the library decode it there.
@@ -209,20 +209,21 @@ void set_login(Settings& settings, std::string_view login, bool decode) {
   const std::size_t colon = login.find(':');
   const std::string user = prepare(login.substr(0, colon));
   const std::string password = colon == std::string_view::npos ? "" : prepare(login.substr(colon + 1));
-  if (password.empty()) return settings.set("the token cannot be used", natsOptions_SetToken, user.c_str());
-  settings.set("the login cannot be used", natsOptions_SetUserInfo, user.c_str(), password.c_str());
+  if (password.empty()) return settings.set("invalid token in the URL", natsOptions_SetToken, user.c_str());
+  settings.set("invalid user or password in the URL", natsOptions_SetUserInfo, user.c_str(), password.c_str());
 }
 
 void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint& endpoint) {
   if (!endpoint.tls) return;
-  settings.set("TLS cannot be turned on", natsOptions_SetSecure, true);
-  settings.set("TLS cannot be turned on", natsOptions_SetExpectedHostname, endpoint.host.c_str());
+  settings.set("cannot enable TLS in libnats", natsOptions_SetSecure, true);
+  settings.set("cannot enable TLS in libnats", natsOptions_SetExpectedHostname, endpoint.host.c_str());
   if (!options.tls_ca.empty()) {
-    settings.set("the file of tls_ca cannot be used", natsOptions_LoadCATrustedCertificates, options.tls_ca.c_str());
+    settings.set("cannot load tls_ca; it must contain PEM certificates", natsOptions_LoadCATrustedCertificates,
+                 options.tls_ca.c_str());
   }
   if (!options.tls_cert.empty()) {
-    settings.set("the files of tls_cert and tls_key cannot be used", natsOptions_LoadCertificatesChain,
-                 options.tls_cert.c_str(), options.tls_key.c_str());
+    settings.set("cannot load tls_cert and tls_key; they must be a PEM certificate and its key",
+                 natsOptions_LoadCertificatesChain, options.tls_cert.c_str(), options.tls_key.c_str());
   }
 }
 
@@ -231,7 +232,7 @@ void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint&
 // ends the connection instead).
 const char* configure(natsOptions* raw, const NatsOptions& options, const Candidate& to, Nanoseconds limit, void* life,
                       bool decode) {
-  constexpr const char* kRefused = "the client library refuses its settings";
+  constexpr const char* kRefused = "libnats rejected an option";
   const std::string url = fmt::format("nats://{}:{}", to.literal, to.port);
   Settings settings(raw);
   settings.set(kRefused, natsOptions_SetURL, url.c_str());
@@ -269,7 +270,7 @@ struct Attempt {
   std::shared_ptr<Library> client;
   HeldSocket socket;
   PeerAddress peer;
-  std::string failure = "no time was left";
+  std::string failure = "timed out before connecting";
   std::string_view code;  // that the error begins with
 
   bool run(const Candidate& to, Nanoseconds share) {
@@ -294,7 +295,7 @@ struct Attempt {
   const char* connect(const Candidate& to, Nanoseconds share, bool decode = true) {
     const Moment deadline = steady_clock::now() + share;
     natsOptions* raw = nullptr;
-    if (natsOptions_Create(&raw) != NATS_OK) return "no memory";
+    if (natsOptions_Create(&raw) != NATS_OK) return "out of memory";
     const std::unique_ptr<natsOptions, decltype(&natsOptions_Destroy)> owner(raw, &natsOptions_Destroy);
     if (const char* why = configure(raw, options, to, share, reinterpret_cast<void*>(life), decode)) return why;
     natsConnection* connection = nullptr;
@@ -326,9 +327,9 @@ std::optional<std::string> unusable_file(const NatsOptions& options) {
     if (!std::filesystem::is_regular_file(file, error)) return fmt::format("{} ({}) is not a file", file, key);
   }
   if (!options.creds_file.empty() && !holds_credentials(options.creds_file))
-    return options.creds_file + " holds no user's credentials";
+    return options.creds_file + " lacks a user JWT or a valid seed; replace it with the user's .creds file";
   if (!options.nkey_file.empty() && !public_key_of_seed_file(options.nkey_file))
-    return options.nkey_file + " holds no seed of a user";
+    return options.nkey_file + " contains no valid user seed, which starts with SU";
   return std::nullopt;
 }
 
@@ -336,9 +337,9 @@ Error connect_error(ConnectEnd end, const Attempt& attempt, const NatsEndpoint& 
   const auto cannot = [&](const char* why) {
     return unavailable(fmt::format("cannot connect to {}: {}", place_of(first), why));
   };
-  if (end == ConnectEnd::unresolved) return cannot("its name is not known");
-  if (end == ConnectEnd::busy) return cannot("another connection to it is being made");
-  if (end == ConnectEnd::left_behind) return cannot("it hangs, and was left behind");
+  if (end == ConnectEnd::unresolved) return cannot("host not found; check the host name and DNS");
+  if (end == ConnectEnd::busy) return cannot("another connection attempt is still in progress");
+  if (end == ConnectEnd::left_behind) return cannot("the attempt timed out and was abandoned");
   return unavailable(attempt.code.empty() ? attempt.failure : fmt::format("{}: {}", attempt.code, attempt.failure));
 }
 
@@ -433,7 +434,7 @@ NatsConnection::NatsConnection(std::unique_ptr<Parts> parts) : parts_(std::move(
 Result<std::unique_ptr<NatsConnection>> NatsConnection::connect(const NatsOptions& options, NatsEvents events,
                                                                 std::stop_token stop) {
   auto endpoints = parse_nats_url(options.url);
-  if (!endpoints) return Error{ErrorKind::invalid, "the url is not nats://host:port or tls://host:port"};
+  if (!endpoints) return Error{ErrorKind::invalid, "invalid URL; use nats://host:port or tls://host:port"};
   if (const auto why = unusable_file(options)) return unavailable(fmt::format("{}: {}", kFileUnusable, *why));
   const auto life = std::make_shared<NatsLife>(std::move(events));
   const auto attempt = std::make_shared<Attempt>();
@@ -493,7 +494,7 @@ Result<void> NatsConnection::subscribe(const std::string& subject, Callback call
   const bool set =
       natsSubscription_SetPendingLimits(subscriber->subscription, kNoLimit, kNoLimit) == NATS_OK &&
       natsSubscription_SetOnCompleteCB(subscriber->subscription, forget_subscriber, subscriber.get()) == NATS_OK;
-  if (!set) return unavailable("the connection is lost");
+  if (!set) return unavailable("connection lost");
   return {};
 }
 
@@ -504,7 +505,7 @@ std::string NatsConnection::new_inbox() {
 
 Result<void> NatsConnection::publish(const std::string& subject, const std::string& reply,
                                      std::span<const Header> headers, ByteView payload) {
-  if (!alive()) return unavailable("the connection is lost");
+  if (!alive()) return unavailable("connection lost");
   constexpr std::size_t kMostBytes = 1u << 30;  // the library counts in int
   if (payload.size() > kMostBytes) return send_error(NATS_MAX_PAYLOAD);
   natsConnection* connection = parts_->client->connection;
@@ -548,7 +549,7 @@ Result<NatsReply> NatsConnection::request(const std::string& subject, std::strin
   auto reply = parts_->life->await(number, sent.ok() ? deadline : Moment{});
   if (!sent.ok()) return sent.error();
   if (reply) return *std::move(reply);
-  return unavailable(alive() ? "no answer in time" : "the connection is lost");
+  return unavailable(alive() ? "timed out waiting for the server" : "connection lost");
 }
 
 Result<void> NatsConnection::listen_for_replies() {
@@ -577,7 +578,7 @@ Result<void> NatsConnection::flush(Nanoseconds limit) {
   const bool said_ok = call && call->wait_until(deadline) && *status == NATS_OK;
   if (said_ok && alive() && parts_->socket.connected()) return {};
   abort();
-  return unavailable("what was sent is not known to have arrived");
+  return unavailable("the server did not confirm that it received the data");
 }
 
 Result<bool> NatsConnection::ping(Nanoseconds limit, const std::function<bool()>& unneeded) {
@@ -604,7 +605,7 @@ Result<bool> NatsConnection::ping(Nanoseconds limit, const std::function<bool()>
   if (*status == NATS_OK && alive() && parts_->socket.connected()) return true;
   const bool lost = !alive();
   abort();
-  if (lost) return unavailable("the connection is lost");
+  if (lost) return unavailable("connection lost");
   return unavailable(fmt::format("the server stopped responding and did not answer a ping within {} s",
                                  duration_cast<seconds>(limit).count()));
 }

@@ -51,13 +51,13 @@ std::optional<AckSubject> parse_ack_subject(std::string_view reply) {
 }
 
 std::string error_name(const ApiError& error) {
-  if (error.err_code == 0 && error.code == 0) return "a reply that is not one";
+  if (error.err_code == 0 && error.code == 0) return "an invalid response";
   // What a server without it says, or nobody in its place.
   constexpr int kNobody = 503;
   const bool not_there = error.is(ApiCode::not_enabled) || error.is(ApiCode::not_enabled_for_account) ||
                          (error.code == kNobody && error.err_code == 0);
   return fmt::format("error {}{}", error.err_code != 0 ? error.err_code : error.code,
-                     not_there ? ", JetStream is not enabled there, or not ready" : "");
+                     not_there ? ", JetStream is not enabled or not ready" : "");
 }
 
 std::string in_domain(std::string api_subject, std::string_view domain) {

@@ -13,7 +13,7 @@ constexpr std::size_t kEntry = 2 * sizeof(ArchiveDigest);
 constexpr std::uint64_t kBlock = 512;  // entries of one read: most guesses are that near
 
 Error corrupt() {
-  return {ErrorKind::corrupt, "not a whole file of keys"};
+  return {ErrorKind::corrupt, "the archive's key index is truncated or corrupt"};
 }
 
 // Where among so many evenly spread digests one is to be expected.

@@ -104,7 +104,7 @@ Result<void> each_chunk(File& file, std::uint64_t from, std::uint64_t to, std::a
     const auto got = file.read_at(at, chunk.span());
     if (!got.ok()) return got.error();
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(*got, to - at));
-    if (size == 0) return Error{ErrorKind::io, "became shorter while it was read"};
+    if (size == 0) return Error{ErrorKind::io, "an archive segment was truncated while being read"};
     HOLDFAST_TRY(visit(at, ByteView(chunk.span().first(size))));
     at += size;
   }

@@ -4,10 +4,11 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"directory_missing", "the target's directory is not there", CodeKind::of_error},
-    {"directory_refused", "the target's directory may not be written", CodeKind::of_error},
-    {"directory_taken", "something else has the name of a directory there"},
-    {"name_taken", "another process is writing the file"},
+    {"directory_missing", "directory not found; create it or mount its disk", CodeKind::of_error},
+    {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths",
+     CodeKind::of_error},
+    {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
+    {"name_taken", "another process is writing the file; if this persists, stop that process"},
 };
 
 }  // namespace

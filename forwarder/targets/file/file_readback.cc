@@ -85,7 +85,7 @@ class ArchiveReadback : public Readback {
     const auto held = look(records);
     if (!held.ok()) return held.error();
     const bool any = std::any_of(held->begin(), held->end(), [](const Held& one) { return one.copies > 0; });
-    if (any) return Error{ErrorKind::invalid, "an archive's lines are not taken out again"};
+    if (any) return Error{ErrorKind::invalid, "the archive is append-only"};
     return {};
   }
 

@@ -191,7 +191,7 @@ Result<void> Round::name_all() {
       continue;
     }
     const std::optional<Outcome> said = outcome_of_disk(renamed.error());
-    if (!said) return disk_failed("name a file in", renamed.error());
+    if (!said) return disk_failed("rename a file in", renamed.error());
     report_(written.place, *said);
   }
   return {};
@@ -224,7 +224,7 @@ void sweep(FileSystem& fs, const std::string& writer) {
 OpenDirectory directory_at(std::string path) {
   return [path = std::move(path)]() -> Result<std::unique_ptr<FileSystem>> {
     if (::access(path.c_str(), W_OK) != 0 && errno == EROFS)
-      return Error{ErrorKind::invalid, "cannot write to " + path + ": it can only be read"};
+      return Error{ErrorKind::invalid, "cannot write to " + path + ": read-only file system"};
     return open_posix_file_system(path);
   };
 }

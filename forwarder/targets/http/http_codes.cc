@@ -4,21 +4,21 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"forbidden", "it may not take the record from us (403)"},
-    {"no_endpoint", "the URL takes no such requests (404, 405, 410, 415)"},
-    {"no_verdict", "its answer to a batch leaves out some records"},
-    {"not_sendable", "the request cannot be made up"},
-    {"proxy_refused", "the proxy does not let it through", CodeKind::of_error},
-    {"redirected", "it redirects elsewhere: a moved endpoint, or a captive portal"},
-    {"request_timeout", "it waited too long for the request (408)"},
-    {"response_cut", "its answer did not come whole"},
-    {"response_too_large", "its answer is above response_bytes"},
-    {"server_error", "it fails (5xx)"},
-    {"throttled", "it wants fewer requests"},
-    {"too_early", "it wants the record later (425)"},
-    {"unexpected_answer", "its answer is not what is expected: a captive portal, or another server"},
-    {"unknown_status", "it answers with a status that is not known here"},
-    {"unknown_verdict", "its answer to a batch has a word that is not known here"},
+    {"forbidden", "access forbidden; check the account's permissions and any content filter"},
+    {"no_endpoint", "endpoint not found or request not supported; check url, method and content_type"},
+    {"no_verdict", "the batch response omits some records; fix the endpoint or set batch = 1"},
+    {"not_sendable", "cannot build the request; check the URL and the headers"},
+    {"proxy_refused", "the proxy refused the request; check proxy and proxy_login_file", CodeKind::of_error},
+    {"redirected", "redirects are not followed; correct the URL, or check for a captive portal"},
+    {"request_timeout", "the server timed out reading the request; lower in_flight or raise the server's timeout"},
+    {"response_cut", "the response was truncated; check the network and any proxy"},
+    {"response_too_large", "the response is too large; raise response_bytes"},
+    {"server_error", "server error; see the server's log"},
+    {"throttled", "rate limited; if this persists, lower in_flight or raise the server's limit"},
+    {"too_early", "the server asked for a retry"},
+    {"unexpected_answer", "unexpected response; check url and expect, or check for a captive portal"},
+    {"unknown_status", "unrecognised status; see the server's log, and add the status to reject_on if it is final"},
+    {"unknown_verdict", "the batch response has an unknown verdict; fix the endpoint or set batch = 1"},
 };
 
 }  // namespace

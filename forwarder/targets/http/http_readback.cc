@@ -42,7 +42,8 @@ class HttpReadback : public Readback {
       if (said) held[place] = *said;
       all &= said.has_value();
     }));
-    if (!all) return Error{ErrorKind::unavailable, "verify_url does not say how many copies there are"};
+    if (!all)
+      return Error{ErrorKind::unavailable, "invalid response from verify_url; it must return 200 and {\"copies\": n}"};
     return held;
   }
 
@@ -51,7 +52,7 @@ class HttpReadback : public Readback {
     HOLDFAST_TRY(ask("DELETE", records, [&](std::size_t, const HttpResponse& response) {
       all &= response.status / 100 == 2 || response.status == 404;
     }));
-    if (!all) return Error{ErrorKind::unavailable, "verify_url does not take records out"};
+    if (!all) return Error{ErrorKind::unavailable, "verify_url refused the DELETE request"};
     return {};
   }
 
@@ -78,7 +79,7 @@ class HttpReadback : public Readback {
           failed |= response.fault != HttpFault::none;
           if (response.fault == HttpFault::none) answered(place, std::move(response));
         }));
-    if (failed) return Error{ErrorKind::unavailable, "verify_url does not answer"};
+    if (failed) return Error{ErrorKind::unavailable, "no response from verify_url"};
     return {};
   }
 

@@ -26,16 +26,14 @@ std::vector<Condition> conditions_of(const StreamKeeping& stream) {
   std::vector<Condition> conditions;
   if (stream.duplicate_window < kLongOutage)
     conditions.push_back(
-        {"duplicate_window",
-         fmt::format("it knows a key for {}: what is tried again after a longer outage comes twice, under "
-                     "the same key, and consumers must tell",
-                     window_text(stream.duplicate_window))});
+        {"duplicate_window", fmt::format("the stream's duplicate window is {}, so a later retry is stored twice; raise "
+                                         "duplicate_window, or deduplicate on Nats-Msg-Id",
+                                         window_text(stream.duplicate_window))});
   if (stream.replicas <= 1)
     conditions.push_back({"replicas",
-                          "one server holds it, which may confirm before its disk has a record: a cut of its power can "
-                          "lose what it confirmed"});
-  if (stream.in_memory)
-    conditions.push_back({"storage", "it is kept in memory: what it confirmed goes when its servers restart"});
+                          "the stream has one replica, so a power loss can lose confirmed records; add replicas or use "
+                          "sync_interval: always"});
+  if (stream.in_memory) conditions.push_back({"storage", "memory storage does not survive a server restart"});
   return conditions;
 }
 
@@ -46,12 +44,13 @@ Result<std::string> stream_that_takes(NatsConnection& connection, const std::str
   const auto reply =
       connection.request(in_domain(stream_names_subject(), domain), stream_names_request(subject), kAskLimit);
   if (!reply.ok()) return reply.error();
-  if (reply->status != 0) return Error{ErrorKind::unavailable, "JetStream does not answer"};
+  if (reply->status != 0) return Error{ErrorKind::unavailable, "JetStream is not available"};
   auto names = parse_stream_names(reply->payload);
   if (const auto* error = std::get_if<ApiError>(&names))
-    return Error{ErrorKind::unavailable, "JetStream does not say which stream it is: " + error_name(*error)};
+    return Error{ErrorKind::unavailable, "cannot look up the stream: " + error_name(*error)};
   auto& found = std::get<std::vector<std::string>>(names);
-  if (found.size() != 1) return Error{ErrorKind::not_found, "not just one stream takes the subject"};
+  if (found.size() != 1)
+    return Error{ErrorKind::not_found, "no single stream matches the subject; set the target's stream"};
   return std::move(found.front());
 }
 
@@ -61,7 +60,7 @@ Result<std::string> stream_behind(NatsConnection& connection, const NatsTargetOp
   if (target.to.bucket) return bucket_stream(target.to.bucket->name);
   if (!target.to.stream.empty()) return target.to.stream;
   const auto wire = wire_for(record, target.to, target.site);
-  if (!wire) return Error{ErrorKind::not_found, "the record has no subject there"};
+  if (!wire) return Error{ErrorKind::not_found, "the target's subject template yields no valid subject"};
   return stream_that_takes(connection, wire->subject, target.to.domain);
 }
 
@@ -76,7 +75,7 @@ Result<std::vector<Condition>> ask_nats_conditions(const NatsTargetOptions& targ
   if (!reply.ok()) return reply.error();
   const auto info = parse_stream_keeping(reply->payload);
   if (const auto* error = std::get_if<ApiError>(&info))
-    return Error{ErrorKind::unavailable, "the stream says nothing of itself: " + error_name(*error)};
+    return Error{ErrorKind::unavailable, "cannot read the stream's settings: " + error_name(*error)};
   std::vector<Condition> conditions = conditions_of(std::get<StreamKeeping>(info));
   // This depends on a server setting that clients cannot read.
   if (std::get<StreamKeeping>(info).replicas > 1)

@@ -56,7 +56,7 @@ class NatsReadback : public Readback {
         if (!reply.ok()) return reply.error();
         const auto error = parse_api_error(*reply);
         if (!error || error->is(ApiCode::no_message)) continue;
-        if (!options_.to.bucket) return unavailable("a message cannot be deleted: " + error_name(*error));
+        if (!options_.to.bucket) return unavailable("cannot delete a message: " + error_name(*error));
         HOLDFAST_TRY(remove_key(copy.place.subject));
       }
     }
@@ -78,7 +78,7 @@ class NatsReadback : public Readback {
       error = parse_api_error(reply->payload);
       if (!error) return {};
     }
-    return unavailable("a key cannot be removed: " + error_name(*error));
+    return unavailable("cannot remove a key: " + error_name(*error));
   }
 
   // Connected, and it is known where to look; from where is what the first call says.
@@ -95,7 +95,7 @@ class NatsReadback : public Readback {
     if (!reply.ok()) return reply.error();
     const auto info = parse_stream_info(*reply);
     if (const auto* error = std::get_if<ApiError>(&info))
-      return unavailable("the stream cannot be read back: " + error_name(*error));
+      return unavailable("cannot read the stream: " + error_name(*error));
     begin_ = from == From::beginning ? 1 : std::get<StreamInfo>(info).last_sequence + 1;
     stream_ = *std::move(stream);
     return {};
@@ -130,7 +130,7 @@ class NatsReadback : public Readback {
       auto message = parse_stored_content(*reply);
       if (const auto* error = std::get_if<ApiError>(&message)) {
         if (error->is(ApiCode::no_message)) return {};
-        return unavailable("a message cannot be read back: " + error_name(*error));
+        return unavailable("cannot read a message: " + error_name(*error));
       }
       at = std::get<StoredContent>(message).place.sequence + 1;
       visit(std::get<StoredContent>(std::move(message)));
@@ -141,7 +141,7 @@ class NatsReadback : public Readback {
   Result<std::string> ask(const std::string& subject, const std::string& request) {
     const auto reply = connection_->request(in_domain(subject, options_.to.domain), request, kAnswerLimit);
     if (!reply.ok()) return reply.error();
-    if (reply->status != 0) return unavailable(fmt::format("JetStream does not answer (status {})", reply->status));
+    if (reply->status != 0) return unavailable(fmt::format("JetStream is not available (status {})", reply->status));
     return reply->payload;
   }
 

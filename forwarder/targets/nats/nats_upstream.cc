@@ -30,8 +30,8 @@ Outcome wrong_stream(const StreamId& responder) {
 
 Outcome own_stream() {
   return with_detail(hold_lane("own_stream"),
-                     "the source's own stream takes the subject, which would be a loop, and no upstream stream is "
-                     "known to; create the upstream stream, and set the target's subject, stream or domain");
+                     "only the source's own stream is known to match the subject, which would be a loop; create the "
+                     "upstream stream, and set the target's subject, stream or domain");
 }
 
 bool same_login(const NatsOptions& a, const NatsOptions& b) {
@@ -147,10 +147,10 @@ Result<std::optional<Outcome>> NatsUpstream::hold_unrouted(const std::string& su
     const auto linked = loops_back(subject);
     if (!linked.ok()) return linked.error();
     if (!*linked) return std::optional<Outcome>();
-    return std::optional(with_detail(hold_lane("no_stream"),
-                                     "no stream at the upstream takes the subject, and records could loop back into "
-                                     "the source's stream; create the upstream stream, or set the target's domain if "
-                                     "url is not the hub"));
+    return std::optional(
+        with_detail(hold_lane("no_stream"),
+                    "no upstream stream matches the subject, and records could loop back into the source's stream; "
+                    "create the upstream stream, or set the target's domain if url is not the hub"));
   }
   const auto stream = catalog_.stream({*name, options_.to.domain});
   if (!stream.ok()) return stream.error();
@@ -318,7 +318,9 @@ Result<void> NatsUpstream::warn_about_copies(const NatsCatalog::Stream* stream) 
 
 Result<void> NatsUpstream::read_greeting() {
   if (!greeting_) greeting_ = api_->connection().greeting(options_.nats.connect_limit);
-  if (!greeting_) return Error{ErrorKind::unavailable, "a second connection, to read the server's INFO line, failed"};
+  if (!greeting_)
+    return Error{ErrorKind::unavailable,
+                 "cannot open a second connection to read the server's INFO line; check its connection limit"};
   return {};
 }
 

@@ -4,21 +4,21 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"access_denied", "the store denies it: a policy, or the account"},
-    {"already_expired", "a lifecycle rule of the bucket deletes new objects at once", CodeKind::unfit},
-    {"clock_skew", "the store's clock is another than the box's; requests are signed by the store's where it tells it"},
-    {"condition_ignored", "the store overwrites whatever it is told; conditional = \"if_supported\" accepts that",
+    {"access_denied", "access denied; check the account, the bucket policy and s3:PutObject"},
+    {"already_expired", "a lifecycle rule deletes new objects at once; change the rule", CodeKind::unfit},
+    {"clock_skew", "the local clock differs from the store's; if this persists, correct the clock"},
+    {"condition_ignored", "the store ignores conditional writes; to allow that, set conditional = \"if_supported\"",
      CodeKind::unfit},
-    {"condition_unsupported", "the store knows no condition (501); conditional = \"if_supported\" does without",
+    {"condition_unsupported", "the store lacks conditional writes; to allow that, set conditional = \"if_supported\"",
      CodeKind::unfit},
-    {"no_bucket", "the bucket is not there"},
-    {"not_an_object_store", "something else than an object store answers"},
-    {"read_refused", "it does not show what has the name already: reading is not permitted"},
-    {"setting_refused", "it does not take the storage class or the encryption"},
-    {"store_full", "the store is full, or its quota"},
-    {"token_expired", "the session token has expired; the file of credentials must be renewed"},
-    {"upload_damaged", "what arrived is not what was sent"},
-    {"wrong_region", "the bucket is in another region"},
+    {"no_bucket", "bucket not found; create it or correct its name"},
+    {"not_an_object_store", "the response is not from an S3 store; correct endpoint, or check for a captive portal"},
+    {"read_refused", "permission to check for an existing object denied; grant s3:GetObject and s3:ListBucket"},
+    {"setting_refused", "the store refuses a setting; check storage_class, encryption and kms_key"},
+    {"store_full", "the store is full or over quota; free some space or raise the quota"},
+    {"token_expired", "the session token has expired; renew it in credentials_file"},
+    {"upload_damaged", "the upload was corrupted in transit; check the network and any proxy"},
+    {"wrong_region", "the bucket is in another region; correct region and endpoint"},
 };
 
 }  // namespace

@@ -19,7 +19,7 @@ Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
     // Certification has already delivered with these settings, so an ambiguous 501 is about the condition.
     if (state == "setting_refused") return false;
   }
-  if (!is_accepted(said)) return Error{ErrorKind::unavailable, "whether the store keeps the condition did not show"};
+  if (!is_accepted(said)) return Error{ErrorKind::unavailable, "the test of conditional writes was inconclusive"};
   return true;
 }
 
@@ -28,21 +28,20 @@ Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
 Result<std::vector<Condition>> ask_s3_conditions(const S3TargetOptions& target, const DueRecord& record) {
   std::vector<Condition> conditions;
   if (target.on_existing == S3OnExisting::replace) {
-    conditions.push_back(
-        {"replace", "what has a record's name already is overwritten: safe if nobody else has such names"});
+    conditions.push_back({"replace", "existing objects are overwritten; safe if no other writer uses the same names"});
     return conditions;
   }
   if (!target.compare)
     conditions.push_back(
-        {"compare", "what has a record's name already is taken for it unseen: safe if nobody else puts such names"});
+        {"compare",
+         "an existing object counts as a duplicate without comparison; safe if no other writer uses the same names"});
   if (target.conditional == S3Conditional::required) return conditions;  // else nothing would be sent
   const auto keeps = keeps_condition(target, record);
   if (!keeps.ok()) return keeps.error();
   if (!*keeps)
-    conditions.push_back(
-        {"conditional",
-         "the store does not keep the condition of a put: what somebody else puts under a record's name "
-         "in the same moment is overwritten; safe if nobody does"});
+    conditions.push_back({"conditional",
+                          "the store lacks conditional writes, so a concurrent upload can be overwritten; safe if no "
+                          "other writer uses the same names"});
   return conditions;
 }
 

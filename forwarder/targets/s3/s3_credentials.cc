@@ -85,7 +85,7 @@ Result<void> S3CredentialsFile::refresh() {
   wipe_text(text);
   if (!parsed) {
     return Error{ErrorKind::unavailable,
-                 "file_unusable: " + path_ + " cannot be read, or holds no credentials for the profile"};
+                 "file_unusable: " + path_ + " cannot be read or has no valid credentials for the profile"};
   }
   credentials_ = *std::move(parsed);
   stamp_ = stamp;

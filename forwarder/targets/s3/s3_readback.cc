@@ -63,7 +63,7 @@ class S3Readback : public Readback {
   static bool is_of_key(const HttpResponse& response) { return s3_error_code(response.body) == "NoSuchKey"; }
 
   static Error refused(const HttpResponse& response) {
-    return {ErrorKind::unavailable, "the object store answers with status " + std::to_string(response.status)};
+    return {ErrorKind::unavailable, "the object store returned HTTP " + std::to_string(response.status)};
   }
 
   Result<HttpResponse> ask(const char* method, const std::string& key) {

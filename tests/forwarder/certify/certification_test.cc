@@ -138,8 +138,8 @@ TEST(Certification, ASafeUpstream_IsSafe_AndIsLeftAsItWas) {
   for (const char* name : {"delivery", "content", "repeat", "concurrent", "batch", "order", "lost_answer",
                            "unreachable", "slow_answer", "silence", "in_the_end", "other_content", "removal"})
     EXPECT_EQ(property(report, name).verdict, Proof::passed) << name << '\n' << report;
-  EXPECT_NE(property(report, "lost_answer").reason.find("2 answers"), std::string::npos) << "greeting and answer";
-  EXPECT_NE(property(report, "lost_answer").reason.find("1 stored it"), std::string::npos) << report;
+  EXPECT_NE(property(report, "lost_answer").reason.find("2 responses"), std::string::npos) << "greeting and answer";
+  EXPECT_NE(property(report, "lost_answer").reason.find("1 stored before"), std::string::npos) << report;
   EXPECT_EQ(upstream.copies(), 0u);
   EXPECT_FALSE(report.may_be_left);
   EXPECT_GT(report.records, 20u);
@@ -370,10 +370,10 @@ CertificationReport certify_where_cuts_come_too_late(int times) {
 TEST(Certification, ADeliveryThatFailsBeforeItsCut_IsTriedAgain) {
   const CertificationReport twice = certify_where_cuts_come_too_late(2);
   EXPECT_EQ(property(twice, "lost_answer").verdict, Proof::passed) << twice;
-  EXPECT_NE(property(twice, "lost_answer").reason.find("2 answers"), std::string::npos) << twice;
+  EXPECT_NE(property(twice, "lost_answer").reason.find("2 responses"), std::string::npos) << twice;
   const CertificationReport always = certify_where_cuts_come_too_late(1000);
   EXPECT_EQ(property(always, "lost_answer").verdict, Proof::unproven) << always;
-  EXPECT_NE(property(always, "lost_answer").reason.find("nothing was cut"), std::string::npos) << always;
+  EXPECT_NE(property(always, "lost_answer").reason.find("without an injected fault"), std::string::npos) << always;
 }
 
 // Says this of every record; or nothing, and fails.
@@ -466,7 +466,7 @@ TEST(Certification, AReadBackThatTakesOneRecordForAnother_IsNotBelieved) {
     if (any) std::fill(held.begin(), held.end(), Held{1, true, {}});
   });
   EXPECT_EQ(property(report, "delivery").verdict, Proof::unproven) << report;
-  EXPECT_NE(property(report, "delivery").reason.find("one record for another"), std::string::npos) << report;
+  EXPECT_NE(property(report, "delivery").reason.find("confuses different records"), std::string::npos) << report;
 }
 
 TEST(Certification, AReadBackThatLeavesRecordsOut_IsNotBelieved) {
@@ -626,7 +626,7 @@ TEST(Certification, AReadBackThatHangs_IsWaitedForOnce_AndNothingIsCalledProven)
   const CertificationReport report = certify_while_reading_hangs("delivery");
   EXPECT_EQ(report.safety, Safety::safe_with_conditions) << report;
   EXPECT_EQ(with(report, Proof::passed), std::set<std::string>{}) << report;
-  EXPECT_NE(property(report, "repeat").reason.find("no answer in time"), std::string::npos) << report;
+  EXPECT_NE(property(report, "repeat").reason.find("timed out waiting"), std::string::npos) << report;
 }
 
 TEST(Certification, AReadBackThatHangsInTheMiddle_LeavesTheRestUnproven) {
@@ -648,7 +648,7 @@ TEST(Certification, ATargetThatGoesAroundTheProxy_IsNotBlamed) {
   EXPECT_EQ(report.safety, Safety::safe_with_conditions) << report;
   EXPECT_EQ(with(report, Proof::conditional),
             (std::set<std::string>{"lost_answer", "unreachable", "silence", "slow_answer"}));
-  EXPECT_NE(property(report, "lost_answer").reason.find("could be withheld"), std::string::npos) << report;
+  EXPECT_NE(property(report, "lost_answer").reason.find("no response to drop"), std::string::npos) << report;
 }
 
 TEST(Certification, AGivenPayload_IsSentAsItIs) {
@@ -702,7 +702,7 @@ TEST(Certification, ProtocolWithManyRoundTrips_IsCutAtEach) {
   WireUpstream upstream;
   const CertificationReport report = certify(wrapped(upstream, {}, 26), options());
   EXPECT_EQ(property(report, "lost_answer").verdict, Proof::passed) << report;
-  EXPECT_NE(property(report, "lost_answer").reason.find("27 answers"), std::string::npos) << report;
+  EXPECT_NE(property(report, "lost_answer").reason.find("27 responses"), std::string::npos) << report;
 }
 
 TEST(Certification, DiscardingUpstream_Fails_AndTheSettingIsNamed) {

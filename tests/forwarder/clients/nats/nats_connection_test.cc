@@ -419,7 +419,8 @@ TEST(NatsConnection, FileThatCannotBeUsed_IsNamed) {
   NatsOptions options = options_for(server.url());
   options.creds_file = directory / "garbage";
   EXPECT_EQ(NatsConnection::connect(options).error().text,
-            "file_unusable: " + (directory / "garbage") + " holds no user's credentials");
+            "file_unusable: " + (directory / "garbage") +
+                " lacks a user JWT or a valid seed; replace it with the user's .creds file");
 }
 
 TEST(NatsConnection, LoginInUrl_IsUsedAndNeverTold) {

@@ -42,9 +42,9 @@ TEST(NatsConditions, EachWeakness_IsOne) {
 TEST(NatsConditions, TheWindow_IsNamedAsAnOperatorHasIt) {
   StreamKeeping stream = good_stream();
   stream.duplicate_window = std::chrono::minutes(2);
-  EXPECT_NE(conditions_of(stream).front().text.find("for 2 min"), std::string::npos);
+  EXPECT_NE(conditions_of(stream).front().text.find("window is 2 min"), std::string::npos);
   stream.duplicate_window = std::chrono::milliseconds(100);
-  EXPECT_NE(conditions_of(stream).front().text.find("for 0.1 s"), std::string::npos);
+  EXPECT_NE(conditions_of(stream).front().text.find("window is 0.1 s"), std::string::npos);
 }
 
 TEST(NatsConditions, WhatTheServerSaysOfAStream_IsRead) {
