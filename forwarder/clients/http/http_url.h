@@ -1,4 +1,7 @@
 // Where an HTTP server is, as its URL says it (RFC 3986). Pure.
+//
+// curl_url() is not used: it rewrites hosts such as "127.1", and the host as written decides whether plain HTTP is
+// allowed and is signed in S3 requests.
 #pragma once
 
 #include <optional>
