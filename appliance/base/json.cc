@@ -4,6 +4,7 @@
 
 #include <boost/json.hpp>
 #include <cmath>
+#include <concepts>
 
 #include "crypto/text.h"
 
@@ -33,120 +34,94 @@ std::string in_quotes(std::string_view text) {
   return boost::json::serialize(boost::json::string(as_utf8(text)));
 }
 
+template <typename T>
+const T& value_or_empty(const T* value) {
+  static const T kEmpty{};
+  return value == nullptr ? kEmpty : *value;
+}
+
+struct FromBoost {
+  Json operator()(auto scalar) const { return scalar; }
+  Json operator()(std::nullptr_t) const { return {}; }
+  Json operator()(const boost::json::string& text) const { return std::string(text); }
+  Json operator()(const boost::json::array& array) const {
+    Json::List list;
+    for (const auto& entry : array) list.push_back(boost::json::visit(*this, entry));
+    return list;
+  }
+  Json operator()(const boost::json::object& object) const {
+    Json::Fields fields;
+    for (const auto& entry : object) fields.emplace_back(entry.key(), boost::json::visit(*this, entry.value()));
+    return fields;
+  }
+};
+
 }  // namespace
 
-// The one that sees inside.
+// Boost's serializer cannot indent and writes 0.5 as 5E-1, so it is used only for strings.
 struct JsonText {
   const bool pretty;
-  std::string out;
+  std::string out{};
+  std::size_t depth = 0;
 
-  void new_line(std::size_t depth) {
+  void write(const Json& json) { std::visit(*this, json.value_); }
+  void write(const Json::Fields::value_type& field) {
+    out += in_quotes(field.first) + (pretty ? ": " : ":");
+    write(field.second);
+  }
+
+  void operator()(std::monostate) { out += "null"; }
+  void operator()(std::integral auto value) { out += fmt::format("{}", value); }
+  void operator()(double value) { out += std::isfinite(value) ? fmt::format("{}", value) : "null"; }
+  void operator()(const std::string& value) { out += in_quotes(value); }
+  void operator()(const Json::List& list) { write_all('[', list, ']'); }
+  void operator()(const Json::Fields& fields) { write_all('{', fields, '}'); }
+
+  void write_all(char open, const auto& entries, char close) {
+    out += open;
+    ++depth;
+    const char* between = "";
+    for (const auto& entry : entries) {
+      out += std::exchange(between, ",");
+      new_line();
+      write(entry);
+    }
+    --depth;
+    if (!entries.empty()) new_line();
+    out += close;
+  }
+
+  void new_line() {
     if (pretty) out += '\n' + std::string(2 * depth, ' ');
-  }
-
-  void write(const Json& json, std::size_t depth) {
-    std::visit([&](const auto& value) { write_value(value, depth); }, json.value_);
-  }
-  void write_value(std::monostate, std::size_t) { out += "null"; }
-  void write_value(bool value, std::size_t) { out += value ? "true" : "false"; }
-  void write_value(std::int64_t value, std::size_t) { out += std::to_string(value); }
-  void write_value(std::uint64_t value, std::size_t) { out += std::to_string(value); }
-  void write_value(double value, std::size_t) { out += std::isfinite(value) ? fmt::format("{}", value) : "null"; }
-  void write_value(const std::string& value, std::size_t) { out += in_quotes(value); }
-  void write_value(const Json::List& list, std::size_t depth) {
-    out += '[';
-    const char* between = "";
-    for (const Json& entry : list) {
-      out += std::exchange(between, ",");
-      new_line(depth + 1);
-      write(entry, depth + 1);
-    }
-    if (!list.empty()) new_line(depth);
-    out += ']';
-  }
-  void write_value(const Json::Fields& fields, std::size_t depth) {
-    out += '{';
-    const char* between = "";
-    for (const auto& [name, value] : fields) {
-      out += std::exchange(between, ",");
-      new_line(depth + 1);
-      out += in_quotes(name) + (pretty ? ": " : ":");
-      write(value, depth + 1);
-    }
-    if (!fields.empty()) new_line(depth);
-    out += '}';
-  }
-
-  static Json from(const boost::json::value& value) {
-    switch (value.kind()) {
-      case boost::json::kind::null:
-        return {};
-      case boost::json::kind::bool_:
-        return value.get_bool();
-      case boost::json::kind::int64:
-        return value.get_int64();
-      case boost::json::kind::uint64:
-        return value.get_uint64();
-      case boost::json::kind::double_:
-        return value.get_double();
-      case boost::json::kind::string:
-        return std::string(value.get_string());
-      case boost::json::kind::array: {
-        Json::List list;
-        for (const auto& entry : value.get_array()) list.push_back(from(entry));
-        return list;
-      }
-      case boost::json::kind::object: {
-        Json::Fields fields;
-        for (const auto& entry : value.get_object()) fields.emplace_back(std::string(entry.key()), from(entry.value()));
-        return fields;
-      }
-    }
-    return {};
-  }
-
-  static std::uint64_t count_of(const Json& json) {
-    if (const auto* value = std::get_if<std::uint64_t>(&json.value_)) return *value;
-    if (const auto* value = std::get_if<std::int64_t>(&json.value_))
-      return *value < 0 ? 0 : static_cast<std::uint64_t>(*value);
-    return 0;
-  }
-  static double number_of(const Json& json) {
-    if (const auto* value = std::get_if<double>(&json.value_)) return *value;
-    if (const auto* value = std::get_if<std::int64_t>(&json.value_)) return static_cast<double>(*value);
-    return static_cast<double>(count_of(json));
   }
 };
 
 bool Json::flag() const {
-  const bool* value = std::get_if<bool>(&value_);
-  return value != nullptr && *value;
+  return value_or_empty(std::get_if<bool>(&value_));
 }
 
 std::uint64_t Json::count() const {
-  return JsonText::count_of(*this);
+  if (const auto* value = std::get_if<std::int64_t>(&value_))
+    return *value < 0 ? 0 : static_cast<std::uint64_t>(*value);
+  return value_or_empty(std::get_if<std::uint64_t>(&value_));
 }
 
 double Json::number() const {
-  return JsonText::number_of(*this);
+  if (const auto* value = std::get_if<double>(&value_)) return *value;
+  if (const auto* value = std::get_if<std::int64_t>(&value_)) return static_cast<double>(*value);
+  return static_cast<double>(count());
 }
 
 const std::string& Json::text() const {
-  static const std::string kNone;
-  const std::string* value = std::get_if<std::string>(&value_);
-  return value == nullptr ? kNone : *value;
+  return value_or_empty(std::get_if<std::string>(&value_));
 }
 
 const Json::List& Json::list() const {
-  static const List kNone;
-  const List* value = std::get_if<List>(&value_);
-  return value == nullptr ? kNone : *value;
+  return value_or_empty(std::get_if<List>(&value_));
 }
 
 const Json::Fields& Json::fields() const {
-  static const Fields kNone;
-  const Fields* value = std::get_if<Fields>(&value_);
-  return value == nullptr ? kNone : *value;
+  return value_or_empty(std::get_if<Fields>(&value_));
 }
 
 const Json& Json::operator[](std::string_view name) const {
@@ -171,14 +146,14 @@ void Json::add(Json value) {
 }
 
 std::string json_text(const Json& value) {
-  JsonText text{false, {}};
-  text.write(value, 0);
+  JsonText text{.pretty = false};
+  text.write(value);
   return std::move(text.out);
 }
 
 std::string pretty_json_text(const Json& value) {
-  JsonText text{true, {}};
-  text.write(value, 0);
+  JsonText text{.pretty = true};
+  text.write(value);
   return std::move(text.out);
 }
 
@@ -188,7 +163,7 @@ std::optional<Json> parse_json(std::string_view text) {
   boost::system::error_code failed;
   const boost::json::value value = boost::json::parse({text.data(), text.size()}, failed, {}, options);
   if (failed) return std::nullopt;
-  return JsonText::from(value);
+  return boost::json::visit(FromBoost{}, value);
 }
 
 }  // namespace holdfast

@@ -30,6 +30,11 @@ TEST(Json, WhatIsWritten_IsReadBack) {
   EXPECT_TRUE((*json)["t"].flag());
 }
 
+TEST(Json, Fractions_AreWrittenWithoutAnExponent) {
+  EXPECT_EQ(json_text(Json::List{0.5, 1204.4, 0.008, 23.0, false}), "[0.5,1204.4,0.008,23,false]");
+  EXPECT_EQ(parse_json("0.5").value_or(Json()).number(), 0.5);
+}
+
 TEST(Json, WhatIsNotThere_IsNothing) {
   const auto json = parse_json(R"({"a":-1,"b":"1"})");
   ASSERT_TRUE(json);
