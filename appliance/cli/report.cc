@@ -302,10 +302,8 @@ std::string opened_report(const Json& record) {
 }
 
 std::string verify_report(const Json& answer) {
-  const Json& bad = answer["bad"];
-  if (bad.list().empty()) return "";
   std::string out;
-  for (const Json& one : bad.list()) out += fmt::format("{}  {}\n", one["id"].text(), one["reason"].text());
+  for (const Json& one : answer["bad"].list()) out += fmt::format("{}  {}\n", one["id"].text(), one["reason"].text());
   return out;
 }
 

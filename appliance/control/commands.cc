@@ -53,13 +53,17 @@ Sequence after_of(const Json& arguments) {
 }
 
 // Lists tell where to go on: `next` is given back as `after`; 0 at the end.
-template <typename Record, typename Show>
-Json page(const std::vector<Record>& records, std::size_t limit, Show show) {
+template <auto read, auto show>
+Result<Json> page(const Premises& premises, const Json& arguments) {
+  const std::size_t limit = limit_of(arguments);
+  const auto records = (premises.spool.*read)(after_of(arguments), limit);
+  if (!records) return records.error();
+  const TargetNames names = names_of(premises.spool);
   Json list{Json::List()};
-  for (const Record& record : records) list.add(show(record));
+  for (const auto& record : *records) list.add(show(record, names));
   Json json;
   json.set("records", std::move(list));
-  json.set("next", records.size() < limit ? Sequence{0} : records.back().sequence);
+  json.set("next", records->size() < limit ? Sequence{0} : records->back().sequence);
   return json;
 }
 
@@ -67,11 +71,6 @@ Json changed(std::uint64_t count) {
   Json json;
   json.set("changed", count);
   return json;
-}
-
-Result<bool> dry_run_of(const Json& arguments) {
-  if (!arguments["dry_run"].is_null() && !arguments["dry_run"].is_flag()) return invalid("dry_run is true or false");
-  return arguments["dry_run"].flag();
 }
 
 // Goes to the log.
@@ -97,18 +96,11 @@ Result<Json> audit(const Premises& premises, const Json&) {
   return audit_answer(*report);
 }
 
-Result<Json> spool_list(const Premises& premises, const Json& arguments) {
-  const std::size_t limit = limit_of(arguments);
-  const auto records = premises.spool.list(after_of(arguments), limit);
-  if (!records) return records.error();
-  return page(*records, limit,
-              [names = names_of(premises.spool)](const auto& one) { return summary_answer(one, names); });
-}
-
-Result<Json> spool_show(const Premises& premises, const Json& arguments) {
+template <auto read>
+Result<Json> show_record(const Premises& premises, const Json& arguments) {
   const auto id = parse_id(arguments["id"].text());
   if (!id) return id.error();
-  const auto record = premises.spool.show(*id);
+  const auto record = (premises.spool.*read)(*id);
   if (!record) return record.error();
   return opened_answer(*record, names_of(premises.spool));
 }
@@ -139,34 +131,23 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
   return changed(*count);
 }
 
-Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
-  HOLDFAST_TRY(check_reason(arguments));
-  const auto filter = parse_filter(arguments["filter"], premises.spool, Place::custody);
+Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
+  const auto filter = parse_filter(arguments["filter"], spool, place);
   if (!filter) return filter.error();
-  const auto dry_run = dry_run_of(arguments);
-  if (!dry_run) return dry_run.error();
-  const auto count = premises.spool.discard(*filter, *dry_run);
+  if (!arguments["dry_run"].is_null() && !arguments["dry_run"].is_flag()) return invalid("dry_run is true or false");
+  const bool dry_run = arguments["dry_run"].flag();
+  const auto count =
+      place == Place::custody ? spool.discard(*filter, dry_run) : spool.drop_quarantined(*filter, dry_run);
   if (!count) return count.error();
-  HOLDFAST_TRY(check_found(*filter, *count, "in custody"));
+  HOLDFAST_TRY(check_found(*filter, *count, place == Place::custody ? "in custody" : "in quarantine"));
   Json json = changed(*count);
-  json.set("dry_run", *dry_run);
+  json.set("dry_run", dry_run);
   return json;
 }
 
-Result<Json> quarantine_list(const Premises& premises, const Json& arguments) {
-  const std::size_t limit = limit_of(arguments);
-  const auto records = premises.spool.list_quarantine(after_of(arguments), limit);
-  if (!records) return records.error();
-  return page(*records, limit,
-              [names = names_of(premises.spool)](const auto& one) { return quarantined_answer(one, names); });
-}
-
-Result<Json> quarantine_show(const Premises& premises, const Json& arguments) {
-  const auto id = parse_id(arguments["id"].text());
-  if (!id) return id.error();
-  const auto record = premises.spool.show_quarantined(*id);
-  if (!record) return record.error();
-  return opened_answer(*record, names_of(premises.spool));
+Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
+  HOLDFAST_TRY(check_reason(arguments));
+  return delete_records(premises.spool, arguments, Place::custody);
 }
 
 // By the rules as they are now: the route's own, or the source's, if it is still there.
@@ -198,16 +179,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
 
 Result<Json> quarantine_drop(const Premises& premises, const Json& arguments) {
   if (!arguments["reason"].is_null()) HOLDFAST_TRY(check_reason(arguments));
-  const auto filter = parse_filter(arguments["filter"], premises.spool, Place::quarantine);
-  if (!filter) return filter.error();
-  const auto dry_run = dry_run_of(arguments);
-  if (!dry_run) return dry_run.error();
-  const auto count = premises.spool.drop_quarantined(*filter, *dry_run);
-  if (!count) return count.error();
-  HOLDFAST_TRY(check_found(*filter, *count, "in quarantine"));
-  Json json = changed(*count);
-  json.set("dry_run", *dry_run);
-  return json;
+  return delete_records(premises.spool, arguments, Place::quarantine);
 }
 
 template <TargetOrder order>
@@ -227,13 +199,13 @@ struct Command {
 constexpr std::array kCommands{
     Command{"status", Right::read, status},
     Command{"audit", Right::read, audit},
-    Command{"spool list", Right::read, spool_list},
-    Command{"spool show", Right::change, spool_show},
+    Command{"spool list", Right::read, page<&Spool::list, summary_answer>},
+    Command{"spool show", Right::change, show_record<&Spool::show>},
     Command{"spool verify", Right::change, spool_verify},
     Command{"spool retarget", Right::change, spool_retarget},
     Command{"spool discard", Right::change, spool_discard},
-    Command{"quarantine list", Right::read, quarantine_list},
-    Command{"quarantine show", Right::change, quarantine_show},
+    Command{"quarantine list", Right::read, page<&Spool::list_quarantine, quarantined_answer>},
+    Command{"quarantine show", Right::change, show_record<&Spool::show_quarantined>},
     Command{"quarantine requeue", Right::change, quarantine_requeue},
     Command{"quarantine drop", Right::change, quarantine_drop},
     Command{"target hold", Right::change, target_order<TargetOrder::hold>},
@@ -242,8 +214,7 @@ constexpr std::array kCommands{
 };
 
 const Command* find_command(std::string_view name) {
-  const auto found =
-      std::find_if(kCommands.begin(), kCommands.end(), [&](const Command& command) { return command.name == name; });
+  const auto found = std::ranges::find(kCommands, name, &Command::name);
   return found == kCommands.end() ? nullptr : &*found;
 }
 

@@ -7,7 +7,6 @@
 
 #include <cerrno>
 #include <cstring>
-#include <optional>
 
 #include "spool/fs/path.h"
 
@@ -20,10 +19,11 @@ Error failure(ErrorKind kind, const std::string& tried, const std::string& path)
   return {kind, "cannot " + tried + " control socket " + path + ": " + std::strerror(errno)};
 }
 
-std::optional<sockaddr_un> address_of(const std::string& path) {
+Result<sockaddr_un> address_of(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
-  if (path.size() >= sizeof address.sun_path) return std::nullopt;
+  if (path.size() >= sizeof address.sun_path)
+    return Error{ErrorKind::invalid, "the path of the control socket is too long"};
   std::memcpy(address.sun_path, path.data(), path.size());
   return address;
 }
@@ -61,7 +61,7 @@ Result<void> clear_away(const std::string& path) {
 
 Result<int> listen_at(const std::string& path) {
   const auto address = address_of(path);
-  if (!address) return Error{ErrorKind::invalid, "the path of the control socket is too long"};
+  if (!address) return address.error();
   if (::mkdir(parent_path(path).c_str(), 0750) == 0) {
     if (::chmod(parent_path(path).c_str(), 0750) != 0)
       return failure(ErrorKind::invalid, "make the directory of", path);
@@ -81,7 +81,7 @@ Result<int> listen_at(const std::string& path) {
 
 Result<int> connect_to(const std::string& path) {
   const auto address = address_of(path);
-  if (!address) return Error{ErrorKind::invalid, "the path of the control socket is too long"};
+  if (!address) return address.error();
   const auto fd = new_socket(path);
   if (!fd) return fd;
   if (::connect(*fd, generic(*address), sizeof *address) == 0) return fd;

@@ -68,10 +68,11 @@ class Demo {
   Result<void> prove();
 
   Result<void> start_server(ChildProcess& server, const std::string& name, int port);
-  Result<std::unique_ptr<DemoStream>> open_hub() const;
+  Result<void> open_hub();
   Result<void> start_appliance();
   Result<void> run_command(const std::vector<std::string>& arguments, const std::string& output_file);
   Result<void> wait_for(const std::string& what, const std::function<bool()>& condition);
+  Result<Json> ask(const std::string& command) const;
   Json status();
   std::uint64_t taken() { return status()["accounting"]["taken"].count(); }
   std::uint64_t on_the_hub();
@@ -131,9 +132,12 @@ Result<void> Demo::start_server(ChildProcess& server, const std::string& name, i
 }
 
 // With room for a third of the backlog, until it is told to take everything.
-Result<std::unique_ptr<DemoStream>> Demo::open_hub() const {
-  return DemoStream::open(fmt::format("nats://127.0.0.1:{}", hub_port_), "ARCHIVE", kSubject,
-                          first_part_ + backlog_ / 3);
+Result<void> Demo::open_hub() {
+  auto hub =
+      DemoStream::open(fmt::format("nats://127.0.0.1:{}", hub_port_), "ARCHIVE", kSubject, first_part_ + backlog_ / 3);
+  if (!hub) return hub.error();
+  hub_ = *std::move(hub);
+  return {};
 }
 
 // Runs this very program, as a user would.
@@ -156,10 +160,14 @@ Result<void> Demo::start_appliance() {
   return {};
 }
 
-Json Demo::status() {
+Result<Json> Demo::ask(const std::string& command) const {
   auto client = ControlClient::connect(directory_ + "/run/control.sock");
-  if (!client) return {};
-  const auto status = (*client)->ask("status", Json(Json::Fields{}), kAskLimit);
+  if (!client) return client.error();
+  return (*client)->ask(command, {}, kAskLimit);
+}
+
+Json Demo::status() {
+  const auto status = ask("status");
   return status ? *status : Json();
 }
 
@@ -202,9 +210,7 @@ Result<void> Demo::set_the_stage() {
   auto edge = DemoStream::open(fmt::format("nats://127.0.0.1:{}", edge_port_), kEdgeStream, kSubject);
   if (!edge) return edge.error();
   edge_ = *std::move(edge);
-  auto hub = open_hub();
-  if (!hub) return hub.error();
-  hub_ = *std::move(hub);
+  HOLDFAST_TRY(open_hub());
 
   std::filesystem::create_directories(directory_ + "/state");
   std::filesystem::create_directories(directory_ + "/run");
@@ -286,9 +292,7 @@ Result<void> Demo::cut_off() {
 
 Result<void> Demo::back_again() {
   HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
-  auto hub = open_hub();
-  if (!hub) return hub.error();
-  hub_ = *std::move(hub);
+  HOLDFAST_TRY(open_hub());
   say("the uplink is back: the backlog drains");
   HOLDFAST_TRY(wait_for("the drain", [&] {
     progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
@@ -323,9 +327,7 @@ Result<void> Demo::prove() {
   claims_.push_back(
       {fmt::format("none is there twice, counted by content ({} are)", twice_), twice_ == 0 && foreign_ == 0});
 
-  auto client = ControlClient::connect(directory_ + "/run/control.sock");
-  if (!client) return client.error();
-  const auto audit = (*client)->ask("audit", Json(Json::Fields{}), kAskLimit);
+  const auto audit = ask("audit");
   if (!audit) return audit.error();
   const bool balanced = (*audit)["balanced"].flag() && (*audit)["lost"].count() == 0;
   claims_.push_back({fmt::format("the audit balances: taken {} = delivered {} + in custody {} + quarantined {}",
@@ -354,17 +356,14 @@ Json Demo::figures() const {
   json.set("missing", missing_);
   json.set("twice", twice_);
   json.set("backlog_files", backlog_files_);
-  bool all = true;
   Json claims{Json::List{}};
   for (const Claim& claim : claims_) {
     Json one;
     one.set("claim", claim.text);
     one.set("holds", claim.holds);
     claims.add(std::move(one));
-    all = all && claim.holds;
   }
   json.set("claims", std::move(claims));
-  json.set("ok", all);
   return json;
 }
 
@@ -388,20 +387,18 @@ bool play(Demo& demo, const DemoOptions& options) {
   return good;
 }
 
-int refuse(const char* why, int code) {
+int refuse(const char* why) {
   std::fprintf(stderr, "holdfast demo: %s\n", why);
-  return code;
+  return kExitFailed;
 }
 
 }  // namespace
 
 int run_demo(const DemoOptions& options) {
-  if (options.messages < 100)
-    return refuse("--messages: at least 100, so that there is a middle to be killed in", kExitUsage);
   const std::string nats_server = find_program("nats-server");
-  if (nats_server.empty()) return refuse("nats-server is not installed (Debian's package nats-server)", kExitFailed);
+  if (nats_server.empty()) return refuse("nats-server is not installed (Debian's package nats-server)");
   const std::string directory = make_directory();
-  if (!init_crypto() || directory.empty()) return refuse("no directory can be made in /var/tmp", kExitFailed);
+  if (!init_crypto() || directory.empty()) return refuse("no directory can be made in /var/tmp");
   bool good = false;
   std::stop_source stop;
   run_interruptible(stop, "\nholdfast demo: stopping; nothing of it stays", [&] {
