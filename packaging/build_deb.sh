@@ -8,7 +8,7 @@ cd "$(dirname "$0")/.."
 case "${1:-}" in
   '') install_packages build deb >&2 ;;
   --no-install) ;;
-  *) die "build_deb.sh knows no '$1' (--no-install)" ;;
+  *) die "unknown argument '$1'; usage: packaging/build_deb.sh [--no-install]" ;;
 esac
 if command -v ccache >/dev/null; then export CMAKE_CXX_COMPILER_LAUNCHER=ccache; fi
 

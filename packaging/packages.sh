@@ -63,7 +63,7 @@ packages_for() {
       lint) echo clang-format clang-tidy shellcheck mypy ;;
       fuzz) echo clang llvm ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
-      *) die "packages.sh knows no purpose '$purpose'" ;;
+      *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;
     esac
   done
 }
@@ -85,11 +85,11 @@ require_debian() {
   fi
   case "$id-$version" in
     debian-12 | debian-13) ;;
-    *) die "packages are known for Debian 12 and 13 only, and this is '${id:-unknown} ${version}'." \
-      "Install what packaging/packages.sh lists by your own means; tests/run.sh takes --no-install." ;;
+    *) die "cannot install packages on '${id:-unknown} ${version}': only Debian 12 and 13 are supported." \
+      "Install the packages listed in packaging/packages.sh yourself, then run tests/run.sh --no-install." ;;
   esac
   if [ "$(id -u)" -ne 0 ] && ! command -v sudo >/dev/null; then
-    die "packages are missing and installing them takes root: run this as root, or install sudo."
+    die "cannot install the missing packages without root; run as root or install sudo"
   fi
 }
 
@@ -127,7 +127,7 @@ withdraw_services() {
       link=$(comm -13 <(echo "$enabled_before") <(enabled_units) | grep "/$unit\$" || true)
       if [ -n "$link" ]; then
         as_root env DPKG_MAINTSCRIPT_PACKAGE="$package" deb-systemd-helper disable "$unit"
-        say "$unit came with $package and was left disabled"
+        say "disabled $unit, which was installed by $package"
       fi
       if [ -d /run/systemd/system ] && systemctl is-active --quiet "$unit"; then as_root systemctl stop "$unit"; fi
     done
@@ -141,20 +141,20 @@ apt_get() {
 install_packages() {
   local missing packages_before enabled_before new
   if [ -z "$(missing_packages "$@")" ]; then
-    say "every package that is needed is here already"
+    say "all required packages are already installed"
     return
   fi
   require_debian
   apt_get update
   mapfile -t missing < <(missing_packages "$@")
-  say "installing these packages, and what they depend on: ${missing[*]}"
+  say "installing these packages and their dependencies: ${missing[*]}"
   packages_before=$(installed_packages)
   enabled_before=$(enabled_units)
   trap allow_service_starts EXIT
   deny_service_starts
   apt_get install --no-install-recommends --no-remove -o Dpkg::Options::=--force-confold "${missing[@]}" ||
-    die "apt-get could not install them (its reason stands above). Where it speaks of removing libboost packages:" \
-      "Debian's versions of libboost*-dev exclude each other; remove the other one, or build in a container."
+    die "apt-get install failed; see its error above. If it needs to remove libboost packages," \
+      "a conflicting version of libboost*-dev is installed: remove that version, or build in a container."
   mapfile -t new < <(comm -13 <(echo "$packages_before") <(installed_packages))
   withdraw_services "$enabled_before" "${new[@]}"
   allow_service_starts

@@ -61,7 +61,7 @@ void Log::say(LogLevel level, Fixed text, LogFields fields) {
   if (admission.held_back > 0) {
     const LogFields about{{"lines", admission.held_back}, {"text", OwnWords{text.text}}};
     parts_->logger.log(spdlog::level::info,
-                       render_line(parts_->form, LogLevel::info, wall_ns, "lines held back that repeat", about));
+                       render_line(parts_->form, LogLevel::info, wall_ns, "repeated log lines suppressed", about));
   }
   parts_->logger.log(spdlog::level::info, render_line(parts_->form, level, wall_ns, text, fields));
 }

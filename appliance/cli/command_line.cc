@@ -21,9 +21,9 @@ class CommandLine {
     app_.require_subcommand(0, 1);
     app_.set_version_flag("--version", std::string("holdfast ") + HOLDFAST_VERSION);
     app_.footer(
-        "Exit codes: 0 good, 1 failed (status: something is on hold or lost), 2 usage or\n"
-        "configuration, 75 temporary (status: not running).\n"
-        "Each command has --help with examples.");
+        "Exit codes: 0 success, 1 failure (status: something is on hold or lost), 2 usage\n"
+        "or configuration error, 75 temporary failure (status: not running).\n"
+        "Run `holdfast COMMAND --help` for options and examples.");
     add_process_commands();
     add_certify();
     add_looking_commands();
@@ -59,7 +59,7 @@ class CommandLine {
   CLI::App* add_configured(CLI::App& parent, const std::string& name, const std::string& what,
                            const std::string& examples) {
     CLI::App* command = add(parent, name, what, examples);
-    command->add_option("--config", common_.config, "The configuration file")->capture_default_str();
+    command->add_option("--config", common_.config, "Configuration file")->capture_default_str();
     return command;
   }
 
@@ -68,13 +68,14 @@ class CommandLine {
                          const std::string& examples, bool opens_spool = true) {
     CLI::App* command = add_configured(parent, name, what, examples);
     add_json(command);
-    if (opens_spool) command->add_option("--key-file", common_.key_file, "The key, where no appliance runs");
+    if (opens_spool)
+      command->add_option("--key-file", common_.key_file, "Key file to use if the service is not running");
     const std::string full = &parent == &app_ ? name : parent.get_name() + ' ' + name;
     command->callback([this, full] { chosen_ = [this, full] { return operate(common_, full, arguments()); }; });
     return command;
   }
 
-  void add_json(CLI::App* command) { command->add_flag("--json", common_.json, "JSON on standard output"); }
+  void add_json(CLI::App* command) { command->add_flag("--json", common_.json, "Print JSON"); }
 
   CLI::App& add_group(const std::string& name, const std::string& what) {
     CLI::App* group = app_.add_subcommand(name, what);
@@ -85,13 +86,16 @@ class CommandLine {
   void add_filter(CLI::App* command, const std::string& more = "") {
     command
         ->add_option("filter", filter_,
-                     "target=NAME, id=HEX, subject=PATTERN, sequence=N" + more + ";\nseveral narrow it down; or all")
+                     "target=NAME, id=HEX, subject=PATTERN, sequence=N" + more +
+                         ";\na record must match every condition given.\nUse \"all\" to select every record")
         ->required();
   }
 
   void add_page(CLI::App* command) {
-    command->add_option("--after", after_, "Go on behind this spool sequence");
-    command->add_option("--limit", limit_, "How many, at most")->capture_default_str()->check(CLI::Range(1, 1000));
+    command->add_option("--after", after_, "Start after this spool sequence number");
+    command->add_option("--limit", limit_, "Maximum number of records")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 1000));
   }
 
   void add_process_commands();
@@ -104,7 +108,8 @@ class CommandLine {
   Json arguments() const;
 
   CLI::App app_{
-      "holdfast: keeps messages of a local NATS JetStream safe on disk, and forwards\nthem when the uplink allows",
+      "holdfast: stores messages from a local NATS JetStream stream on disk and\nforwards them when the uplink is "
+      "available",
       "holdfast"};
   std::function<int()> chosen_;
   CommonOptions common_;
@@ -118,47 +123,46 @@ class CommandLine {
 };
 
 void CommandLine::add_process_commands() {
-  CLI::App* demo = add(app_, "demo", "Show the main job in one minute, with proof",
+  CLI::App* demo = add(app_, "demo", "Run a one-minute demo with an outage and two crashes",
                        "  holdfast demo\n  holdfast demo --messages 100000 --json");
-  demo->add_option("--messages", demo_.messages, "How many to send")
+  demo->add_option("--messages", demo_.messages, "Number of messages to publish")
       ->capture_default_str()
       ->check(CLI::Range(100u, 100'000'000u));
-  demo->add_flag("--json", demo_.json, "The figures as JSON on standard output");
-  demo->add_flag("--keep", demo_.keep, "Leave the demo's directory behind");
+  demo->add_flag("--json", demo_.json, "Print the results as JSON");
+  demo->add_flag("--keep", demo_.keep, "Keep the demo's directory");
   demo->callback([this] { chosen_ = [this] { return run_demo(demo_); }; });
 
-  CLI::App* key =
-      add(app_, "keygen", "Make the key that a spool is sealed with", "  holdfast keygen /etc/holdfast/spool.key");
-  key->add_option("path", path_, "The new file; one that is there is not overwritten")->required();
+  CLI::App* key = add(app_, "keygen", "Generate a spool encryption key", "  holdfast keygen /etc/holdfast/spool.key");
+  key->add_option("path", path_, "Key file to create; it must not exist")->required();
   add_json(key);
   key->callback([this] { chosen_ = [this] { return keygen(path_, common_.json); }; });
 
-  CLI::App* checking = add_configured(app_, "check", "Validate the configuration: file, line and key",
+  CLI::App* checking = add_configured(app_, "check", "Validate the configuration",
                                       "  holdfast check\n  holdfast check --config ./holdfast.toml --json");
   add_json(checking);
   checking->callback([this] { chosen_ = [this] { return check(common_); }; });
 
-  CLI::App* service = add_configured(app_, "run", "Run the appliance, in the foreground",
+  CLI::App* service = add_configured(app_, "run", "Run the service in the foreground",
                                      "  holdfast run\n  holdfast run --config ./holdfast.toml");
-  service->add_option("--key-file", common_.key_file, "The key, instead of the configured one");
+  service->add_option("--key-file", common_.key_file, "Key file to use instead of the configured key");
   service->callback([this] { chosen_ = [this] { return holdfast::run(common_); }; });
 }
 
 void CommandLine::add_certify() {
   CLI::App* certify =
-      add_configured(app_, "certify", "Try out whether it is safe to send to a target",
+      add_configured(app_, "certify", "Test whether a target is safe to deliver to",
                      "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
-                     "It sends records of its own to the real endpoint, and removes them again. Exit\n"
-                     "codes: 0 safe, perhaps with conditions, 1 not safe, 2 configuration, 75 not\n"
-                     "proven (not reached, no time).");
-  certify->add_option("file", common_.config, "The configuration file");
-  certify->add_option("--target", certify_.target, "The target")->required();
-  certify->add_option("--subject", certify_.subject, "Of the records; else one of a route or a source");
-  certify->add_option("--payload", certify_.payload, "A file: what every record carries; else JSON");
-  certify->add_option("--timeout", certify_.timeout, "What is not tried by then is unproven")->capture_default_str();
-  certify->add_flag("--keep", certify_.keep, "Leave the records there");
-  certify->add_option("--remove", certify_.remove, "Only remove what an earlier RUN has left");
-  certify->add_flag("--json", certify_.json, "JSON on standard output");
+                     "Sends test records to the real endpoint, then removes them where possible.\n"
+                     "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
+                     "75 not proven (unreachable or timed out).");
+  certify->add_option("file", common_.config, "Configuration file");
+  certify->add_option("--target", certify_.target, "Target name")->required();
+  certify->add_option("--subject", certify_.subject, "Test subject (default: from a route or source)");
+  certify->add_option("--payload", certify_.payload, "File with the test payload (default: generated JSON)");
+  certify->add_option("--timeout", certify_.timeout, "Time limit for the whole test")->capture_default_str();
+  certify->add_flag("--keep", certify_.keep, "Do not remove the test records");
+  certify->add_option("--remove", certify_.remove, "Only remove the test records of this earlier run");
+  certify->add_flag("--json", certify_.json, "Print JSON");
   certify->callback([this] {
     chosen_ = [this] {
       certify_.config = common_.config;
@@ -168,62 +172,64 @@ void CommandLine::add_certify() {
 }
 
 void CommandLine::add_looking_commands() {
-  add_operator(app_, "status", "Backlog, sources, targets, disk; what needs attention",
+  add_operator(app_, "status", "Show alerts, sources, backlog, targets and disk usage",
                "  holdfast status\n  holdfast status --json | jq .backlog");
-  add_operator(app_, "audit", "Prove that every record taken is accounted for", "  holdfast audit && echo balanced");
+  add_operator(app_, "audit", "Verify that every accepted record is accounted for",
+               "  holdfast audit && echo balanced");
 }
 
 void CommandLine::add_spool_commands() {
-  CLI::App& spool = add_group("spool", "Look at and move what is in custody");
-  add_page(add_operator(spool, "list", "List records without opening them",
+  CLI::App& spool = add_group("spool", "Inspect, retarget or delete queued records");
+  add_page(add_operator(spool, "list", "List queued records without decrypting them",
                         "  holdfast spool list --limit 20\n  holdfast spool list --after 4711"));
-  add_operator(spool, "show", "Open one record (root or the service's user)", "  holdfast spool show 1f2e3d4c")
-      ->add_option("id", id_, "The first digits of its id")
+  add_operator(spool, "show", "Decrypt and print a record (root or service user)", "  holdfast spool show 1f2e3d4c")
+      ->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")
       ->required();
-  add_operator(spool, "verify", "Open every record, report each that cannot be", "  holdfast spool verify");
-  CLI::App* retarget = add_operator(spool, "retarget", "Send what waits for one target name to another",
+  add_operator(spool, "verify", "Decrypt every record and report each failure", "  holdfast spool verify");
+  CLI::App* retarget = add_operator(spool, "retarget", "Move queued records from one target to another",
                                     "  holdfast spool retarget old-hub hub");
-  retarget->add_option("old", from_, "The name they wait for now")->required();
-  retarget->add_option("new", to_, "A target of the configuration")->required();
+  retarget->add_option("old", from_, "Target that the records are queued for")->required();
+  retarget->add_option("new", to_, "Configured target that should receive them")->required();
   CLI::App* discard =
-      add_operator(spool, "discard", "Give up records for good; counted and logged",
+      add_operator(spool, "discard", "Delete records permanently (counted and logged)",
                    "  holdfast spool discard target=hub 'subject=debug.>' --reason \"noise\" --dry-run\n"
-                   "  holdfast spool discard all --reason \"box is sold\"");
+                   "  holdfast spool discard all --reason \"device retired\"");
   add_filter(discard);
-  discard->add_option("--reason", reason_, "Why; it goes to the log")->required();
-  discard->add_flag("--dry-run", dry_run_, "Only count");
+  discard->add_option("--reason", reason_, "Reason to write to the log")->required();
+  discard->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
 }
 
 void CommandLine::add_quarantine_commands() {
-  CLI::App& quarantine = add_group("quarantine", "Look at and decide on what was set aside");
-  add_page(add_operator(quarantine, "list", "List what was set aside, and why", "  holdfast quarantine list"));
-  add_operator(quarantine, "show", "Open one record (root or the service's user)",
+  CLI::App& quarantine = add_group("quarantine", "Inspect, requeue or delete quarantined records");
+  add_page(
+      add_operator(quarantine, "list", "List quarantined records with their reasons", "  holdfast quarantine list"));
+  add_operator(quarantine, "show", "Decrypt and print a record (root or service user)",
                "  holdfast quarantine show 1f2e3d4c")
-      ->add_option("id", id_, "The first digits of its id")
+      ->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")
       ->required();
-  const std::string by_reason = ",\nreason=WHY";
-  add_filter(add_operator(quarantine, "requeue", "Back into custody, by the routes as they are now",
+  const std::string by_reason = ",\nreason=REASON";
+  add_filter(add_operator(quarantine, "requeue", "Queue records again, using the current routes",
                           "  holdfast quarantine requeue id=1f2e3d4c\n  holdfast quarantine requeue reason=no_route"),
              by_reason);
-  CLI::App* drop = add_operator(quarantine, "drop", "Give up for good; counted and logged",
+  CLI::App* drop = add_operator(quarantine, "drop", "Delete records permanently (counted and logged)",
                                 "  holdfast quarantine drop id=1f2e3d4c\n"
                                 "  holdfast quarantine drop reason=duplicate --reason \"seen\" --dry-run");
   add_filter(drop, by_reason);
-  drop->add_option("--reason", reason_, "Why; it goes to the log");
-  drop->add_flag("--dry-run", dry_run_, "Only count");
+  drop->add_option("--reason", reason_, "Reason to write to the log");
+  drop->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
 }
 
 void CommandLine::add_target_commands() {
-  CLI::App& target = add_group("target", "Order a target about, while the appliance runs; its tables");
+  CLI::App& target = add_group("target", "Pause, resume or retry a target; print its SQL schema");
   for (const auto& [name, what] :
-       {std::pair("hold", "Deliver nothing to it until resume, or a restart"),
-        std::pair("resume", "Deliver to it again, and try now"), std::pair("kick", "Try now, whatever it waits for")})
+       {std::pair("hold", "Pause delivery until `target resume` or a restart"), std::pair("resume", "Resume delivery"),
+        std::pair("kick", "Retry now, skipping the backoff")})
     add_operator(target, name, what, std::string("  holdfast target ") + name + " hub", false)
-        ->add_option("name", target_, "The target")
+        ->add_option("name", target_, "Target name")
         ->required();
-  CLI::App* schema = add_configured(target, "schema", "Print the tables that a database needs, as SQL",
+  CLI::App* schema = add_configured(target, "schema", "Print the SQL that creates the target's tables",
                                     "  holdfast target schema ledger | psql ops");
-  schema->add_option("name", target_, "A target of type postgres or mysql")->required();
+  schema->add_option("name", target_, "Name of a postgres or mysql target")->required();
   schema->callback([this] { chosen_ = [this] { return target_schema(common_, target_); }; });
 }
 

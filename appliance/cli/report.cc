@@ -57,7 +57,7 @@ std::string headline(const Json& status) {
   const char* word = !status["running"].flag() ? "NOT RUNNING" : status["good"].flag() ? "OK" : "ATTENTION";
   std::string out = fmt::format("holdfast at {}: {}\n", status["site"].text(), word);
   const std::string& configured = status["configured_site"].text();
-  if (configured != status["site"].text()) out += fmt::format("  (the configuration says {})\n", configured);
+  if (configured != status["site"].text()) out += fmt::format("  (the configured site is {})\n", configured);
   for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   return out + '\n';
 }
@@ -66,7 +66,7 @@ std::string source_line(const Json& source) {
   std::string text =
       fmt::format("{:<14} {:<10} {}", source["name"].text(), source["state"].text(), rate_text(source["per_second"]));
   text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
-  if (source["in_hand"].count() > 0) text += fmt::format(", {} in hand", count_text(source["in_hand"].count()));
+  if (source["in_hand"].count() > 0) text += fmt::format(", {} unacknowledged", count_text(source["in_hand"].count()));
   return text;
 }
 
@@ -84,16 +84,16 @@ std::vector<std::string> source_details(const Json& source) {
     };
     add("duplicates", duplicates);
     add("conflicts", verdicts["conflicts"].count());
-    add("refused", verdicts["refused"].count());
+    add("rejected", verdicts["refused"].count());
     if (!text.empty()) out.push_back(fmt::format("  by {}{}", strategy, text));
   }
-  if (!source["last_find"].text().empty()) out.push_back("  found: " + source["last_find"].text());
+  if (!source["last_find"].text().empty()) out.push_back("  detected: " + source["last_find"].text());
   const Json& letters = source["dead_letters"];
   if (letters["published"].count() > 0)
     out.push_back(fmt::format("  dead letters published: {}", count_text(letters["published"].count())));
   if (const std::string& reason = letters["last_reason"].text(); !reason.empty()) {
     const std::string_view meaning = code_text(reason);
-    out.push_back(fmt::format("  dead letters not stored, in quarantine: {}, last for {}{}{}",
+    out.push_back(fmt::format("  dead letters failed and quarantined: {}; last error {}{}{}",
                               count_text(letters["failed"].count()), reason, meaning.empty() ? "" : ": ", meaning));
   }
   return out;
@@ -102,14 +102,14 @@ std::vector<std::string> source_details(const Json& source) {
 std::string age_text(const Json& of, const Json& clock) {
   if (of["oldest_accepted"].is_null()) return "";
   if (!of["oldest_age_s"].is_null()) return fmt::format("; the oldest is {} old", seconds_text(of["oldest_age_s"]));
-  const char* why = clock["trusted"].flag() ? "which is to come" : "but this clock is not to be trusted";
-  return fmt::format("; the oldest came {}, {}", of["oldest_accepted"].text(), why);
+  const char* why = clock["trusted"].flag() ? "which is in the future" : "but the clock is not synchronised";
+  return fmt::format("; the oldest arrived {}, {}", of["oldest_accepted"].text(), why);
 }
 
 std::string backlog_line(const Json& status) {
   const Json& backlog = status["backlog"];
   const std::uint64_t records = backlog["records"].count();
-  if (records == 0) return "nothing is waiting";
+  if (records == 0) return "empty";
   return fmt::format("{}, {}{}", records_text(records), bytes_text(backlog["bytes"].count()),
                      age_text(backlog, status["clock"]));
 }
@@ -124,10 +124,10 @@ std::string target_state(const Json& target) {
 std::string target_line(const Json& target) {
   std::string text = fmt::format("{:<14} {:<10} ", target["name"].text(), target_state(target));
   if (!target["per_second"].is_null()) text += rate_text(target["per_second"]) + ", ";
-  text += count_text(target["waiting_records"].count()) + " waiting";
+  text += count_text(target["waiting_records"].count()) + " queued";
   if (!target["next_attempt_s"].is_null())
-    text += target["next_attempt_s"].number() < 1 ? ", trying now"
-                                                  : ", next try in " + seconds_text(target["next_attempt_s"]);
+    text += target["next_attempt_s"].number() < 1 ? ", retrying now"
+                                                  : ", retry in " + seconds_text(target["next_attempt_s"]);
   return text;
 }
 
@@ -135,15 +135,15 @@ std::string target_line(const Json& target) {
 std::vector<std::string> target_details(const Json& target) {
   std::vector<std::string> out;
   if (target["state"].text() == "stopped" || target["state"].text() == "gone") return out;
-  std::string counts = fmt::format("since the start: delivered {}", count_text(target["delivered"].count()));
+  std::string counts = fmt::format("since startup: delivered {}", count_text(target["delivered"].count()));
   if (target["duplicates"].count() > 0)
-    counts += fmt::format(", had already {}", count_text(target["duplicates"].count()));
+    counts += fmt::format(", duplicates {}", count_text(target["duplicates"].count()));
   if (target["rejected"].count() > 0) counts += fmt::format(", rejected {}", count_text(target["rejected"].count()));
   if (!target["last_delivery_s"].is_null())
     counts += fmt::format("; last {} ago", seconds_text(target["last_delivery_s"]));
   out.push_back("  " + counts);
   if (target["lagging_records"].count() + target["left_without"].count() > 0)
-    out.push_back(fmt::format("  optional: {} wait for it alone; {} left without it",
+    out.push_back(fmt::format("  optional: {} queued only for this target; {} skipped",
                               count_text(target["lagging_records"].count()),
                               count_text(target["left_without"].count())));
   for (const Json& finding : target["retention"].list()) {
@@ -197,7 +197,7 @@ std::string clock_line(const Json& clock) {
 
 std::string since_line(const Json& status) {
   std::string text = status["running"].flag() ? fmt::format("running for {}, ", seconds_text(status["uptime_s"])) : "";
-  return text + fmt::format("life {}, version {}", status["life"].count(), status["version"].text());
+  return text + fmt::format("start {}, version {}", status["life"].count(), status["version"].text());
 }
 
 std::string status_report(const Json& status) {
@@ -211,23 +211,27 @@ std::string status_report(const Json& status) {
   out += line("process", since_line(status));
   std::vector<std::string> notices;
   if (status["running"].flag() && status["reconciling"].flag())
-    notices.push_back("files and index are still being compared after the start");
+    notices.push_back("the startup check of record files against the index is still running");
   for (const Json& notice : status["notices"].list()) notices.push_back(notice.text());
   return out + block("notices", notices);
 }
 
+std::string audit_verdict(const Json& audit) {
+  if (!audit["balanced"].flag()) return "Audit FAILED: the counts do not balance.";
+  const std::uint64_t lost = audit["lost"].count();
+  if (lost == 0) return "Audit passed: the counts balance and no record is lost.";
+  return fmt::format("Audit FAILED: {} of {} lost.", count_text(lost), records_text(audit["taken"].count()));
+}
+
 std::string audit_report(const Json& audit) {
-  std::string out = fmt::format("{:<20}{:>16}\n", "taken", count_text(audit["taken"].count()));
+  std::string out = fmt::format("{:<28}{:>16}\n", "taken", count_text(audit["taken"].count()));
   for (const char* part : {"delivered", "in_custody", "quarantined", "expired", "discarded", "lost"})
-    out += fmt::format("  {:<18}{:>16}\n", part, count_text(audit[part].count()));
+    out += fmt::format("  {:<26}{:>16}\n", part, count_text(audit[part].count()));
   for (const auto& [target, records] : audit["left_without"].fields())
-    out += fmt::format("delivered and left without the optional target {}: {}\n", target, count_text(records.count()));
-  out += fmt::format("{:<20}{:>16}\n", "files without a row", count_text(audit["files_without_row"].count()));
-  out += fmt::format("{:<20}{:>16}\n", "rows without a file", count_text(audit["rows_without_file"].count()));
-  return out + fmt::format("era {}: {}\n", audit["era"].text(),
-                           !audit["balanced"].flag()   ? "DOES NOT BALANCE"
-                           : audit["lost"].count() > 0 ? "balanced, but records were LOST"
-                                                       : "balanced");
+    out += fmt::format("delivered records that skipped optional target {}: {}\n", target, count_text(records.count()));
+  out += fmt::format("{:<28}{:>16}\n", "files missing from the index", count_text(audit["files_without_row"].count()));
+  out += fmt::format("{:<28}{:>16}\n", "index entries with no file", count_text(audit["rows_without_file"].count()));
+  return out + fmt::format("accounting epoch: {}\n{}\n", audit["era"].text(), audit_verdict(audit));
 }
 
 std::string joined(const Json& names) {
@@ -253,7 +257,7 @@ std::string record_row(const Json& one, const std::string& last) {
 }
 
 std::string record_rows(const Json& records) {
-  std::string out = record_row("id", "accepted", "priority", "size", "waits for");
+  std::string out = record_row("id", "accepted", "priority", "size", "queued for");
   for (const Json& one : records.list()) out += record_row(one, joined(one["waits_for"]));
   return out;
 }
@@ -266,8 +270,8 @@ std::string quarantine_rows(const Json& records) {
 }
 
 std::string list_report(const Json& answer, std::string rows) {
-  if (answer["records"].list().empty()) return "none\n";
-  if (answer["next"].count() > 0) rows += fmt::format("more: --after {}\n", answer["next"].count());
+  if (answer["records"].list().empty()) return "no records\n";
+  if (answer["next"].count() > 0) rows += fmt::format("next page: --after {}\n", answer["next"].count());
   return rows;
 }
 
@@ -292,7 +296,8 @@ std::string opened_report(const Json& record) {
   for (const char* name : {"id", "accepted", "priority", "in", "reason", "target", "target_said", "key", "source",
                            "stream", "stream_time", "subject"})
     if (!record[name].text().empty()) add(name, record[name].text());
-  add("sequence", fmt::format("{} (in the stream {})", record["sequence"].count(), record["stream_sequence"].count()));
+  add("sequence",
+      fmt::format("{} (stream sequence {})", record["sequence"].count(), record["stream_sequence"].count()));
   if (!record["waits_for"].list().empty()) add("waits_for", joined(record["waits_for"]));
   for (const Json& header : record["headers"].list())
     add("header", header["name"].text() + ": " + header["value"].text());
@@ -316,12 +321,15 @@ std::string changed_report(std::string_view command, const Json& answer) {
       records_text(answer["changed"].count()) + (answer["dry_run"].flag() ? " would be " : " ") + what + '\n';
   if (answer["stayed"].count() > 0)
     out += records_text(answer["stayed"].count()) +
-           " stayed: no route takes it, it cannot be opened, or another record has\nits identity, or had it.\n";
+           " not requeued: no matching route, unreadable, or duplicate identity.\n"
+           "If a route is missing, add a [[route]], restart the service and try again.\n";
   return out;
 }
 
 std::string order_report(std::string_view command, const Json& answer) {
-  const char* what = command == "target hold" ? "is held" : command == "target resume" ? "goes on" : "is tried now";
+  const char* what = command == "target hold"     ? "paused"
+                     : command == "target resume" ? "resumed"
+                                                  : "will be retried now";
   return fmt::format("target {} {}\n", answer["target"].text(), what);
 }
 
@@ -345,8 +353,10 @@ std::string certify_report(const Json& answer) {
     out += begin + wrapped(one["reason"].text(), begin.size()) + '\n';
   }
   out += fmt::format("\n{} in run {}", records_text(answer["records"].count()), answer["run"].text());
-  if (!answer["may_be_left"].flag()) return out + "; none is left there\n";
-  return out + ".\nSome may be left there, with the run in key, payload and the header\nHoldfast-Certification.\n";
+  if (!answer["may_be_left"].flag()) return out + "; none remain at the target\n";
+  return out +
+         ".\nSome may remain at the target. Look for the run id in their key, payload or\nHoldfast-Certification "
+         "header.\n";
 }
 
 }  // namespace

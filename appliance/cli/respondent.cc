@@ -18,12 +18,12 @@ Result<void> become(const struct stat& owner) {
   if (::geteuid() != 0 || owner.st_uid == 0) return {};
   const gid_t group = owner.st_gid;
   if (::setgroups(1, &group) == 0 && ::setegid(group) == 0 && ::seteuid(owner.st_uid) == 0) return {};
-  return Error{ErrorKind::invalid, std::string("cannot become the owner of the spool: ") + std::strerror(errno)};
+  return Error{ErrorKind::invalid,
+               std::string("cannot switch to the user who owns the spool: ") + std::strerror(errno)};
 }
 
 Result<void> no_orders(const std::string&, TargetOrder) {
-  return Error{ErrorKind::unavailable,
-               "no appliance runs; only a running one can be told to hold, resume or try a target"};
+  return Error{ErrorKind::unavailable, "the service is not running; start it to pause, resume or retry a target"};
 }
 
 }  // namespace
@@ -52,8 +52,9 @@ Result<void> Respondent::open_spool() {
   const std::string directory = spool_directory(config_);
   struct stat owner {};
   if (::lstat(directory.c_str(), &owner) != 0) {
-    const ErrorKind kind = errno == ENOENT ? ErrorKind::not_found : ErrorKind::invalid;
-    return Error{kind, "cannot look at the spool, " + directory + ": " + std::strerror(errno)};
+    if (errno == ENOENT)
+      return Error{ErrorKind::not_found, "spool not found at " + directory + "; the service creates it at first start"};
+    return Error{ErrorKind::invalid, "cannot access the spool at " + directory + ": " + std::strerror(errno)};
   }
   const auto key = read_key(key_file_.empty() ? config_.key : KeyPlace{key_file_, ""}, owner.st_uid);
   if (!key) return key.error();

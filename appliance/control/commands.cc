@@ -31,14 +31,14 @@ Result<TargetNumber> known_target(const Spool& spool, const std::string& name, b
     if (configured && !target.active) return invalid("target " + name + " is not in the configuration");
     return target.number;
   }
-  return Error{ErrorKind::not_found, "no target is called " + name};
+  return Error{ErrorKind::not_found, "target " + name + " not found; `holdfast status` lists the targets"};
 }
 
 Result<std::string> parse_id(std::string id) {
   const bool hex =
       std::all_of(id.begin(), id.end(), [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); });
   if (!hex || id.size() < kMinIdDigits || id.size() > 64)
-    return invalid("a record is named by 4 to 64 hexadecimal digits of its id, as `spool list` shows it");
+    return invalid("invalid record id: expected 4 to 64 lowercase hexadecimal digits, as shown by `spool list`");
   return id;
 }
 
@@ -77,13 +77,13 @@ Json changed(std::uint64_t count) {
 Result<void> check_reason(const Json& arguments) {
   const std::string& reason = arguments["reason"].text();
   if (!reason.empty() && reason.size() <= kMaxReason) return {};
-  return invalid("a reason of 1 to 200 bytes must be given; it goes to the log");
+  return invalid("the reason must be 1 to 200 bytes long");
 }
 
 // Who names one record means one that is there.
 Result<void> check_found(const RecordFilter& filter, std::uint64_t count, const char* where) {
   if (count > 0 || !filter.names_one()) return {};
-  return Error{ErrorKind::not_found, std::string("no record ") + where + " is the one that the filter names"};
+  return Error{ErrorKind::not_found, std::string("no ") + where + " record matches the filter"};
 }
 
 Result<Json> status(const Premises& premises, const Json&) {
@@ -125,7 +125,7 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
   if (!from) return from.error();
   const auto to = known_target(premises.spool, arguments["to"].text(), true);
   if (!to) return to.error();
-  if (*from == *to) return invalid("both names are the same target");
+  if (*from == *to) return invalid("the old and new targets must differ");
   const auto count = premises.spool.retarget(*from, *to);
   if (!count) return count.error();
   return changed(*count);
@@ -134,12 +134,13 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
 Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
   const auto filter = parse_filter(arguments["filter"], spool, place);
   if (!filter) return filter.error();
-  if (!arguments["dry_run"].is_null() && !arguments["dry_run"].is_flag()) return invalid("dry_run is true or false");
+  if (!arguments["dry_run"].is_null() && !arguments["dry_run"].is_flag())
+    return invalid("dry_run must be true or false");
   const bool dry_run = arguments["dry_run"].flag();
   const auto count =
       place == Place::custody ? spool.discard(*filter, dry_run) : spool.drop_quarantined(*filter, dry_run);
   if (!count) return count.error();
-  HOLDFAST_TRY(check_found(*filter, *count, place == Place::custody ? "in custody" : "in quarantine"));
+  HOLDFAST_TRY(check_found(*filter, *count, place == Place::custody ? "queued" : "quarantined"));
   Json json = changed(*count);
   json.set("dry_run", dry_run);
   return json;
@@ -171,7 +172,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
     return NewWay(way->route, identity_now(premises, *way, envelope));
   });
   if (!done) return done.error();
-  HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, "in quarantine"));
+  HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, "quarantined"));
   Json json = changed(done->changed);
   json.set("stayed", done->stayed);
   return json;
@@ -236,18 +237,18 @@ Result<void> add_condition(RecordFilter& filter, const std::string& word, const 
     if (!id) return id.error();
     filter.id_prefix = *id;
   } else if (name == "subject") {
-    if (!valid_pattern(value)) return invalid("subject= takes a pattern like telemetry.>");
+    if (!valid_pattern(value)) return invalid("invalid filter: subject= must be a pattern such as telemetry.>");
     filter.subject = value;
   } else if (name == "sequence") {
     filter.sequence = parse_decimal<Sequence>(value);
-    if (!filter.sequence) return invalid("sequence= takes a spool sequence");
+    if (!filter.sequence) return invalid("invalid filter: sequence= must be a spool sequence number");
   } else if (name == "reason" && place == Place::quarantine) {
     filter.reason = reason_from_text(value);
-    if (!filter.reason) return invalid("reason= takes a reason as `quarantine list` shows it, like no_route");
+    if (!filter.reason) return invalid("invalid filter: reason= must be a quarantine reason such as no_route");
   } else if (place == Place::quarantine) {
-    return invalid("a filter is made of target=NAME, id=HEX, subject=PATTERN, sequence=N, reason=WHY, or all");
+    return invalid("invalid filter: expected target=NAME, id=HEX, subject=PATTERN, sequence=N, reason=REASON, or all");
   } else {
-    return invalid("a filter is made of target=NAME, id=HEX, subject=PATTERN, sequence=N, or all");
+    return invalid("invalid filter: expected target=NAME, id=HEX, subject=PATTERN, sequence=N, or all");
   }
   return {};
 }
@@ -284,7 +285,7 @@ bool may(Right right, unsigned uid, unsigned own) {
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments) {
   const Command* found = find_command(command);
-  if (found == nullptr) return Error{ErrorKind::not_found, "there is no such command"};
+  if (found == nullptr) return Error{ErrorKind::not_found, "unknown command"};
   return found->run(premises, arguments);
 }
 
@@ -293,12 +294,12 @@ Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, Place p
   std::set<std::string> names;
   for (const Json& word : words.list()) {
     if (!names.insert(word.text().substr(0, word.text().find('='))).second)
-      return invalid("a condition of a filter can be given once");
+      return invalid("invalid filter: each condition may appear only once");
   }
   for (const Json& word : words.list()) HOLDFAST_TRY(add_condition(filter, word.text(), spool, place));
-  if (!filter.is_narrow() && !filter.everything) return invalid("a filter must be given; \"all\" for every record");
+  if (!filter.is_narrow() && !filter.everything) return invalid("missing filter; use \"all\" for every record");
   if (filter.is_narrow() && filter.everything)
-    return invalid("\"all\" stands alone; what else is given would not narrow it");
+    return invalid("invalid filter: \"all\" cannot be combined with other conditions");
   return filter;
 }
 

@@ -63,11 +63,11 @@ Result<Json> ControlClient::ask(const std::string& command, const Json& argument
   parts_->parser->body_limit(kMaxAnswerBytes);
   parts_->stream.expires_after(limit);
   if (const auto failed = parts_->exchange(request))
-    return Error{ErrorKind::unavailable, "the appliance did not answer: " + failed.message()};
+    return Error{ErrorKind::unavailable, "no response from the service: " + failed.message()};
   const auto& response = parts_->parser->get();
   if (response.result() != http::status::ok) return read_failure(response.body());
   auto answer = parse_json(response.body());
-  if (!answer) return Error{ErrorKind::unavailable, "the appliance gave an answer that is none"};
+  if (!answer) return Error{ErrorKind::unavailable, "invalid response from the service"};
   return std::move(*answer);
 }
 

@@ -23,7 +23,7 @@ Result<sockaddr_un> address_of(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path)
-    return Error{ErrorKind::invalid, "the path of the control socket is too long"};
+    return Error{ErrorKind::invalid, "the control socket path is too long; shorten control.socket"};
   std::memcpy(address.sun_path, path.data(), path.size());
   return address;
 }
@@ -34,7 +34,7 @@ const sockaddr* generic(const sockaddr_un& address) {
 
 Result<int> new_socket(const std::string& path) {
   const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return failure(ErrorKind::unavailable, "make", path);
+  if (fd < 0) return failure(ErrorKind::unavailable, "create", path);
   return fd;
 }
 
@@ -43,14 +43,14 @@ Result<void> clear_away(const std::string& path) {
   struct stat facts {};
   if (::lstat(path.c_str(), &facts) != 0) {
     if (errno == ENOENT) return {};
-    return failure(ErrorKind::invalid, "look at", path);
+    return failure(ErrorKind::invalid, "access", path);
   }
   if (!S_ISSOCK(facts.st_mode))
-    return Error{ErrorKind::exists, path + " is there and is no socket; it will not be removed"};
+    return Error{ErrorKind::exists, path + " exists and is not a socket; move it or change control.socket"};
   const auto connected = connect_to(path);
   if (connected.ok()) {
     ::close(*connected);
-    return Error{ErrorKind::exists, "somebody listens at " + path + " already"};
+    return Error{ErrorKind::exists, path + " is already in use; stop the other process or change control.socket"};
   }
   if (connected.error().kind != ErrorKind::not_found) return connected.error();
   if (::unlink(path.c_str()) != 0 && errno != ENOENT) return failure(ErrorKind::invalid, "replace", path);
@@ -64,7 +64,7 @@ Result<int> listen_at(const std::string& path) {
   if (!address) return address.error();
   if (::mkdir(parent_path(path).c_str(), 0750) == 0) {
     if (::chmod(parent_path(path).c_str(), 0750) != 0)
-      return failure(ErrorKind::invalid, "make the directory of", path);
+      return failure(ErrorKind::invalid, "set permissions on the directory of", path);
   }
   HOLDFAST_TRY(clear_away(path));
   const auto fd = new_socket(path);
@@ -91,7 +91,7 @@ Result<int> connect_to(const std::string& path) {
                         : errno == EAGAIN ? ErrorKind::unavailable
                                           : ErrorKind::invalid,
                         "connect to", path);
-  if (not_allowed) error.text += "; ask as root, or as a member of the service's group";
+  if (not_allowed) error.text += "; run as root or as a member of the service's group";
   ::close(*fd);
   return error;
 }
@@ -100,7 +100,7 @@ Result<Peer> peer_of(int socket) {
   ucred credentials{};
   socklen_t size = sizeof credentials;
   if (::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &credentials, &size) != 0)
-    return Error{ErrorKind::unavailable, std::string("cannot tell who asks: ") + std::strerror(errno)};
+    return Error{ErrorKind::unavailable, std::string("cannot identify the client: ") + std::strerror(errno)};
   return Peer{credentials.uid, credentials.pid};
 }
 

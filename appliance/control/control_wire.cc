@@ -17,9 +17,9 @@ bool is_command_character(char c) {
 
 Result<CommandCall> read_call(std::string_view method, std::string_view target, std::string_view body) {
   const bool get = method == "GET";
-  if (!get && method != "POST") return Error{ErrorKind::invalid, "a command is asked for with GET or POST"};
+  if (!get && method != "POST") return Error{ErrorKind::invalid, "unsupported method; use GET or POST"};
   if (!target.starts_with(kRoot) || !std::all_of(target.begin() + kRoot.size(), target.end(), is_command_character))
-    return Error{ErrorKind::not_found, "there is nothing here; commands are at /v1/, like /v1/status"};
+    return Error{ErrorKind::not_found, "path not found; commands are under /v1/, for example /v1/status"};
   CommandCall call{std::string(target.substr(kRoot.size())), Json(Json::Fields())};
   std::replace(call.command.begin(), call.command.end(), '/', ' ');
   if (get || body.empty()) return call;
@@ -68,7 +68,7 @@ std::string failure_body(const Error& error) {
 Error read_failure(std::string_view body) {
   const Json json = parse_json(body).value_or(Json());
   const Json& failure = json["error"];
-  if (failure["text"].text().empty()) return {ErrorKind::unavailable, "the appliance gave an answer that is none"};
+  if (failure["text"].text().empty()) return {ErrorKind::unavailable, "invalid response from the service"};
   for (const ErrorKind kind : kKinds)
     if (failure["kind"].text() == error_kind_text(kind)) return {kind, failure["text"].text()};
   return {ErrorKind::unavailable, failure["text"].text()};

@@ -121,7 +121,7 @@ void Demo::finish_line() {
 Result<void> Demo::wait_for(const std::string& what, const std::function<bool()>& condition) {
   const bool over = wait_until([&] { return stopped() || condition(); }, kStageLimit);
   if (over && !stopped()) return {};
-  return Error{ErrorKind::unavailable, "waited in vain: " + what};
+  return Error{ErrorKind::unavailable, "timed out waiting for " + what};
 }
 
 Result<void> Demo::start_server(ChildProcess& server, const std::string& name, int port) {
@@ -155,8 +155,8 @@ Result<void> Demo::start_appliance() {
   const auto ready = [&] {
     return !appliance_.running() || ControlClient::connect(directory_ + "/run/control.sock").ok();
   };
-  HOLDFAST_TRY(wait_for("the appliance's control socket", ready));
-  if (!appliance_.running()) return Error{ErrorKind::unavailable, "the appliance left at its start; see " + log};
+  HOLDFAST_TRY(wait_for("the control socket", ready));
+  if (!appliance_.running()) return Error{ErrorKind::unavailable, "holdfast exited during startup; see " + log};
   return {};
 }
 
@@ -202,7 +202,7 @@ std::uint64_t Demo::files_with_marker() const {
 }
 
 Result<void> Demo::set_the_stage() {
-  say(fmt::format("two nats-servers on loopback, an edge and a hub, in {}", directory_));
+  say(fmt::format("starting an edge and a hub nats-server on loopback, in {}", directory_));
   edge_port_ = free_loopback_port();
   hub_port_ = free_loopback_port();
   HOLDFAST_TRY(start_server(edge_server_, "edge", edge_port_));
@@ -230,8 +230,7 @@ Result<void> Demo::set_the_stage() {
 }
 
 Result<void> Demo::connected() {
-  say(fmt::format("the uplink is there: {} messages of {} bytes are published at the edge", first_part_,
-                  kMessageBytes));
+  say(fmt::format("uplink up: publishing {} messages of {} bytes at the edge", first_part_, kMessageBytes));
   HOLDFAST_TRY(edge_->publish(1, first_part_, kMessageBytes, marker_,
                               [&](std::uint64_t n) { return progress(fmt::format("{} published", n)); }));
   HOLDFAST_TRY(wait_for("delivery while connected", [&] {
@@ -248,7 +247,7 @@ Result<void> Demo::cut_off() {
   const std::uint64_t third = backlog_ / 3;
   hub_.reset();
   hub_server_.stop();
-  say(fmt::format("the uplink is cut (the hub is stopped); {} more are published", backlog_));
+  say(fmt::format("uplink down (hub stopped): publishing {} more messages", backlog_));
   std::atomic<std::uint64_t> published{0};
   std::atomic<bool> killed{false};
   const auto publish = [&](std::uint64_t first, std::uint64_t count) {
@@ -263,12 +262,12 @@ Result<void> Demo::cut_off() {
     killed.wait(false);
     if (publishing) publishing = publish(options_.messages - third, third);
   });
-  const auto in_the_middle = wait_for("a third of the intake", [&] {
-    progress(fmt::format("{} published, {} taken into custody", published.load(), taken()));
+  const auto in_the_middle = wait_for("a third of the backlog to be stored", [&] {
+    progress(fmt::format("{} published, {} stored", published.load(), taken()));
     return taken() >= first_part_ + third;
   });
   appliance_.kill();
-  say(fmt::format("kill -9 in the middle of the intake, {} published so far", published.load()));
+  say(fmt::format("kill -9 during intake, {} published so far", published.load()));
   killed = true;
   killed.notify_all();
   const auto restarted = start_appliance();
@@ -276,41 +275,40 @@ Result<void> Demo::cut_off() {
   HOLDFAST_TRY(in_the_middle);
   HOLDFAST_TRY(restarted);
   HOLDFAST_TRY(publishing);
-  HOLDFAST_TRY(wait_for("the whole backlog in files", [&] {
-    progress(fmt::format("{} taken into custody, {} record files", taken(), record_files()));
+  HOLDFAST_TRY(wait_for("the backlog to be written to files", [&] {
+    progress(fmt::format("{} stored, {} record files", taken(), record_files()));
     return taken() >= options_.messages && record_files() >= backlog_;
   }));
   const std::uint64_t after = status()["verdicts"]["accepted"].count();  // in this life
-  claims_.push_back({fmt::format("the first kill fell in the middle of the intake: {} of {} came before it",
+  claims_.push_back({fmt::format("the first kill interrupted intake after {} of {} messages",
                                  backlog_ - std::min(after, backlog_), backlog_),
                      after > 0 && after < backlog_});
   backlog_files_ = record_files();
-  say(fmt::format("the backlog lies in {} encrypted files", backlog_files_));
-  claims_.push_back({"the marker is in no file while the backlog waits", files_with_marker() == 0});
+  say(fmt::format("the backlog is stored in {} encrypted files", backlog_files_));
+  claims_.push_back({"no plaintext payload in the state directory during the outage", files_with_marker() == 0});
   return {};
 }
 
 Result<void> Demo::back_again() {
   HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
   HOLDFAST_TRY(open_hub());
-  say("the uplink is back: the backlog drains");
-  HOLDFAST_TRY(wait_for("the drain", [&] {
+  say("uplink restored: delivering the backlog");
+  HOLDFAST_TRY(wait_for("delivery to resume", [&] {
     progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
     return on_the_hub() >= first_part_ + backlog_ / 3;
   }));
   appliance_.kill();
   const std::uint64_t before = on_the_hub() - first_part_;
-  say(fmt::format("kill -9 in the middle of the drain, {} on the hub", first_part_ + before));
-  claims_.push_back(
-      {fmt::format("the second kill fell in the middle of the drain: {} of {} came before it", before, backlog_),
-       before > 0 && before < backlog_});
+  say(fmt::format("kill -9 during delivery, {} on the hub", first_part_ + before));
+  claims_.push_back({fmt::format("the second kill interrupted delivery after {} of {} messages", before, backlog_),
+                     before > 0 && before < backlog_});
   HOLDFAST_TRY(hub_->take_everything());
   HOLDFAST_TRY(start_appliance());
-  HOLDFAST_TRY(wait_for("the rest of the drain", [&] {
+  HOLDFAST_TRY(wait_for("delivery to finish", [&] {
     progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
     return on_the_hub() >= options_.messages && record_files() == 0;
   }));
-  say("drained");
+  say("backlog delivered");
   return {};
 }
 
@@ -325,19 +323,19 @@ Result<void> Demo::prove() {
   claims_.push_back({fmt::format("all {} published messages are on the hub ({} missing)", options_.messages, missing_),
                      missing_ == 0});
   claims_.push_back(
-      {fmt::format("none is there twice, counted by content ({} are)", twice_), twice_ == 0 && foreign_ == 0});
+      {fmt::format("no duplicates on the hub, compared by content ({} found)", twice_), twice_ == 0 && foreign_ == 0});
 
   const auto audit = ask("audit");
   if (!audit) return audit.error();
   const bool balanced = (*audit)["balanced"].flag() && (*audit)["lost"].count() == 0;
-  claims_.push_back({fmt::format("the audit balances: taken {} = delivered {} + in custody {} + quarantined {}",
+  claims_.push_back({fmt::format("the audit balances: taken {} = delivered {} + queued {} + quarantined {}",
                                  (*audit)["taken"].count(), (*audit)["delivered"].count(),
                                  (*audit)["in_custody"].count(), (*audit)["quarantined"].count()),
                      balanced});
-  claims_.push_back({"the marker is in no file of the state directory", files_with_marker() == 0});
-  claims_.push_back({fmt::format("a backlog of {} records lay in files", backlog_files_), backlog_files_ > 0});
+  claims_.push_back({"no plaintext payload in the state directory after delivery", files_with_marker() == 0});
+  claims_.push_back({fmt::format("a backlog of {} records was stored in files", backlog_files_), backlog_files_ > 0});
   const int left = appliance_.stop();
-  claims_.push_back({fmt::format("the appliance stops cleanly when told (exit {})", left), left == 0});
+  claims_.push_back({fmt::format("holdfast stops cleanly on SIGTERM (exit {})", left), left == 0});
   return {};
 }
 
@@ -380,7 +378,7 @@ bool play(Demo& demo, const DemoOptions& options) {
     std::fprintf(table, "  %s  %s\n", claim.holds ? "yes" : "NO ", claim.text.c_str());
     good = good && claim.holds;
   }
-  std::fprintf(table, "\n  %s in %.1f s\n", good ? "Everything held" : "Not everything held", demo.seconds());
+  std::fprintf(table, "\n  %s in %.1f s\n", good ? "All checks passed" : "Demo FAILED", demo.seconds());
   Json figures = demo.figures();
   figures.set("ok", good);
   if (options.json) std::printf("%s\n", json_text(figures).c_str());
@@ -396,17 +394,17 @@ int refuse(const char* why) {
 
 int run_demo(const DemoOptions& options) {
   const std::string nats_server = find_program("nats-server");
-  if (nats_server.empty()) return refuse("nats-server is not installed (Debian's package nats-server)");
+  if (nats_server.empty()) return refuse("nats-server not found; install the nats-server package");
   const std::string directory = make_directory();
-  if (!init_crypto() || directory.empty()) return refuse("no directory can be made in /var/tmp");
+  if (!init_crypto() || directory.empty()) return refuse("cannot create a directory in /var/tmp");
   bool good = false;
   std::stop_source stop;
-  run_interruptible(stop, "\nholdfast demo: stopping; nothing of it stays", [&] {
+  run_interruptible(stop, "\nholdfast demo: interrupted; cleaning up", [&] {
     Demo demo(options, nats_server, directory, stop.get_token());
     good = play(demo, options);
   });
   if (options.keep || !(good || stop.stop_requested())) {
-    std::fprintf(stderr, "  Left behind: %s\n", directory.c_str());
+    std::fprintf(stderr, "  Logs and data kept in %s\n", directory.c_str());
   } else {
     std::error_code ignored;
     std::filesystem::remove_all(directory, ignored);

@@ -21,7 +21,7 @@ constexpr std::uint64_t kProgressEvery = 500;
 constexpr Nanoseconds kDuplicateWindow = std::chrono::minutes(10);
 
 Error api_error(const std::string& what, const ApiError& error) {
-  return {ErrorKind::unavailable, fmt::format("{}: JetStream says {}", what, error_name(error))};
+  return {ErrorKind::unavailable, fmt::format("{}: JetStream returned {}", what, error_name(error))};
 }
 
 StreamRequest stream_request(const std::string& name, const std::string& subject, std::optional<std::uint64_t> most) {
@@ -66,8 +66,8 @@ Result<std::unique_ptr<DemoStream>> DemoStream::open(const std::string& url, con
         return true;
       },
       kServerLimit);
-  if (!made) return Error{ErrorKind::unavailable, "the nats-server at " + url + " does not answer"};
-  if (refused) return api_error("making stream " + stream, *refused);
+  if (!made) return Error{ErrorKind::unavailable, "timed out waiting for nats-server at " + url};
+  if (refused) return api_error("cannot create stream " + stream, *refused);
   return std::unique_ptr<DemoStream>(new DemoStream(std::move(connection), stream, subject));
 }
 
@@ -87,14 +87,14 @@ Result<void> DemoStream::publish(std::uint64_t first, std::uint64_t count, std::
   for (std::uint64_t i = 0; i < count; ++i) {
     const auto room = [&] { return i - tally->acknowledged < kWindow || tally->refused > 0; };
     if (!wait_until(room, kReplyLimit))
-      return Error{ErrorKind::unavailable, "the edge server has stopped acknowledging"};
+      return Error{ErrorKind::unavailable, "timed out waiting for acknowledgements from the edge server"};
     std::string payload = fmt::format("{} {:012} ", marker, first + i);
     payload.resize(std::max(size, payload.size()), '.');
     HOLDFAST_TRY(connection_->publish(subject, inbox, {}, as_bytes(payload)));
     if (i % kProgressEvery == 0 && !progress(i)) return Error{ErrorKind::unavailable, "publishing was stopped"};
   }
   const bool all = wait_until([&] { return tally->acknowledged + tally->refused >= count; }, kReplyLimit);
-  if (!all || tally->refused > 0) return Error{ErrorKind::unavailable, "the edge server has not taken every message"};
+  if (!all || tally->refused > 0) return Error{ErrorKind::unavailable, "the edge server did not accept every message"};
   (void)progress(count);
   return {};
 }
@@ -103,7 +103,7 @@ Result<std::uint64_t> DemoStream::messages() {
   const auto reply = connection_->request(stream_info_subject(stream_), "", kReplyLimit);
   if (!reply) return reply.error();
   const auto info = parse_stream_info(reply->payload);
-  if (const ApiError* error = std::get_if<ApiError>(&info)) return api_error("asking for stream " + stream_, *error);
+  if (const ApiError* error = std::get_if<ApiError>(&info)) return api_error("cannot query stream " + stream_, *error);
   return std::get<StreamInfo>(info).messages;
 }
 
@@ -111,7 +111,7 @@ Result<void> DemoStream::take_everything() {
   const auto reply = connection_->request(update_stream_subject(stream_),
                                           create_stream_request(stream_request(stream_, subject_, {})), kReplyLimit);
   if (!reply) return reply.error();
-  if (const auto error = parse_api_error(reply->payload)) return api_error("changing stream " + stream_, *error);
+  if (const auto error = parse_api_error(reply->payload)) return api_error("cannot update stream " + stream_, *error);
   return {};
 }
 
@@ -142,13 +142,13 @@ Result<std::vector<std::uint32_t>> DemoStream::count_by_content(std::uint64_t mo
                   stream_, inbox);
   const auto reply = connection_->request("$JS.API.CONSUMER.CREATE." + stream_, request, kReplyLimit);
   if (!reply) return reply.error();
-  if (const auto error = parse_api_error(reply->payload)) return api_error("reading stream " + stream_, *error);
+  if (const auto error = parse_api_error(reply->payload)) return api_error("cannot read stream " + stream_, *error);
   const auto all = [&] {
     const std::lock_guard lock(pile->mutex);
     return pile->seen >= *wanted;
   };
   if (!wait_until(all, std::chrono::minutes(2)))
-    return Error{ErrorKind::unavailable, "the hub has not shown all its messages"};
+    return Error{ErrorKind::unavailable, "timed out reading messages from the hub"};
   const std::lock_guard lock(pile->mutex);
   return pile->counts;
 }

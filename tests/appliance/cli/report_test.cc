@@ -113,13 +113,13 @@ TEST(Report, AGoodNight_FitsOneGlance) {
             "holdfast at truck-07: OK\n"
             "\n"
             "sources     local          flowing    1,204/s, 0 waiting in the stream\n"
-            "backlog     nothing is waiting\n"
-            "targets     hub            flowing    1,204/s, 0 waiting\n"
-            "              since the start: delivered 1,234,567; last 1 s ago\n"
+            "backlog     empty\n"
+            "targets     hub            flowing    1,204/s, 0 queued\n"
+            "              since startup: delivered 1,234,567; last 1 s ago\n"
             "quarantine  empty\n"
             "disk        70.0 MiB used of 10.0 GiB, 12.0 GiB free; slowest sync 0.008 s\n"
             "clock       2026-09-21 14:13:20Z, synchronised\n"
-            "process     running for 1 h 6 min, life 3, version 0.1.0\n");
+            "process     running for 1 h 6 min, start 3, version 0.1.0\n");
 }
 
 TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
@@ -136,19 +136,19 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
             "  - 7 records wait for target old-hub, which the configuration does not have\n"
             "  - 3 records in quarantine\n"
             "\n"
-            "sources     local          held       0/s, 987,654 waiting in the stream, 256 in\n"
-            "            hand\n"
+            "sources     local          held       0/s, 987,654 waiting in the stream, 256\n"
+            "            unacknowledged\n"
             "backlog     1,234,567 records, 1.3 GiB; the oldest is 2 d 4 h old\n"
-            "targets     hub            holding    0/s, 1,234,560 waiting, next try in 23 s\n"
-            "              since the start: delivered 1,234,567, had already 12, rejected 2;\n"
+            "targets     hub            holding    0/s, 1,234,560 queued, retry in 23 s\n"
+            "              since startup: delivered 1,234,567, duplicates 12, rejected 2;\n"
             "            last 1 s ago\n"
             "              last error, 40 s ago: cannot connect to hub.example:4222: no route\n"
             "            to host\n"
-            "            old-hub        gone       7 waiting\n"
+            "            old-hub        gone       7 queued\n"
             "quarantine  3 records, 12.1 KiB\n"
             "disk        70.0 MiB used of 10.0 GiB, 12.0 GiB free; slowest sync 2.400 s\n"
             "clock       2026-09-21 14:13:20Z, synchronised\n"
-            "process     running for 1 h 6 min, life 3, version 0.1.0\n"
+            "process     running for 1 h 6 min, start 3, version 0.1.0\n"
             "notices     4096 bytes in journal segment 7 were damaged; they are in quarantine\n"
             "            as damaged-1.bin\n");
 }
@@ -158,8 +158,8 @@ TEST(Report, AnAge_IsNotToldByAClockThatNobodyTrusts) {
   status.wall = {Nanoseconds(200'000'000'000), false};
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("the oldest came 2026-09-19 10:13:20Z,"), std::string::npos) << text;
-  EXPECT_NE(text.find("but this clock is not to be"), std::string::npos) << text;
+  EXPECT_NE(text.find("the oldest arrived 2026-09-19 10:13:20Z,"), std::string::npos) << text;
+  EXPECT_NE(text.find("but the clock is not synchronised"), std::string::npos) << text;
   EXPECT_NE(text.find("1970-01-01 00:03:20Z, not synchronised"), std::string::npos) << text;
   EXPECT_EQ(text.find(" old\n"), std::string::npos) << text;
 }
@@ -179,7 +179,7 @@ TEST(Report, OfAnOptionalTarget_WhatWaitsForItAloneAndWhatLeftWithoutIt) {
   EXPECT_NE(text.find("  - since the start 4,000 records left without optional target hub, which had"),
             std::string::npos)
       << text;
-  EXPECT_NE(text.find("optional: 8,000 wait for it alone; 5,000 left without it"), std::string::npos) << text;
+  EXPECT_NE(text.find("optional: 8,000 queued only for this target; 5,000 skipped"), std::string::npos) << text;
   const Json json = status_answer(status)["targets"].list()[0];
   EXPECT_EQ(json["lagging_records"].count(), 8000u);
   EXPECT_EQ(json["may_lag_records"].count(), 8192u);
@@ -246,8 +246,8 @@ TEST(Report, WhereNothingRuns_ItSaysSo) {
   status.targets.clear();
   const std::string text = status_text(status);
   EXPECT_TRUE(text.starts_with("holdfast at truck-07: NOT RUNNING\n")) << text;
-  EXPECT_NE(text.find("targets     hub            stopped    0 waiting\n"), std::string::npos) << text;
-  EXPECT_NE(text.find("process     life 3, version 0.1.0\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("targets     hub            stopped    0 queued\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("process     start 3, version 0.1.0\n"), std::string::npos) << text;
 }
 
 TEST(Report, LongNames_StillFit) {
@@ -264,8 +264,8 @@ TEST(Report, WhatWasFound_FitsWhateverTheNames) {
       "stream EDGE went back (its last sequence is 1234); consumer holdfast was made again and hands out from sequence "
       "1201 on";
   EXPECT_NE(
-      status_text(status).find("              found: stream EDGE went back (its last sequence is 1234); consumer\n"
-                               "            holdfast was made again and hands out from sequence 1201 on\n"),
+      status_text(status).find("              detected: stream EDGE went back (its last sequence is 1234);\n"
+                               "            consumer holdfast was made again and hands out from sequence 1201 on\n"),
       std::string::npos)
       << status_text(status);
   for (const std::size_t length : {60u, 66u, 67u, 68u, 69u, 255u}) {
@@ -276,7 +276,8 @@ TEST(Report, WhatWasFound_FitsWhateverTheNames) {
     std::string letters;
     for (const char c : text)
       if (c != ' ' && c != '\n') letters += c;
-    EXPECT_NE(letters.find("found:" + name + "wentback;consumer" + name + "wasmadeagain"), std::string::npos) << text;
+    EXPECT_NE(letters.find("detected:" + name + "wentback;consumer" + name + "wasmadeagain"), std::string::npos)
+        << text;
     status.sources[0].status.state = SourceState::held;
     status.sources[0].status.why = name;
     expect_fits(status_text(status));
@@ -291,7 +292,7 @@ TEST(Report, DeadLettersThatWereNotStored_AreToldWithTheReason) {
   const std::string text = status_text(status);
   expect_fits(text);
   EXPECT_NE(text.find("              dead letters published: 1,200\n"
-                      "              dead letters not stored, in quarantine: 7, last for no_stream: no\n"
+                      "              dead letters failed and quarantined: 7; last error no_stream: no\n"
                       "            stream there takes the subject, or JetStream is not there\n"),
             std::string::npos)
       << text;
@@ -303,8 +304,7 @@ TEST(Report, DeadLettersThatWereNotStored_AreToldWithTheReason) {
 TEST(Report, DeadLettersThatAreNowhereYet_AreToldWithTheReason) {
   ApplianceStatus status = good_status();
   status.sources[0].dead_letters = {0, 0, "no_stream"};
-  EXPECT_NE(status_text(status).find("dead letters not stored, in quarantine: 0, last for no_stream"),
-            std::string::npos)
+  EXPECT_NE(status_text(status).find("dead letters failed and quarantined: 0; last error no_stream"), std::string::npos)
       << status_text(status);
 }
 
@@ -393,27 +393,30 @@ TEST(Report, Audit_IsASum) {
   report.delivered = 999'990;
   report.in_custody = 10;
   EXPECT_EQ(report_text("audit", audit_answer(report)),
-            "taken                      1,000,000\n"
-            "  delivered                  999,990\n"
-            "  in_custody                      10\n"
-            "  quarantined                      0\n"
-            "  expired                          0\n"
-            "  discarded                        0\n"
-            "  lost                             0\n"
-            "files without a row                0\n"
-            "rows without a file                0\n"
-            "era 1: balanced\n");
+            "taken                              1,000,000\n"
+            "  delivered                          999,990\n"
+            "  in_custody                              10\n"
+            "  quarantined                              0\n"
+            "  expired                                  0\n"
+            "  discarded                                0\n"
+            "  lost                                     0\n"
+            "files missing from the index               0\n"
+            "index entries with no file                 0\n"
+            "accounting epoch: 1\n"
+            "Audit passed: the counts balance and no record is lost.\n");
   report.left_without["archive"] = 1234;
   EXPECT_NE(report_text("audit", audit_answer(report))
-                .find("delivered and left without the optional target archive: 1,234\n"),
+                .find("delivered records that skipped optional target archive: 1,234\n"),
             std::string::npos);
   EXPECT_EQ(audit_answer(report)["left_without"]["archive"].count(), 1234u);
   EXPECT_TRUE(report.balanced());
   report.in_custody = 9;
   report.lost = 1;
-  EXPECT_NE(report_text("audit", audit_answer(report)).find("balanced, but records were LOST"), std::string::npos);
+  EXPECT_NE(report_text("audit", audit_answer(report)).find("Audit FAILED: 1 of 1,000,000 records lost."),
+            std::string::npos);
   report.lost = 0;
-  EXPECT_NE(report_text("audit", audit_answer(report)).find("DOES NOT BALANCE"), std::string::npos);
+  EXPECT_NE(report_text("audit", audit_answer(report)).find("Audit FAILED: the counts do not balance."),
+            std::string::npos);
 }
 
 std::string target_name(TargetNumber number) {
@@ -434,9 +437,9 @@ TEST(Report, Lists_AreRowsThatFit) {
   const std::string text = report_text("spool list", answer);
   expect_fits(text);
   EXPECT_EQ(text,
-            "id                            accepted  priority       size  waits for\n"
+            "id                            accepted  priority       size  queued for\n"
             "ab00000000000000  2026-09-21 14:13:20Z  normal      1.5 KiB  hub, shelf\n"
-            "more: --after 17\n");
+            "next page: --after 17\n");
 
   QuarantinedRecord aside;
   aside.id = record.id;
@@ -472,7 +475,7 @@ TEST(Report, Lists_AreRowsThatFit) {
   answer.set("records", Json::List{summary_answer(record, long_name)});
   expect_fits(report_text("spool list", answer));
   answer.set("records", Json::List());
-  EXPECT_EQ(report_text("spool list", answer), "none\n");
+  EXPECT_EQ(report_text("spool list", answer), "no records\n");
 }
 
 TEST(Report, AnOpenedRecord_CannotWriteToTheTerminal) {
@@ -511,7 +514,7 @@ TEST(Report, Changes_AreCounted) {
   EXPECT_EQ(report_text("quarantine requeue", requeued), "2 records requeued\n");
   requeued.set("stayed", 1);
   expect_fits(report_text("quarantine requeue", requeued));
-  EXPECT_EQ(report_text("quarantine requeue", requeued).find("2 records requeued\n1 record stayed: "), 0u);
+  EXPECT_EQ(report_text("quarantine requeue", requeued).find("2 records requeued\n1 record not requeued: "), 0u);
 }
 
 }  // namespace
