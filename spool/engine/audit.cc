@@ -10,8 +10,8 @@ namespace {
 Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
   // With the commit lock: no commit is still filling an older directory.
   const Sequence newest = [&] {
-    const std::lock_guard commit_lock(parts.commit_mutex);
-    return first_in_directory(parts.next_sequence);
+    const auto commit_lock = parts.storage.lock_commit();
+    return first_in_directory(parts.storage.next_sequence());
   }();
   for (Sequence from = 0;;) {
     const std::lock_guard upkeep(parts.upkeep_mutex);
@@ -19,8 +19,8 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
     if (!next) return next.error();
     if (!*next) return {};
     const Sequence first = **next;
-    std::unique_lock commit_lock(parts.commit_mutex, std::defer_lock);
-    if (first >= newest) commit_lock.lock();
+    std::optional<CommitLock> commit_lock;
+    if (first >= newest) commit_lock = parts.storage.lock_commit();
     const auto compared = compare_directory(parts, first);
     if (!compared) return compared.error();
     report.rows_without_file += compared->without_file.size();
@@ -33,43 +33,43 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
 
 Result<AuditReport> Spool::audit() {
   Parts& parts = *parts_;
-  if (const auto error = parts.life.over()) return *error;
+  if (const auto error = parts.storage.life.over()) return *error;
   // In steps, between which intake, targets and housekeeping go on: a million files take a while.
-  while (parts.reconcile.load() != Parts::Reconcile::finished) {
+  while (!parts.catalog.reconciled()) {
     const std::lock_guard upkeep(parts.upkeep_mutex);
     auto compared = parts.reconcile_step();
-    if (!compared) return parts.life.fail(compared.error());
+    if (!compared) return parts.storage.life.fail(compared.error());
   }
   AuditReport report;
-  HOLDFAST_TRY(parts.life.checked(compare_files(parts, report)));
+  HOLDFAST_TRY(parts.storage.life.checked(compare_files(parts, report)));
 
   // The sums, at one moment: what is on its way out, where the disk has room to write that down, has left.
   const std::lock_guard upkeep(parts.upkeep_mutex);
   for (const auto& done : {parts.set_aside_rejected(), parts.apply_settled()}) {
-    if (!done && done.error().kind != ErrorKind::full) return parts.life.fail(done.error());
+    if (!done && done.error().kind != ErrorKind::full) return parts.storage.life.fail(done.error());
   }
-  const std::lock_guard commit(parts.commit_mutex);
+  const auto commit_lock = parts.storage.lock_commit();
   std::uint64_t ignored = 0;
-  HOLDFAST_TRY(
-      parts.life.checked(parts.files->list_quarantine([&](const QuarantineName&) { ++report.quarantined; }, ignored)));
-  report.quarantined -= parts.leaving->waiting_quarantined();
-  const std::lock_guard lock(parts.index_mutex);
-  const Totals& totals = parts.index->totals();
-  report.era = parts.index->era();
-  report.in_custody = parts.index->records() - report.rows_without_file;
-  const std::lock_guard state_lock(parts.state_mutex);
-  report.taken = totals.taken + parts.custody.counts().taken;
-  report.delivered = totals.delivered + parts.custody.counts().delivered;
+  HOLDFAST_TRY(parts.storage.life.checked(
+      parts.storage.files.list_quarantine([&](const QuarantineName&) { ++report.quarantined; }, ignored)));
+  report.quarantined -= parts.leaving.waiting_quarantined();
+  const auto index = parts.catalog.lock_index();
+  const Totals& totals = index->totals();
+  report.era = index->era();
+  report.in_custody = index->records() - report.rows_without_file;
+  const auto state = parts.catalog.lock_state();
+  report.taken = totals.taken + state->custody.counts().taken;
+  report.delivered = totals.delivered + state->custody.counts().delivered;
   report.discarded = totals.discarded;
   report.expired = totals.expired;
   report.lost = totals.lost;
-  for (std::size_t i = 0; i < parts.manifest.targets.size(); ++i) {
-    const std::uint64_t records = parts.left_without(static_cast<TargetNumber>(i + 1));
-    if (records > 0) report.left_without.emplace(parts.manifest.targets[i], records);
+  for (std::size_t i = 0; i < state->manifest.targets.size(); ++i) {
+    const std::uint64_t records = left_without(index, state, static_cast<TargetNumber>(i + 1));
+    if (records > 0) report.left_without.emplace(state->manifest.targets[i], records);
   }
-  for (auto& segment : parts.custody.records().segments()) {
+  for (auto& segment : state->custody.records().segments()) {
     for (const JournalRecord& record : segment.records) {
-      if (parts.custody.in_custody(record)) ++report.in_custody;
+      if (state->custody.in_custody(record)) ++report.in_custody;
     }
   }
   return report;

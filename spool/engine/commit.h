@@ -2,7 +2,6 @@
 // to this room.
 #pragma once
 
-#include <mutex>
 #include <optional>
 #include <vector>
 
@@ -12,7 +11,7 @@ namespace holdfast {
 
 class Commit {
  public:
-  explicit Commit(Spool::Parts& parts) : parts_(parts) { parts_.batch.assign(kBatchHeaderSize, 0); }
+  explicit Commit(Spool::Parts& parts) : parts_(parts) { commit_lock_->batch.assign(kBatchHeaderSize, 0); }
 
   // Of so many arrivals at most.
   void expect(std::size_t arrivals);
@@ -55,8 +54,8 @@ class Commit {
   void take_custody(FrameSpot first);
 
   Spool::Parts& parts_;
-  std::unique_lock<std::mutex> commit_lock_{parts_.commit_mutex};
-  const Accepted accepted_ = parts_.sealer->now();
+  CommitLock commit_lock_ = parts_.storage.lock_commit();
+  const Accepted accepted_ = parts_.storage.sealer.now();
   boost::unordered_flat_set<const Prepared*, IdHash, SameId> in_group_;
   std::vector<JournalRecord> batched_;  // in the batch, not appended yet; spots are relative to its first frame
   std::vector<Prepared*> unsealed_;     // one for each of these, until all is there

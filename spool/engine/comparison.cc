@@ -12,8 +12,8 @@ Sequence before(Sequence first) {
 Result<std::vector<IndexedRecord>> rows_in_directory(Spool::Parts& parts, Sequence first) {
   std::vector<IndexedRecord> rows;
   for (Sequence after = before(first);;) {
-    const std::lock_guard lock(parts.index_mutex);
-    auto some = parts.index->list(after, kPage);
+    const auto index = parts.catalog.lock_index();
+    auto some = index->list(after, kPage);
     if (!some) return some.error();
     for (IndexedRecord& row : *some) {
       if (row.sequence >= first + kDirectorySequences) return rows;
@@ -28,8 +28,8 @@ Result<std::vector<IndexedRecord>> rows_in_directory(Spool::Parts& parts, Sequen
 Result<std::vector<RecordId>> leaving_from_directory(Spool::Parts& parts, Sequence first) {
   std::vector<RecordId> ids;
   for (Sequence after = before(first);;) {
-    const std::lock_guard lock(parts.index_mutex);
-    const auto some = parts.index->tombstones_to_unlink(after, kPage);
+    const auto index = parts.catalog.lock_index();
+    const auto some = index->tombstones_to_unlink(after, kPage);
     if (!some) return some.error();
     for (const auto& [sequence, id] : *some) {
       if (sequence >= first + kDirectorySequences) return ids;
@@ -44,14 +44,14 @@ Result<std::vector<RecordId>> leaving_from_directory(Spool::Parts& parts, Sequen
 
 Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first) {
   Comparison compared;
-  const auto names = parts.files->names(first, compared.ignored);
+  const auto names = parts.storage.files.names(first, compared.ignored);
   const bool out_of_reach = !names && names.error().kind == ErrorKind::out_of_reach;
   if (!names && !out_of_reach) return names.error();
   auto rows = rows_in_directory(parts, first);
   if (!rows) return rows.error();
   compared.rows = *std::move(rows);
   if (out_of_reach) {
-    parts.life.notice(out_of_reach_text(record_directory(first)));
+    parts.storage.life.notice(out_of_reach_text(record_directory(first)));
     return compared;
   }
   auto expected = leaving_from_directory(parts, first);
@@ -67,10 +67,10 @@ Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first) {
 
 Result<std::optional<Sequence>> next_directory(Spool::Parts& parts, Sequence from) {
   std::uint64_t ignored = 0;
-  const auto directories = parts.files->directories(ignored);
+  const auto directories = parts.storage.files.directories(ignored);
   if (!directories) return directories.error();
-  const std::lock_guard lock(parts.index_mutex);
-  const auto row = parts.index->list(before(from), 1);
+  const auto index = parts.catalog.lock_index();
+  const auto row = index->list(before(from), 1);
   if (!row) return row.error();
   std::optional<Sequence> next;
   if (!row->empty()) next = first_in_directory(row->front().sequence);

@@ -32,10 +32,10 @@ struct Buffers {
   Bytes run, file, plain;
 };
 
-// The journal first: a record that is flushed between the two looks is then seen twice, not missed. state_mutex held.
-void add_journalled(Spool::Parts& parts, TargetNumber target, const DueCursor& cursor, std::size_t limit,
+// The journal first: a record that is flushed between the two looks is then seen twice, not missed.
+void add_journalled(const StateLock& state, TargetNumber target, const DueCursor& cursor, std::size_t limit,
                     std::vector<DuePlace>& places) {
-  JournalCustody& custody = parts.custody;
+  JournalCustody& custody = state->custody;
   // Most of a long backlog has its frames in the journal still, and is read from files.
   if (custody.target(target).journal_records == 0) return;
   for (Priority priority = 0; priority < kPriorities; ++priority) {
@@ -43,7 +43,7 @@ void add_journalled(Spool::Parts& parts, TargetNumber target, const DueCursor& c
     custody.records().for_each_above(priority, cursor.after[priority], [&](const JournalRecord& record) {
       const TargetBits bit = bit_of(custody.route(record.route), target);
       if (record.place != Place::journal || (record.waiting & bit) == 0) return true;
-      if (parts.unwritten.hides(record.sequence, target)) return true;
+      if (state->unwritten.hides(record.sequence, target)) return true;
       const bool unsent = record.this_life && (record.handed_out & bit) == 0;
       places.push_back({record.sequence, record.id, priority, record.spot.size, record.spot, unsent, false});
       return ++found < limit;
@@ -52,23 +52,24 @@ void add_journalled(Spool::Parts& parts, TargetNumber target, const DueCursor& c
 }
 
 // What is hidden counts for nothing: a page of it, and later records of the journal behind it, would carry the cursor
-// past the rows in between. Likewise what was taken at or after `horizon`. index_mutex held.
-Result<void> add_filed(Spool::Parts& parts, TargetNumber target, const DueCursor& cursor, Sequence horizon,
+// past the rows in between. Likewise what was taken at or after `horizon`.
+Result<void> add_filed(Catalog& catalog, TargetNumber target, const DueCursor& cursor, Sequence horizon,
                        std::size_t limit, std::vector<DuePlace>& places) {
-  const auto& counts = parts.index->waiting();
+  const auto index = catalog.lock_index();
+  const auto& counts = index->waiting();
   const bool any = std::ranges::any_of(
       counts, [&](const WaitingCount& count) { return count.target == target && count.records > 0; });
   for (Priority priority = 0; any && priority < kPriorities; ++priority) {
     std::size_t found = 0;
     for (Sequence after = cursor.after[priority]; found < limit;) {
-      auto rows = parts.index->due(target, priority, after, limit);
+      auto rows = index->due(target, priority, after, limit);
       if (!rows) return rows.error();
-      const std::lock_guard state_lock(parts.state_mutex);
+      const auto state = catalog.lock_state();
       for (const DueRow& row : *rows) {
         after = row.sequence;
-        if (row.sequence >= horizon || parts.unwritten.hides(row.sequence, target)) continue;
+        if (row.sequence >= horizon || state->unwritten.hides(row.sequence, target)) continue;
         // While its segment is there, one read of the journal is cheaper than opening a file.
-        const JournalRecord* record = parts.custody.records().find(row.sequence);
+        const JournalRecord* record = state->custody.records().find(row.sequence);
         const auto spot = record == nullptr ? std::nullopt : std::optional(record->spot);
         places.push_back({row.sequence, row.id, priority, row.size, spot, false, true});
         ++found;
@@ -86,15 +87,9 @@ Result<std::vector<DuePlace>> due_places(Spool::Parts& parts, TargetNumber targe
   std::vector<DuePlace> places;
   // What is taken after this moment waits for the next look: a file that is committed between the two would carry the
   // cursor past a record of the journal before it.
-  const Sequence horizon = parts.next_sequence;
-  {
-    const std::lock_guard lock(parts.state_mutex);
-    add_journalled(parts, target, cursor, limit, places);
-  }
-  {
-    const std::lock_guard lock(parts.index_mutex);
-    HOLDFAST_TRY(add_filed(parts, target, cursor, horizon, limit, places));
-  }
+  const Sequence horizon = parts.storage.next_sequence();
+  add_journalled(parts.catalog.lock_state(), target, cursor, limit, places);
+  HOLDFAST_TRY(add_filed(parts.catalog, target, cursor, horizon, limit, places));
   std::ranges::sort(places, [&](const DuePlace& a, const DuePlace& b) {
     if (drain == Drain::priority && a.priority != b.priority) return a.priority < b.priority;
     return a.sequence < b.sequence;
@@ -136,22 +131,22 @@ void open_neighbours(Spool::Parts& parts, std::span<const DuePlace> places, std:
   Result<void> together;
   buffers.run.clear();
   if (first)
-    together =
-        parts.journal->read({first->segment, first->offset, last->offset + last->size - first->offset}, buffers.run);
+    together = parts.storage.journal->read({first->segment, first->offset, last->offset + last->size - first->offset},
+                                           buffers.run);
   for (std::size_t i = 0; i < places.size(); ++i) {
     Result<void> read = together;
     ByteView frame;
     if (const auto& spot = places[i].spot; spot && read)
       frame = ByteView(buffers.run).subspan(spot->offset - first->offset, spot->size);
-    if (read ? !parts.frames->is_frame_of(frame, places[i].sequence) : places[i].filed) {
-      read = parts.files->read(places[i].id, places[i].sequence, buffers.file);
+    if (read ? !parts.storage.frames.is_frame_of(frame, places[i].sequence) : places[i].filed) {
+      read = parts.storage.files.read(places[i].id, places[i].sequence, buffers.file);
       frame = buffers.file;
     }
     if (!read && (read.error().kind == ErrorKind::unavailable || read.error().kind == ErrorKind::io))
       frames[i].read = read;
     if (!read) continue;
     frames[i].size = frame.size();
-    frames[i].opened = open_record(frame, *parts.keyring, buffers.plain);
+    frames[i].opened = open_record(frame, parts.storage.keyring, buffers.plain);
   }
 }
 
@@ -172,14 +167,11 @@ std::vector<DueFrame> open_frames(Spool::Parts& parts, std::span<const DuePlace>
 Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueCursor& cursor, std::size_t max_records,
                                           std::size_t max_bytes) {
   Parts& parts = *parts_;
-  if (const auto error = parts.life.over()) return *error;
-  {
-    const std::lock_guard lock(parts.state_mutex);
-    const std::uint64_t generation = parts.custody.target(target).generation;
-    if (cursor.generation < generation) cursor = DueCursor{{}, generation};
-  }
+  if (const auto error = parts.storage.life.over()) return *error;
+  const std::uint64_t generation = parts.catalog.lock_state()->custody.target(target).generation;
+  if (cursor.generation < generation) cursor = DueCursor{{}, generation};
   auto places = due_places(parts, target, drain, cursor, max_records);
-  if (!places) return parts.life.fail(places.error());
+  if (!places) return parts.storage.life.fail(places.error());
   keep_within(max_bytes, *places);
   auto frames = open_frames(parts, *places);
   std::vector<DueRecord> due;
@@ -190,23 +182,23 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
       if (due.empty()) return read.error();
       break;
     }
-    if (!read) return parts.life.fail(read.error());
+    if (!read) return parts.storage.life.fail(read.error());
     cursor.after[place.priority] = place.sequence;
     if (const Reason* bad = std::get_if<Reason>(&opened)) {
       // One record that cannot be opened is never in the way of the others (I6): housekeeping looks at it again, and
       // sets it aside.
-      const std::lock_guard lock(parts.state_mutex);
-      parts.unwritten.reject({place.sequence, place.id, TargetNumber{}, *bad, {}}, target);
+      const auto state = parts.catalog.lock_state();
+      state->unwritten.reject({place.sequence, place.id, TargetNumber{}, *bad, {}}, target);
       continue;
     }
     auto& [header, body] = std::get<OpenedBody>(opened);
     due.push_back({place.sequence, place.id, place.priority, std::move(body.key), std::move(body.envelope),
                    header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size});
   }
-  const std::lock_guard lock(parts.state_mutex);
+  const auto state = parts.catalog.lock_state();
   for (const DueRecord& record : due) {
-    JournalRecord* known = parts.custody.records().find(record.sequence);
-    if (known != nullptr) known->handed_out |= bit_of(parts.custody.route(known->route), target);
+    JournalRecord* known = state->custody.records().find(record.sequence);
+    if (known != nullptr) known->handed_out |= bit_of(state->custody.route(known->route), target);
   }
   return due;
 }

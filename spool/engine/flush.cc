@@ -20,17 +20,17 @@ struct Flushed {
 
 // From the journal; what has rotted there may be sound in its file. False: it is in neither.
 Result<bool> read_frame(Spool::Parts& parts, const JournalRecord& record, Bytes& frame) {
-  HOLDFAST_TRY(parts.journal->read(record.spot, frame));
-  if (parts.frames->is_frame_of(frame, record.sequence)) return true;
-  const auto read = parts.files->read(record.id, record.sequence, frame);
+  HOLDFAST_TRY(parts.storage.journal->read(record.spot, frame));
+  if (parts.storage.frames.is_frame_of(frame, record.sequence)) return true;
+  const auto read = parts.storage.files.read(record.id, record.sequence, frame);
   if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
-  return read.ok() && parts.frames->is_frame_of(frame, record.sequence);
+  return read.ok() && parts.storage.frames.is_frame_of(frame, record.sequence);
 }
 
 void reject(Spool::Parts& parts, const JournalRecord& record, Reason reason) {
-  const std::lock_guard lock(parts.state_mutex);
-  if (!parts.unwritten.is_rejected(record.sequence))
-    (void)parts.unwritten.reject({record.sequence, record.id, TargetNumber{}, reason, {}});
+  const auto state = parts.catalog.lock_state();
+  if (!state->unwritten.is_rejected(record.sequence))
+    (void)state->unwritten.reject({record.sequence, record.id, TargetNumber{}, reason, {}});
 }
 
 bool may_stay_without_file(ErrorKind kind) {
@@ -39,7 +39,7 @@ bool may_stay_without_file(ErrorKind kind) {
 
 // In the journal, and when that has to let go of it in quarantine (R18, R82).
 void keep_without_file(Spool::Parts& parts, JournalRecord& record, ErrorKind why) {
-  if (why == ErrorKind::out_of_reach) parts.life.notice(out_of_reach_text(record_directory(record.sequence)));
+  if (why == ErrorKind::out_of_reach) parts.storage.life.notice(out_of_reach_text(record_directory(record.sequence)));
   if (record.unfiled) reject(parts, record, Reason::unfiled);
   record.unfiled = true;
 }
@@ -55,7 +55,7 @@ Attempt try_to_file(Spool::Parts& parts, const JournalRecord& record, Bytes& fra
   const auto whole = read_frame(parts, record, frame);
   if (!whole) return {Filing::tried, whole.error()};
   if (!*whole) return {Filing::damaged, {}};
-  return {Filing::tried, parts.lot->write(record.id, record.sequence, frame)};
+  return {Filing::tried, parts.lot.write(record.id, record.sequence, frame)};
 }
 
 // Side by side: to make a file costs more than all the rest. After the first that has no room none is begun.
@@ -82,7 +82,7 @@ Result<void> write_files(Spool::Parts& parts, const std::vector<JournalRecord*>&
     auto& [filing, result] = attempts[i];
     if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
       // The one that has the name may have left.
-      const auto went = parts.leaving->remove_waiting(record.id);
+      const auto went = parts.leaving.remove_waiting(record.id);
       if (!went) return went.error();
       Bytes frame;
       if (*went) attempts[i] = try_to_file(parts, record, frame);
@@ -102,40 +102,41 @@ Result<void> write_files(Spool::Parts& parts, const std::vector<JournalRecord*>&
 }
 
 // From here on the index decides about the record; what was said since its row was written it still has to hear, and to
-// count. state_mutex held.
-void became_filed(Spool::Parts& parts, const Flushed& file) {
+// count.
+void became_filed(const StateLock& state, const Flushed& file) {
   JournalRecord& record = *file.record;
   record.unproven = false;
   if (record.place != Place::journal) return;
-  const Route& route = parts.custody.route(record.route);
+  const Route& route = state->custody.route(record.route);
   for_each_target(route, file.waiting & ~record.waiting, [&](TargetNumber target) {
-    parts.unwritten.add_filed({target, record.sequence, (record.without & bit_of(route, target)) != 0});
+    state->unwritten.add_filed({target, record.sequence, (record.without & bit_of(route, target)) != 0});
   });
-  parts.custody.leave(record, Place::filed);
+  state->custody.leave(record, Place::filed);
 }
 
 Result<void> add_rows(Spool::Parts& parts, std::span<Flushed> written) {
   IndexChange change;
   std::vector<LeavingFile> left;
   {
-    const std::lock_guard lock(parts.state_mutex);
+    const auto state = parts.catalog.lock_state();
     for (Flushed& file : written) {
       const JournalRecord& record = *file.record;
       file.waiting = record.waiting;
-      for_each_target(parts.custody.route(record.route), record.without,
+      for_each_target(state->custody.route(record.route), record.without,
                       [&](TargetNumber target) { ++change.add.without[target]; });
       if (record.place == Place::filed) continue;  // its row is there, only the file was in doubt
-      change.filed.push_back(row_of(record, parts.custody.waiting_targets(record)));
-      if (parts.custody.in_custody(record)) continue;
+      change.filed.push_back(row_of(record, state->custody.waiting_targets(record)));
+      if (state->custody.in_custody(record)) continue;
       // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
       change.left.push_back(record.sequence);
       left.push_back({record.id, record.sequence});
     }
   }
   change.add.delivered = left.size();
-  HOLDFAST_TRY(parts.apply(change, left.empty() ? Durability::lazy : Durability::durable, [&] {
-    for (const Flushed& file : written) became_filed(parts, file);
-  }));
+  HOLDFAST_TRY(
+      parts.catalog.apply(change, left.empty() ? Durability::lazy : Durability::durable, [&](const StateLock& state) {
+        for (const Flushed& file : written) became_filed(state, file);
+      }));
   return parts.unlink(left);
 }
 
@@ -155,13 +156,13 @@ Result<void> sync_and_add_rows(Spool::Parts& parts, std::span<Flushed> written) 
 Result<void> remove_without_row(Spool::Parts& parts, const std::vector<const JournalRecord*>& of) {
   std::vector<std::pair<RecordId, Sequence>> names;
   {
-    const std::lock_guard lock(parts.state_mutex);
+    const auto state = parts.catalog.lock_state();
     for (const JournalRecord* record : of) {
       if (record->place != Place::filed) names.emplace_back(record->id, record->sequence);
     }
   }
   for (const auto& [id, sequence] : names) {
-    auto removed = parts.lot->remove(id, sequence);
+    auto removed = parts.lot.remove(id, sequence);
     if (!removed) return removed.error();
   }
   return {};
@@ -186,24 +187,23 @@ Result<void> put_into_files(Spool::Parts& parts, const std::vector<JournalRecord
 
 // Records that wait for a target which has made no progress for `linger`, or for one that nobody serves. An optional
 // one that is down sends to files only what the required ones have, and waits for it alone.
-// state_mutex held.
-std::vector<JournalRecord*> lingering_records(Spool::Parts& parts) {
-  const Nanoseconds now = parts.clock.monotonic(), linger = parts.options.linger;
+std::vector<JournalRecord*> lingering_records(const StateLock& state) {
+  const Nanoseconds now = state->clock.monotonic(), linger = state->options.linger;
   std::vector<JournalRecord*> lingering;
   std::set<TargetNumber> stalled;
-  const auto& targets = parts.custody.targets();
+  const auto& targets = state->custody.targets();
   for (std::size_t i = 0; i < targets.size(); ++i) {
     const bool moves = targets[i].active && now - targets[i].progress < linger;
     if (targets[i].journal_records > 0 && !moves) stalled.insert(static_cast<TargetNumber>(i + 1));
   }
   if (stalled.empty()) return lingering;
-  for (auto& segment : parts.custody.records().segments()) {
+  for (auto& segment : state->custody.records().segments()) {
     for (JournalRecord& record : segment.records) {
       if (lingering.size() >= kFlushRecords) return lingering;
       if (record.place != Place::journal || record.waiting == 0 || record.unfiled) continue;
       // Of an earlier life: as old as can be.
       if (record.this_life && now - record.accepted < linger) continue;
-      const auto waits_for = targets_of(parts.custody.route(record.route), parts.custody.waited_for(record));
+      const auto waits_for = targets_of(state->custody.route(record.route), state->custody.waited_for(record));
       if (std::ranges::any_of(waits_for, [&](TargetNumber target) { return stalled.contains(target); }))
         lingering.push_back(&record);
     }
@@ -211,12 +211,12 @@ std::vector<JournalRecord*> lingering_records(Spool::Parts& parts) {
   return lingering;
 }
 
-// What must be in files before the segment is given back. state_mutex held.
-std::vector<JournalRecord*> live_records(Spool::Parts& parts, JournalRecords::Segment& segment) {
+// What must be in files before the segment is given back.
+std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords::Segment& segment) {
   std::vector<JournalRecord*> live;
   for (JournalRecord& record : segment.records) {
     const bool in_doubt = record.place == Place::filed && record.unproven;
-    if (parts.custody.in_custody(record) || in_doubt) live.push_back(&record);
+    if (state->custody.in_custody(record) || in_doubt) live.push_back(&record);
     if (live.size() >= kFlushRecords) break;
   }
   return live;
@@ -224,17 +224,13 @@ std::vector<JournalRecord*> live_records(Spool::Parts& parts, JournalRecords::Se
 
 Result<void> empty_segment(Spool::Parts& parts, JournalRecords::Segment& segment) {
   for (;;) {
-    std::vector<JournalRecord*> live;
-    {
-      const std::lock_guard lock(parts.state_mutex);
-      live = live_records(parts, segment);
-    }
+    auto live = live_records(parts.catalog.lock_state(), segment);
     if (live.empty()) break;
     HOLDFAST_TRY(parts.flush(live));
     HOLDFAST_TRY(parts.set_aside_rejected());
   }
   // What a flush of an earlier life began, until names have been compared.
-  if (parts.reconcile.load() == Spool::Parts::Reconcile::finished) return {};
+  if (parts.catalog.reconciled()) return {};
   std::vector<const JournalRecord*> earlier;
   for (const JournalRecord& record : segment.records) {
     if (!record.this_life) earlier.push_back(&record);
@@ -249,51 +245,40 @@ Result<bool> Spool::Parts::flush_lingering() {
   std::vector<JournalRecord*> lingering;
   bool crowded = false, paused = false;
   {
-    const std::lock_guard lock(state_mutex);
-    crowded = journal->free_segments() == 0;
-    paused = gauge.pressure().paused();
-    lingering = lingering_records(*this);
+    const auto state = catalog.lock_state();
+    crowded = storage.journal->free_segments() == 0;
+    paused = state->gauge.pressure().paused();
+    lingering = lingering_records(state);
   }
   // Entries stay where they are while upkeep_mutex is held: only upkeep drops segments.
   HOLDFAST_TRY(flush(lingering));
   if (crowded) HOLDFAST_TRY(free_a_segment());
   // Before a commit needs it, and would wait for it.
   if (!paused) {
-    HOLDFAST_TRY(unless_full(where_room_may_be(RoomFor::segments, [this] { return journal->make_ahead(); })));
-    const std::lock_guard lock(state_mutex);
-    journal_disk_bytes = journal->disk_bytes();
+    HOLDFAST_TRY(
+        unless_full(catalog.where_room_may_be(RoomFor::segments, [this] { return storage.journal->make_ahead(); })));
+    const auto state = catalog.lock_state();
+    state->journal_disk_bytes = storage.journal->disk_bytes();
   }
   return lingering.size() >= kFlushRecords;
 }
 
-Result<void> Spool::Parts::where_room_may_be(RoomFor what, const std::function<Result<void>()>& work) {
-  {
-    const std::lock_guard lock(state_mutex);
-    if (!gauge.may_have_room(what, clock.monotonic())) return Error{ErrorKind::full, "the disk had no room just now"};
-  }
-  auto done = work();
-  if (!done && done.error().kind == ErrorKind::full) {
-    const std::lock_guard lock(state_mutex);
-    gauge.note_no_room(what, clock.monotonic());
-  }
-  return done;
-}
-
 Result<void> Spool::Parts::flush(const std::vector<JournalRecord*>& to_file) {
   if (to_file.empty()) return {};
-  return where_room_may_be(RoomFor::files, [&] { return put_into_files(*this, to_file); });
+  return catalog.where_room_may_be(RoomFor::files, [&] { return put_into_files(*this, to_file); });
 }
 
 Result<void> Spool::Parts::sync_files() {
-  HOLDFAST_TRY(lot->remove_empty(next_sequence - 1));  // the last that was given: a commit may be writing just that one
-  HOLDFAST_TRY(lot->sync());
-  if (leaving->unsynced().empty()) return {};
+  HOLDFAST_TRY(
+      lot.remove_empty(storage.next_sequence() - 1));  // the last that was given: a commit may be writing just that one
+  HOLDFAST_TRY(lot.sync());
+  if (leaving.unsynced().empty()) return {};
   IndexChange change;
-  change.unlinked = leaving->unsynced();
-  const auto in_use = journal->in_use();
-  change.forget_tombstones_below = in_use.empty() ? next_sequence.load() : in_use.front().base;
-  HOLDFAST_TRY(apply(change, Durability::lazy));
-  leaving->synced();
+  change.unlinked = leaving.unsynced();
+  const auto in_use = storage.journal->in_use();
+  change.forget_tombstones_below = in_use.empty() ? storage.next_sequence() : in_use.front().base;
+  HOLDFAST_TRY(catalog.apply(change, Durability::lazy));
+  leaving.synced();
   return {};
 }
 
@@ -302,23 +287,19 @@ Result<void> Spool::Parts::sync_files() {
 // one durable transaction (R34).
 Result<void> Spool::Parts::retire_oldest() {
   // The active segment may be the oldest: then nothing is appended while it goes.
-  std::unique_lock<std::mutex> commit_lock;
-  if (journal->in_use().size() == 1) commit_lock = std::unique_lock(commit_mutex);
-  JournalRecords::Segment& segment = [this]() -> auto& {
-    const std::lock_guard lock(state_mutex);
-    return custody.records().segments().front();
-  }
-  ();
+  std::optional<CommitLock> commit_lock;
+  if (storage.journal->in_use().size() == 1) commit_lock = storage.lock_commit();
+  JournalRecords::Segment& segment = catalog.lock_state()->custody.records().segments().front();
   HOLDFAST_TRY(empty_segment(*this, segment));
   HOLDFAST_TRY(sync_files());
   IndexChange change;
   std::uint64_t delivered = 0;
   {
-    const std::lock_guard lock(state_mutex);
+    const auto state = catalog.lock_state();
     change.add = recovered_damage;
     for (const JournalRecord& record : segment.records) {
       delivered += record.place == Place::journal ? 1u : 0u;
-      for_each_target(custody.route(record.route), record.without,
+      for_each_target(state->custody.route(record.route), record.without,
                       [&](TargetNumber target) { ++change.add.without[target]; });
       change.remember.push_back(ledger_entry(record));
     }
@@ -327,16 +308,16 @@ Result<void> Spool::Parts::retire_oldest() {
     // The next one's base is above all that it held: that tells which it was when its headers are gone (R80).
     change.retired_base = segment.records.empty() ? segment.base : segment.records.back().sequence;
   }
-  return apply(change, Durability::durable, [&] {
+  return catalog.apply(change, Durability::durable, [&](const StateLock& state) {
     recovered_damage = {};
-    custody.drop_oldest_segment(delivered);
-    journal->retire_oldest();
+    state->custody.drop_oldest_segment(delivered);
+    storage.journal->retire_oldest();
   });
 }
 
 // One is kept free ahead of the intake.
 Result<void> Spool::Parts::free_a_segment() {
-  while (journal->free_segments() == 0) HOLDFAST_TRY(retire_oldest());
+  while (storage.journal->free_segments() == 0) HOLDFAST_TRY(retire_oldest());
   return {};
 }
 

@@ -11,7 +11,7 @@ namespace {
 constexpr std::size_t kNameTogether = 32;  // arrivals: what a helper of the crew takes at once
 
 void prepare(Spool::Parts& parts, std::span<const Arrival> arrivals, std::span<Prepared> prepared) {
-  const Namer& namer = parts.keyring->namer();
+  const Namer& namer = parts.storage.keyring.namer();
   std::uint64_t tag = 0, other_tag = 0;
   const Prepared* tagged = nullptr;  // that it is of: a batch comes from one stream, and is identified in one way
   for (std::size_t i = 0; i < arrivals.size(); ++i) {
@@ -25,8 +25,8 @@ void prepare(Spool::Parts& parts, std::span<const Arrival> arrivals, std::span<P
     const bool same_tag = tagged != nullptr && tagged->positional == one.positional &&
                           tagged->arrival->envelope.origin.stream == origin.stream;
     if (!same_tag) {
-      tag = parts.places->tag(origin.stream, one.positional);
-      other_tag = parts.places->tag(origin.stream, !one.positional);
+      tag = parts.storage.places.tag(origin.stream, one.positional);
+      other_tag = parts.storage.places.tag(origin.stream, !one.positional);
     }
     tagged = &one;
     one.other_tag = other_tag;
@@ -44,8 +44,8 @@ std::vector<Prepared> prepare(Spool::Parts& parts, std::span<const Arrival> arri
 }
 
 void note_no_room(Spool::Parts& parts) {
-  const std::lock_guard lock(parts.state_mutex);
-  parts.gauge.note_no_room(RoomFor::commits, parts.clock.monotonic());
+  const auto state = parts.catalog.lock_state();
+  state->gauge.note_no_room(RoomFor::commits, parts.storage.clock.monotonic());
 }
 
 void commit_group(Spool::Parts& parts, std::span<CommitRequest* const> group) {
@@ -57,31 +57,31 @@ void commit_group(Spool::Parts& parts, std::span<CommitRequest* const> group) {
         if (!request->error) request->error = error;
       }
     };
-    if (const auto error = parts.life.over()) return refuse_all(*error);
+    if (const auto error = parts.storage.life.over()) return refuse_all(*error);
     {
-      const std::lock_guard lock(parts.state_mutex);
-      if (const Pressure pressure = parts.gauge.pressure(); pressure.paused())
+      const auto state = parts.catalog.lock_state();
+      if (const Pressure pressure = state->gauge.pressure(); pressure.paused())
         return refuse_all({ErrorKind::full, std::string("the spool is full: ") + pressure_text(pressure.kind)});
-      wake_up = parts.wake;
+      wake_up = state->wake;
     }
     const auto give_up = [&](const Error& error) {
       if (error.kind == ErrorKind::full) note_no_room(parts);
-      return parts.life.fail(error);
+      return parts.storage.life.fail(error);
     };
     std::size_t arrivals = 0;
     for (const CommitRequest* request : group) arrivals += request->prepared.size();
     commit.expect(arrivals);
     for (CommitRequest* request : group) {
       if (auto taken = commit.take(*request); !taken) request->error = give_up(taken.error());
-      if (const auto error = parts.life.over()) return refuse_all(*error);
+      if (const auto error = parts.storage.life.over()) return refuse_all(*error);
     }
     // One sync covers them all before any verdict counts (R7); whoever shares it shares its fate (R14).
     if (auto finished = commit.finish(); !finished) return refuse_all(give_up(finished.error()));
-    const std::lock_guard lock(parts.state_mutex);
-    parts.gauge.note_journal({parts.custody.counts().live_bytes, parts.custody.counts().live});
+    const auto state = parts.catalog.lock_state();
+    state->gauge.note_journal({state->custody.counts().live_bytes, state->custody.counts().live});
     for (const CommitRequest* request : group) {
       if (request->error) continue;
-      for (const Verdict& verdict : request->verdicts) count(verdict, parts.verdicts);
+      for (const Verdict& verdict : request->verdicts) count(verdict, state->verdicts);
     }
   }
   if (wake_up) wake_up();

@@ -14,27 +14,27 @@ RecordSummary summary_of(const IndexedRecord& row) {
   return {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, row.waiting, true};
 }
 
-RecordSummary summary_of_journalled(Spool::Parts& parts, const JournalRecord& record) {
+RecordSummary summary_of_journalled(const StateLock& state, const JournalRecord& record) {
   return {record.sequence,
           record.id,
           record.route,
           record.priority,
           record.spot.size,
           record.accepted_wall_ns,
-          parts.custody.waiting_targets(record),
+          state->custody.waiting_targets(record),
           false};
 }
 
 Result<Bytes> frame_of(Spool::Parts& parts, const RecordSummary& summary) {
   std::optional<FrameSpot> spot;
   {
-    const std::lock_guard lock(parts.state_mutex);
-    if (const JournalRecord* record = parts.custody.records().find(summary.sequence);
+    const auto state = parts.catalog.lock_state();
+    if (const JournalRecord* record = state->custody.records().find(summary.sequence);
         record != nullptr && !summary.in_file)
       spot = record->spot;
   }
   Bytes frame;
-  HOLDFAST_TRY(parts.frames->read(summary.sequence, summary.id, spot, frame));
+  HOLDFAST_TRY(parts.storage.frames.read(summary.sequence, summary.id, spot, frame));
   return frame;
 }
 
@@ -45,31 +45,28 @@ Result<bool> matches(Spool::Parts& parts, const RecordFilter& filter, const Reco
   auto frame = frame_of(parts, summary);
   if (!frame && frame.error().kind == ErrorKind::io) return frame.error();
   if (!frame) return false;
-  const auto opened = open_record(*frame, *parts.keyring);
+  const auto opened = open_record(*frame, parts.storage.keyring);
   const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
   return whole != nullptr && subject_matches(*filter.subject, whole->body.envelope.subject);
 }
 
 // Counted before it goes, by one durable transaction, as any record that leaves.
 Result<bool> discard_one(Spool::Parts& parts, const RecordSummary& summary) {
-  bool has_row = false;
+  const auto row = parts.catalog.lock_index()->find(summary.sequence);
+  if (!row) return row.error();
+  const bool has_row = row->has_value();
   {
-    const std::lock_guard lock(parts.index_mutex);
-    auto row = parts.index->find(summary.sequence);
-    if (!row) return row.error();
-    has_row = row->has_value();
-  }
-  {
-    const std::lock_guard lock(parts.state_mutex);
-    const JournalRecord* record = parts.custody.records().find(summary.sequence);
-    const bool in_journal = record != nullptr && parts.custody.in_custody(*record);
+    const auto state = parts.catalog.lock_state();
+    const JournalRecord* record = state->custody.records().find(summary.sequence);
+    const bool in_journal = record != nullptr && state->custody.in_custody(*record);
     if (!has_row && !in_journal) return false;
   }
   IndexChange change;
   (has_row ? change.left : change.entombed).push_back(summary.sequence);
   if (!has_row) change.unlinked.push_back(summary.sequence);
   change.add.discarded = 1;
-  HOLDFAST_TRY(parts.apply(change, Durability::durable, [&] { parts.give_up_place(summary.sequence); }));
+  HOLDFAST_TRY(parts.catalog.apply(change, Durability::durable,
+                                   [&](const StateLock& state) { give_up_place(state, summary.sequence); }));
   if (has_row) HOLDFAST_TRY(parts.unlink(std::vector{LeavingFile{summary.id, summary.sequence}}));
   return true;
 }
@@ -81,10 +78,10 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
   const std::lock_guard upkeep(parts.upkeep_mutex);
   std::vector<JournalRecord*> to_file;
   {
-    const std::lock_guard lock(parts.state_mutex);
+    const auto state = parts.catalog.lock_state();
     for (const Sequence sequence : page) {
-      JournalRecord* record = parts.custody.records().find(sequence);
-      if (record != nullptr && parts.custody.in_custody(*record)) to_file.push_back(record);
+      JournalRecord* record = state->custody.records().find(sequence);
+      if (record != nullptr && state->custody.in_custody(*record)) to_file.push_back(record);
     }
   }
   // Only a row can say that a record goes another way than its frame says.
@@ -92,13 +89,9 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
   HOLDFAST_TRY(parts.apply_settled());
   IndexChange change;
   for (const Sequence sequence : page) {
-    std::optional<IndexedRecord> row;
-    {
-      const std::lock_guard lock(parts.index_mutex);
-      auto found = parts.index->find(sequence);
-      if (!found) return found.error();
-      row = *found;
-    }
+    auto found = parts.catalog.lock_index()->find(sequence);
+    if (!found) return found.error();
+    std::optional<IndexedRecord>& row = *found;
     if (!row || std::ranges::find(row->waiting, from) == row->waiting.end()) continue;
     Route ends = route_of(parts.manifest, row->route);
     for (RouteTarget& end : ends) {
@@ -115,12 +108,12 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
     std::erase(row->waiting, from);
     std::erase(row->waiting, to);
     row->waiting.push_back(to);
-    const std::lock_guard lock(parts.state_mutex);
-    parts.lag.forget(sequence);
+    const auto state = parts.catalog.lock_state();
+    state->lag.forget(sequence);
     change.filed.push_back(std::move(*row));
   }
   if (change.filed.empty()) return 0;
-  HOLDFAST_TRY(parts.apply(change, Durability::durable));
+  HOLDFAST_TRY(parts.catalog.apply(change, Durability::durable));
   return change.filed.size();
 }
 
@@ -128,23 +121,23 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
 
 Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit) {
   Parts& parts = *parts_;
-  if (const auto error = parts.life.over()) return *error;
+  if (const auto error = parts.storage.life.over()) return *error;
   const std::lock_guard upkeep(parts.upkeep_mutex);
   std::vector<RecordSummary> found;
   {
-    const std::lock_guard lock(parts.index_mutex);
-    auto rows = parts.index->list(after, limit);
-    if (!rows) return parts.life.fail(rows.error());
+    const auto index = parts.catalog.lock_index();
+    auto rows = index->list(after, limit);
+    if (!rows) return parts.storage.life.fail(rows.error());
     for (const IndexedRecord& row : *rows) found.push_back(summary_of(row));
   }
   {
-    const std::lock_guard lock(parts.state_mutex);
+    const auto state = parts.catalog.lock_state();
     std::size_t added = 0;
-    for (const auto& segment : parts.custody.records().segments()) {
+    for (const auto& segment : state->custody.records().segments()) {
       for (const JournalRecord& record : segment.records) {
         if (added >= limit) break;
-        if (record.sequence <= after || !parts.custody.in_custody(record)) continue;
-        found.push_back(summary_of_journalled(parts, record));
+        if (record.sequence <= after || !state->custody.in_custody(record)) continue;
+        found.push_back(summary_of_journalled(state, record));
         ++added;
       }
     }
@@ -173,7 +166,7 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
                              id_prefix)};
   auto frame = frame_of(*parts_, *found);
   if (!frame) return frame.error();
-  auto opened = open_record(*frame, *parts_->keyring);
+  auto opened = open_record(*frame, parts_->storage.keyring);
   if (const Reason* bad = std::get_if<Reason>(&opened)) {
     return Error{ErrorKind::corrupt,
                  fmt::format("record {} cannot be opened: {}", found->id.short_hex(), reason_text(*bad))};
@@ -187,7 +180,7 @@ Result<Sequence> Spool::verify(Sequence after, std::size_t limit,
   if (!some) return some.error();
   for (const RecordSummary& summary : *some) {
     auto frame = frame_of(*parts_, summary);
-    if (!frame && frame.error().kind == ErrorKind::io) return parts_->life.fail(frame.error());
+    if (!frame && frame.error().kind == ErrorKind::io) return parts_->storage.life.fail(frame.error());
     if (!frame && frame.error().kind == ErrorKind::unavailable) return frame.error();
     if (!frame && frame.error().kind == ErrorKind::not_found) {
       // Delivered while we looked, or lost: only the latter still has a place in the list.
@@ -196,7 +189,7 @@ Result<Sequence> Spool::verify(Sequence after, std::size_t limit,
       if (still->empty() || still->front().sequence != summary.sequence) continue;
     }
     const auto opened =
-        frame ? open_record(*frame, *parts_->keyring) : std::variant<OpenedBody, Reason>(Reason::damaged);
+        frame ? open_record(*frame, parts_->storage.keyring) : std::variant<OpenedBody, Reason>(Reason::damaged);
     if (const Reason* reason = std::get_if<Reason>(&opened)) bad(summary, *reason);
   }
   return some->size() < limit ? 0 : some->back().sequence;
@@ -217,10 +210,10 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
     for (const RecordSummary& summary : *some) {
       after = summary.sequence;
       auto matching = matches(*parts_, filter, summary);
-      if (!matching) return parts_->life.fail(matching.error());
+      if (!matching) return parts_->storage.life.fail(matching.error());
       if (!*matching) continue;
       auto gone = dry_run ? Result<bool>(true) : discard_one(*parts_, summary);
-      if (!gone) return parts_->life.fail(gone.error());
+      if (!gone) return parts_->storage.life.fail(gone.error());
       discarded += *gone ? 1u : 0u;
     }
     if (some->size() < kPage) return discarded;
@@ -242,17 +235,17 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
       if (std::ranges::find(summary.waiting, from) != summary.waiting.end()) page.push_back(summary.sequence);
     }
     auto count = retarget_page(parts, page, from, to);
-    if (!count) done = parts.life.fail(count.error());
+    if (!count) done = parts.storage.life.fail(count.error());
     if (!count) break;
     changed += *count;
     if (some->size() < kPage) break;
   }
   // Also when it came to no end: what it has changed may lie behind where its reader is.
   {
-    const std::lock_guard lock(parts.state_mutex);
-    parts.custody.send_back(parts.custody.target(to));
+    const auto state = parts.catalog.lock_state();
+    state->custody.send_back(state->custody.target(to));
   }
-  parts.call_sent_back();
+  parts.catalog.call_sent_back();
   HOLDFAST_TRY(done);
   return changed;
 }

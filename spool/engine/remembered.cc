@@ -23,21 +23,18 @@ void visit_journal(JournalRecords& records, const Tags& tags, Visit visit) {
 
 Result<std::vector<StreamPosition>> Spool::last_committed(const std::string& stream, std::uint64_t at_or_below) {
   Parts& parts = *parts_;
-  const Tags tags{parts.places->tag(stream, true), parts.places->tag(stream, false)};
+  const Tags tags{parts.storage.places.tag(stream, true), parts.storage.places.tag(stream, false)};
   std::vector<StreamPosition> found;
   const auto take = [&](const StreamPosition& position) {
     if (position.sequence > at_or_below || (!found.empty() && position.sequence < found.front().sequence)) return;
     if (!found.empty() && position.sequence > found.front().sequence) found.clear();
     found.push_back(position);
   };
-  {
-    const std::lock_guard lock(parts.state_mutex);
-    visit_journal(parts.custody.records(), tags, take);
-  }
-  const std::lock_guard lock(parts.index_mutex);
+  visit_journal(parts.catalog.lock_state()->custody.records(), tags, take);
+  const auto index = parts.catalog.lock_index();
   for (const std::uint64_t tag : tags) {
-    const auto older = parts.index->ledger().last_positions(tag, at_or_below);
-    if (!older) return parts.life.fail(older.error());
+    const auto older = index->ledger().last_positions(tag, at_or_below);
+    if (!older) return parts.storage.life.fail(older.error());
     std::ranges::for_each(*older, take);
   }
   return found;
@@ -45,17 +42,15 @@ Result<std::vector<StreamPosition>> Spool::last_committed(const std::string& str
 
 Result<std::optional<std::uint64_t>> Spool::first_committed(const std::string& stream) {
   Parts& parts = *parts_;
-  const Tags tags{parts.places->tag(stream, true), parts.places->tag(stream, false)};
+  const Tags tags{parts.storage.places.tag(stream, true), parts.storage.places.tag(stream, false)};
   std::optional<std::uint64_t> first;
   const auto take = [&](std::uint64_t sequence) { first = std::min(first.value_or(sequence), sequence); };
-  {
-    const std::lock_guard lock(parts.state_mutex);
-    visit_journal(parts.custody.records(), tags, [&](const StreamPosition& position) { take(position.sequence); });
-  }
-  const std::lock_guard lock(parts.index_mutex);
+  visit_journal(parts.catalog.lock_state()->custody.records(), tags,
+                [&](const StreamPosition& position) { take(position.sequence); });
+  const auto index = parts.catalog.lock_index();
   for (const std::uint64_t tag : tags) {
-    const auto older = parts.index->ledger().first_sequence(tag);
-    if (!older) return parts.life.fail(older.error());
+    const auto older = index->ledger().first_sequence(tag);
+    if (!older) return parts.storage.life.fail(older.error());
     if (*older) take(**older);
   }
   return first;
@@ -63,23 +58,23 @@ Result<std::optional<std::uint64_t>> Spool::first_committed(const std::string& s
 
 Result<void> Spool::remember_places(std::span<const Arrival* const> arrivals) {
   Parts& parts = *parts_;
-  if (const auto error = parts.life.over()) return *error;
+  if (const auto error = parts.storage.life.over()) return *error;
   IndexChange change;
   for (const Arrival* arrival : arrivals) {
     const Origin& origin = arrival->envelope.origin;
-    change.remember.push_back({RecordId{}, parts.places->of(origin, false), true, ContentDigest{}});
+    change.remember.push_back({RecordId{}, parts.storage.places.of(origin, false), true, ContentDigest{}});
   }
-  return parts.life.checked(parts.apply(change, Durability::durable));
+  return parts.storage.life.checked(parts.catalog.apply(change, Durability::durable));
 }
 
 Result<bool> Spool::knows_place(const Arrival& arrival) {
   Parts& parts = *parts_;
   const Origin& origin = arrival.envelope.origin;
-  const std::lock_guard lock(parts.index_mutex);
+  const auto index = parts.catalog.lock_index();
   for (const bool positional : {true, false}) {
-    const StreamPosition place = parts.places->of(origin, positional);
-    const auto seen = parts.index->ledger().find(RecordId{}, place);
-    if (!seen) return parts.life.fail(seen.error());
+    const StreamPosition place = parts.storage.places.of(origin, positional);
+    const auto seen = index->ledger().find(RecordId{}, place);
+    if (!seen) return parts.storage.life.fail(seen.error());
     if (seen->has_value()) return true;
   }
   return false;
@@ -87,27 +82,27 @@ Result<bool> Spool::knows_place(const Arrival& arrival) {
 
 void Spool::note_stream(const std::string& source, const StreamFloor& floor) {
   Parts& parts = *parts_;
-  const std::lock_guard lock(parts.state_mutex);
-  parts.told_floors.note(source, floor, parts.running_time());
+  const auto state = parts.catalog.lock_state();
+  state->told_floors.note(source, floor, parts.catalog.running_time());
 }
 
-// index_mutex held. What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
-Result<void> Spool::Parts::prune_ledger() {
-  const Nanoseconds now = running_time();
+// What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
+Result<void> Spool::Parts::prune_ledger(const IndexLock& index) {
+  const Nanoseconds now = catalog.running_time();
   std::map<std::string, PositionFloor> floors;
-  Ledger::IdLimits ids{options.ledger_window, options.ledger_max};
+  Ledger::IdLimits ids{storage.options.ledger_window, storage.options.ledger_max};
   {
-    const std::lock_guard lock(state_mutex);
-    floors = told_floors.positions();
-    ids.needed_since = told_floors.ids_since();
+    const auto state = catalog.lock_state();
+    floors = state->told_floors.positions();
+    ids.needed_since = state->told_floors.ids_since();
   }
   const auto oldest = index->list(0, 1);
   if (!oldest) return oldest.error();
   if (!oldest->empty()) ids.oldest_record = oldest->front().sequence;
-  const Ledger::PositionLimits positions{options.ledger_window, options.ledger_max};
+  const Ledger::PositionLimits positions{storage.options.ledger_window, storage.options.ledger_max};
   for (const auto& [stream, floor] : floors) {
     for (const bool positional : {true, false}) {
-      auto pruned = index->ledger().prune_positions(places->tag(stream, positional), floor, now, positions);
+      auto pruned = index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions);
       if (!pruned) return pruned.error();
     }
   }

@@ -6,11 +6,11 @@ namespace {
 enum class Standing : std::uint8_t { left, has_row, unknown };
 
 Result<Standing> standing_of(Spool::Parts& parts, Sequence sequence) {
-  const std::lock_guard lock(parts.index_mutex);
-  const auto left = parts.index->is_tombstone(sequence);
+  const auto index = parts.catalog.lock_index();
+  const auto left = index->is_tombstone(sequence);
   if (!left) return left.error();
   if (*left) return Standing::left;  // and its name has not gone yet
-  const auto row = parts.index->find(sequence);
+  const auto row = index->find(sequence);
   if (!row) return row.error();
   return *row ? Standing::has_row : Standing::unknown;
 }
@@ -28,10 +28,10 @@ Result<bool> is_durable(FileLot& lot, const RecordId& id, Sequence sequence) {
 
 Result<std::optional<FrameHeader>> search_files(Spool::Parts& parts, FileLot& lot, const RecordId& id) {
   std::uint64_t ignored = 0;
-  const auto directories = parts.files->directories(ignored);
+  const auto directories = parts.storage.files.directories(ignored);
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
-    const auto header = parts.files->peek(id, first);
+    const auto header = parts.storage.files.peek(id, first);
     if (!header && !is_no_record(header.error().kind)) return header.error();
     if (!header || first_in_directory(header->sequence) != first) continue;
     const auto standing = standing_of(parts, header->sequence);

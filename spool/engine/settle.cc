@@ -15,52 +15,51 @@ constexpr std::size_t kRowsTogether = 64;      // read at once, for neighbours s
 
 // Whether a record that every required target has, as it had `before` or since just now, waits for this optional one.
 // For one that the configuration has lost it waits on (it can be retargeted), but does not begin to. What waited in an
-// earlier life has its place again: who took it while a start was looking is younger (R70). state_mutex held.
-bool waits_on(Spool::Parts& parts, TargetNumber target, Sequence sequence, std::uint64_t size, bool before) {
-  if (parts.unwritten.hides(sequence, target)) return true;  // its word is on its way
-  if (!parts.lag.has_limit(target)) return before;
-  while (!parts.lag.wait(target, sequence, size)) {
-    const Sequence youngest = parts.lag.youngest(target);
+// earlier life has its place again: who took it while a start was looking is younger (R70).
+bool waits_on(const StateLock& state, TargetNumber target, Sequence sequence, std::uint64_t size, bool before) {
+  if (state->unwritten.hides(sequence, target)) return true;  // its word is on its way
+  if (!state->lag.has_limit(target)) return before;
+  while (!state->lag.wait(target, sequence, size)) {
+    const Sequence youngest = state->lag.youngest(target);
     if (!before || youngest < sequence) return false;
-    parts.go_without(target, youngest);
+    go_without(state, target, youngest);
   }
   return true;
 }
 
 // A record that a required target has rejected leaves for the quarantine once every other has had it: when these are
-// all that it waits for. state_mutex held.
-const Rejection* last_word(Spool::Parts& parts, Sequence sequence, const std::vector<TargetNumber>& required) {
-  const bool last = !required.empty() && parts.unwritten.all_reject(sequence, required);
-  return last ? parts.unwritten.remembered(sequence, required.front()) : nullptr;
+// all that it waits for.
+const Rejection* last_word(const StateLock& state, Sequence sequence, const std::vector<TargetNumber>& required) {
+  const bool last = !required.empty() && state->unwritten.all_reject(sequence, required);
+  return last ? state->unwritten.remembered(sequence, required.front()) : nullptr;
 }
 
-// state_mutex held.
-void settle_one(Spool::Parts& parts, TargetNumber target, const Settlement& settlement) {
-  TargetState& state = parts.custody.target(target);
+void settle_one(const StateLock& state, TargetNumber target, const Settlement& settlement) {
+  TargetState& counts = state->custody.target(target);
   if (settlement.fate == Fate::rejected) {
-    ++state.rejected;
-    parts.unwritten.reject({settlement.sequence, {}, target, settlement.reason, settlement.words}, target);
+    ++counts.rejected;
+    state->unwritten.reject({settlement.sequence, {}, target, settlement.reason, settlement.words}, target);
     return;
   }
-  ++state.delivered;
-  if (settlement.fate != Fate::delivered) ++state.duplicates;
-  if (settlement.fate == Fate::duplicate_unexpected) ++state.duplicates_unexpected;
+  ++counts.delivered;
+  if (settlement.fate != Fate::delivered) ++counts.duplicates;
+  if (settlement.fate == Fate::duplicate_unexpected) ++counts.duplicates_unexpected;
 
   const TargetSettlement settled{target, settlement.sequence};
-  JournalRecord* record = parts.custody.records().find(settlement.sequence);
-  if (record == nullptr || record->place == Place::filed) return parts.unwritten.add_filed(settled);
-  const bool before = parts.custody.released(*record);
-  if (!parts.custody.settle(*record, target)) return;
-  parts.unwritten.add_done(settled, parts.clock.monotonic());
-  parts.lag.end(target, record->sequence);
-  if (!parts.custody.released(*record)) {
-    const Route& route = parts.custody.route(record->route);
+  JournalRecord* record = state->custody.records().find(settlement.sequence);
+  if (record == nullptr || record->place == Place::filed) return state->unwritten.add_filed(settled);
+  const bool before = state->custody.released(*record);
+  if (!state->custody.settle(*record, target)) return;
+  state->unwritten.add_done(settled, state->clock.monotonic());
+  state->lag.end(target, record->sequence);
+  if (!state->custody.released(*record)) {
+    const Route& route = state->custody.route(record->route);
     const auto waiting = targets_of(route, record->waiting & required_bits(route));
-    if (const auto rejection = last_word(parts, record->sequence, waiting)) parts.unwritten.add_waited(*rejection);
+    if (const auto rejection = last_word(state, record->sequence, waiting)) state->unwritten.add_waited(*rejection);
     return;
   }
-  if (record->waiting == 0) return parts.forget(record->sequence);
-  parts.wait_or_let_go(record->sequence, record->spot.size, parts.custody.waiting_targets(*record), before);
+  if (record->waiting == 0) return forget(state, record->sequence);
+  wait_or_let_go(state, record->sequence, record->spot.size, state->custody.waiting_targets(*record), before);
 }
 
 // Rows by sequence, going up: as many at once as neighbours are asked for, and one alone where there are none.
@@ -72,8 +71,8 @@ class RowsInOrder {
   Result<const IndexedRecord*> find(Sequence sequence, Sequence last) {
     while (next_ < rows_.size() && rows_[next_].sequence < sequence) ++next_;
     if (next_ == rows_.size()) {
-      const std::lock_guard lock(parts_.index_mutex);
-      auto some = parts_.index->list(std::max<Sequence>(sequence, 1) - 1, last - sequence + 1);
+      const auto index = parts_.catalog.lock_index();
+      auto some = index->list(std::max<Sequence>(sequence, 1) - 1, last - sequence + 1);
       if (!some) return some.error();
       rows_ = std::move(*some);
       next_ = 0;
@@ -100,19 +99,19 @@ using Words = std::map<TargetNumber, bool>;
 // A record leaves with the word of its last required target, and those of optional ones that may lag; with a rejection
 // among the required ones, for the quarantine.
 void settle_row(Spool::Parts& parts, const IndexedRecord& row, const Words& said, Settling& settling) {
-  const std::lock_guard lock(parts.state_mutex);
-  for (const auto& [target, without] : said) parts.lag.end(target, row.sequence);
-  const Route& route = parts.custody.route(row.route);
+  const auto state = parts.catalog.lock_state();
+  for (const auto& [target, without] : said) state->lag.end(target, row.sequence);
+  const Route& route = state->custody.route(row.route);
   std::vector<TargetNumber> required = required_of(route, row.waiting);
   const bool before = required.empty();
   std::erase_if(required, [&](TargetNumber target) { return said.contains(target); });
-  if (const auto rejection = last_word(parts, row.sequence, required)) settling.rejected.push_back(*rejection);
+  if (const auto rejection = last_word(state, row.sequence, required)) settling.rejected.push_back(*rejection);
   const bool released = required.empty() && required_bits(route) != 0;  // (R23)
   bool stays = !released;
   std::vector<TargetNumber> over;  // waited for no longer
   for (const TargetNumber target : row.waiting) {
     const auto word = said.find(target);
-    if (word == said.end() && (!released || waits_on(parts, target, row.sequence, row.size, before))) {
+    if (word == said.end() && (!released || waits_on(state, target, row.sequence, row.size, before))) {
       stays = true;
       continue;
     }
@@ -142,93 +141,95 @@ Result<void> settle_filed(Spool::Parts& parts, const std::vector<TargetSettlemen
     if (*row != nullptr) settle_row(parts, **row, said, settling);
   }
   settling.change.add.delivered = settling.left.size();
-  HOLDFAST_TRY(parts.apply(settling.change, settling.left.empty() ? Durability::lazy : Durability::durable));
-  parts.leaving->remove_later(settling.left);
+  HOLDFAST_TRY(parts.catalog.apply(settling.change, settling.left.empty() ? Durability::lazy : Durability::durable));
+  parts.leaving.remove_later(settling.left);
   // Only now: without room for the change all of this is asked again.
-  const std::lock_guard lock(parts.state_mutex);
-  for (const Sequence sequence : settling.change.left) parts.forget(sequence);
-  for (const Rejection& rejection : settling.rejected) parts.unwritten.add_waited(rejection);
+  const auto state = parts.catalog.lock_state();
+  for (const Sequence sequence : settling.change.left) forget(state, sequence);
+  for (const Rejection& rejection : settling.rejected) state->unwritten.add_waited(rejection);
   return {};
 }
 
 Result<void> sync_many_unlinks(Spool::Parts& parts) {
-  return parts.leaving->unsynced().size() < kUnlinksBeforeSync ? Result<void>() : parts.sync_files();
+  return parts.leaving.unsynced().size() < kUnlinksBeforeSync ? Result<void>() : parts.sync_files();
 }
 
 }  // namespace
 
 Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> settlements) {
   Parts& parts = *parts_;
-  if (const auto error = parts.life.over()) return *error;
+  if (const auto error = parts.storage.life.over()) return *error;
   bool crowded = false;
   {
-    const std::lock_guard lock(parts.state_mutex);
-    for (const Settlement& settlement : settlements) settle_one(parts, target, settlement);
-    if (!settlements.empty()) parts.custody.target(target).progress = parts.clock.monotonic();
-    crowded = parts.unwritten.settlements() > kSettleBacklog || parts.leaving->files() > kUnlinkBacklog;
+    const auto state = parts.catalog.lock_state();
+    for (const Settlement& settlement : settlements) settle_one(state, target, settlement);
+    if (!settlements.empty()) state->custody.target(target).progress = state->clock.monotonic();
+    crowded = state->unwritten.settlements() > kSettleBacklog || parts.leaving.files() > kUnlinkBacklog;
   }
   if (!crowded) return {};
   // Whoever settles faster than housekeeping writes, and names go, does some of it.
   const std::lock_guard upkeep(parts.upkeep_mutex);
-  HOLDFAST_TRY(parts.life.checked(parts.write_done_frames()));
-  HOLDFAST_TRY(parts.life.checked(parts.apply_settled()));
+  HOLDFAST_TRY(parts.storage.life.checked(parts.write_done_frames()));
+  HOLDFAST_TRY(parts.storage.life.checked(parts.apply_settled()));
   const auto went = parts.unlink_some();
-  return parts.life.checked(went ? Result<void>() : Result<void>(went.error()));
+  return parts.storage.life.checked(went ? Result<void>() : Result<void>(went.error()));
 }
 
-void Spool::Parts::wait_or_let_go(Sequence sequence, std::uint64_t size, std::span<const TargetNumber> optional,
-                                  bool before) {
+void wait_or_let_go(const StateLock& state, Sequence sequence, std::uint64_t size,
+                    std::span<const TargetNumber> optional, bool before) {
   for (const TargetNumber target : optional) {
-    if (!waits_on(*this, target, sequence, size, before)) go_without(target, sequence);
+    if (!waits_on(state, target, sequence, size, before)) go_without(state, target, sequence);
   }
 }
 
 // The journal says so, too: what has left does not wait again after a cut (R68).
-void Spool::Parts::go_without(TargetNumber target, Sequence sequence) {
+void go_without(const StateLock& state, TargetNumber target, Sequence sequence) {
   const TargetSettlement word{target, sequence, true};
-  lag.end(target, sequence);
-  JournalRecord* record = custody.records().find(sequence);
-  if (record == nullptr || record->place == Place::filed) return unwritten.add_filed(word);
-  unwritten.show(sequence, target);
-  if (custody.let_go(*record, target)) unwritten.add_done(word, clock.monotonic());
-  if (record->waiting == 0) forget(sequence);
+  state->lag.end(target, sequence);
+  JournalRecord* record = state->custody.records().find(sequence);
+  if (record == nullptr || record->place == Place::filed) return state->unwritten.add_filed(word);
+  state->unwritten.show(sequence, target);
+  if (state->custody.let_go(*record, target)) state->unwritten.add_done(word, state->clock.monotonic());
+  if (record->waiting == 0) forget(state, sequence);
 }
 
-void Spool::Parts::forget(Sequence sequence) {
-  unwritten.forget(sequence);
-  lag.forget(sequence);
+void forget(const StateLock& state, Sequence sequence) {
+  state->unwritten.forget(sequence);
+  state->lag.forget(sequence);
 }
 
 // In lots, so that the index is never busy for long and a full disk has to find room for little at once. What is
 // written down does not wait for the names to go, which takes long on some media (R56).
 Result<void> Spool::Parts::apply_settled() {
   for (;;) {
-    std::vector<TargetSettlement> settlements;
-    {
-      const std::lock_guard lock(state_mutex);
-      settlements = unwritten.take_filed(kPage);
-    }
+    auto settlements = catalog.lock_state()->unwritten.take_filed(kPage);
     if (settlements.empty()) return {};
     auto settled = settle_filed(*this, settlements);
-    const std::lock_guard lock(state_mutex);
+    const auto state = catalog.lock_state();
     if (!settled) {
-      unwritten.put_back_filed(settlements);
+      state->unwritten.put_back_filed(settlements);
       return settled;
     }
-    unwritten.filed_is_written(settlements);
+    state->unwritten.filed_is_written(settlements);
   }
 }
 
 // The records have tombstones on the medium.
 Result<void> Spool::Parts::unlink(std::span<const LeavingFile> left) {
-  HOLDFAST_TRY(leaving->remove(left));
+  HOLDFAST_TRY(leaving.remove(left));
   return sync_many_unlinks(*this);
 }
 
 Result<bool> Spool::Parts::unlink_some() {
-  auto more = leaving->remove_some();
+  auto more = leaving.remove_some();
   if (more) HOLDFAST_TRY(sync_many_unlinks(*this));
   return more;
+}
+
+void give_up_place(const StateLock& state, Sequence sequence) {
+  forget(state, sequence);
+  state->unwritten.show(sequence);
+  if (JournalRecord* record = state->custody.records().find(sequence)) state->custody.leave(*record, Place::left);
 }
 
 }  // namespace holdfast

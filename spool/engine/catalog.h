@@ -1,0 +1,75 @@
+// What the spool knows about its records: the index on disk and the state in memory, each behind its own lock.
+// Threads: any. The index is locked before the state, and the state is never locked across a disk access.
+#pragma once
+
+#include <atomic>
+#include <deque>
+#include <functional>
+
+#include "spool/base/guarded.h"
+#include "spool/engine/lag.h"
+#include "spool/engine/pressure_gauge.h"
+#include "spool/engine/told_floors.h"
+#include "spool/engine/unwritten.h"
+
+namespace holdfast {
+
+inline constexpr std::size_t kPage = 1024;  // rows of one change, or one look: bounds how long the index is busy
+
+struct MemoryState {
+  MemoryState(const Clock& clock_in, SpoolOptions options_in, Manifest saved)
+      : clock(clock_in), options(std::move(options_in)), manifest(std::move(saved)) {}
+
+  const Clock& clock;
+  const SpoolOptions options;
+  Manifest manifest;  // a copy of the last one saved, for its target and route tables
+  JournalCustody custody{manifest, clock};
+  Unwritten unwritten{custody};
+  Lag lag{manifest, options.optional_targets};
+  PressureGauge gauge{options.limits};
+  VerdictCounts verdicts;
+  std::uint64_t ignored_names = 0, bad_done_frames = 0, journal_disk_bytes = 0;
+  std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;  // when, how long; of the last minute
+  ToldFloors told_floors{options.source_streams};
+  std::function<void()> wake;
+};
+
+using IndexLock = Guarded<Index>::Locked;
+using StateLock = Guarded<MemoryState>::Locked;
+
+class Catalog {
+ public:
+  Catalog(std::unique_ptr<Index> index, std::unique_ptr<MemoryState> state, Nanoseconds life_began)
+      : clock_(state->clock),
+        running_offset_(index->running_time() - life_began),
+        index_(std::move(index)),
+        state_(std::move(state)) {}
+
+  IndexLock lock_index() { return index_.lock(); }
+  StateLock lock_state() { return state_.lock(); }
+
+  // The next four take the locks themselves, so the caller must hold neither.
+  // `in_memory`: what is true from then on, seen together with the change.
+  Result<void> apply(IndexChange& change, Durability durability,
+                     const std::function<void(const StateLock&)>& in_memory = {});
+  Result<void> where_room_may_be(RoomFor what, const std::function<Result<void>()>& work);  // R75
+  void call_sent_back();  // no lock held: whoever waits learns that readers were sent back
+  void notify();          // no lock held: that something became due
+
+  Nanoseconds running_time() const { return running_offset_ + clock_.monotonic(); }  // of all runs together
+  // Until the index has been reconciled with the files, a record may be in a file that has no row (R46).
+  bool reconciled() const { return reconciled_; }
+  void mark_reconciled() { reconciled_ = true; }
+
+ private:
+  const Clock& clock_;
+  const Nanoseconds running_offset_;
+  Guarded<Index> index_;
+  Guarded<MemoryState> state_;
+  std::atomic<bool> reconciled_{false};
+};
+
+// How many delivered records this optional target did not get.
+std::uint64_t left_without(const IndexLock& index, const StateLock& state, TargetNumber target);
+
+}  // namespace holdfast
