@@ -1,6 +1,7 @@
 // The proof of I3, from disk: what was taken is delivered, here, set aside, or was let go by someone who said so.
 
 #include "spool/engine/comparison.h"
+#include "spool/engine/parts.h"
 
 namespace holdfast {
 namespace {
@@ -14,14 +15,14 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
     return first_in_directory(parts.storage.next_sequence());
   }();
   for (Sequence from = 0;;) {
-    const std::lock_guard upkeep(parts.upkeep_mutex);
-    const auto next = next_directory(parts, from);
+    const auto upkeep = parts.upkeep.lock();
+    const auto next = next_directory(parts.storage, parts.catalog, from);
     if (!next) return next.error();
     if (!*next) return {};
     const Sequence first = **next;
     std::optional<CommitLock> commit_lock;
     if (first >= newest) commit_lock = parts.storage.lock_commit();
-    const auto compared = compare_directory(parts, first);
+    const auto compared = compare_directory(parts.storage, parts.catalog, first);
     if (!compared) return compared.error();
     report.rows_without_file += compared->without_file.size();
     report.files_without_row += compared->without_row.size();
@@ -36,23 +37,24 @@ Result<AuditReport> Spool::audit() {
   if (const auto error = parts.storage.life.over()) return *error;
   // In steps, between which intake, targets and housekeeping go on: a million files take a while.
   while (!parts.catalog.reconciled()) {
-    const std::lock_guard upkeep(parts.upkeep_mutex);
-    auto compared = parts.reconcile_step();
+    const auto upkeep = parts.upkeep.lock();
+    auto compared = upkeep->reconciler.reconcile_step();
     if (!compared) return parts.storage.life.fail(compared.error());
   }
   AuditReport report;
   HOLDFAST_TRY(parts.storage.life.checked(compare_files(parts, report)));
 
   // The sums, at one moment: what is on its way out, where the disk has room to write that down, has left.
-  const std::lock_guard upkeep(parts.upkeep_mutex);
-  for (const auto& done : {parts.set_aside_rejected(), parts.apply_settled()}) {
+  const auto upkeep = parts.upkeep.lock();
+  for (const auto& done :
+       {upkeep->quarantine.set_aside_rejected(), apply_settled(parts.catalog, upkeep->changes.leaving)}) {
     if (!done && done.error().kind != ErrorKind::full) return parts.storage.life.fail(done.error());
   }
   const auto commit_lock = parts.storage.lock_commit();
   std::uint64_t ignored = 0;
   HOLDFAST_TRY(parts.storage.life.checked(
       parts.storage.files.list_quarantine([&](const QuarantineName&) { ++report.quarantined; }, ignored)));
-  report.quarantined -= parts.leaving.waiting_quarantined();
+  report.quarantined -= upkeep->changes.leaving.waiting_quarantined();
   const auto index = parts.catalog.lock_index();
   const Totals& totals = index->totals();
   report.era = index->era();

@@ -256,7 +256,7 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
   }
   if (!seen && !may_be_filed) return Found{};
   if (!seen) {
-    const auto header = search_files(parts_, commit_lock_->direct, prepared.id);
+    const auto header = search_files(parts_.storage.files, parts_.catalog, commit_lock_->direct, prepared.id);
     if (!header) return header.error();
     return *header ? Found{SeenIn::custody, (*header)->content == prepared.content} : Found{};
   }
@@ -377,8 +377,8 @@ Result<bool> Commit::find_segment_for(std::size_t frame_size) {
     oldest_filed_ = 0;
     let_go = true;
     auto made = commit_lock_.unlocked([&] {
-      const std::lock_guard upkeep(parts_.upkeep_mutex);
-      return parts_.free_a_segment();
+      const auto upkeep = parts_.upkeep.lock();
+      return upkeep->flusher.free_a_segment();
     });
     HOLDFAST_TRY(made);
   }

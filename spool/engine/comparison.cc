@@ -9,10 +9,10 @@ Sequence before(Sequence first) {
   return first == 0 ? 0 : first - 1;
 }
 
-Result<std::vector<IndexedRecord>> rows_in_directory(Spool::Parts& parts, Sequence first) {
+Result<std::vector<IndexedRecord>> rows_in_directory(Catalog& catalog, Sequence first) {
   std::vector<IndexedRecord> rows;
   for (Sequence after = before(first);;) {
-    const auto index = parts.catalog.lock_index();
+    const auto index = catalog.lock_index();
     auto some = index->list(after, kPage);
     if (!some) return some.error();
     for (IndexedRecord& row : *some) {
@@ -25,10 +25,10 @@ Result<std::vector<IndexedRecord>> rows_in_directory(Spool::Parts& parts, Sequen
 }
 
 // Of files that are on their way out: each has its tombstone.
-Result<std::vector<RecordId>> leaving_from_directory(Spool::Parts& parts, Sequence first) {
+Result<std::vector<RecordId>> leaving_from_directory(Catalog& catalog, Sequence first) {
   std::vector<RecordId> ids;
   for (Sequence after = before(first);;) {
-    const auto index = parts.catalog.lock_index();
+    const auto index = catalog.lock_index();
     const auto some = index->tombstones_to_unlink(after, kPage);
     if (!some) return some.error();
     for (const auto& [sequence, id] : *some) {
@@ -42,19 +42,19 @@ Result<std::vector<RecordId>> leaving_from_directory(Spool::Parts& parts, Sequen
 
 }  // namespace
 
-Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first) {
+Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first) {
   Comparison compared;
-  const auto names = parts.storage.files.names(first, compared.ignored);
+  const auto names = storage.files.names(first, compared.ignored);
   const bool out_of_reach = !names && names.error().kind == ErrorKind::out_of_reach;
   if (!names && !out_of_reach) return names.error();
-  auto rows = rows_in_directory(parts, first);
+  auto rows = rows_in_directory(catalog, first);
   if (!rows) return rows.error();
   compared.rows = *std::move(rows);
   if (out_of_reach) {
-    parts.storage.life.notice(out_of_reach_text(record_directory(first)));
+    storage.life.notice(out_of_reach_text(record_directory(first)));
     return compared;
   }
-  auto expected = leaving_from_directory(parts, first);
+  auto expected = leaving_from_directory(catalog, first);
   if (!expected) return expected.error();
   for (const IndexedRecord& row : compared.rows) {
     expected->push_back(row.id);
@@ -65,11 +65,11 @@ Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first) {
   return compared;
 }
 
-Result<std::optional<Sequence>> next_directory(Spool::Parts& parts, Sequence from) {
+Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from) {
   std::uint64_t ignored = 0;
-  const auto directories = parts.storage.files.directories(ignored);
+  const auto directories = storage.files.directories(ignored);
   if (!directories) return directories.error();
-  const auto index = parts.catalog.lock_index();
+  const auto index = catalog.lock_index();
   const auto row = index->list(before(from), 1);
   if (!row) return row.error();
   std::optional<Sequence> next;

@@ -1,11 +1,11 @@
-// Files and rows side by side, a directory at a time. Under upkeep_mutex: none comes or goes meanwhile, but for what a
-// commit puts into the newest directories.
+// Files and rows side by side, a directory at a time. Under the upkeep lock: none comes or goes meanwhile, but for what
+// a commit puts into the newest directories.
 #pragma once
 
 #include <optional>
 #include <vector>
 
-#include "spool/engine/parts.h"
+#include "spool/engine/storage.h"
 
 namespace holdfast {
 
@@ -17,9 +17,9 @@ struct Comparison {
   std::uint64_t ignored = 0;  // names that are not ours
 };
 // A directory that cannot be read is told (R82); only its rows are returned then.
-Result<Comparison> compare_directory(Spool::Parts& parts, Sequence first);
+Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first);
 
 // The first directory from there on that has files, or should.
-Result<std::optional<Sequence>> next_directory(Spool::Parts& parts, Sequence from);
+Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from);
 
 }  // namespace holdfast

@@ -82,14 +82,14 @@ Result<void> add_filed(Catalog& catalog, TargetNumber target, const DueCursor& c
 
 // The places of the next records: both the journal's and the files', merged. Nothing is read from the records
 // themselves.
-Result<std::vector<DuePlace>> due_places(Spool::Parts& parts, TargetNumber target, Drain drain, const DueCursor& cursor,
-                                         std::size_t limit) {
+Result<std::vector<DuePlace>> due_places(const Storage& storage, Catalog& catalog, TargetNumber target, Drain drain,
+                                         const DueCursor& cursor, std::size_t limit) {
   std::vector<DuePlace> places;
   // What is taken after this moment waits for the next look: a file that is committed between the two would carry the
   // cursor past a record of the journal before it.
-  const Sequence horizon = parts.storage.next_sequence();
-  add_journalled(parts.catalog.lock_state(), target, cursor, limit, places);
-  HOLDFAST_TRY(add_filed(parts.catalog, target, cursor, horizon, limit, places));
+  const Sequence horizon = storage.next_sequence();
+  add_journalled(catalog.lock_state(), target, cursor, limit, places);
+  HOLDFAST_TRY(add_filed(catalog, target, cursor, horizon, limit, places));
   std::ranges::sort(places, [&](const DuePlace& a, const DuePlace& b) {
     if (drain == Drain::priority && a.priority != b.priority) return a.priority < b.priority;
     return a.sequence < b.sequence;
@@ -124,39 +124,38 @@ std::size_t neighbours(std::span<const DuePlace> places) {
   return count;
 }
 
-void open_neighbours(Spool::Parts& parts, std::span<const DuePlace> places, std::span<DueFrame> frames,
-                     Buffers& buffers) {
+void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::span<DueFrame> frames, Buffers& buffers) {
   const auto& first = places.front().spot;
   const auto& last = places.back().spot;
   Result<void> together;
   buffers.run.clear();
   if (first)
-    together = parts.storage.journal->read({first->segment, first->offset, last->offset + last->size - first->offset},
-                                           buffers.run);
+    together =
+        storage.journal->read({first->segment, first->offset, last->offset + last->size - first->offset}, buffers.run);
   for (std::size_t i = 0; i < places.size(); ++i) {
     Result<void> read = together;
     ByteView frame;
     if (const auto& spot = places[i].spot; spot && read)
       frame = ByteView(buffers.run).subspan(spot->offset - first->offset, spot->size);
-    if (read ? !parts.storage.frames.is_frame_of(frame, places[i].sequence) : places[i].filed) {
-      read = parts.storage.files.read(places[i].id, places[i].sequence, buffers.file);
+    if (read ? !storage.frames.is_frame_of(frame, places[i].sequence) : places[i].filed) {
+      read = storage.files.read(places[i].id, places[i].sequence, buffers.file);
       frame = buffers.file;
     }
     if (!read && (read.error().kind == ErrorKind::unavailable || read.error().kind == ErrorKind::io))
       frames[i].read = read;
     if (!read) continue;
     frames[i].size = frame.size();
-    frames[i].opened = open_record(frame, parts.storage.keyring, buffers.plain);
+    frames[i].opened = open_record(frame, storage.keyring, buffers.plain);
   }
 }
 
-std::vector<DueFrame> open_frames(Spool::Parts& parts, std::span<const DuePlace> places) {
+std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places) {
   std::vector<DueFrame> frames(places.size());
-  parts.crew.share(places.size(), kReadTogether, [&](std::size_t first, std::size_t last) {
+  crew.share(places.size(), kReadTogether, [&](std::size_t first, std::size_t last) {
     Buffers buffers;
     for (std::size_t count = 0; first < last; first += count) {
       count = neighbours(places.subspan(first, last - first));
-      open_neighbours(parts, places.subspan(first, count), std::span(frames).subspan(first, count), buffers);
+      open_neighbours(storage, places.subspan(first, count), std::span(frames).subspan(first, count), buffers);
     }
   });
   return frames;
@@ -170,10 +169,10 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
   if (const auto error = parts.storage.life.over()) return *error;
   const std::uint64_t generation = parts.catalog.lock_state()->custody.target(target).generation;
   if (cursor.generation < generation) cursor = DueCursor{{}, generation};
-  auto places = due_places(parts, target, drain, cursor, max_records);
+  auto places = due_places(parts.storage, parts.catalog, target, drain, cursor, max_records);
   if (!places) return parts.storage.life.fail(places.error());
   keep_within(max_bytes, *places);
-  auto frames = open_frames(parts, *places);
+  auto frames = open_frames(parts.storage, parts.crew, *places);
   std::vector<DueRecord> due;
   for (std::size_t i = 0; i < places->size(); ++i) {
     const DuePlace& place = (*places)[i];

@@ -1,47 +1,31 @@
-// From the journal to files, and the segments' way back into the ring (INVARIANTS.md, rules of flush and reuse).
-
-#include <fmt/format.h>
+#include "spool/engine/flush.h"
 
 #include <algorithm>
 #include <atomic>
 #include <set>
 
-#include "spool/engine/parts.h"
-
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kFileTogether = 32;  // records: what a helper of the crew takes at once
-
-struct Flushed {
-  JournalRecord* record = nullptr;
-  TargetBits waiting = 0;  // as its row says
-};
+constexpr std::size_t kFlushRecords = 4096;  // synced together: the more, the less is written for each
+constexpr std::size_t kFileTogether = 32;    // records: what a helper of the crew takes at once
 
 // From the journal; what has rotted there may be sound in its file. False: it is in neither.
-Result<bool> read_frame(Spool::Parts& parts, const JournalRecord& record, Bytes& frame) {
-  HOLDFAST_TRY(parts.storage.journal->read(record.spot, frame));
-  if (parts.storage.frames.is_frame_of(frame, record.sequence)) return true;
-  const auto read = parts.storage.files.read(record.id, record.sequence, frame);
+Result<bool> read_frame(Storage& storage, const JournalRecord& record, Bytes& frame) {
+  HOLDFAST_TRY(storage.journal->read(record.spot, frame));
+  if (storage.frames.is_frame_of(frame, record.sequence)) return true;
+  const auto read = storage.files.read(record.id, record.sequence, frame);
   if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
-  return read.ok() && parts.storage.frames.is_frame_of(frame, record.sequence);
+  return read.ok() && storage.frames.is_frame_of(frame, record.sequence);
 }
 
-void reject(Spool::Parts& parts, const JournalRecord& record, Reason reason) {
-  const auto state = parts.catalog.lock_state();
+void reject(const StateLock& state, const JournalRecord& record, Reason reason) {
   if (!state->unwritten.is_rejected(record.sequence))
     (void)state->unwritten.reject({record.sequence, record.id, TargetNumber{}, reason, {}});
 }
 
 bool may_stay_without_file(ErrorKind kind) {
   return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists;
-}
-
-// In the journal, and when that has to let go of it in quarantine (R18, R82).
-void keep_without_file(Spool::Parts& parts, JournalRecord& record, ErrorKind why) {
-  if (why == ErrorKind::out_of_reach) parts.storage.life.notice(out_of_reach_text(record_directory(record.sequence)));
-  if (record.unfiled) reject(parts, record, Reason::unfiled);
-  record.unfiled = true;
 }
 
 enum class Filing : std::uint8_t { not_tried, damaged, tried };
@@ -51,21 +35,22 @@ struct Attempt {
   Result<void> result;  // as RecordFiles::write
 };
 
-Attempt try_to_file(Spool::Parts& parts, const JournalRecord& record, Bytes& frame) {
-  const auto whole = read_frame(parts, record, frame);
+Attempt try_to_file(Storage& storage, FileLot& lot, const JournalRecord& record, Bytes& frame) {
+  const auto whole = read_frame(storage, record, frame);
   if (!whole) return {Filing::tried, whole.error()};
   if (!*whole) return {Filing::damaged, {}};
-  return {Filing::tried, parts.lot.write(record.id, record.sequence, frame)};
+  return {Filing::tried, lot.write(record.id, record.sequence, frame)};
 }
 
 // Side by side: to make a file costs more than all the rest. After the first that has no room none is begun.
-std::vector<Attempt> try_to_file(Spool::Parts& parts, const std::vector<JournalRecord*>& records) {
+std::vector<Attempt> try_to_file(Storage& storage, FileLot& lot, Crew& crew,
+                                 const std::vector<JournalRecord*>& records) {
   std::vector<Attempt> attempts(records.size());
   std::atomic<bool> stopped{false};
-  parts.crew.share(records.size(), kFileTogether, [&](std::size_t first, std::size_t last) {
+  crew.share(records.size(), kFileTogether, [&](std::size_t first, std::size_t last) {
     Bytes frame;
     for (; first < last && !stopped; ++first) {
-      attempts[first] = try_to_file(parts, *records[first], frame);
+      attempts[first] = try_to_file(storage, lot, *records[first], frame);
       const Result<void>& result = attempts[first].result;
       if (!result && !may_stay_without_file(result.error().kind)) stopped = true;
     }
@@ -73,116 +58,16 @@ std::vector<Attempt> try_to_file(Spool::Parts& parts, const std::vector<JournalR
   return attempts;
 }
 
-Result<void> write_files(Spool::Parts& parts, const std::vector<JournalRecord*>& to_file,
-                         std::vector<Flushed>& written) {
-  std::vector<Attempt> attempts = try_to_file(parts, to_file);
-  Result<void> failed;
-  for (std::size_t i = 0; i < to_file.size(); ++i) {
-    JournalRecord& record = *to_file[i];
-    auto& [filing, result] = attempts[i];
-    if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
-      // The one that has the name may have left.
-      const auto went = parts.leaving.remove_waiting(record.id);
-      if (!went) return went.error();
-      Bytes frame;
-      if (*went) attempts[i] = try_to_file(parts, record, frame);
-    }
-    if (filing == Filing::not_tried) continue;
-    if (filing == Filing::damaged) {
-      reject(parts, record, Reason::damaged);
-    } else if (result) {
-      written.push_back({&record, 0});
-    } else if (may_stay_without_file(result.error().kind)) {
-      keep_without_file(parts, record, result.error().kind);
-    } else if (failed || result.error().kind == ErrorKind::io) {
-      failed = result;
-    }
-  }
-  return failed;
-}
-
 // From here on the index decides about the record; what was said since its row was written it still has to hear, and to
 // count.
-void became_filed(const StateLock& state, const Flushed& file) {
-  JournalRecord& record = *file.record;
+void became_filed(const StateLock& state, JournalRecord& record, TargetBits row_waiting) {
   record.unproven = false;
   if (record.place != Place::journal) return;
   const Route& route = state->custody.route(record.route);
-  for_each_target(route, file.waiting & ~record.waiting, [&](TargetNumber target) {
+  for_each_target(route, row_waiting & ~record.waiting, [&](TargetNumber target) {
     state->unwritten.add_filed({target, record.sequence, (record.without & bit_of(route, target)) != 0});
   });
   state->custody.leave(record, Place::filed);
-}
-
-Result<void> add_rows(Spool::Parts& parts, std::span<Flushed> written) {
-  IndexChange change;
-  std::vector<LeavingFile> left;
-  {
-    const auto state = parts.catalog.lock_state();
-    for (Flushed& file : written) {
-      const JournalRecord& record = *file.record;
-      file.waiting = record.waiting;
-      for_each_target(state->custody.route(record.route), record.without,
-                      [&](TargetNumber target) { ++change.add.without[target]; });
-      if (record.place == Place::filed) continue;  // its row is there, only the file was in doubt
-      change.filed.push_back(row_of(record, state->custody.waiting_targets(record)));
-      if (state->custody.in_custody(record)) continue;
-      // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
-      change.left.push_back(record.sequence);
-      left.push_back({record.id, record.sequence});
-    }
-  }
-  change.add.delivered = left.size();
-  HOLDFAST_TRY(
-      parts.catalog.apply(change, left.empty() ? Durability::lazy : Durability::durable, [&](const StateLock& state) {
-        for (const Flushed& file : written) became_filed(state, file);
-      }));
-  return parts.unlink(left);
-}
-
-// Those that have no row when this fails are Place::journal still.
-Result<void> sync_and_add_rows(Spool::Parts& parts, std::span<Flushed> written) {
-  HOLDFAST_TRY(parts.sync_files());
-  while (!written.empty()) {
-    const std::size_t some = std::min(written.size(), kPage);
-    HOLDFAST_TRY(add_rows(parts, written.first(some)));
-    written = written.subspan(some);
-  }
-  return {};
-}
-
-// Files that no row knows of, though the journal has or had their records: left there they would be adopted, as new
-// (R52).
-Result<void> remove_without_row(Spool::Parts& parts, const std::vector<const JournalRecord*>& of) {
-  std::vector<std::pair<RecordId, Sequence>> names;
-  {
-    const auto state = parts.catalog.lock_state();
-    for (const JournalRecord* record : of) {
-      if (record->place != Place::filed) names.emplace_back(record->id, record->sequence);
-    }
-  }
-  for (const auto& [id, sequence] : names) {
-    auto removed = parts.lot.remove(id, sequence);
-    if (!removed) return removed.error();
-  }
-  return {};
-}
-
-// Files first, straight under their final names: the journal holds the records until the files are known to be durable.
-// Then the rows (R17). `full`, `unavailable`: what could be written has both file and row, the rest has neither.
-Result<void> put_into_files(Spool::Parts& parts, const std::vector<JournalRecord*>& records) {
-  std::vector<Flushed> written;
-  const auto all_written = write_files(parts, records, written);
-  if (!all_written && all_written.error().kind == ErrorKind::io) return all_written;
-  if (written.empty()) return all_written;
-  auto added = sync_and_add_rows(parts, written);
-  if (!added && added.error().kind != ErrorKind::io) {
-    std::vector<const JournalRecord*> rowless;
-    for (const Flushed& file : written) rowless.push_back(file.record);
-    HOLDFAST_TRY(undone(remove_without_row(parts, rowless)));
-  }
-  HOLDFAST_TRY(added);
-  return all_written;
 }
 
 // Records that wait for a target which has made no progress for `linger`, or for one that nobody serves. An optional
@@ -222,81 +107,171 @@ std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords:
   return live;
 }
 
-Result<void> empty_segment(Spool::Parts& parts, JournalRecords::Segment& segment) {
+}  // namespace
+
+// In the journal, and when that has to let go of it in quarantine (R18, R82).
+void Flusher::keep_without_file(JournalRecord& record, ErrorKind why) {
+  if (why == ErrorKind::out_of_reach) storage_.life.notice(out_of_reach_text(record_directory(record.sequence)));
+  if (record.unfiled) reject(catalog_.lock_state(), record, Reason::unfiled);
+  record.unfiled = true;
+}
+
+Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, std::vector<Flushed>& written) {
+  std::vector<Attempt> attempts = try_to_file(storage_, changes_.lot, crew_, to_file);
+  Result<void> failed;
+  for (std::size_t i = 0; i < to_file.size(); ++i) {
+    JournalRecord& record = *to_file[i];
+    auto& [filing, result] = attempts[i];
+    if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
+      // The one that has the name may have left.
+      const auto went = changes_.leaving.remove_waiting(record.id);
+      if (!went) return went.error();
+      Bytes frame;
+      if (*went) attempts[i] = try_to_file(storage_, changes_.lot, record, frame);
+    }
+    if (filing == Filing::not_tried) continue;
+    if (filing == Filing::damaged) {
+      reject(catalog_.lock_state(), record, Reason::damaged);
+    } else if (result) {
+      written.push_back({&record, 0});
+    } else if (may_stay_without_file(result.error().kind)) {
+      keep_without_file(record, result.error().kind);
+    } else if (failed || result.error().kind == ErrorKind::io) {
+      failed = result;
+    }
+  }
+  return failed;
+}
+
+Result<void> Flusher::add_rows(std::span<Flushed> written) {
+  IndexChange change;
+  std::vector<LeavingFile> left;
+  {
+    const auto state = catalog_.lock_state();
+    for (Flushed& file : written) {
+      const JournalRecord& record = *file.record;
+      file.waiting = record.waiting;
+      for_each_target(state->custody.route(record.route), record.without,
+                      [&](TargetNumber target) { ++change.add.without[target]; });
+      if (record.place == Place::filed) continue;  // its row is there, only the file was in doubt
+      change.filed.push_back(row_of(record, state->custody.waiting_targets(record)));
+      if (state->custody.in_custody(record)) continue;
+      // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
+      change.left.push_back(record.sequence);
+      left.push_back({record.id, record.sequence});
+    }
+  }
+  change.add.delivered = left.size();
+  HOLDFAST_TRY(
+      catalog_.apply(change, left.empty() ? Durability::lazy : Durability::durable, [&](const StateLock& state) {
+        for (const Flushed& file : written) became_filed(state, *file.record, file.waiting);
+      }));
+  return changes_.unlink(left);
+}
+
+// Those that have no row when this fails are Place::journal still.
+Result<void> Flusher::sync_and_add_rows(std::span<Flushed> written) {
+  HOLDFAST_TRY(changes_.sync_files());
+  while (!written.empty()) {
+    const std::size_t some = std::min(written.size(), kPage);
+    HOLDFAST_TRY(add_rows(written.first(some)));
+    written = written.subspan(some);
+  }
+  return {};
+}
+
+// Files that no row knows of, though the journal has or had their records: left there they would be adopted, as new
+// (R52).
+Result<void> Flusher::remove_without_row(const std::vector<const JournalRecord*>& of) {
+  std::vector<std::pair<RecordId, Sequence>> names;
+  {
+    const auto state = catalog_.lock_state();
+    for (const JournalRecord* record : of) {
+      if (record->place != Place::filed) names.emplace_back(record->id, record->sequence);
+    }
+  }
+  for (const auto& [id, sequence] : names) {
+    auto removed = changes_.lot.remove(id, sequence);
+    if (!removed) return removed.error();
+  }
+  return {};
+}
+
+// Files first, straight under their final names: the journal holds the records until the files are known to be durable.
+// Then the rows (R17). `full`, `unavailable`: what could be written has both file and row, the rest has neither.
+Result<void> Flusher::put_into_files(const std::vector<JournalRecord*>& records) {
+  std::vector<Flushed> written;
+  const auto all_written = write_files(records, written);
+  if (!all_written && all_written.error().kind == ErrorKind::io) return all_written;
+  if (written.empty()) return all_written;
+  auto added = sync_and_add_rows(written);
+  if (!added && added.error().kind != ErrorKind::io) {
+    std::vector<const JournalRecord*> rowless;
+    for (const Flushed& file : written) rowless.push_back(file.record);
+    HOLDFAST_TRY(undone(remove_without_row(rowless)));
+  }
+  HOLDFAST_TRY(added);
+  return all_written;
+}
+
+Result<void> Flusher::empty_segment(JournalRecords::Segment& segment) {
   for (;;) {
-    auto live = live_records(parts.catalog.lock_state(), segment);
+    auto live = live_records(catalog_.lock_state(), segment);
     if (live.empty()) break;
-    HOLDFAST_TRY(parts.flush(live));
-    HOLDFAST_TRY(parts.set_aside_rejected());
+    HOLDFAST_TRY(flush(live));
+    HOLDFAST_TRY(quarantine_.set_aside_rejected());
   }
   // What a flush of an earlier life began, until names have been compared.
-  if (parts.catalog.reconciled()) return {};
+  if (catalog_.reconciled()) return {};
   std::vector<const JournalRecord*> earlier;
   for (const JournalRecord& record : segment.records) {
     if (!record.this_life) earlier.push_back(&record);
   }
-  return remove_without_row(parts, earlier);
+  return remove_without_row(earlier);
 }
 
-}  // namespace
-
-// True: there are more.
-Result<bool> Spool::Parts::flush_lingering() {
+Result<bool> Flusher::flush_lingering() {
   std::vector<JournalRecord*> lingering;
   bool crowded = false, paused = false;
   {
-    const auto state = catalog.lock_state();
-    crowded = storage.journal->free_segments() == 0;
+    const auto state = catalog_.lock_state();
+    crowded = storage_.journal->free_segments() == 0;
     paused = state->gauge.pressure().paused();
     lingering = lingering_records(state);
   }
-  // Entries stay where they are while upkeep_mutex is held: only upkeep drops segments.
+  // Entries stay where they are while the upkeep lock is held: only upkeep drops segments.
   HOLDFAST_TRY(flush(lingering));
   if (crowded) HOLDFAST_TRY(free_a_segment());
   // Before a commit needs it, and would wait for it.
   if (!paused) {
     HOLDFAST_TRY(
-        unless_full(catalog.where_room_may_be(RoomFor::segments, [this] { return storage.journal->make_ahead(); })));
-    const auto state = catalog.lock_state();
-    state->journal_disk_bytes = storage.journal->disk_bytes();
+        unless_full(catalog_.where_room_may_be(RoomFor::segments, [this] { return storage_.journal->make_ahead(); })));
+    const auto state = catalog_.lock_state();
+    state->journal_disk_bytes = storage_.journal->disk_bytes();
   }
   return lingering.size() >= kFlushRecords;
 }
 
-Result<void> Spool::Parts::flush(const std::vector<JournalRecord*>& to_file) {
+Result<void> Flusher::flush(const std::vector<JournalRecord*>& to_file) {
   if (to_file.empty()) return {};
-  return catalog.where_room_may_be(RoomFor::files, [&] { return put_into_files(*this, to_file); });
-}
-
-Result<void> Spool::Parts::sync_files() {
-  HOLDFAST_TRY(
-      lot.remove_empty(storage.next_sequence() - 1));  // the last that was given: a commit may be writing just that one
-  HOLDFAST_TRY(lot.sync());
-  if (leaving.unsynced().empty()) return {};
-  IndexChange change;
-  change.unlinked = leaving.unsynced();
-  const auto in_use = storage.journal->in_use();
-  change.forget_tombstones_below = in_use.empty() ? storage.next_sequence() : in_use.front().base;
-  HOLDFAST_TRY(catalog.apply(change, Durability::lazy));
-  leaving.synced();
-  return {};
+  return catalog_.where_room_may_be(RoomFor::files, [&] { return put_into_files(to_file); });
 }
 
 // The oldest segment goes back to the ring (R30). Before that is said anywhere: its live records are in synced files
 // with rows (R31), its identities in the ledger (R32), its settlements counted and their unlinks synced (R33); all in
 // one durable transaction (R34).
-Result<void> Spool::Parts::retire_oldest() {
+Result<void> Flusher::retire_oldest() {
   // The active segment may be the oldest: then nothing is appended while it goes.
   std::optional<CommitLock> commit_lock;
-  if (storage.journal->in_use().size() == 1) commit_lock = storage.lock_commit();
-  JournalRecords::Segment& segment = catalog.lock_state()->custody.records().segments().front();
-  HOLDFAST_TRY(empty_segment(*this, segment));
-  HOLDFAST_TRY(sync_files());
+  if (storage_.journal->in_use().size() == 1) commit_lock = storage_.lock_commit();
+  JournalRecords::Segment& segment = catalog_.lock_state()->custody.records().segments().front();
+  HOLDFAST_TRY(empty_segment(segment));
+  HOLDFAST_TRY(changes_.sync_files());
   IndexChange change;
   std::uint64_t delivered = 0;
   {
-    const auto state = catalog.lock_state();
-    change.add = recovered_damage;
+    const auto state = catalog_.lock_state();
+    change.add = recovered_damage_;
     for (const JournalRecord& record : segment.records) {
       delivered += record.place == Place::journal ? 1u : 0u;
       for_each_target(state->custody.route(record.route), record.without,
@@ -308,16 +283,25 @@ Result<void> Spool::Parts::retire_oldest() {
     // The next one's base is above all that it held: that tells which it was when its headers are gone (R80).
     change.retired_base = segment.records.empty() ? segment.base : segment.records.back().sequence;
   }
-  return catalog.apply(change, Durability::durable, [&](const StateLock& state) {
-    recovered_damage = {};
+  return catalog_.apply(change, Durability::durable, [&](const StateLock& state) {
+    recovered_damage_ = {};
     state->custody.drop_oldest_segment(delivered);
-    storage.journal->retire_oldest();
+    storage_.journal->retire_oldest();
   });
 }
 
 // One is kept free ahead of the intake.
-Result<void> Spool::Parts::free_a_segment() {
-  while (storage.journal->free_segments() == 0) HOLDFAST_TRY(retire_oldest());
+Result<void> Flusher::free_a_segment() {
+  while (storage_.journal->free_segments() == 0) HOLDFAST_TRY(retire_oldest());
+  return {};
+}
+
+Result<void> Flusher::count_damage() {
+  if (recovered_damage_ == Totals{}) return {};
+  IndexChange change;
+  change.add = recovered_damage_;
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
+  recovered_damage_ = {};
   return {};
 }
 

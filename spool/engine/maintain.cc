@@ -11,45 +11,52 @@ namespace {
 constexpr Nanoseconds kUpkeepPause = std::chrono::milliseconds(100);
 constexpr Nanoseconds kTidyPause = std::chrono::seconds(1);
 
-bool done_frames_are_due(Spool::Parts& parts) {
-  const auto state = parts.catalog.lock_state();
-  return state->unwritten.done_is_due(parts.storage.clock.monotonic());
+bool done_frames_are_due(const StateLock& state) {
+  return state->unwritten.done_is_due(state->clock.monotonic());
 }
 
-Result<void> raise_floor_and_rotate(Spool::Parts& parts) {
-  const auto commit_lock = parts.storage.lock_commit();
-  Manifest changed = parts.manifest;
-  const std::uint64_t sealed = parts.storage.sealer.worn(), at_most = parts.storage.options.data_key_bytes;
-  const bool low = changed.sequence_floor - parts.storage.next_sequence() < kFloorStep / 2;
-  const bool worn = changed.data_key_bytes + sealed >= at_most;
-  const bool much = sealed >= at_most / kDataKeySteps;
-  if (!low && !worn && !much) return {};
-  changed.data_key_bytes += sealed;
-  if (low) changed.sequence_floor = parts.storage.next_sequence() + kFloorStep;
-  if (worn) parts.storage.keyring.add_data_key(changed, parts.recipient);
-  HOLDFAST_TRY(parts.save(std::move(changed)));
-  parts.storage.sealer.written_down(sealed);
-  parts.storage.keyring.use_current(parts.manifest);
+// What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
+Result<void> prune_ledger(const Storage& storage, Catalog& catalog, const IndexLock& index) {
+  const Nanoseconds now = catalog.running_time();
+  std::map<std::string, PositionFloor> floors;
+  Ledger::IdLimits ids{storage.options.ledger_window, storage.options.ledger_max};
+  {
+    const auto state = catalog.lock_state();
+    floors = state->told_floors.positions();
+    ids.needed_since = state->told_floors.ids_since();
+  }
+  const auto oldest = index->list(0, 1);
+  if (!oldest) return oldest.error();
+  if (!oldest->empty()) ids.oldest_record = oldest->front().sequence;
+  const Ledger::PositionLimits positions{storage.options.ledger_window, storage.options.ledger_max};
+  for (const auto& [stream, floor] : floors) {
+    for (const bool positional : {true, false}) {
+      auto pruned = index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions);
+      if (!pruned) return pruned.error();
+    }
+  }
+  auto pruned = index->ledger().prune(now, ids);
+  if (!pruned) return pruned.error();
   return {};
 }
 
 // Once a second or so: what must be ready before it is needed, and what can be forgotten.
-Result<void> tidy(Spool::Parts& parts) {
-  HOLDFAST_TRY(raise_floor_and_rotate(parts));
-  HOLDFAST_TRY(parts.leaving.remove_waiting_quarantined());
-  const auto index = parts.catalog.lock_index();
-  HOLDFAST_TRY(unless_full(index->tidy(parts.storage.clock.monotonic())));
-  return unless_full(parts.prune_ledger(index));
+Result<void> tidy(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  HOLDFAST_TRY(upkeep->manifest.raise_floor_and_rotate(storage.lock_commit()));
+  HOLDFAST_TRY(upkeep->changes.leaving.remove_waiting_quarantined());
+  const auto index = catalog.lock_index();
+  HOLDFAST_TRY(unless_full(index->tidy(storage.clock.monotonic())));
+  return unless_full(prune_ledger(storage, catalog, index));
 }
 
 // While records leave by the thousand the processor and the medium are theirs; not when the room is wanted.
-bool names_may_wait(Spool::Parts& parts) {
-  const bool may_wait = parts.leaving.may_wait(parts.storage.clock.monotonic());
-  return may_wait && !parts.catalog.lock_state()->gauge.pressure().paused();
+bool names_may_wait(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  const bool may_wait = upkeep->changes.leaving.may_wait(storage.clock.monotonic());
+  return may_wait && !catalog.lock_state()->gauge.pressure().paused();
 }
 
 Result<Nanoseconds> one_round(Spool::Parts& parts) {
-  const std::lock_guard upkeep(parts.upkeep_mutex);
+  const auto upkeep = parts.upkeep.lock();
   bool more = false, full = false;
   // A full disk is a state, not a failure: what can leave goes on leaving, whatever else has no room (R29).
   const auto step = [&](auto result) -> Result<void> {
@@ -60,22 +67,41 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   };
   // Whether there is a reserve decides what may be done (R75).
   const Nanoseconds now = parts.storage.clock.monotonic();
-  if (now - parts.tidied >= kTidyPause) {
-    parts.tidied = now;
-    HOLDFAST_TRY(step(tidy(parts)));
-    HOLDFAST_TRY(step(parts.update_pressure()));
+  if (now - upkeep->tidied >= kTidyPause) {
+    upkeep->tidied = now;
+    HOLDFAST_TRY(step(tidy(parts.storage, parts.catalog, upkeep)));
+    HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   }
-  if (done_frames_are_due(parts)) HOLDFAST_TRY(step(parts.write_done_frames()));
-  HOLDFAST_TRY(step(parts.apply_settled()));
-  if (!names_may_wait(parts)) HOLDFAST_TRY(step(parts.unlink_some()));
-  HOLDFAST_TRY(step(parts.set_aside_rejected()));
-  HOLDFAST_TRY(step(parts.flush_lingering()));
-  HOLDFAST_TRY(step(parts.reconcile_step()));
-  HOLDFAST_TRY(step(parts.update_pressure()));
+  if (done_frames_are_due(parts.catalog.lock_state())) HOLDFAST_TRY(step(parts.write_done_frames()));
+  HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  if (!names_may_wait(parts.storage, parts.catalog, upkeep)) HOLDFAST_TRY(step(upkeep->changes.unlink_some()));
+  HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
+  HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
+  HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
+  HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   return more && !full ? Nanoseconds(0) : kUpkeepPause;
 }
 
 }  // namespace
+
+Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  auto space = storage.fs.space();
+  if (!space) return space.error();
+  PressureGauge::Used used;
+  {
+    const auto index = catalog.lock_index();
+    used.bytes = index->file_bytes() + index->quarantine_bytes() + index->disk_bytes();
+    used.records = index->records();
+    used.reserve_spent = index->reserve_spent();
+  }
+  const auto state = catalog.lock_state();
+  // With nothing in custody there is nothing to make room for: a small disk may never have any again.
+  used.reserve_spent = used.reserve_spent && used.records + state->custody.counts().live > 0;
+  used.bytes += upkeep->changes.leaving.bytes() + state->journal_disk_bytes;
+  state->gauge.read(*space, used, {state->custody.counts().live_bytes, state->custody.counts().live},
+                    storage.clock.monotonic());
+  return {};
+}
 
 Result<Nanoseconds> Spool::maintain() {
   if (const auto error = parts_->storage.life.over()) return *error;
@@ -87,33 +113,26 @@ Result<Nanoseconds> Spool::maintain() {
 Result<void> Spool::close(Nanoseconds deadline) {
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
-  const std::lock_guard upkeep(parts.upkeep_mutex);
+  const auto upkeep = parts.upkeep.lock();
   // What has no room on a full disk is left to the next life; the other steps are done all the same.
   bool full = false;
   const auto step = [&](Result<void> done) -> Result<void> {
     full = full || (!done && done.error().kind == ErrorKind::full);
     return done.ok() || done.error().kind == ErrorKind::full ? Result<void>() : parts.storage.life.fail(done.error());
   };
-  HOLDFAST_TRY(step(parts.set_aside_rejected()));
-  HOLDFAST_TRY(step(parts.apply_settled()));
+  HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
+  HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   while (!full && parts.storage.clock.monotonic() < deadline && !parts.storage.journal->in_use().empty())
-    HOLDFAST_TRY(step(parts.retire_oldest()));
+    HOLDFAST_TRY(step(upkeep->flusher.retire_oldest()));
   if (!parts.storage.journal->in_use().empty()) HOLDFAST_TRY(step(parts.write_done_frames()));
-  HOLDFAST_TRY(step(parts.apply_settled()));
+  HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
-    const auto went = parts.unlink_some();
+    const auto went = upkeep->changes.unlink_some();
     more = went && *went;
     HOLDFAST_TRY(step(went ? Result<void>() : Result<void>(went.error())));
   }
-  HOLDFAST_TRY(step(parts.sync_files()));
-  {
-    const auto commit_lock = parts.storage.lock_commit();
-    Manifest changed = parts.manifest;
-    const std::uint64_t sealed = parts.storage.sealer.worn();
-    changed.data_key_bytes += sealed;
-    parts.storage.sealer.written_down(sealed);
-    HOLDFAST_TRY(step(parts.save(std::move(changed))));
-  }
+  HOLDFAST_TRY(step(upkeep->changes.sync_files()));
+  HOLDFAST_TRY(step(upkeep->manifest.save_key_usage(parts.storage.lock_commit())));
   HOLDFAST_TRY(step(parts.catalog.lock_index()->close()));
   parts.storage.life.end({ErrorKind::io, "the spool is closed"});
   return {};

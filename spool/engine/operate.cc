@@ -1,4 +1,4 @@
-// What an operator asks of the records in custody: list, show, verify, retarget, discard.
+// What an operator asks of the records in custody or in quarantine.
 
 #include <fmt/format.h>
 
@@ -25,38 +25,38 @@ RecordSummary summary_of_journalled(const StateLock& state, const JournalRecord&
           false};
 }
 
-Result<Bytes> frame_of(Spool::Parts& parts, const RecordSummary& summary) {
+Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
   std::optional<FrameSpot> spot;
   {
-    const auto state = parts.catalog.lock_state();
+    const auto state = catalog.lock_state();
     if (const JournalRecord* record = state->custody.records().find(summary.sequence);
         record != nullptr && !summary.in_file)
       spot = record->spot;
   }
   Bytes frame;
-  HOLDFAST_TRY(parts.storage.frames.read(summary.sequence, summary.id, spot, frame));
+  HOLDFAST_TRY(storage.frames.read(summary.sequence, summary.id, spot, frame));
   return frame;
 }
 
-Result<bool> matches(Spool::Parts& parts, const RecordFilter& filter, const RecordSummary& summary) {
+Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& filter, const RecordSummary& summary) {
   if (!filter.may_match(summary.sequence, summary.id)) return false;
   if (filter.target && std::ranges::find(summary.waiting, *filter.target) == summary.waiting.end()) return false;
   if (!filter.subject) return true;
-  auto frame = frame_of(parts, summary);
+  auto frame = frame_of(storage, catalog, summary);
   if (!frame && frame.error().kind == ErrorKind::io) return frame.error();
   if (!frame) return false;
-  const auto opened = open_record(*frame, parts.storage.keyring);
+  const auto opened = open_record(*frame, storage.keyring);
   const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
   return whole != nullptr && subject_matches(*filter.subject, whole->body.envelope.subject);
 }
 
 // Counted before it goes, by one durable transaction, as any record that leaves.
-Result<bool> discard_one(Spool::Parts& parts, const RecordSummary& summary) {
-  const auto row = parts.catalog.lock_index()->find(summary.sequence);
+Result<bool> discard_one(Catalog& catalog, const UpkeepLock& upkeep, const RecordSummary& summary) {
+  const auto row = catalog.lock_index()->find(summary.sequence);
   if (!row) return row.error();
   const bool has_row = row->has_value();
   {
-    const auto state = parts.catalog.lock_state();
+    const auto state = catalog.lock_state();
     const JournalRecord* record = state->custody.records().find(summary.sequence);
     const bool in_journal = record != nullptr && state->custody.in_custody(*record);
     if (!has_row && !in_journal) return false;
@@ -65,35 +65,34 @@ Result<bool> discard_one(Spool::Parts& parts, const RecordSummary& summary) {
   (has_row ? change.left : change.entombed).push_back(summary.sequence);
   if (!has_row) change.unlinked.push_back(summary.sequence);
   change.add.discarded = 1;
-  HOLDFAST_TRY(parts.catalog.apply(change, Durability::durable,
-                                   [&](const StateLock& state) { give_up_place(state, summary.sequence); }));
-  if (has_row) HOLDFAST_TRY(parts.unlink(std::vector{LeavingFile{summary.id, summary.sequence}}));
+  HOLDFAST_TRY(catalog.apply(change, Durability::durable,
+                             [&](const StateLock& state) { give_up_place(state, summary.sequence); }));
+  if (has_row) HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{summary.id, summary.sequence}}));
   return true;
 }
 
 // Of those that still wait for it. The row gets a route in which the new target stands where the old one stood,
 // required or not.
-Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Sequence>& page, TargetNumber from,
-                                    TargetNumber to) {
-  const std::lock_guard upkeep(parts.upkeep_mutex);
+Result<std::uint64_t> retarget_page(Catalog& catalog, const UpkeepLock& upkeep, const std::vector<Sequence>& page,
+                                    TargetNumber from, TargetNumber to) {
   std::vector<JournalRecord*> to_file;
   {
-    const auto state = parts.catalog.lock_state();
+    const auto state = catalog.lock_state();
     for (const Sequence sequence : page) {
       JournalRecord* record = state->custody.records().find(sequence);
       if (record != nullptr && state->custody.in_custody(*record)) to_file.push_back(record);
     }
   }
   // Only a row can say that a record goes another way than its frame says.
-  HOLDFAST_TRY(parts.flush(to_file));
-  HOLDFAST_TRY(parts.apply_settled());
+  HOLDFAST_TRY(upkeep->flusher.flush(to_file));
+  HOLDFAST_TRY(apply_settled(catalog, upkeep->changes.leaving));
   IndexChange change;
   for (const Sequence sequence : page) {
-    auto found = parts.catalog.lock_index()->find(sequence);
+    auto found = catalog.lock_index()->find(sequence);
     if (!found) return found.error();
     std::optional<IndexedRecord>& row = *found;
     if (!row || std::ranges::find(row->waiting, from) == row->waiting.end()) continue;
-    Route ends = route_of(parts.manifest, row->route);
+    Route ends = route_of(upkeep->manifest.current(), row->route);
     for (RouteTarget& end : ends) {
       if (end.target == from) end.target = to;
     }
@@ -102,18 +101,18 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
     for (const RouteTarget& end : ends) {
       if (std::ranges::find(once, end.target, &RouteTarget::target) == once.end()) once.push_back(end);
     }
-    auto number = parts.number_of_route(once);
+    auto number = upkeep->manifest.number_of_route(once);
     if (!number) return number.error();
     row->route = *number;
     std::erase(row->waiting, from);
     std::erase(row->waiting, to);
     row->waiting.push_back(to);
-    const auto state = parts.catalog.lock_state();
+    const auto state = catalog.lock_state();
     state->lag.forget(sequence);
     change.filed.push_back(std::move(*row));
   }
   if (change.filed.empty()) return 0;
-  HOLDFAST_TRY(parts.catalog.apply(change, Durability::durable));
+  HOLDFAST_TRY(catalog.apply(change, Durability::durable));
   return change.filed.size();
 }
 
@@ -122,7 +121,7 @@ Result<std::uint64_t> retarget_page(Spool::Parts& parts, const std::vector<Seque
 Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit) {
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
-  const std::lock_guard upkeep(parts.upkeep_mutex);
+  const auto upkeep = parts.upkeep.lock();
   std::vector<RecordSummary> found;
   {
     const auto index = parts.catalog.lock_index();
@@ -164,7 +163,7 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
     return Error{ErrorKind::not_found,
                  fmt::format("no record in custody has an id that begins with {}; one that had may have been delivered",
                              id_prefix)};
-  auto frame = frame_of(*parts_, *found);
+  auto frame = frame_of(parts_->storage, parts_->catalog, *found);
   if (!frame) return frame.error();
   auto opened = open_record(*frame, parts_->storage.keyring);
   if (const Reason* bad = std::get_if<Reason>(&opened)) {
@@ -179,7 +178,7 @@ Result<Sequence> Spool::verify(Sequence after, std::size_t limit,
   auto some = list(after, limit);
   if (!some) return some.error();
   for (const RecordSummary& summary : *some) {
-    auto frame = frame_of(*parts_, summary);
+    auto frame = frame_of(parts_->storage, parts_->catalog, summary);
     if (!frame && frame.error().kind == ErrorKind::io) return parts_->storage.life.fail(frame.error());
     if (!frame && frame.error().kind == ErrorKind::unavailable) return frame.error();
     if (!frame && frame.error().kind == ErrorKind::not_found) {
@@ -206,13 +205,13 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
   for (Sequence after = 0;;) {
     auto some = list(after, kPage);
     if (!some) return some.error();
-    const std::lock_guard upkeep(parts_->upkeep_mutex);
+    const auto upkeep = parts_->upkeep.lock();
     for (const RecordSummary& summary : *some) {
       after = summary.sequence;
-      auto matching = matches(*parts_, filter, summary);
+      auto matching = matches(parts_->storage, parts_->catalog, filter, summary);
       if (!matching) return parts_->storage.life.fail(matching.error());
       if (!*matching) continue;
-      auto gone = dry_run ? Result<bool>(true) : discard_one(*parts_, summary);
+      auto gone = dry_run ? Result<bool>(true) : discard_one(parts_->catalog, upkeep, summary);
       if (!gone) return parts_->storage.life.fail(gone.error());
       discarded += *gone ? 1u : 0u;
     }
@@ -234,7 +233,7 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
       after = summary.sequence;
       if (std::ranges::find(summary.waiting, from) != summary.waiting.end()) page.push_back(summary.sequence);
     }
-    auto count = retarget_page(parts, page, from, to);
+    auto count = retarget_page(parts.catalog, parts.upkeep.lock(), page, from, to);
     if (!count) done = parts.storage.life.fail(count.error());
     if (!count) break;
     changed += *count;
@@ -248,6 +247,48 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
   parts.catalog.call_sent_back();
   HOLDFAST_TRY(done);
   return changed;
+}
+
+Result<std::vector<QuarantinedRecord>> Spool::list_quarantine(Sequence after, std::size_t limit) {
+  if (const auto error = parts_->storage.life.over()) return *error;
+  const auto index = parts_->catalog.lock_index();
+  auto rows = index->list_quarantine(after, limit);
+  if (!rows) return parts_->storage.life.fail(rows.error());
+  return rows;
+}
+
+Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
+  std::optional<QuarantinedRecord> found;
+  for (Sequence after = 0;;) {
+    auto some = list_quarantine(after, kPage);
+    if (!some) return some.error();
+    for (const QuarantinedRecord& record : *some) {
+      after = record.sequence;
+      if (!record.id.hex().starts_with(id_prefix)) continue;
+      if (found) return Error{ErrorKind::invalid, "more than one quarantined record's id begins with " + id_prefix};
+      found = record;
+    }
+    if (some->size() < kPage) break;
+  }
+  if (!found || id_prefix.empty())
+    return Error{ErrorKind::not_found, "no record in quarantine has an id that begins with " + id_prefix};
+  return read_quarantined(parts_->storage, *found);
+}
+
+Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute) {
+  if (const auto error = parts_->storage.life.over()) return *error;
+  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute);
+  if (!requeued) return parts_->storage.life.fail(requeued.error());
+  parts_->catalog.notify();
+  return requeued;
+}
+
+Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run) {
+  if (const auto error = parts_->storage.life.over()) return *error;
+  const auto upkeep = parts_->upkeep.lock();
+  const auto dropped = upkeep->quarantine.drop(filter, dry_run);
+  if (!dropped) return parts_->storage.life.fail(dropped.error());
+  return dropped->changed;
 }
 
 }  // namespace holdfast

@@ -86,29 +86,4 @@ void Spool::note_stream(const std::string& source, const StreamFloor& floor) {
   state->told_floors.note(source, floor, parts.catalog.running_time());
 }
 
-// What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
-Result<void> Spool::Parts::prune_ledger(const IndexLock& index) {
-  const Nanoseconds now = catalog.running_time();
-  std::map<std::string, PositionFloor> floors;
-  Ledger::IdLimits ids{storage.options.ledger_window, storage.options.ledger_max};
-  {
-    const auto state = catalog.lock_state();
-    floors = state->told_floors.positions();
-    ids.needed_since = state->told_floors.ids_since();
-  }
-  const auto oldest = index->list(0, 1);
-  if (!oldest) return oldest.error();
-  if (!oldest->empty()) ids.oldest_record = oldest->front().sequence;
-  const Ledger::PositionLimits positions{storage.options.ledger_window, storage.options.ledger_max};
-  for (const auto& [stream, floor] : floors) {
-    for (const bool positional : {true, false}) {
-      auto pruned = index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions);
-      if (!pruned) return pruned.error();
-    }
-  }
-  auto pruned = index->ledger().prune(now, ids);
-  if (!pruned) return pruned.error();
-  return {};
-}
-
 }  // namespace holdfast

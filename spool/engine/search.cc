@@ -5,8 +5,8 @@ namespace {
 
 enum class Standing : std::uint8_t { left, has_row, unknown };
 
-Result<Standing> standing_of(Spool::Parts& parts, Sequence sequence) {
-  const auto index = parts.catalog.lock_index();
+Result<Standing> standing_of(Catalog& catalog, Sequence sequence) {
+  const auto index = catalog.lock_index();
   const auto left = index->is_tombstone(sequence);
   if (!left) return left.error();
   if (*left) return Standing::left;  // and its name has not gone yet
@@ -26,15 +26,16 @@ Result<bool> is_durable(FileLot& lot, const RecordId& id, Sequence sequence) {
 
 }  // namespace
 
-Result<std::optional<FrameHeader>> search_files(Spool::Parts& parts, FileLot& lot, const RecordId& id) {
+Result<std::optional<FrameHeader>> search_files(RecordFiles& files, Catalog& catalog, FileLot& lot,
+                                                const RecordId& id) {
   std::uint64_t ignored = 0;
-  const auto directories = parts.storage.files.directories(ignored);
+  const auto directories = files.directories(ignored);
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
-    const auto header = parts.storage.files.peek(id, first);
+    const auto header = files.peek(id, first);
     if (!header && !is_no_record(header.error().kind)) return header.error();
     if (!header || first_in_directory(header->sequence) != first) continue;
-    const auto standing = standing_of(parts, header->sequence);
+    const auto standing = standing_of(catalog, header->sequence);
     if (!standing) return standing.error();
     if (*standing == Standing::has_row) return std::optional(*header);
     const auto durable = *standing == Standing::left ? Result<bool>(false) : is_durable(lot, id, header->sequence);

@@ -4,12 +4,12 @@
 
 #include <optional>
 
-#include "spool/engine/parts.h"
+#include "spool/engine/storage.h"
 
 namespace holdfast {
 
 // The header of the one that is in custody; of what no row knows of, only when it is on the medium (R86). `lot`: the
 // caller's, under whose lock this is called.
-Result<std::optional<FrameHeader>> search_files(Spool::Parts& parts, FileLot& lot, const RecordId& id);
+Result<std::optional<FrameHeader>> search_files(RecordFiles& files, Catalog& catalog, FileLot& lot, const RecordId& id);
 
 }  // namespace holdfast

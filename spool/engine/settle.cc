@@ -1,17 +1,12 @@
-// What became of records: from the forwarder's word to the unlink (INVARIANTS.md, rules of settling).
-
-#include <fmt/format.h>
+#include "spool/engine/settle.h"
 
 #include <algorithm>
 #include <map>
 
-#include "spool/engine/parts.h"
-
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kSettleBacklog = 65536;  // settlements that may wait for housekeeping
-constexpr std::size_t kRowsTogether = 64;      // read at once, for neighbours settled together
+constexpr std::size_t kRowsTogether = 64;  // read at once, for neighbours settled together
 
 // Whether a record that every required target has, as it had `before` or since just now, waits for this optional one.
 // For one that the configuration has lost it waits on (it can be retargeted), but does not begin to. What waited in an
@@ -33,6 +28,94 @@ const Rejection* last_word(const StateLock& state, Sequence sequence, const std:
   const bool last = !required.empty() && state->unwritten.all_reject(sequence, required);
   return last ? state->unwritten.remembered(sequence, required.front()) : nullptr;
 }
+
+// Rows by sequence, going up: as many at once as neighbours are asked for, and one alone where there are none.
+class RowsInOrder {
+ public:
+  explicit RowsInOrder(Catalog& catalog) : catalog_(catalog) {}
+
+  // `last`: of the neighbours that will be asked for. Null: there is none.
+  Result<const IndexedRecord*> find(Sequence sequence, Sequence last) {
+    while (next_ < rows_.size() && rows_[next_].sequence < sequence) ++next_;
+    if (next_ == rows_.size()) {
+      auto some = catalog_.lock_index()->list(std::max<Sequence>(sequence, 1) - 1, last - sequence + 1);
+      if (!some) return some.error();
+      rows_ = std::move(*some);
+      next_ = 0;
+    }
+    const bool there = next_ < rows_.size() && rows_[next_].sequence == sequence;
+    return there ? &rows_[next_] : nullptr;
+  }
+
+ private:
+  Catalog& catalog_;
+  std::vector<IndexedRecord> rows_;
+  std::size_t next_ = 0;
+};
+
+struct Settling {
+  IndexChange change;
+  std::vector<LeavingFile> left;
+  std::vector<Rejection> rejected;  // that waited for one of these words
+};
+
+// By target; true: the record goes without it.
+using Words = std::map<TargetNumber, bool>;
+
+// A record leaves with the word of its last required target, and those of optional ones that may lag; with a rejection
+// among the required ones, for the quarantine.
+void settle_row(const StateLock& state, const IndexedRecord& row, const Words& said, Settling& settling) {
+  for (const auto& [target, without] : said) state->lag.end(target, row.sequence);
+  const Route& route = state->custody.route(row.route);
+  std::vector<TargetNumber> required = required_of(route, row.waiting);
+  const bool before = required.empty();
+  std::erase_if(required, [&](TargetNumber target) { return said.contains(target); });
+  if (const auto rejection = last_word(state, row.sequence, required)) settling.rejected.push_back(*rejection);
+  const bool released = required.empty() && required_bits(route) != 0;  // (R23)
+  bool stays = !released;
+  std::vector<TargetNumber> over;  // waited for no longer
+  for (const TargetNumber target : row.waiting) {
+    const auto word = said.find(target);
+    if (word == said.end() && (!released || waits_on(state, target, row.sequence, row.size, before))) {
+      stays = true;
+      continue;
+    }
+    over.push_back(target);
+    if (word == said.end() || word->second) ++settling.change.add.without[target];
+  }
+  if (stays) {
+    for (const TargetNumber target : over) settling.change.settled.emplace_back(target, row.sequence);
+    return;
+  }
+  settling.change.left.push_back(row.sequence);
+  settling.left.push_back({row.id, row.sequence, allocated(row.size)});
+}
+
+// One durable transaction, and the unlinks after it: a file that is gone always has a tombstone (R24).
+Result<void> settle_filed(Catalog& catalog, LeavingNames& leaving, const std::vector<TargetSettlement>& settlements) {
+  std::map<Sequence, Words> by_record;
+  for (const auto& [target, sequence, without] : settlements) {
+    bool& goes_without = by_record[sequence].emplace(target, without).first->second;
+    goes_without = goes_without && without;
+  }
+  Settling settling;
+  RowsInOrder rows(catalog);
+  for (const auto& [sequence, said] : by_record) {
+    const auto row = rows.find(sequence, std::prev(by_record.lower_bound(sequence + kRowsTogether))->first);
+    if (!row) return row.error();
+    if (*row != nullptr) settle_row(catalog.lock_state(), **row, said, settling);
+  }
+  settling.change.add.delivered = settling.left.size();
+  HOLDFAST_TRY(catalog.apply(settling.change, settling.left.empty() ? Durability::lazy : Durability::durable));
+  leaving.remove_later(settling.left);
+  // Only now: without room for the change all of this is asked again.
+  const auto state = catalog.lock_state();
+  for (const Sequence sequence : settling.change.left) forget(state, sequence);
+  for (const Rejection& rejection : settling.rejected) state->unwritten.add_waited(rejection);
+  return {};
+}
+
+}  // namespace
 
 void settle_one(const StateLock& state, TargetNumber target, const Settlement& settlement) {
   TargetState& counts = state->custody.target(target);
@@ -62,119 +145,6 @@ void settle_one(const StateLock& state, TargetNumber target, const Settlement& s
   wait_or_let_go(state, record->sequence, record->spot.size, state->custody.waiting_targets(*record), before);
 }
 
-// Rows by sequence, going up: as many at once as neighbours are asked for, and one alone where there are none.
-class RowsInOrder {
- public:
-  explicit RowsInOrder(Spool::Parts& parts) : parts_(parts) {}
-
-  // `last`: of the neighbours that will be asked for. Null: there is none.
-  Result<const IndexedRecord*> find(Sequence sequence, Sequence last) {
-    while (next_ < rows_.size() && rows_[next_].sequence < sequence) ++next_;
-    if (next_ == rows_.size()) {
-      const auto index = parts_.catalog.lock_index();
-      auto some = index->list(std::max<Sequence>(sequence, 1) - 1, last - sequence + 1);
-      if (!some) return some.error();
-      rows_ = std::move(*some);
-      next_ = 0;
-    }
-    const bool there = next_ < rows_.size() && rows_[next_].sequence == sequence;
-    return there ? &rows_[next_] : nullptr;
-  }
-
- private:
-  Spool::Parts& parts_;
-  std::vector<IndexedRecord> rows_;
-  std::size_t next_ = 0;
-};
-
-struct Settling {
-  IndexChange change;
-  std::vector<LeavingFile> left;
-  std::vector<Rejection> rejected;  // that waited for one of these words
-};
-
-// By target; true: the record goes without it.
-using Words = std::map<TargetNumber, bool>;
-
-// A record leaves with the word of its last required target, and those of optional ones that may lag; with a rejection
-// among the required ones, for the quarantine.
-void settle_row(Spool::Parts& parts, const IndexedRecord& row, const Words& said, Settling& settling) {
-  const auto state = parts.catalog.lock_state();
-  for (const auto& [target, without] : said) state->lag.end(target, row.sequence);
-  const Route& route = state->custody.route(row.route);
-  std::vector<TargetNumber> required = required_of(route, row.waiting);
-  const bool before = required.empty();
-  std::erase_if(required, [&](TargetNumber target) { return said.contains(target); });
-  if (const auto rejection = last_word(state, row.sequence, required)) settling.rejected.push_back(*rejection);
-  const bool released = required.empty() && required_bits(route) != 0;  // (R23)
-  bool stays = !released;
-  std::vector<TargetNumber> over;  // waited for no longer
-  for (const TargetNumber target : row.waiting) {
-    const auto word = said.find(target);
-    if (word == said.end() && (!released || waits_on(state, target, row.sequence, row.size, before))) {
-      stays = true;
-      continue;
-    }
-    over.push_back(target);
-    if (word == said.end() || word->second) ++settling.change.add.without[target];
-  }
-  if (stays) {
-    for (const TargetNumber target : over) settling.change.settled.emplace_back(target, row.sequence);
-    return;
-  }
-  settling.change.left.push_back(row.sequence);
-  settling.left.push_back({row.id, row.sequence, allocated(row.size)});
-}
-
-// One durable transaction, and the unlinks after it: a file that is gone always has a tombstone (R24).
-Result<void> settle_filed(Spool::Parts& parts, const std::vector<TargetSettlement>& settlements) {
-  std::map<Sequence, Words> by_record;
-  for (const auto& [target, sequence, without] : settlements) {
-    bool& goes_without = by_record[sequence].emplace(target, without).first->second;
-    goes_without = goes_without && without;
-  }
-  Settling settling;
-  RowsInOrder rows(parts);
-  for (const auto& [sequence, said] : by_record) {
-    const auto row = rows.find(sequence, std::prev(by_record.lower_bound(sequence + kRowsTogether))->first);
-    if (!row) return row.error();
-    if (*row != nullptr) settle_row(parts, **row, said, settling);
-  }
-  settling.change.add.delivered = settling.left.size();
-  HOLDFAST_TRY(parts.catalog.apply(settling.change, settling.left.empty() ? Durability::lazy : Durability::durable));
-  parts.leaving.remove_later(settling.left);
-  // Only now: without room for the change all of this is asked again.
-  const auto state = parts.catalog.lock_state();
-  for (const Sequence sequence : settling.change.left) forget(state, sequence);
-  for (const Rejection& rejection : settling.rejected) state->unwritten.add_waited(rejection);
-  return {};
-}
-
-Result<void> sync_many_unlinks(Spool::Parts& parts) {
-  return parts.leaving.unsynced().size() < kUnlinksBeforeSync ? Result<void>() : parts.sync_files();
-}
-
-}  // namespace
-
-Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> settlements) {
-  Parts& parts = *parts_;
-  if (const auto error = parts.storage.life.over()) return *error;
-  bool crowded = false;
-  {
-    const auto state = parts.catalog.lock_state();
-    for (const Settlement& settlement : settlements) settle_one(state, target, settlement);
-    if (!settlements.empty()) state->custody.target(target).progress = state->clock.monotonic();
-    crowded = state->unwritten.settlements() > kSettleBacklog || parts.leaving.files() > kUnlinkBacklog;
-  }
-  if (!crowded) return {};
-  // Whoever settles faster than housekeeping writes, and names go, does some of it.
-  const std::lock_guard upkeep(parts.upkeep_mutex);
-  HOLDFAST_TRY(parts.storage.life.checked(parts.write_done_frames()));
-  HOLDFAST_TRY(parts.storage.life.checked(parts.apply_settled()));
-  const auto went = parts.unlink_some();
-  return parts.storage.life.checked(went ? Result<void>() : Result<void>(went.error()));
-}
-
 void wait_or_let_go(const StateLock& state, Sequence sequence, std::uint64_t size,
                     std::span<const TargetNumber> optional, bool before) {
   for (const TargetNumber target : optional) {
@@ -200,11 +170,11 @@ void forget(const StateLock& state, Sequence sequence) {
 
 // In lots, so that the index is never busy for long and a full disk has to find room for little at once. What is
 // written down does not wait for the names to go, which takes long on some media (R56).
-Result<void> Spool::Parts::apply_settled() {
+Result<void> apply_settled(Catalog& catalog, LeavingNames& leaving) {
   for (;;) {
     auto settlements = catalog.lock_state()->unwritten.take_filed(kPage);
     if (settlements.empty()) return {};
-    auto settled = settle_filed(*this, settlements);
+    auto settled = settle_filed(catalog, leaving, settlements);
     const auto state = catalog.lock_state();
     if (!settled) {
       state->unwritten.put_back_filed(settlements);
@@ -212,18 +182,6 @@ Result<void> Spool::Parts::apply_settled() {
     }
     state->unwritten.filed_is_written(settlements);
   }
-}
-
-// The records have tombstones on the medium.
-Result<void> Spool::Parts::unlink(std::span<const LeavingFile> left) {
-  HOLDFAST_TRY(leaving.remove(left));
-  return sync_many_unlinks(*this);
-}
-
-Result<bool> Spool::Parts::unlink_some() {
-  auto more = leaving.remove_some();
-  if (more) HOLDFAST_TRY(sync_many_unlinks(*this));
-  return more;
 }
 
 void give_up_place(const StateLock& state, Sequence sequence) {

@@ -3,9 +3,15 @@
 
 #include <span>
 
+#include "spool/due.h"
 #include "spool/engine/catalog.h"
+#include "spool/files/leaving_names.h"
 
 namespace holdfast {
+
+void settle_one(const StateLock& state, TargetNumber target, const Settlement& settlement);
+// Writes the settlements of records in files to the index, and queues the files of delivered records for removal.
+Result<void> apply_settled(Catalog& catalog, LeavingNames& leaving);
 
 // `before`: every required target had it already, and not only since now.
 void wait_or_let_go(const StateLock& state, Sequence sequence, std::uint64_t size,

@@ -1,15 +1,14 @@
-// Opening, the names of targets and routes, and what everything else shares.
+// Opening, the names of targets and routes, and the calls that hand over to a component.
 
 #include "spool/spool.h"
 
-#include <fmt/format.h>
-
-#include <algorithm>
 #include <utility>
 
 #include "spool/engine/parts.h"
 
 namespace holdfast {
+
+constexpr std::size_t kSettleBacklog = 65536;  // settlements that may wait for housekeeping
 
 Spool::Spool(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Spool::~Spool() = default;
@@ -18,57 +17,19 @@ Result<std::unique_ptr<Spool>> Spool::open(FileSystem& fs, const Clock& clock, c
                                            const SecretKey& key) {
   auto opened = open_storage(fs, clock, options, key);
   if (!opened) return opened.error();
-  auto parts = std::make_unique<Parts>(*opened, key);
-  HOLDFAST_TRY(parts->recover(opened->unread_starts));
-  HOLDFAST_TRY(parts->update_pressure());
+  const std::uint64_t unread_starts = opened->unread_starts;
+  auto parts = std::make_unique<Parts>(std::move(*opened), key);
+  HOLDFAST_TRY(recover(parts->storage, parts->catalog, parts->upkeep.lock(), unread_starts));
+  HOLDFAST_TRY(update_pressure(parts->storage, parts->catalog, parts->upkeep.lock()));
   return std::unique_ptr<Spool>(new Spool(std::move(parts)));
 }
 
-Result<void> Spool::Parts::save(Manifest changed) {
-  sign_manifest(changed, storage.keyring.namer());
-  HOLDFAST_TRY(save_manifest(storage.fs, changed, manifest_generation));
-  manifest = changed;
-  catalog.lock_state()->manifest = std::move(changed);
-  return {};
-}
-
-// The tables only grow: a number keeps its meaning for ever (R4).
 Result<TargetNumber> Spool::target_number(const std::string& name) {
-  Parts& parts = *parts_;
-  const std::lock_guard upkeep(parts.upkeep_mutex);
-  Manifest changed = parts.manifest;
-  const auto known = std::ranges::find(changed.targets, name);
-  const auto number = static_cast<TargetNumber>(known - changed.targets.begin() + 1);
-  if (known == changed.targets.end()) {
-    changed.targets.push_back(name);
-    HOLDFAST_TRY(parts.storage.life.checked(parts.save(std::move(changed))));
-    if (parts.storage.run.boot > 1)
-      parts.storage.life.notice(
-          fmt::format("target {} is new: it gets what is taken from now on, and nothing that waits", name));
-  }
-  const auto state = parts.catalog.lock_state();
-  state->custody.target(number);
-  return number;
+  return parts_->upkeep.lock()->manifest.target_number(name);
 }
 
 Result<RouteNumber> Spool::route_number(const std::vector<RouteTarget>& targets) {
-  const std::lock_guard upkeep(parts_->upkeep_mutex);
-  return parts_->number_of_route(targets);
-}
-
-Result<RouteNumber> Spool::Parts::number_of_route(const Route& route) {
-  if (route.empty() || route.size() > kMaxRouteTargets) {
-    return Error{ErrorKind::invalid,
-                 fmt::format("a route has 1 to {} targets, not {}", kMaxRouteTargets, route.size())};
-  }
-  Manifest changed = manifest;
-  const auto known = std::ranges::find(changed.routes, route);
-  const auto number = static_cast<RouteNumber>(known - changed.routes.begin() + 1);
-  if (known == changed.routes.end()) {
-    changed.routes.push_back(route);
-    HOLDFAST_TRY(storage.life.checked(save(std::move(changed))));
-  }
-  return number;
+  return parts_->upkeep.lock()->manifest.number_of_route(targets);
 }
 
 void Spool::set_active_targets(const std::vector<TargetNumber>& active) {
@@ -91,27 +52,27 @@ void Spool::on_due(std::function<void()> wake) {
   parts_->catalog.lock_state()->wake = std::move(wake);
 }
 
-Result<void> Spool::Parts::update_pressure() {
-  auto space = storage.fs.space();
-  if (!space) return space.error();
-  PressureGauge::Used used;
-  {
-    const auto index = catalog.lock_index();
-    used.bytes = index->file_bytes() + index->quarantine_bytes() + index->disk_bytes();
-    used.records = index->records();
-    used.reserve_spent = index->reserve_spent();
-  }
-  const auto state = catalog.lock_state();
-  // With nothing in custody there is nothing to make room for: a small disk may never have any again.
-  used.reserve_spent = used.reserve_spent && used.records + state->custody.counts().live > 0;
-  used.bytes += leaving.bytes() + state->journal_disk_bytes;
-  state->gauge.read(*space, used, {state->custody.counts().live_bytes, state->custody.counts().live},
-                    storage.clock.monotonic());
-  return {};
-}
-
 Pressure Spool::pressure() const {
   return parts_->catalog.lock_state()->gauge.pressure();
+}
+
+Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> settlements) {
+  Parts& parts = *parts_;
+  if (const auto error = parts.storage.life.over()) return *error;
+  bool crowded = false;
+  {
+    const auto state = parts.catalog.lock_state();
+    for (const Settlement& settlement : settlements) settle_one(state, target, settlement);
+    if (!settlements.empty()) state->custody.target(target).progress = state->clock.monotonic();
+    crowded = state->unwritten.settlements() > kSettleBacklog || parts.leaving_files() > kUnlinkBacklog;
+  }
+  if (!crowded) return {};
+  // Whoever settles faster than housekeeping writes, and names go, does some of it.
+  const auto upkeep = parts.upkeep.lock();
+  HOLDFAST_TRY(parts.storage.life.checked(parts.write_done_frames()));
+  HOLDFAST_TRY(parts.storage.life.checked(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  const auto went = upkeep->changes.unlink_some();
+  return parts.storage.life.checked(went ? Result<void>() : Result<void>(went.error()));
 }
 
 }  // namespace holdfast

@@ -1,0 +1,34 @@
+// The record files that upkeep writes and removes, and the sync that makes those changes durable.
+// Threads: one at a time (see Upkeep).
+#pragma once
+
+#include <span>
+
+#include "spool/engine/storage.h"
+#include "spool/files/leaving_names.h"
+
+namespace holdfast {
+
+class FileChanges {
+ public:
+  FileChanges(Storage& storage, Catalog& catalog, Crew& removers)
+      : lot(storage.files, storage.run.whole_sync),
+        leaving(storage.files, lot, removers),
+        storage_(storage),
+        catalog_(catalog) {}
+
+  Result<void> sync_files();  // and records in the index which unlinks are now durable
+  Result<void> unlink(std::span<const LeavingFile> left);
+  Result<bool> unlink_some();  // true: there is more, and what was tried could go
+
+  FileLot lot;
+  LeavingNames leaving;
+
+ private:
+  Result<void> sync_many_unlinks();
+
+  Storage& storage_;
+  Catalog& catalog_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,44 @@
+// Moves records into the quarantine (set_aside.cc), and out of it when an operator asks (quarantine.cc).
+// Threads: one at a time (see Upkeep).
+#pragma once
+
+#include <optional>
+
+#include "spool/engine/file_changes.h"
+#include "spool/spool.h"
+
+namespace holdfast {
+
+class Quarantine {
+ public:
+  Quarantine(Storage& storage, Catalog& catalog, FileChanges& changes, const Manifest& manifest)
+      : storage_(storage), catalog_(catalog), changes_(changes), manifest_(manifest) {}
+
+  Result<void> set_aside_rejected();
+  Result<void> declare_lost(Sequence sequence, const RecordId& id);
+  Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute);
+  Result<Requeued> drop(const RecordFilter& filter, bool dry_run);
+
+ private:
+  Result<void> remove_begun(const Rejection& rejection);
+  Result<void> move_to_quarantine(const QuarantinedRecord& record, bool has_row);
+  Result<void> set_aside_file(const Rejection& rejection, const IndexedRecord& row);
+  Result<void> keep(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row);
+  Result<void> set_aside(Rejection& rejection);
+  Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
+  Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
+  Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute);
+
+  Storage& storage_;
+  Catalog& catalog_;
+  FileChanges& changes_;
+  const Manifest& manifest_;
+};
+
+// Decrypts as much of a quarantine file as is readable. Needs no lock.
+Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row);
+// Rebuilds the index row and the ledger entry of a quarantine file that has neither.
+Result<QuarantinedRecord> describe_quarantined(Storage& storage, const RecordId& id, Sequence sequence,
+                                               LedgerEntry& identity);
+
+}  // namespace holdfast

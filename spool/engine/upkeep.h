@@ -1,0 +1,37 @@
+// The components behind the upkeep lock: one round of maintenance, or one operator's change, runs at a time.
+// They can be reached only through an UpkeepLock, so they do not lock their own state.
+#pragma once
+
+#include "spool/base/fair_mutex.h"
+#include "spool/engine/flush.h"
+#include "spool/engine/manifest_store.h"
+#include "spool/engine/reconcile.h"
+
+namespace holdfast {
+
+struct Upkeep {
+  Upkeep(Storage& storage, Catalog& catalog, Crew& crew, const LoadedManifest& saved, const SecretKey& key)
+      : removers(storage.options.removers),
+        manifest(storage, catalog, saved, key),
+        changes(storage, catalog, removers),
+        quarantine(storage, catalog, changes, manifest.current()),
+        flusher(storage, catalog, changes, quarantine, crew),
+        reconciler(storage, catalog, changes, quarantine, manifest.current()) {}
+
+  Crew removers;
+  ManifestStore manifest;
+  FileChanges changes;
+  Quarantine quarantine;
+  Flusher flusher;
+  Reconciler reconciler;
+  Nanoseconds tidied{0};
+};
+using GuardedUpkeep = Guarded<Upkeep, FairMutex>;  // housekeeping may go on for minutes without a pause
+using UpkeepLock = GuardedUpkeep::Locked;
+
+// Replays the journal, once, before other threads use the spool. `unread`: OpenedStorage::unread_starts.
+Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread);
+// Measures the disk and decides whether intake must pause.
+Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
+
+}  // namespace holdfast
