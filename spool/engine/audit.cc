@@ -36,11 +36,8 @@ Result<AuditReport> Spool::audit() {
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
   // In steps, between which intake, targets and housekeeping go on: a million files take a while.
-  while (!parts.catalog.reconciled()) {
-    const auto upkeep = parts.upkeep.lock();
-    auto compared = upkeep->reconciler.reconcile_step();
-    if (!compared) return parts.storage.life.fail(compared.error());
-  }
+  while (!parts.catalog.reconciled())
+    HOLDFAST_TRY(parts.storage.life.checked(parts.upkeep.lock()->reconciler.reconcile_step()));
   AuditReport report;
   HOLDFAST_TRY(parts.storage.life.checked(compare_files(parts, report)));
 

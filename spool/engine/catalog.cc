@@ -17,16 +17,10 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
 }
 
 Result<void> Catalog::where_room_may_be(RoomFor what, const std::function<Result<void>()>& work) {
-  {
-    const auto state = lock_state();
-    if (!state->gauge.may_have_room(what, clock_.monotonic()))
-      return Error{ErrorKind::full, "the disk had no room just now"};
-  }
+  if (!lock_state()->gauge.may_have_room(what, clock_.monotonic()))
+    return Error{ErrorKind::full, "the disk had no room just now"};
   auto done = work();
-  if (!done && done.error().kind == ErrorKind::full) {
-    const auto state = lock_state();
-    state->gauge.note_no_room(what, clock_.monotonic());
-  }
+  if (!done && done.error().kind == ErrorKind::full) lock_state()->gauge.note_no_room(what, clock_.monotonic());
   return done;
 }
 

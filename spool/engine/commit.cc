@@ -22,12 +22,12 @@ bool same_content(const Arrival& a, const Arrival& b) {
          a.envelope.original_size == b.envelope.original_size;
 }
 
-Result<void> start_segment(Spool::Parts& parts, const CommitLock& commit_lock) {
-  const std::uint64_t base = parts.storage.take_sequence(commit_lock);
-  HOLDFAST_TRY(parts.storage.journal->start_segment(base));
-  const auto state = parts.catalog.lock_state();
+Result<void> start_segment(Storage& storage, Catalog& catalog, const CommitLock& commit_lock) {
+  const std::uint64_t base = storage.take_sequence(commit_lock);
+  HOLDFAST_TRY(storage.journal->start_segment(base));
+  const auto state = catalog.lock_state();
   state->custody.records().begin_segment(base);
-  state->journal_disk_bytes = parts.storage.journal->disk_bytes();
+  state->journal_disk_bytes = storage.journal->disk_bytes();
   return {};
 }
 
@@ -50,13 +50,13 @@ Result<void> Commit::take(CommitRequest& request) {
 
 // Most arrivals are new. They are told so together, under each lock once (R83).
 Result<void> Commit::look_ahead(std::span<Prepared> all) {
-  looked_ahead_ = parts_.catalog.reconciled();
+  looked_ahead_ = catalog_.reconciled();
   if (!looked_ahead_) return {};
   {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     for (Prepared& one : all) one.fresh = state->custody.records().find(one.id) == nullptr;
   }
-  const auto index = parts_.catalog.lock_index();
+  const auto index = catalog_.lock_index();
   const auto oldest = index->list(0, 1);
   if (!oldest) return oldest.error();
   oldest_filed_ = oldest->empty() ? std::numeric_limits<Sequence>::max() : oldest->front().sequence;
@@ -147,10 +147,10 @@ Result<Verdict> Commit::kept_before(const Prepared& prepared, Verdict verdict) {
 Result<SeenIn> Commit::rename(Prepared& prepared, std::string key) {
   const Arrival& arrival = *prepared.arrival;
   prepared.own_key = std::move(key);
-  prepared.id = parts_.storage.keyring.namer().record_id(prepared.own_key);
-  prepared.content = content_of(parts_.storage.keyring.namer(), prepared.id, arrival.envelope);
+  prepared.id = storage_.keyring.namer().record_id(prepared.own_key);
+  prepared.content = content_of(storage_.keyring.namer(), prepared.id, arrival.envelope);
   prepared.positional = false;
-  prepared.position = parts_.storage.places.of(arrival.envelope.origin, false);
+  prepared.position = storage_.places.of(arrival.envelope.origin, false);
   prepared.frame_size = sealed_frame_size(encoded_size(prepared.own_key, arrival.envelope));
   const auto found = look_up(prepared);
   if (!found) return found.error();
@@ -163,12 +163,12 @@ Result<bool> Commit::is_redelivery(const Prepared& prepared) {
   if (const auto earlier = in_group_.find(prepared.id); earlier != in_group_.end())
     return (*earlier)->arrival->envelope.origin == prepared.arrival->envelope.origin;
   {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     if (const JournalRecord* record = state->custody.records().find(prepared.id);
         record && record->position == prepared.position)
       return true;
   }
-  const auto index = parts_.catalog.lock_index();
+  const auto index = catalog_.lock_index();
   const auto seen = index->ledger().find(prepared.id, prepared.position);
   if (!seen) return seen.error();
   return seen->has_value();
@@ -177,7 +177,7 @@ Result<bool> Commit::is_redelivery(const Prepared& prepared) {
 // The very message was taken before, or published aside, whatever named it then: its key may be forgotten, or made in
 // another way now. What the journal has is found by its key.
 Result<bool> Commit::was_at_place(const Prepared& prepared) {
-  const auto index = parts_.catalog.lock_index();
+  const auto index = catalog_.lock_index();
   StreamPosition place = *prepared.position;
   for (const std::uint64_t tag : {place.stream_tag, prepared.other_tag}) {
     place.stream_tag = tag;
@@ -194,11 +194,11 @@ Result<void> Commit::remember_witnesses() {
   if (witnesses_.empty()) return {};
   IndexChange change;
   change.remember = std::exchange(witnesses_, {});
-  return parts_.catalog.apply(change, Durability::durable);
+  return catalog_.apply(change, Durability::durable);
 }
 
 bool Commit::is_too_large(const Prepared& prepared) const {
-  return prepared.frame_size > parts_.storage.options.limits.max_record_bytes + kFrameHeaderSize + kFrameTagSize;
+  return prepared.frame_size > storage_.options.limits.max_record_bytes + kFrameHeaderSize + kFrameTagSize;
 }
 
 Result<Verdict> Commit::take_in(Prepared& prepared, Verdict verdict) {
@@ -206,7 +206,7 @@ Result<Verdict> Commit::take_in(Prepared& prepared, Verdict verdict) {
   const auto no_name = [](ErrorKind kind) { return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists; };
   if (!sequence && no_name(sequence.error().kind)) {
     // No file of that name can be made: what the journal is too small for goes to quarantine (R18, R82).
-    if (prepared.frame_size > parts_.storage.journal->largest_frame())
+    if (prepared.frame_size > storage_.journal->largest_frame())
       return quarantine(prepared, {VerdictKind::refused, SeenIn::nowhere, Reason::unfiled, {}, 0});
     sequence = add_to_batch(prepared);
   }
@@ -219,7 +219,7 @@ Result<Verdict> Commit::take_in(Prepared& prepared, Verdict verdict) {
 
 // What the journal is too small for goes to its file at once (R12).
 bool Commit::goes_to_file(const Prepared& prepared) const {
-  return parts_.storage.options.linger.count() == 0 || prepared.frame_size > parts_.storage.journal->largest_frame();
+  return storage_.options.linger.count() == 0 || prepared.frame_size > storage_.journal->largest_frame();
 }
 
 Result<Commit::Found> Commit::look_up(Prepared& prepared) {
@@ -229,7 +229,7 @@ Result<Commit::Found> Commit::look_up(Prepared& prepared) {
   std::optional<ContentDigest> content;
   bool left = false;
   {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     if (const JournalRecord* record = state->custody.records().find(prepared.id)) {
       content = record->content;
       left = record->place != Place::filed && !state->custody.in_custody(*record);
@@ -243,9 +243,9 @@ Result<Commit::Found> Commit::look_up(Prepared& prepared) {
 // not know, until files and index have been compared (R46), or when it had to forget (R84).
 Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
   std::optional<Seen> seen;
-  bool may_be_filed = !parts_.catalog.reconciled();
+  bool may_be_filed = !catalog_.reconciled();
   {
-    const auto index = parts_.catalog.lock_index();
+    const auto index = catalog_.lock_index();
     Ledger& ledger = index->ledger();
     if (ledger.maybe_seen(prepared.id, prepared.looked_up_by())) {
       auto answer = ledger.find(prepared.id, prepared.looked_up_by());
@@ -256,11 +256,11 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
   }
   if (!seen && !may_be_filed) return Found{};
   if (!seen) {
-    const auto header = search_files(parts_.storage.files, parts_.catalog, commit_lock_->direct, prepared.id);
+    const auto header = search_files(storage_.files, catalog_, commit_lock_->direct, prepared.id);
     if (!header) return header.error();
     return *header ? Found{SeenIn::custody, (*header)->content == prepared.content} : Found{};
   }
-  const auto header = parts_.storage.files.peek(prepared.id, seen->record);
+  const auto header = storage_.files.peek(prepared.id, seen->record);
   if (header) return Found{SeenIn::custody, header->content == prepared.content};
   if (!is_no_record(header.error().kind)) return header.error();
   return Found{SeenIn::ledger, std::equal(seen->content.begin(), seen->content.end(), prepared.content.bytes.begin())};
@@ -268,35 +268,35 @@ Result<Commit::Found> Commit::look_up_older(Prepared& prepared) {
 
 FrameHeader Commit::header_of(const Prepared& prepared, Sequence sequence) const {
   const Arrival& arrival = *prepared.arrival;
-  FrameHeader header = parts_.storage.sealer.header(accepted_, sequence, prepared.id, arrival.route, arrival.priority);
+  FrameHeader header = storage_.sealer.header(accepted_, sequence, prepared.id, arrival.route, arrival.priority);
   header.content = prepared.content;
   return header;
 }
 
 bool Commit::quarantine_has_room(const Prepared& prepared) const {
-  return parts_.catalog.lock_index()->quarantine_bytes() + prepared.frame_size <=
-         parts_.storage.options.limits.quarantine_max_bytes;
+  return catalog_.lock_index()->quarantine_bytes() + prepared.frame_size <=
+         storage_.options.limits.quarantine_max_bytes;
 }
 
 // Set aside before anything may be acknowledged (R13): the file is on the medium, and remembered, when this returns.
 // Without room its neighbours go on (R74).
 Result<Verdict> Commit::quarantine(Prepared& prepared, Verdict verdict) {
   if (!quarantine_has_room(prepared)) return Verdict{VerdictKind::not_taken, SeenIn::nowhere, verdict.reason, {}, 0};
-  const Sequence sequence = parts_.storage.take_sequence(commit_lock_);
+  const Sequence sequence = storage_.take_sequence(commit_lock_);
   FrameHeader header = header_of(prepared, sequence);
   Bytes body, frame, note;
   encode_body(prepared.key(), prepared.arrival->envelope, body);
-  parts_.storage.sealer.seal(header, body, frame);
-  parts_.storage.sealer.append_note(header, verdict.reason, TargetNumber{}, "", note);
-  HOLDFAST_TRY(parts_.storage.files.write_quarantined(prepared.id, sequence, frame, note));
+  storage_.sealer.seal(header, body, frame);
+  storage_.sealer.append_note(header, verdict.reason, TargetNumber{}, "", note);
+  HOLDFAST_TRY(storage_.files.write_quarantined(prepared.id, sequence, frame, note));
   IndexChange change;
   change.set_aside.push_back({sequence, prepared.id, verdict.reason, TargetNumber{}, prepared.arrival->route,
                               header.priority, frame.size() + note.size(), header.accepted_wall_ns});
   change.add.taken = 1;
   change.remember.push_back(prepared.ledger_entry());
-  if (auto applied = parts_.catalog.apply(change, Durability::lazy); !applied) {
+  if (auto applied = catalog_.apply(change, Durability::lazy); !applied) {
     if (applied.error().kind != ErrorKind::io)
-      HOLDFAST_TRY(undone(parts_.storage.files.remove_quarantined(prepared.id, sequence)));
+      HOLDFAST_TRY(undone(storage_.files.remove_quarantined(prepared.id, sequence)));
     return applied.error();
   }
   in_group_.insert(&prepared);
@@ -308,11 +308,11 @@ Result<Verdict> Commit::quarantine(Prepared& prepared, Verdict verdict) {
 // Records become due in the order of their sequences, whichever way each goes: a reader's cursor that has passed one
 // never looks back (R15).
 Result<Sequence> Commit::add_to_batch(Prepared& prepared) {
-  if (const auto room = make_room(prepared.frame_size); !room) return room.error();
+  HOLDFAST_TRY(make_room(prepared.frame_size));
   if (frames_ == 0) add_done_frame();
 
   // Only now: a segment's base is below every sequence in it.
-  const Sequence sequence = parts_.storage.take_sequence(commit_lock_);
+  const Sequence sequence = storage_.take_sequence(commit_lock_);
   const FrameSpot spot{0, static_cast<std::uint32_t>(commit_lock_->batch.size() - kBatchHeaderSize),
                        static_cast<std::uint32_t>(prepared.frame_size)};
   commit_lock_->batch.resize(commit_lock_->batch.size() + spot.size);
@@ -327,7 +327,7 @@ Result<Sequence> Commit::add_to_batch(Prepared& prepared) {
 
 // The frame of each into its place.
 void Commit::seal_batch() {
-  parts_.crew.share(unsealed_.size(), kSealTogether, [this](std::size_t first, std::size_t last) {
+  crew_.share(unsealed_.size(), kSealTogether, [this](std::size_t first, std::size_t last) {
     Bytes body;
     for (std::size_t i = first; i < last; ++i) {
       const Prepared& prepared = *unsealed_[i];
@@ -337,7 +337,7 @@ void Commit::seal_batch() {
       encode_body(prepared.key(), prepared.arrival->envelope, body);
       const std::span place =
           std::span(commit_lock_->batch).subspan(kBatchHeaderSize + record.spot.offset, record.spot.size);
-      parts_.storage.sealer.seal_at(place, header, body);
+      storage_.sealer.seal_at(place, header, body);
     }
   });
   unsealed_.clear();
@@ -347,12 +347,12 @@ void Commit::seal_batch() {
 void Commit::add_done_frame() {
   std::vector<TargetSettlement> settlements;
   {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     const std::size_t waiting = state->unwritten.done(), size = kFrameHeaderSize + largest_done_list(waiting);
-    if (waiting == 0 || !parts_.storage.journal->fits(size + parts_.storage.journal->largest_frame())) return;
+    if (waiting == 0 || !storage_.journal->fits(size + storage_.journal->largest_frame())) return;
     settlements = state->unwritten.take_done();
   }
-  parts_.storage.sealer.append_done(settlements, commit_lock_->batch);
+  storage_.sealer.append_done(settlements, commit_lock_->batch);
   ++frames_;
 }
 
@@ -360,27 +360,23 @@ void Commit::add_done_frame() {
 Result<bool> Commit::make_room(std::size_t frame_size) {
   HOLDFAST_TRY(file_direct());
   const std::size_t pending = commit_lock_->batch.size() - kBatchHeaderSize;
-  if (parts_.storage.journal->fits(pending + frame_size) && pending + frame_size <= kMaxBatchBytes) return false;
+  if (storage_.journal->fits(pending + frame_size) && pending + frame_size <= kMaxBatchBytes) return false;
   HOLDFAST_TRY(append());  // a batch never crosses a segment (R11)
   return find_segment_for(frame_size);
 }
 
 Result<bool> Commit::find_segment_for(std::size_t frame_size) {
   bool let_go = false;
-  while (!parts_.storage.journal->fits(frame_size)) {
-    if (parts_.storage.journal->free_segments() > 0) {
-      HOLDFAST_TRY(start_segment(parts_, commit_lock_));
+  while (!storage_.journal->fits(frame_size)) {
+    if (storage_.journal->free_segments() > 0) {
+      HOLDFAST_TRY(start_segment(storage_, catalog_, commit_lock_));
       continue;
     }
     // The ring is full: the oldest segment goes to files first. Nobody else commits meanwhile: this one leads.
     looked_ahead_ = false;
     oldest_filed_ = 0;
     let_go = true;
-    auto made = commit_lock_.unlocked([&] {
-      const auto upkeep = parts_.upkeep.lock();
-      return upkeep->flusher.free_a_segment();
-    });
-    HOLDFAST_TRY(made);
+    HOLDFAST_TRY(commit_lock_.unlocked(free_segment_));
   }
   return let_go;
 }
@@ -389,15 +385,15 @@ Result<void> Commit::append() {
   if (frames_ == 0) return {};
   seal_batch();
   const auto puts = static_cast<std::uint32_t>(batched_.size());
-  const Nanoseconds before = parts_.storage.clock.monotonic();
-  auto first = parts_.storage.journal->append(commit_lock_->batch, frames_, puts);
+  const Nanoseconds before = storage_.clock.monotonic();
+  auto first = storage_.journal->append(commit_lock_->batch, frames_, puts);
   if (!first) return first.error();
-  const Nanoseconds took = parts_.storage.clock.monotonic() - before;
+  const Nanoseconds took = storage_.clock.monotonic() - before;
   take_custody(*first);
   frames_ = 0;
   commit_lock_->batch.assign(kBatchHeaderSize, 0);
   if (took >= kSlowSync) {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     state->slow_syncs.emplace_back(before + took, took);
     if (state->slow_syncs.size() > kMaxSlowSyncs) state->slow_syncs.pop_front();
   }
@@ -406,7 +402,7 @@ Result<void> Commit::append() {
 
 // The batch is on the medium: from here on its records are in custody.
 void Commit::take_custody(FrameSpot first) {
-  const auto state = parts_.catalog.lock_state();
+  const auto state = catalog_.lock_state();
   for (JournalRecord& record : batched_) {
     record.spot.segment = first.segment;
     record.spot.offset += first.offset;
@@ -417,15 +413,15 @@ void Commit::take_custody(FrameSpot first) {
 
 Result<Sequence> Commit::add_to_files(Prepared& prepared) {
   HOLDFAST_TRY(append());
-  const Sequence sequence = parts_.storage.take_sequence(commit_lock_);
+  const Sequence sequence = storage_.take_sequence(commit_lock_);
   FrameHeader header = header_of(prepared, sequence);
   Bytes body, frame;
   encode_body(prepared.key(), prepared.arrival->envelope, body);
-  parts_.storage.sealer.seal(header, body, frame);
+  storage_.sealer.seal(header, body, frame);
   // Whether or not the lot is synced at once, this file is: nothing else holds the record.
-  const RoomFor room = frame.size() > parts_.storage.journal->largest_frame() ? RoomFor::large_files : RoomFor::files;
+  const RoomFor room = frame.size() > storage_.journal->largest_frame() ? RoomFor::large_files : RoomFor::files;
   HOLDFAST_TRY(
-      parts_.catalog.where_room_may_be(room, [&] { return commit_lock_->direct.write(prepared.id, sequence, frame); }));
+      catalog_.where_room_may_be(room, [&] { return commit_lock_->direct.write(prepared.id, sequence, frame); }));
   direct_.push_back(journal_record(header, {0, 0, static_cast<std::uint32_t>(frame.size())}, prepared.ledger_entry()));
   return sequence;
 }
@@ -435,20 +431,20 @@ Result<void> Commit::file_direct() {
   HOLDFAST_TRY(commit_lock_->direct.sync());
   IndexChange change;
   {
-    const auto state = parts_.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     for (const JournalRecord& record : direct_) {
       change.filed.push_back(row_of(record, all_targets(state->custody.route(record.route))));
       change.remember.push_back(ledger_entry(record));
     }
   }
   change.add.taken = direct_.size();
-  auto applied = parts_.catalog.where_room_may_be(RoomFor::files,
-                                                  [&] { return parts_.catalog.apply(change, Durability::durable); });
+  auto applied =
+      catalog_.where_room_may_be(RoomFor::files, [&] { return catalog_.apply(change, Durability::durable); });
   if (!applied && applied.error().kind != ErrorKind::io) {
     // Not taken: nobody who sent the same in this group may be told that it is here.
     for (const JournalRecord& record : std::exchange(direct_, {})) {
       in_group_.erase(record.id);
-      HOLDFAST_TRY(undone(parts_.storage.files.remove(record.id, record.sequence)));
+      HOLDFAST_TRY(undone(storage_.files.remove(record.id, record.sequence)));
     }
   }
   HOLDFAST_TRY(applied);
@@ -463,8 +459,7 @@ Result<void> Commit::finish() {
   return remember_witnesses();
 }
 
-// What nothing has carried along goes in a batch of its own.
-Result<void> Spool::Parts::write_done_frames() {
+Result<void> write_done_frames(Storage& storage, Catalog& catalog) {
   const auto commit_lock = storage.lock_commit();
   auto settlements = catalog.lock_state()->unwritten.take_done();
   if (settlements.empty()) return {};
@@ -472,12 +467,11 @@ Result<void> Spool::Parts::write_done_frames() {
   storage.sealer.append_done(settlements, done);
   const std::size_t size = done.size() - kBatchHeaderSize;
   if (!storage.journal->fits(size) && storage.journal->free_segments() > 0) {
-    HOLDFAST_TRY(unless_full(start_segment(*this, commit_lock)));
+    HOLDFAST_TRY(unless_full(start_segment(storage, catalog, commit_lock)));
   }
   // Without room there is no frame: a cut then costs a duplicate, and the settling goes on.
   if (!storage.journal->fits(size)) return {};
-  auto appended = storage.journal->append(done, 1, 0);
-  if (!appended) return appended.error();
+  HOLDFAST_TRY(storage.journal->append(done, 1, 0));
   return {};
 }
 

@@ -2,16 +2,52 @@
 // to this room.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <vector>
 
-#include "spool/engine/parts.h"
+#include "spool/arrival.h"
+#include "spool/base/crew.h"
+#include "spool/engine/storage.h"
 
 namespace holdfast {
 
+// An arrival with what can be computed of it without a lock.
+struct Prepared {
+  const Arrival* arrival = nullptr;
+  RecordId id;
+  ContentDigest content;
+  std::optional<StreamPosition> position;
+  bool positional = false;      // as LedgerEntry
+  std::uint64_t other_tag = 0;  // that the place would have if it were the identity, or were not
+  std::size_t frame_size = 0;
+  bool fresh = false;   // unknown to custody and ledger when its request was looked at
+  std::string own_key;  // not the arrival's: of a conflict, of a duplicate that is kept
+
+  const std::string& key() const { return own_key.empty() ? arrival->identity.key : own_key; }
+  std::optional<StreamPosition> looked_up_by() const { return positional ? position : std::nullopt; }
+  LedgerEntry ledger_entry() const { return {id, position, positional, content}; }
+  // Of a message that is no record: where it stood, and nothing of what it was.
+  LedgerEntry witness() const { return {RecordId{}, position, true, ContentDigest{}}; }
+};
+
+struct CommitRequest {
+  std::vector<Prepared> prepared;
+  std::vector<Verdict> verdicts;
+  std::optional<Error> error;
+  bool done = false;
+};
+
+// Makes a journal segment free when the ring is full. Called with no lock held.
+using FreeSegment = std::function<Result<void>()>;
+
+// Holds the commit lock from construction to destruction, except while it calls FreeSegment.
 class Commit {
  public:
-  explicit Commit(Spool::Parts& parts) : parts_(parts) { commit_lock_->batch.assign(kBatchHeaderSize, 0); }
+  Commit(Storage& storage, Catalog& catalog, Crew& crew, const FreeSegment& free_segment)
+      : storage_(storage), catalog_(catalog), crew_(crew), free_segment_(free_segment) {
+    commit_lock_->batch.assign(kBatchHeaderSize, 0);
+  }
 
   // Of so many arrivals at most.
   void expect(std::size_t arrivals);
@@ -53,9 +89,12 @@ class Commit {
   void add_done_frame();
   void take_custody(FrameSpot first);
 
-  Spool::Parts& parts_;
-  CommitLock commit_lock_ = parts_.storage.lock_commit();
-  const Accepted accepted_ = parts_.storage.sealer.now();
+  Storage& storage_;
+  Catalog& catalog_;
+  Crew& crew_;
+  const FreeSegment& free_segment_;
+  CommitLock commit_lock_ = storage_.lock_commit();
+  const Accepted accepted_ = storage_.sealer.now();
   boost::unordered_flat_set<const Prepared*, IdHash, SameId> in_group_;
   std::vector<JournalRecord> batched_;  // in the batch, not appended yet; spots are relative to its first frame
   std::vector<Prepared*> unsealed_;     // one for each of these, until all is there
@@ -65,5 +104,8 @@ class Commit {
   bool looked_ahead_ = false;  // and nobody else has put anything since
   Sequence oldest_filed_ = 0;  // no file has an older record; 0: not known
 };
+
+// What nothing has carried along goes in a batch of its own. Takes the commit lock.
+Result<void> write_done_frames(Storage& storage, Catalog& catalog);
 
 }  // namespace holdfast

@@ -191,8 +191,7 @@ Result<void> Flusher::remove_without_row(const std::vector<const JournalRecord*>
     }
   }
   for (const auto& [id, sequence] : names) {
-    auto removed = changes_.lot.remove(id, sequence);
-    if (!removed) return removed.error();
+    HOLDFAST_TRY(changes_.lot.remove(id, sequence));
   }
   return {};
 }

@@ -1,8 +1,7 @@
-// Who puts at the same time shares a commit, its sync and its fate.
+#include "spool/engine/group_commit.h"
 
 #include <utility>
 
-#include "spool/engine/commit.h"
 #include "spool/record/compared_payload.h"
 
 namespace holdfast {
@@ -10,8 +9,8 @@ namespace {
 
 constexpr std::size_t kNameTogether = 32;  // arrivals: what a helper of the crew takes at once
 
-void prepare(Spool::Parts& parts, std::span<const Arrival> arrivals, std::span<Prepared> prepared) {
-  const Namer& namer = parts.storage.keyring.namer();
+void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::span<Prepared> prepared) {
+  const Namer& namer = storage.keyring.namer();
   std::uint64_t tag = 0, other_tag = 0;
   const Prepared* tagged = nullptr;  // that it is of: a batch comes from one stream, and is identified in one way
   for (std::size_t i = 0; i < arrivals.size(); ++i) {
@@ -25,8 +24,8 @@ void prepare(Spool::Parts& parts, std::span<const Arrival> arrivals, std::span<P
     const bool same_tag = tagged != nullptr && tagged->positional == one.positional &&
                           tagged->arrival->envelope.origin.stream == origin.stream;
     if (!same_tag) {
-      tag = parts.storage.places.tag(origin.stream, one.positional);
-      other_tag = parts.storage.places.tag(origin.stream, !one.positional);
+      tag = storage.places.tag(origin.stream, one.positional);
+      other_tag = storage.places.tag(origin.stream, !one.positional);
     }
     tagged = &one;
     one.other_tag = other_tag;
@@ -35,49 +34,47 @@ void prepare(Spool::Parts& parts, std::span<const Arrival> arrivals, std::span<P
   }
 }
 
-std::vector<Prepared> prepare(Spool::Parts& parts, std::span<const Arrival> arrivals) {
+std::vector<Prepared> prepare(const Storage& storage, Crew& crew, std::span<const Arrival> arrivals) {
   std::vector<Prepared> prepared(arrivals.size());
-  parts.crew.share(arrivals.size(), kNameTogether, [&](std::size_t first, std::size_t last) {
-    prepare(parts, arrivals.subspan(first, last - first), std::span(prepared).subspan(first, last - first));
+  crew.share(arrivals.size(), kNameTogether, [&](std::size_t first, std::size_t last) {
+    prepare(storage, arrivals.subspan(first, last - first), std::span(prepared).subspan(first, last - first));
   });
   return prepared;
 }
 
-void note_no_room(Spool::Parts& parts) {
-  const auto state = parts.catalog.lock_state();
-  state->gauge.note_no_room(RoomFor::commits, parts.storage.clock.monotonic());
-}
+}  // namespace
 
-void commit_group(Spool::Parts& parts, std::span<CommitRequest* const> group) {
+void Committer::commit_group(std::span<CommitRequest* const> group) {
   std::function<void()> wake_up;
   {
-    Commit commit(parts);
+    Commit commit(storage_, catalog_, crew_, free_segment_);
     const auto refuse_all = [&](const Error& error) {
       for (CommitRequest* request : group) {
         if (!request->error) request->error = error;
       }
     };
-    if (const auto error = parts.storage.life.over()) return refuse_all(*error);
+    if (const auto error = storage_.life.over()) return refuse_all(*error);
     {
-      const auto state = parts.catalog.lock_state();
+      const auto state = catalog_.lock_state();
       if (const Pressure pressure = state->gauge.pressure(); pressure.paused())
         return refuse_all({ErrorKind::full, std::string("the spool is full: ") + pressure_text(pressure.kind)});
       wake_up = state->wake;
     }
     const auto give_up = [&](const Error& error) {
-      if (error.kind == ErrorKind::full) note_no_room(parts);
-      return parts.storage.life.fail(error);
+      if (error.kind == ErrorKind::full)
+        catalog_.lock_state()->gauge.note_no_room(RoomFor::commits, storage_.clock.monotonic());
+      return storage_.life.fail(error);
     };
     std::size_t arrivals = 0;
     for (const CommitRequest* request : group) arrivals += request->prepared.size();
     commit.expect(arrivals);
     for (CommitRequest* request : group) {
       if (auto taken = commit.take(*request); !taken) request->error = give_up(taken.error());
-      if (const auto error = parts.storage.life.over()) return refuse_all(*error);
+      if (const auto error = storage_.life.over()) return refuse_all(*error);
     }
     // One sync covers them all before any verdict counts (R7); whoever shares it shares its fate (R14).
     if (auto finished = commit.finish(); !finished) return refuse_all(give_up(finished.error()));
-    const auto state = parts.catalog.lock_state();
+    const auto state = catalog_.lock_state();
     state->gauge.note_journal({state->custody.counts().live_bytes, state->custody.counts().live});
     for (const CommitRequest* request : group) {
       if (request->error) continue;
@@ -86,8 +83,6 @@ void commit_group(Spool::Parts& parts, std::span<CommitRequest* const> group) {
   }
   if (wake_up) wake_up();
 }
-
-}  // namespace
 
 void count(const Verdict& verdict, VerdictCounts& counts) {
   switch (verdict.kind) {
@@ -110,7 +105,7 @@ void count(const Verdict& verdict, VerdictCounts& counts) {
   }
 }
 
-void GroupCommit::join(CommitRequest& mine, const std::function<void(std::span<CommitRequest* const>)>& commit) {
+void Committer::join(CommitRequest& mine) {
   std::unique_lock lock(mutex_);
   waiting_.push_back(&mine);
   changed_.wait(lock, [&] { return mine.done || !leading_; });
@@ -119,18 +114,17 @@ void GroupCommit::join(CommitRequest& mine, const std::function<void(std::span<C
   std::vector<CommitRequest*> group;
   group.swap(waiting_);
   lock.unlock();
-  commit(group);
+  commit_group(group);
   lock.lock();
   for (CommitRequest* request : group) request->done = true;
   leading_ = false;
   changed_.notify_all();
 }
 
-Result<std::vector<Verdict>> Spool::put_batch(std::span<const Arrival> arrivals) {
-  Parts& parts = *parts_;
+Result<std::vector<Verdict>> Committer::put_batch(std::span<const Arrival> arrivals) {
   CommitRequest mine;
-  mine.prepared = prepare(parts, arrivals);
-  parts.group.join(mine, [&](std::span<CommitRequest* const> group) { commit_group(parts, group); });
+  mine.prepared = prepare(storage_, crew_, arrivals);
+  join(mine);
   if (mine.error) return *mine.error;
   return std::move(mine.verdicts);
 }

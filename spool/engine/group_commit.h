@@ -3,22 +3,30 @@
 #pragma once
 
 #include <condition_variable>
-#include <functional>
 #include <mutex>
 #include <span>
 #include <vector>
 
-#include "spool/engine/commit_request.h"
+#include "spool/engine/commit.h"
 
 namespace holdfast {
 
-class GroupCommit {
+class Committer {
  public:
-  // Returns when `mine` is done. `commit` fills in verdicts or error of each in a group; one group at a time.
-  void join(CommitRequest& mine, const std::function<void(std::span<CommitRequest* const>)>& commit);
+  Committer(Storage& storage, Catalog& catalog, Crew& crew, FreeSegment free_segment)
+      : storage_(storage), catalog_(catalog), crew_(crew), free_segment_(std::move(free_segment)) {}
+
+  Result<std::vector<Verdict>> put_batch(std::span<const Arrival> arrivals);  // as Spool::put_batch
 
  private:
-  std::mutex mutex_;
+  void join(CommitRequest& mine);                            // returns when `mine` is done
+  void commit_group(std::span<CommitRequest* const> group);  // fills in verdicts or error of each; one group at a time
+
+  Storage& storage_;
+  Catalog& catalog_;
+  Crew& crew_;
+  FreeSegment free_segment_;
+  std::mutex mutex_;  // guards the members below
   std::condition_variable changed_;
   std::vector<CommitRequest*> waiting_;
   bool leading_ = false;

@@ -19,7 +19,11 @@ class Life {
   std::optional<Error> over() const;
   // An error that ends this life is remembered; returns what the caller returns.
   Error fail(Error error);
-  Result<void> checked(Result<void> result) { return result.ok() ? result : Result<void>(fail(result.error())); }
+  template <typename T>
+  Result<T> checked(Result<T> result) {
+    if (!result) return fail(result.error());
+    return result;
+  }
   void end(Error last_word);
 
   // The first ones are kept, each once, and so many that a status can be read.

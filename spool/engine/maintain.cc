@@ -31,12 +31,10 @@ Result<void> prune_ledger(const Storage& storage, Catalog& catalog, const IndexL
   const Ledger::PositionLimits positions{storage.options.ledger_window, storage.options.ledger_max};
   for (const auto& [stream, floor] : floors) {
     for (const bool positional : {true, false}) {
-      auto pruned = index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions);
-      if (!pruned) return pruned.error();
+      HOLDFAST_TRY(index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions));
     }
   }
-  auto pruned = index->ledger().prune(now, ids);
-  if (!pruned) return pruned.error();
+  HOLDFAST_TRY(index->ledger().prune(now, ids));
   return {};
 }
 
@@ -61,9 +59,8 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   // A full disk is a state, not a failure: what can leave goes on leaving, whatever else has no room (R29).
   const auto step = [&](auto result) -> Result<void> {
     if constexpr (std::is_same_v<decltype(result), Result<bool>>) more = more || (result && *result);
-    if (result.ok()) return {};
-    full = full || result.error().kind == ErrorKind::full;
-    return result.error().kind == ErrorKind::full ? Result<void>() : parts.storage.life.fail(result.error());
+    full = full || (!result && result.error().kind == ErrorKind::full);
+    return parts.storage.life.checked(unless_full(result));
   };
   // Whether there is a reserve decides what may be done (R75).
   const Nanoseconds now = parts.storage.clock.monotonic();
@@ -72,7 +69,8 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
     HOLDFAST_TRY(step(tidy(parts.storage, parts.catalog, upkeep)));
     HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
   }
-  if (done_frames_are_due(parts.catalog.lock_state())) HOLDFAST_TRY(step(parts.write_done_frames()));
+  if (done_frames_are_due(parts.catalog.lock_state()))
+    HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   if (!names_may_wait(parts.storage, parts.catalog, upkeep)) HOLDFAST_TRY(step(upkeep->changes.unlink_some()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
@@ -116,20 +114,20 @@ Result<void> Spool::close(Nanoseconds deadline) {
   const auto upkeep = parts.upkeep.lock();
   // What has no room on a full disk is left to the next life; the other steps are done all the same.
   bool full = false;
-  const auto step = [&](Result<void> done) -> Result<void> {
+  const auto step = [&](const auto& done) {
     full = full || (!done && done.error().kind == ErrorKind::full);
-    return done.ok() || done.error().kind == ErrorKind::full ? Result<void>() : parts.storage.life.fail(done.error());
+    return parts.storage.life.checked(unless_full(done));
   };
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   while (!full && parts.storage.clock.monotonic() < deadline && !parts.storage.journal->in_use().empty())
     HOLDFAST_TRY(step(upkeep->flusher.retire_oldest()));
-  if (!parts.storage.journal->in_use().empty()) HOLDFAST_TRY(step(parts.write_done_frames()));
+  if (!parts.storage.journal->in_use().empty()) HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   for (bool more = true; more && parts.storage.clock.monotonic() < deadline;) {
     const auto went = upkeep->changes.unlink_some();
     more = went && *went;
-    HOLDFAST_TRY(step(went ? Result<void>() : Result<void>(went.error())));
+    HOLDFAST_TRY(step(went));
   }
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
   HOLDFAST_TRY(step(upkeep->manifest.save_key_usage(parts.storage.lock_commit())));

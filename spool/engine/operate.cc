@@ -251,10 +251,7 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
 
 Result<std::vector<QuarantinedRecord>> Spool::list_quarantine(Sequence after, std::size_t limit) {
   if (const auto error = parts_->storage.life.over()) return *error;
-  const auto index = parts_->catalog.lock_index();
-  auto rows = index->list_quarantine(after, limit);
-  if (!rows) return parts_->storage.life.fail(rows.error());
-  return rows;
+  return parts_->storage.life.checked(parts_->catalog.lock_index()->list_quarantine(after, limit));
 }
 
 Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {

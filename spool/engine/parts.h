@@ -25,8 +25,7 @@ struct Spool::Parts {
   Catalog& catalog = *opened_.catalog;
   Crew crew{storage.options.helpers};
   GuardedUpkeep upkeep;
-  GroupCommit group;
-  Result<void> write_done_frames();
+  Committer committer{storage, catalog, crew, [this] { return upkeep.lock()->flusher.free_a_segment(); }};
 
   // Files that wait to be unlinked. These counters are atomic, so reading them does not wait for the upkeep lock.
   std::uint64_t leaving_files() const { return leaving_.files(); }

@@ -1,4 +1,4 @@
-// What is remembered of streams and identities, and for how long.
+// What is remembered of streams and identities.
 
 #include <algorithm>
 

@@ -52,6 +52,10 @@ void Spool::on_due(std::function<void()> wake) {
   parts_->catalog.lock_state()->wake = std::move(wake);
 }
 
+Result<std::vector<Verdict>> Spool::put_batch(std::span<const Arrival> arrivals) {
+  return parts_->committer.put_batch(arrivals);
+}
+
 Pressure Spool::pressure() const {
   return parts_->catalog.lock_state()->gauge.pressure();
 }
@@ -69,10 +73,10 @@ Result<void> Spool::settle(TargetNumber target, std::span<const Settlement> sett
   if (!crowded) return {};
   // Whoever settles faster than housekeeping writes, and names go, does some of it.
   const auto upkeep = parts.upkeep.lock();
-  HOLDFAST_TRY(parts.storage.life.checked(parts.write_done_frames()));
+  HOLDFAST_TRY(parts.storage.life.checked(write_done_frames(parts.storage, parts.catalog)));
   HOLDFAST_TRY(parts.storage.life.checked(apply_settled(parts.catalog, upkeep->changes.leaving)));
-  const auto went = upkeep->changes.unlink_some();
-  return parts.storage.life.checked(went ? Result<void>() : Result<void>(went.error()));
+  HOLDFAST_TRY(parts.storage.life.checked(upkeep->changes.unlink_some()));
+  return {};
 }
 
 }  // namespace holdfast
