@@ -1,14 +1,83 @@
-// The quarantine, as an operator sees it: show, requeue, drop.
-
 #include "spool/engine/quarantine.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
+
 #include "spool/engine/search.h"
+#include "spool/engine/settle.h"
+#include "spool/files/unread_file.h"
 #include "spool/format/note.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
+
+constexpr std::size_t kMaxFileRead = std::size_t{kMaxFrameBody} + (64u << 10);
+
+using Row = std::optional<IndexedRecord>;  // nothing: the journal alone has the record
+
+// An optional target's word is not for the quarantine: the record goes without it from then on (R69). That of a
+// required one waits until the others have said theirs: they shall have the record first. It is in custody.
+bool goes_on(const StateLock& state, const Rejection& rejection, const Row& row) {
+  if (rejection.target == TargetNumber{}) return false;
+  const JournalRecord* record = row ? nullptr : state->custody.records().find(rejection.sequence);
+  const Route& route = state->custody.route(row ? row->route : record->route);
+  if (is_optional(route, rejection.target) && required_bits(route) != 0) {
+    go_without(state, rejection.target, rejection.sequence);
+    return true;
+  }
+  auto others = required_of(route, row ? row->waiting : state->custody.waiting_targets(*record));
+  std::erase(others, rejection.target);
+  if (state->unwritten.all_reject(rejection.sequence, others)) return false;
+  state->unwritten.remember(rejection);
+  return true;
+}
+
+// What could not be read once can be read now: the memory's fault.
+void back_into_line(const StateLock& state, Sequence sequence) {
+  state->custody.send_all_back();
+  state->unwritten.show(sequence);
+}
+
+// The bytes as they are, sound or not: from the journal while it holds the record, else from the file. Sound ones
+// rather than others. `corrupt`: the medium does not give the file back.
+Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequence, const RecordId& id, const Row& row) {
+  std::optional<FrameSpot> spot;
+  {
+    const auto state = catalog.lock_state();
+    if (const JournalRecord* record = state->custody.records().find(sequence)) spot = record->spot;
+  }
+  Bytes frame;
+  if (spot) {
+    const auto read = storage.journal->read(*spot, frame);
+    if (read && (!row || storage.frames.is_frame_of(frame, sequence))) return frame;
+    if (!row) return read.error();
+  }
+  CHECK(row.has_value());
+  auto file = read_file(storage.fs, record_path(id, sequence), kMaxFileRead);
+  // Nor does what the journal has made of it stand for a file that cannot be read just now (R79).
+  if (!file && file.error().kind != ErrorKind::not_found && file.error().kind != ErrorKind::invalid) return file;
+  if (spot && !frame.empty() && !(file && storage.frames.is_frame_of(*file, sequence))) return frame;
+  return file;
+}
+
+// Why, in the end. None: it is sound after all.
+Reason reason_of(const Keyring& keyring, const Rejection& rejection, ByteView frame) {
+  const bool unreadable = rejection.target == TargetNumber{} && rejection.reason >= Reason::damaged &&
+                          rejection.reason <= Reason::undecodable;
+  const bool sound = unreadable && std::holds_alternative<OpenedBody>(open_record(frame, keyring));
+  return sound ? Reason::none : rejection.reason;
+}
+
+// Its file can be neither read nor moved: it stays in custody, and is due to nobody in this life (R82).
+Result<void> stay(Storage& storage, Catalog& catalog, Sequence sequence) {
+  storage.life.notice(out_of_reach_text(record_directory(sequence)));
+  const auto state = catalog.lock_state();
+  if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = false;
+  return {};
+}
 
 struct Opened {
   std::optional<OpenedBody> record;
@@ -78,6 +147,134 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
 }
 
 }  // namespace
+
+// It has left otherwise, after its file in quarantine was written and before the index knew: the file goes.
+Result<void> Quarantine::remove_begun(const Rejection& rejection) {
+  if (!rejection.begun) return {};
+  const auto rows = catalog_.lock_index()->list_quarantine(rejection.sequence - 1, 1);
+  if (!rows) return rows.error();
+  const bool there = std::ranges::any_of(*rows, [&](const QuarantinedRecord& row) {
+    return row.sequence == rejection.sequence && row.id == rejection.id;
+  });
+  if (there) return {};
+  return changes_.leaving.remove_quarantined({{rejection.id, rejection.sequence}});
+}
+
+// The file in quarantine is on the medium: the record's own place is given up, by one durable transaction.
+Result<void> Quarantine::move_to_quarantine(const QuarantinedRecord& record, bool has_row) {
+  IndexChange change;
+  change.set_aside.push_back(record);
+  (has_row ? change.left : change.entombed).push_back(record.sequence);
+  if (!has_row) {
+    change.unlinked.push_back(record.sequence);
+    const auto state = catalog_.lock_state();
+    const JournalRecord* journalled = state->custody.records().find(record.sequence);
+    if (journalled != nullptr && journalled->place == Place::journal)
+      change.remember.push_back(ledger_entry(*journalled));
+  }
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
+                              [&](const StateLock& state) { give_up_place(state, record.sequence); }));
+  if (!has_row) return {};
+  return changes_.unlink(std::vector{LeavingFile{record.id, record.sequence}});
+}
+
+// The medium does not give the file back.
+Result<void> Quarantine::set_aside_file(const Rejection& rejection, const IndexedRecord& row) {
+  HOLDFAST_TRY(set_aside_unread(storage_.fs, row.id, row.sequence));
+  auto moved = move_to_quarantine({row.sequence, row.id, rejection.reason, rejection.target, row.route, row.priority,
+                                   row.size, row.accepted_wall_ns},
+                                  true);
+  if (!moved && moved.error().kind != ErrorKind::io) HOLDFAST_TRY(undone(take_back(storage_.fs, row.id, row.sequence)));
+  return moved;
+}
+
+// Whether it was begun is noted in the rejection, for the next try.
+Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Row& row) {
+  const Sequence sequence = rejection.sequence;
+  const auto frame = frame_to_keep(storage_, catalog_, sequence, id, row);
+  if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
+  if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, sequence);
+  if (!frame && frame.error().kind == ErrorKind::corrupt && row) {
+    const auto moved = set_aside_file(rejection, *row);
+    return !moved && moved.error().kind == ErrorKind::out_of_reach ? stay(storage_, catalog_, sequence) : moved;
+  }
+  if (!frame) return frame.error();
+  const auto header = read_header(*frame, storage_.keyring.namer());
+  const Reason reason = reason_of(storage_.keyring, rejection, *frame);
+  if (reason == Reason::none) {
+    back_into_line(catalog_.lock_state(), sequence);
+    return {};
+  }
+
+  FrameHeader note_header;
+  note_header.sequence = sequence;
+  note_header.id = id;
+  if (header) note_header = *header;
+  Bytes note;
+  storage_.sealer.append_note(note_header, reason, rejection.target, rejection.words, note);
+  rejection.id = id;
+  rejection.begun = true;
+  // On the medium before the record's own place is touched (R28).
+  HOLDFAST_TRY(storage_.files.write_quarantined(id, sequence, *frame, note));
+  return move_to_quarantine({sequence, id, reason, rejection.target, static_cast<RouteNumber>(note_header.route),
+                             note_header.priority, frame->size() + note.size(), note_header.accepted_wall_ns},
+                            row.has_value());
+}
+
+Result<void> Quarantine::set_aside(Rejection& rejection) {
+  const Sequence sequence = rejection.sequence;
+  const auto row = catalog_.lock_index()->find(sequence);
+  if (!row) return row.error();
+  std::optional<RecordId> id;
+  {
+    const auto state = catalog_.lock_state();
+    JournalRecord* record = state->custody.records().find(sequence);
+    if (*row) {
+      id = (*row)->id;
+    } else if (record != nullptr && state->custody.in_custody(*record)) {
+      id = record->id;
+    } else {
+      state->unwritten.show(sequence);
+    }
+    if (id && goes_on(state, rejection, *row)) return {};
+  }
+  if (!id) return remove_begun(rejection);
+  // From its file to another is no more than there was; from the journal it is.
+  const RoomFor room = *row ? RoomFor::what_has_files : RoomFor::files;
+  return catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+}
+
+Result<void> Quarantine::set_aside_rejected() {
+  for (;;) {
+    std::optional<Rejection> rejection;
+    {
+      const auto state = catalog_.lock_state();
+      state->unwritten.ask_for_forgotten();
+      rejection = state->unwritten.take_rejection();
+    }
+    if (!rejection) return {};
+    auto done = set_aside(*rejection);
+    if (done.ok()) continue;
+    const auto state = catalog_.lock_state();
+    state->unwritten.put_back(std::move(*rejection));
+    return done;
+  }
+}
+
+// A row without a file, and nothing that explains it: the loss alarm (R45).
+Result<void> Quarantine::declare_lost(Sequence sequence, const RecordId& id) {
+  IndexChange change;
+  change.left.push_back(sequence);
+  change.unlinked.push_back(sequence);
+  change.add.lost = 1;
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
+  storage_.life.notice(
+      fmt::format("LOST: record {} (sequence {}) has no file and nothing says why", id.short_hex(), sequence));
+  const auto state = catalog_.lock_state();
+  forget(state, sequence);
+  state->unwritten.show(sequence);
+  return {};
+}
 
 // The tombstone stays until the unlink is on the medium: a file that comes back after a cut meets it.
 Result<void> Quarantine::drop_from_quarantine(const QuarantinedRecord& record, IndexChange change) {

@@ -1,4 +1,4 @@
-// Moves records into the quarantine (set_aside.cc), and out of it when an operator asks (quarantine.cc).
+// What cannot be delivered or opened is kept, counted and out of the way (I6), until an operator requeues or drops it.
 // Threads: one at a time (see Upkeep).
 #pragma once
 
