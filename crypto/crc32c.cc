@@ -88,7 +88,7 @@ bool crc32c_has_instruction() {
 #else
 
 std::uint32_t crc32c_by_instruction(ByteView) {
-  require(false, "crc32c_by_instruction on a machine that has none");
+  require(false, "this CPU has no CRC32C instruction");
   return 0;
 }
 bool crc32c_has_instruction() {

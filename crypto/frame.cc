@@ -62,7 +62,7 @@ std::uint8_t* extend(Bytes& out, std::size_t size) {
 
 // Every field that is associated data of the body.
 void store_facts(const FrameHeader& header, std::uint8_t* frame) {
-  require(header.priority <= kHighestPriority, "a frame with a priority that there is not");
+  require(header.priority <= kHighestPriority, "invalid frame priority");
   store_array(frame, kMagic);
   store_le(frame + at::version, kVersion);
   store_le(frame + at::kind, static_cast<std::uint8_t>(header.kind));
@@ -159,10 +159,10 @@ const char* reject_text(Reject reject) {
 
 void seal_frame_at(std::span<std::uint8_t> place, FrameHeader& header, ByteView body, const SecretKey& data_key,
                    const Namer& namer) {
-  require(is_sealed(header), "only a put or a note can be sealed");
-  require(header.data_key_id != 0, "a sealed frame names its data key");
-  require(body.size() <= kMaxFrameBody - kFrameTagSize, "a frame body over the limit");
-  require(place.size() == sealed_frame_size(body.size()), "a sealed frame in a place of another size");
+  require(is_sealed(header), "only put and note frames can be encrypted");
+  require(header.data_key_id != 0, "an encrypted frame needs a data key id");
+  require(body.size() <= kMaxFrameBody - kFrameTagSize, "frame body exceeds the size limit");
+  require(place.size() == sealed_frame_size(body.size()), "buffer size does not match the encrypted frame");
   header.body_size = static_cast<std::uint32_t>(body.size() + kFrameTagSize);
   header.nonce = fresh_nonce();
 
@@ -180,7 +180,7 @@ void seal_frame(FrameHeader& header, ByteView body, const SecretKey& data_key, c
 
 void write_done_frame(FrameHeader& header, ByteView body, const Namer& namer, Bytes& out) {
   require(header.kind == FrameKind::done, "not the header of a done frame");
-  require(body.size() <= kMaxFrameBody, "a frame body over the limit");
+  require(body.size() <= kMaxFrameBody, "frame body exceeds the size limit");
   header.body_size = static_cast<std::uint32_t>(body.size());
   header.data_key_id = 0;
   header.nonce = {};

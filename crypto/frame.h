@@ -81,7 +81,7 @@ class [[nodiscard]] Parsed {
   const T* operator->() const { return &*value_; }
   // Only where there is no value.
   Reject reject() const {
-    require(!value_, "a value asked why it is none");
+    require(!value_, "reject() called on a successful result");
     return reject_;
   }
 

@@ -45,7 +45,7 @@ RecipientId id_of(const SecretKey& recipient) {
   const std::string hex = recipient.id();
   RecipientId id;
   const int refused = sodium_hex2bin(id.data(), id.size(), hex.data(), hex.size(), nullptr, nullptr, nullptr);
-  require(refused == 0, "a key id that is not 16 hex digits");
+  require(refused == 0, "key id must be 16 hex digits");
   return id;
 }
 
@@ -73,7 +73,7 @@ std::size_t wrapped_size(RecipientKind recipient) {
 }  // namespace
 
 KeySlot wrap_for_key(const SecretKey& key, WrappedKind holds, std::uint32_t key_id, const SecretKey& recipient) {
-  require(is_numbered_rightly(holds, key_id), "a data key has a number, the naming key has none");
+  require(is_numbered_rightly(holds, key_id), "data keys must be numbered and the naming key must not be");
   KeySlot slot{RecipientKind::symmetric, holds, key_id, id_of(recipient), Bytes(kSymmetricSize)};
   const Facts facts = facts_of(slot);
   const SecretKey wrapping_key = recipient.derive(kWrapLabel);
@@ -93,14 +93,14 @@ bool is_usable_public_key(std::span<const std::uint8_t, 32> public_key) {
 
 KeySlot wrap_for_public_key(const SecretKey& key, WrappedKind holds, std::uint32_t key_id,
                             std::span<const std::uint8_t, 32> public_key) {
-  require(is_numbered_rightly(holds, key_id), "a data key has a number, the naming key has none");
+  require(is_numbered_rightly(holds, key_id), "data keys must be numbered and the naming key must not be");
   KeySlot slot{RecipientKind::x25519, holds, key_id, id_of(public_key), Bytes(kX25519Size)};
   Scratch<kBoxedSize> boxed;
   const Facts facts = facts_of(slot);
   std::memcpy(boxed.bytes.data(), facts.data(), kFactsSize);
   std::memcpy(boxed.bytes.data() + kFactsSize, key.bytes().data(), SecretKey::kSize);
   const int refused = crypto_box_seal(slot.wrapped.data(), boxed.bytes.data(), kBoxedSize, public_key.data());
-  require(refused == 0, "a public key that is not usable");
+  require(refused == 0, "invalid public key");
   return slot;
 }
 
@@ -134,7 +134,7 @@ std::optional<SecretKey> unwrap_with_private_key(const KeySlot& slot, const Secr
 }
 
 void write_slot(const KeySlot& slot, Bytes& out) {
-  require(slot.wrapped.size() == wrapped_size(slot.recipient), "a key slot of the wrong length");
+  require(slot.wrapped.size() == wrapped_size(slot.recipient), "invalid key slot length");
   ByteWriter writer(out);
   writer.raw(facts_of(slot));
   writer.u16(static_cast<std::uint16_t>(slot.wrapped.size()));

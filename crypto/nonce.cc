@@ -28,7 +28,7 @@ void forget_supply() {
 
 Nonce fresh_nonce() {
   static const int refused = pthread_atfork(nullptr, nullptr, forget_supply);
-  require(refused == 0, "no memory for a fork handler");
+  require(refused == 0, "cannot register a fork handler: out of memory");
   if (supply.left == 0) {
     std::array<std::uint8_t, randombytes_SEEDBYTES> seed;
     randombytes_buf(seed.data(), seed.size());

@@ -19,7 +19,7 @@ static_assert(SecretKey::kSize == crypto_box_SECRETKEYBYTES);
 // Between guard pages, out of core dumps, and locked where the limit on locked memory allows it.
 std::uint8_t* guarded_memory() {
   void* memory = sodium_malloc(SecretKey::kSize);
-  require(memory != nullptr, "no memory for a key");
+  require(memory != nullptr, "cannot allocate a key: out of memory");
   return static_cast<std::uint8_t*>(memory);
 }
 
@@ -66,7 +66,7 @@ std::string SecretKey::id() const {
 }
 
 std::span<const std::uint8_t, SecretKey::kSize> SecretKey::bytes() const {
-  require(memory_ != nullptr, "use of a key that was moved away");
+  require(memory_ != nullptr, "use of a moved-from key");
   return std::span<const std::uint8_t, kSize>(memory_.get(), kSize);
 }
 

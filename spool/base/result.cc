@@ -32,7 +32,7 @@ Error within(std::string prefix, Error error) {
 }
 
 void check_failed(const char* expression, const char* file, int line) noexcept {
-  std::fprintf(stderr, "holdfast: %s:%d: this must be true and is not: %s\n", file, line, expression);
+  std::fprintf(stderr, "holdfast: %s:%d: assertion failed: %s\n", file, line, expression);
   std::abort();
 }
 

@@ -18,7 +18,7 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
 
 Result<void> Catalog::where_room_may_be(RoomFor what, const std::function<Result<void>()>& work) {
   if (!lock_state()->gauge.may_have_room(what, clock_.monotonic()))
-    return Error{ErrorKind::full, "the disk had no room just now"};
+    return Error{ErrorKind::full, "no space left on the disk at the last attempt"};
   auto done = work();
   if (!done && done.error().kind == ErrorKind::full) lock_state()->gauge.note_no_room(what, clock_.monotonic());
   return done;

@@ -24,7 +24,7 @@ Result<TargetNumber> ManifestStore::target_number(const std::string& name) {
     HOLDFAST_TRY(storage_.life.checked(save(std::move(changed))));
     if (storage_.run.boot > 1)
       storage_.life.notice(
-          fmt::format("target {} is new: it gets what is taken from now on, and nothing that waits", name));
+          fmt::format("target {} is new: it receives new records, but not those already queued", name));
   }
   catalog_.lock_state()->custody.target(number);
   return number;
@@ -33,7 +33,7 @@ Result<TargetNumber> ManifestStore::target_number(const std::string& name) {
 Result<RouteNumber> ManifestStore::number_of_route(const Route& route) {
   if (route.empty() || route.size() > kMaxRouteTargets) {
     return Error{ErrorKind::invalid,
-                 fmt::format("a route has 1 to {} targets, not {}", kMaxRouteTargets, route.size())};
+                 fmt::format("a route must have 1 to {} targets, not {}", kMaxRouteTargets, route.size())};
   }
   Manifest changed = manifest_;
   const auto known = std::ranges::find(changed.routes, route);

@@ -154,21 +154,20 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
     for (const RecordSummary& summary : *some) {
       after = summary.sequence;
       if (!summary.id.hex().starts_with(id_prefix)) continue;
-      if (found) return Error{ErrorKind::invalid, "more than one record's id begins with " + id_prefix};
+      if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
       found = summary;
     }
     if (some->size() < kPage) break;
   }
   if (!found || id_prefix.empty())
     return Error{ErrorKind::not_found,
-                 fmt::format("no record in custody has an id that begins with {}; one that had may have been delivered",
-                             id_prefix)};
+                 fmt::format("record {} not found in the queue; it may have been delivered or quarantined", id_prefix)};
   auto frame = frame_of(parts_->storage, parts_->catalog, *found);
   if (!frame) return frame.error();
   auto opened = open_record(*frame, parts_->storage.keyring);
   if (const Reason* bad = std::get_if<Reason>(&opened)) {
     return Error{ErrorKind::corrupt,
-                 fmt::format("record {} cannot be opened: {}", found->id.short_hex(), reason_text(*bad))};
+                 fmt::format("cannot read record {}: {}", found->id.short_hex(), reason_text(*bad))};
   }
   return OpenedRecord{*found, std::move(std::get<OpenedBody>(opened).body), Reason::none, {}};
 }
@@ -221,7 +220,7 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
 
 Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
   Parts& parts = *parts_;
-  if (from == to) return Error{ErrorKind::invalid, "a target cannot be exchanged for itself"};
+  if (from == to) return Error{ErrorKind::invalid, "cannot retarget: the old and the new target are the same"};
   std::uint64_t changed = 0;
   Result<void> done;
   for (Sequence after = 0;;) {
@@ -262,13 +261,13 @@ Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
     for (const QuarantinedRecord& record : *some) {
       after = record.sequence;
       if (!record.id.hex().starts_with(id_prefix)) continue;
-      if (found) return Error{ErrorKind::invalid, "more than one quarantined record's id begins with " + id_prefix};
+      if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
       found = record;
     }
     if (some->size() < kPage) break;
   }
   if (!found || id_prefix.empty())
-    return Error{ErrorKind::not_found, "no record in quarantine has an id that begins with " + id_prefix};
+    return Error{ErrorKind::not_found, "record " + id_prefix + " not found in quarantine"};
   return read_quarantined(parts_->storage, *found);
 }
 

@@ -268,8 +268,7 @@ Result<void> Quarantine::declare_lost(Sequence sequence, const RecordId& id) {
   change.unlinked.push_back(sequence);
   change.add.lost = 1;
   HOLDFAST_TRY(catalog_.apply(change, Durability::durable));
-  storage_.life.notice(
-      fmt::format("LOST: record {} (sequence {}) has no file and nothing says why", id.short_hex(), sequence));
+  storage_.life.notice(fmt::format("LOST: the file of record {} (sequence {}) is missing", id.short_hex(), sequence));
   const auto state = catalog_.lock_state();
   forget(state, sequence);
   state->unwritten.show(sequence);

@@ -88,7 +88,7 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
   if (!holder) return holder.error();
   if (*holder == Holder::another || files.sequences.contains(sequence)) {
     storage_.life.notice(
-        fmt::format("record {} is in a file under a sequence ({}) that another has: it waits for a later start",
+        fmt::format("record {} has the sequence ({}) of another record; its file is checked again at the next start",
                     id.short_hex(), sequence));
     return {};
   }

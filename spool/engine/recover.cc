@@ -41,14 +41,14 @@ Result<void> recover_damage(Storage& storage, Catalog& catalog, const JournalDam
   found.missing.push_back({std::max(found.last_put, base), damage.puts_missing, damage.acknowledged});
   const auto name = storage.files.write_damaged(damage.bytes);
   if (!name && name.error().kind != ErrorKind::full) return name.error();
-  const std::string where = name ? *name : "nowhere, for want of room";
+  const std::string where = name ? "saved in " + *name : "not saved (disk full)";
   if (damage.acknowledged) {
-    storage.life.notice(fmt::format("{} acknowledged records were in {} damaged bytes of the journal, kept in {}",
+    storage.life.notice(fmt::format("{} acknowledged records were in {} corrupt bytes of the journal, {}",
                                     damage.puts_missing, damage.bytes.size(), where));
   } else {
-    storage.life.notice(fmt::format(
-        "the last commit before the stop is damaged: {} bytes, kept in {}; it may never have been acknowledged",
-        damage.bytes.size(), where));
+    storage.life.notice(
+        fmt::format("the last commit before the stop is corrupt: {} bytes, {}; it may never have been acknowledged",
+                    damage.bytes.size(), where));
   }
   return {};
 }
@@ -193,10 +193,10 @@ Result<void> look_for_missing(Storage& storage, Catalog& catalog, Found& found) 
   }
   if (damage.delivered > 0)
     storage.life.notice(fmt::format(
-        "{} delivered records were in damaged bytes of the journal: one that its source sends again is taken for new",
+        "{} delivered records were in corrupt bytes of the journal; if resent, they will be delivered again",
         damage.delivered));
   if (damage.lost > 0)
-    storage.life.notice(fmt::format("LOST: {} acknowledged records were in damaged bytes of the journal", damage.lost));
+    storage.life.notice(fmt::format("LOST: {} acknowledged records were in corrupt bytes of the journal", damage.lost));
   return {};
 }
 
@@ -256,8 +256,7 @@ Result<void> match_quarantine(Storage& storage, Catalog& catalog) {
       if (names.erase(row.sequence) != 0) continue;
       change.quarantine_dropped.emplace_back(row.id, row.sequence);
       ++change.add.lost;
-      storage.life.notice(
-          fmt::format("LOST: record {} is no longer in quarantine, and nothing says why", row.id.short_hex()));
+      storage.life.notice(fmt::format("LOST: the file of quarantined record {} is missing", row.id.short_hex()));
     }
     if (rows->size() < kPage) break;
   }
@@ -297,7 +296,7 @@ void count_untold(Catalog& catalog, Life& life, Totals& damage) {
   const std::uint64_t known = totals.delivered + totals.expired + totals.discarded + totals.lost + journal.delivered +
                               damage.delivered + damage.lost + index->records() + journal.live + index->quarantined();
   damage.taken += known > taken ? known - taken : 0;
-  life.notice("LOST: acknowledged records were where the journal cannot be read; nothing tells how many (1 counted)");
+  life.notice("LOST: an unknown number of acknowledged records were in unreadable journal blocks (counted as 1)");
 }
 
 // Counted, and out of the ring: what cannot be read is not written over, and may be saved by who knows how (R81).
@@ -306,7 +305,7 @@ Result<void> give_up_unread(Storage& storage, Flusher& flusher) {
   return storage.journal->give_up_unread([&](const std::string& path) -> Result<void> {
     const auto kept = storage.files.move_damaged(path);
     if (!kept) return kept.error();
-    storage.life.notice(fmt::format("the medium does not give back much of {}; it is kept as {}", path, *kept));
+    storage.life.notice(fmt::format("much of {} is unreadable; it was moved to {}; check the disk", path, *kept));
     return {};
   });
 }

@@ -30,11 +30,11 @@ Result<void> check_directory(FileSystem& fs) {
   auto root = fs.inspect("");
   if (!root) return root.error();
   if (!root->ours)
-    return Error{ErrorKind::invalid, "the spool directory belongs to another user than this process runs as"};
+    return Error{ErrorKind::invalid, "the spool directory belongs to another user; run holdfast as its owner"};
   if ((root->mode & kNotForOthers) != 0) {
     return Error{
         ErrorKind::invalid,
-        fmt::format("the spool directory has mode {:04o}; others may reach it, and it must be 0700", root->mode)};
+        fmt::format("the spool directory has mode {:04o}, which gives other users access; set it to 0700", root->mode)};
   }
   return {};
 }
@@ -47,7 +47,7 @@ Result<KeyedManifest> first_manifest(FileSystem& fs, const std::string& site, co
     if (there)
       return Error{
           ErrorKind::invalid,
-          fmt::format("both copies of the manifest are gone, and {} is there: nothing can be opened without them",
+          fmt::format("both copies of the manifest are missing, but {} exists; restore manifest.0 from a backup",
                       used)};
     if (there.error().kind != ErrorKind::not_found) return there.error();
   }
@@ -67,7 +67,8 @@ Result<void> trust_file_system(FileSystem& fs, const SpoolOptions& options, RunI
   if (run.unsafe_fs && !options.allow_unsafe_fs) {
     return Error{
         ErrorKind::invalid,
-        fmt::format("the spool directory is on {}, whose syncs cannot be believed (allow_unsafe_fs)", now->type)};
+        fmt::format("the spool directory is on {}, which may lose synced data; move it or set spool.allow_unsafe_fs",
+                    now->type)};
   }
   run.whole_sync = options.sync == SyncMode::automatic && now->syncs_whole;
   return {};
@@ -76,7 +77,7 @@ Result<void> trust_file_system(FileSystem& fs, const SpoolOptions& options, RunI
 Result<void> take_lock(FileSystem& fs, RunInfo& run) {
   auto locked = fs.lock("LOCK");
   if (!locked && locked.error().kind == ErrorKind::unavailable) {
-    return Error{ErrorKind::unavailable, "another process holds this spool (LOCK)"};
+    return Error{ErrorKind::unavailable, "the spool is locked by another process (LOCK)"};
   }
   if (!locked) return locked.error();
   run.lock_file = std::move(*locked);
@@ -91,7 +92,7 @@ Result<KeyedManifest> known_manifest(FileSystem& fs, const std::string& site, co
   auto opened = Keyring::open(loaded->manifest, recipient);
   if (!opened) return opened.error();
   if (!manifest_is_signed(loaded->manifest, opened->namer())) {
-    return Error{ErrorKind::invalid, "the manifest was altered by someone without the key"};
+    return Error{ErrorKind::invalid, "manifest authentication failed: it was altered without the key"};
   }
   return KeyedManifest{std::move(*loaded), std::move(*opened)};
 }
@@ -147,9 +148,9 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
       std::make_unique<Storage>(fs, clock, options, std::move(run), std::move(keyring), files, std::move(*journal));
   storage->start_at(first_sequence);
   if (known->loaded.one_was_bad)
-    storage->life.notice("one copy of the manifest was missing or damaged; it has been written again from the other");
+    storage->life.notice("one copy of the manifest was missing or corrupt; it was restored from the other");
   if (catalog->lock_index()->rebuilt() && next.boot > 1)
-    storage->life.notice("the index was missing or damaged; it is being built again from the record files");
+    storage->life.notice("the index was missing or corrupt; it is being rebuilt from the record files");
   return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread};
 }
 

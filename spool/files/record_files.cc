@@ -79,7 +79,7 @@ std::string quarantine_path(const RecordId& id, Sequence sequence) {
 }
 
 std::string out_of_reach_text(const std::string& directory) {
-  return directory + " cannot be read, or not all of it: records whose files are there wait until it can be";
+  return directory + " cannot be read completely; its records stay queued until it is readable; check the disk";
 }
 
 std::optional<RecordId> id_of_record_name(std::string_view name) {
@@ -210,7 +210,7 @@ Result<void> RecordFiles::check(const std::string& path, const RecordId& id, Seq
   } else if (header->id != id || header->sequence != sequence) {
     wrong = "its header names another record";
   } else if (frame.size() != kFrameHeaderSize + header->body_size) {
-    wrong = "its length is not the one its header says";
+    wrong = "its length does not match its header";
   } else if (const auto body = read_body(*header, frame, namer_); !body) {
     wrong = reject_text(body.reject());
   }

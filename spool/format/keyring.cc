@@ -32,8 +32,9 @@ Result<Keyring> Keyring::open(const Manifest& manifest, const SecretKey& recipie
     }
   }
   if (!ring.naming_) {
-    return Error{ErrorKind::invalid, fmt::format("the key given has id {}; this spool is sealed for key id {}",
-                                                 recipient.id(), fmt::join(wanted, " or "))};
+    return Error{ErrorKind::invalid,
+                 fmt::format("wrong key (id {}): this spool is encrypted for key id {}; restore that key",
+                             recipient.id(), fmt::join(wanted, " or "))};
   }
   if (!ring.data_keys_.contains(manifest.current_data_key)) {
     return Error{ErrorKind::corrupt,

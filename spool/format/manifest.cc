@@ -50,10 +50,10 @@ bool bad_count(const ByteReader& in, std::uint32_t count, std::size_t smallest_e
 
 Result<void> read_slots(ByteReader& in, std::vector<KeySlot>& slots) {
   const std::uint32_t count = in.u32();
-  if (bad_count(in, count, 1)) return refuse("more key slots than bytes");
+  if (bad_count(in, count, 1)) return refuse("invalid key slot count");
   for (std::uint32_t i = 0; i < count; ++i) {
     auto slot = read_slot(in);
-    if (!slot) return refuse("a key slot that this version does not know");
+    if (!slot) return refuse("unsupported key slot");
     slots.push_back(std::move(*slot));
   }
   return {};
@@ -61,27 +61,27 @@ Result<void> read_slots(ByteReader& in, std::vector<KeySlot>& slots) {
 
 Result<void> read_targets(ByteReader& in, std::vector<std::string>& targets) {
   const std::uint32_t count = in.u32();
-  if (bad_count(in, count, 4)) return refuse("more targets than bytes");
+  if (bad_count(in, count, 4)) return refuse("invalid target count");
   for (std::uint32_t i = 0; i < count; ++i) targets.emplace_back(as_text(in.prefixed()));
   return {};
 }
 
 Result<void> read_route(ByteReader& in, std::size_t targets, std::vector<RouteTarget>& route) {
   const std::uint32_t count = in.u32();
-  if (bad_count(in, count, 5)) return refuse("more targets of a route than bytes");
+  if (bad_count(in, count, 5)) return refuse("invalid target count in a route");
   for (std::uint32_t i = 0; i < count; ++i) {
     const TargetNumber target{in.u32()};
     const std::uint8_t required = in.u8();
-    if (required > 1) return refuse("a flag that is neither 0 nor 1");
+    if (required > 1) return refuse("invalid flag value");
     route.push_back({target, required == 1});
   }
-  if (!route_fits(route, targets)) return refuse("a route to a target that is not in the table");
+  if (!route_fits(route, targets)) return refuse("a route names an unknown target");
   return {};
 }
 
 Result<void> read_routes(ByteReader& in, std::size_t targets, std::vector<std::vector<RouteTarget>>& routes) {
   const std::uint32_t count = in.u32();
-  if (bad_count(in, count, 4)) return refuse("more routes than bytes");
+  if (bad_count(in, count, 4)) return refuse("invalid route count");
   for (std::uint32_t i = 0; i < count; ++i) {
     std::vector<RouteTarget> route;
     HOLDFAST_TRY(read_route(in, targets, route));
@@ -98,14 +98,14 @@ Result<ByteView> checked_body(ByteView bytes) {
   if (as_text(bytes.first(kMagic.size())) != kMagic) return refuse("not a manifest");
   const ByteView facts = bytes.first(bytes.size() - kChecksumSize);
   const auto sum = sha256(facts);
-  if (!std::equal(sum.begin(), sum.end(), bytes.end() - kChecksumSize)) return refuse("the checksum does not agree");
+  if (!std::equal(sum.begin(), sum.end(), bytes.end() - kChecksumSize)) return refuse("checksum mismatch");
   const std::uint8_t version = bytes[kMagic.size()];
   if (version != kVersion) {
-    return Error{ErrorKind::invalid, "format version " + std::to_string(version) + ", this program knows " +
-                                         std::to_string(kVersion) + ": it was written by another release"};
+    return Error{ErrorKind::invalid, "format version " + std::to_string(version) + ", but this release supports only " +
+                                         std::to_string(kVersion) + "; use the release that wrote the spool"};
   }
   for (std::size_t i = kMagic.size() + 1; i < kHeadSize; ++i) {
-    if (bytes[i] != 0) return refuse("a reserved byte that is not zero");
+    if (bytes[i] != 0) return refuse("a reserved byte is not zero");
   }
   return facts.subspan(kHeadSize);
 }
@@ -277,9 +277,8 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
   const ByteView mac = in.raw(kMacSize);
   std::copy(mac.begin(), mac.end(), manifest.mac.bytes.begin());
-  if (!in.done()) return refuse("too few or too many bytes");
-  if (loaded.generation == 0 || loaded.generation == kNoMoreGenerations)
-    return refuse("a generation that no save gives");
+  if (!in.done()) return refuse("invalid length");
+  if (loaded.generation == 0 || loaded.generation == kNoMoreGenerations) return refuse("invalid generation number");
   return loaded;
 }
 
@@ -287,9 +286,9 @@ Result<LoadedManifest> load_manifest(FileSystem& fs) {
   auto copies = read_copies(fs);
   if (!copies.ok()) return copies.error();
   auto& [first, second] = *copies;
-  if (!first.there && !second.there) return Error{ErrorKind::not_found, "there is no manifest"};
+  if (!first.there && !second.there) return Error{ErrorKind::not_found, "manifest not found"};
   if (!first.good && !second.good) {
-    const auto say = [](const Copy& copy) { return copy.name + ": " + (copy.there ? copy.why_not : "not there"); };
+    const auto say = [](const Copy& copy) { return copy.name + ": " + (copy.there ? copy.why_not : "not found"); };
     const ErrorKind kind = first.out_of_reach || second.out_of_reach ? ErrorKind::io : ErrorKind::corrupt;
     return Error{kind, "no manifest can be read (" + say(first) + "; " + say(second) + ")"};
   }

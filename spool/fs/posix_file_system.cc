@@ -118,7 +118,9 @@ class PosixFileSystem : public FileSystem {
   Result<NameInfo> inspect(const std::string& path) override;
   Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) override;
   Result<void> sync_directory(const std::string& path) override;
-  Result<void> sync_all() override { return sync_point_.sync(&::syncfs, root_->get(), "sync all of", name_); }
+  Result<void> sync_all() override {
+    return sync_point_.sync(&::syncfs, root_->get(), "sync the file system of", name_);
+  }
   Result<SpaceInfo> space() override;
   Result<std::unique_ptr<File>> lock(const std::string& path) override;
 
@@ -165,7 +167,7 @@ Result<OpenedFile> PosixFileSystem::open_file(const std::string& path, int flags
 Result<OpenedFile> PosixFileSystem::open_direct(const std::string& path) const {
   Result<OpenedFile> file = open_file(path, O_RDONLY);
   if (!file.ok() || ::fcntl(file->descriptor.get(), F_SETFL, O_DIRECT) == 0) return file;
-  return Error{ErrorKind::unavailable, "cannot read " + path + " past the page cache: not in this file system"};
+  return Error{ErrorKind::unavailable, "cannot read " + path + " with O_DIRECT: not supported by this file system"};
 }
 
 // The name is tried as new first and as existing second, so that the mode is set by whoever made it, whatever the

@@ -171,7 +171,7 @@ Result<void> Index::Parts::make(const Uuid& uuid, const std::string& new_era) {
 
 Result<void> Index::Parts::read_owner(const Uuid& uuid) {
   const Error foreign{ErrorKind::corrupt,
-                      std::string(kPath) + ": is not an index of this spool that this version can read"};
+                      std::string(kPath) + ": the index belongs to another spool or has an unsupported version"};
   const auto application = ask_number(*database, "PRAGMA application_id");
   if (!application.ok()) return application.error();
   const auto schema = ask_number(*database, "PRAGMA user_version");

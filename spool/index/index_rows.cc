@@ -192,7 +192,7 @@ Result<void> IndexRows::file(const IndexedRecord& record, Tally& tally) {
   if (*inserted == 0) {
     const auto known = find(record.sequence);
     if (!known.ok()) return known.error();
-    if (!*known) return database_.damaged("a record that is there and is not");
+    if (!*known) return database_.damaged("inconsistent record row");
     HOLDFAST_TRY(remove_record(**known, tally));
     inserted = insert();
     if (!inserted.ok()) return inserted.error();
@@ -304,7 +304,7 @@ Result<void> IndexRows::remove_record(const IndexedRecord& record, Tally& tally)
 }
 
 Result<void> IndexRows::subtract(std::uint64_t& from, std::uint64_t count) {
-  if (from < count) return database_.damaged("a count below its rows");
+  if (from < count) return database_.damaged("inconsistent row count");
   from -= count;
   return {};
 }
@@ -359,7 +359,7 @@ Result<Tally> IndexRows::read_tally() {
                   {}};
     return true;
   }));
-  if (!tally) return database_.damaged("the state");
+  if (!tally) return database_.damaged("missing state row");
   HOLDFAST_TRY(each_row(counts, [&] {
     tally->waiting.push_back({target_at(counts, 0), counts.u64(1), counts.u64(2)});
     return true;

@@ -160,8 +160,9 @@ Result<SegmentImage> Journal::Parts::read_image(Open& segment, std::uint64_t lim
     if (!got) return got.error();
     segment.unread = segment.unread || is_much(image.unreadable, segment.size);
     if (segment.unread && !options.give_up_unread)
-      return Error{ErrorKind::corrupt, segment_path(segment.number) + ": the medium does not give back much of it"};
-    if (*got == 0) return Error{ErrorKind::io, segment_path(segment.number) + " became shorter while it was read"};
+      return Error{ErrorKind::corrupt,
+                   segment_path(segment.number) + ": much of the file is unreadable; check the disk"};
+    if (*got == 0) return Error{ErrorKind::io, segment_path(segment.number) + " was truncated while being read"};
     at += *got;
   }
   return image;
@@ -426,7 +427,7 @@ Result<void> Journal::read(FrameSpot spot, Bytes& out) {
   std::set<std::size_t> unreadable;
   auto got = read_around_bad_blocks(*file, spot.offset, out, unreadable);
   if (!got) return got.error();
-  if (*got != spot.size) return Error{ErrorKind::corrupt, segment_path(spot.segment) + " is shorter than it was"};
+  if (*got != spot.size) return Error{ErrorKind::corrupt, segment_path(spot.segment) + " was truncated"};
   return {};
 }
 

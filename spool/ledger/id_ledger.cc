@@ -188,7 +188,7 @@ Result<void> IdLedger::load() {
       continue;
     }
     auto run = read_run(rows);
-    if (!run) return database_.damaged("a run of ids");
+    if (!run) return database_.damaged("invalid id run");
     adopt(std::move(run));
   }
   Statement forgotten;
@@ -216,7 +216,7 @@ Result<void> IdLedger::read(const Run& run, std::size_t chunk, std::vector<IdEnt
   const ResetAtEnd reset(read_chunk_);
   const auto row = read_chunk_.step();
   if (!row.ok()) return row.error();
-  if (!*row || !to_entries(read_chunk_.blob(0), out)) return database_.damaged("a chunk of ids");
+  if (!*row || !to_entries(read_chunk_.blob(0), out)) return database_.damaged("invalid id chunk");
   return {};
 }
 

@@ -123,7 +123,7 @@ Result<void> PositionLedger::load() {
     if (!row.ok()) return row.error();
     if (!*row) break;
     auto floors = FloorHistory::decode(rows.blob(4));
-    if (!floors) return database_.damaged("the floors of a stream");
+    if (!floors) return database_.damaged("invalid stream low-water marks");
     streams_[rows.u64(0)] = {rows.u64(1), rows.u64(2), rows.u64(3), *std::move(floors)};
   }
   keep();
@@ -139,7 +139,7 @@ Result<std::optional<PositionLedger::Row>> PositionLedger::row_at(std::uint64_t 
   const ByteView blob = at_or_below_.blob(3);
   ++rows_read_;
   auto entries = decode_positions(at_or_below_.u64(1), blob);
-  if (!entries) return database_.damaged("a row of positions");
+  if (!entries) return database_.damaged("invalid position row");
   return std::optional(Row{at_or_below_.u64(0), at_or_below_.u64(2), *std::move(entries), blob.size()});
 }
 

@@ -26,7 +26,7 @@ const char* wrong_as_a_whole(std::string_view text) {
   if (text.find_first_not_of(' ') == std::string_view::npos) return "is blank; must name a field, like \"order.id\"";
   if (text.size() > kMaxFieldPath) return "has more than 256 bytes";
   if (!is_utf8(text)) return "is not UTF-8";
-  if (has_control_character(text)) return "has a control character in it";
+  if (has_control_character(text)) return "contains a control character";
   return nullptr;
 }
 
@@ -35,7 +35,7 @@ const char* wrong_as_a_whole(std::string_view text) {
 Result<FieldPath> parse_field_path(std::string_view text) {
   if (const char* wrong = wrong_as_a_whole(text)) return Error{ErrorKind::invalid, wrong};
   if (is_json_path(text))
-    return Error{ErrorKind::invalid, "begins as JSONPath does; write only the keys, with dots between them, like " +
+    return Error{ErrorKind::invalid, "must not use JSONPath syntax; write the keys separated by dots, like " +
                                          (text.size() > 2 && text[1] == '.' ? '"' + std::string(text.substr(2)) + '"'
                                                                             : std::string("\"order.id\""))};
   FieldPath path{std::string(text), {""}};
@@ -47,12 +47,12 @@ Result<FieldPath> parse_field_path(std::string_view text) {
     if (text[at] == '\\') {
       if (++at == text.size() || (text[at] != '.' && text[at] != '\\'))
         return Error{ErrorKind::invalid,
-                     "has a backslash that escapes nothing; \\. is a dot in a key, \\\\ a backslash"};
+                     "has an invalid escape; write \\. for a dot in a key and \\\\ for a backslash"};
     }
     path.keys.back().push_back(text[at]);
   }
   if (std::any_of(path.keys.begin(), path.keys.end(), [](const std::string& key) { return key.empty(); }))
-    return Error{ErrorKind::invalid, "has an empty key; each dot stands between two keys, \\. is a dot in one"};
+    return Error{ErrorKind::invalid, "has an empty key; dots separate keys, so write \\. for a dot in a key"};
   if (path.keys.size() > kMaxFieldKeys) return Error{ErrorKind::invalid, "has more than 16 keys"};
   return path;
 }

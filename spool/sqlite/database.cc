@@ -81,7 +81,7 @@ Result<bool> Statement::step() {
     reset();
     return false;
   }
-  Error error = database_->error(code, "a statement");
+  Error error = database_->error(code, "statement failed");
   reset();
   return error;
 }
@@ -162,7 +162,7 @@ Result<void> Database::check_size() {
   if (!row.ok()) return row.error();
   const auto info = seam_->fs.inspect(seam_->path);
   if (!info.ok()) return info.error();
-  return *row && pages.u64(0) * kPageBytes == info->size ? Result<void>() : damaged("its size");
+  return *row && pages.u64(0) * kPageBytes == info->size ? Result<void>() : damaged("unexpected file size");
 }
 
 Error Database::error(int code, std::string_view what) {
@@ -183,7 +183,7 @@ Error Database::error(int code, std::string_view what) {
 
 Result<void> Database::execute(const std::string& sql) {
   const int code = sqlite3_exec(handle_, sql.c_str(), nullptr, nullptr, nullptr);
-  if (code != SQLITE_OK) return error(code, "a statement");
+  if (code != SQLITE_OK) return error(code, "statement failed");
   return {};
 }
 
@@ -224,7 +224,7 @@ Result<void> Database::commit() {
     if (seam_->broken) return committed.error();
     if (const auto forgotten = forget_refused(); !forgotten.ok()) {
       seam_->broken = true;
-      return Error{ErrorKind::io, "what a failed commit wrote cannot be taken back: " + forgotten.error().text};
+      return Error{ErrorKind::io, "cannot roll back a failed commit: " + forgotten.error().text};
     }
     return committed.error();
   }

@@ -41,7 +41,7 @@ Result<std::size_t> DatabaseFile::read(std::uint64_t offset, std::span<std::uint
   if (!got.ok() || *got == 0 || !is_page(offset, out.size())) return got;
   if (*got == kPageBytes && page_is_sound(page_number(offset), out.first<kPageBytes>())) return got;
   return Error{ErrorKind::corrupt,
-               path_ + ": page " + std::to_string(page_number(offset)) + " is not what was written"};
+               path_ + ": page " + std::to_string(page_number(offset)) + " is corrupt (checksum mismatch)"};
 }
 
 Result<void> DatabaseFile::write(std::uint64_t offset, ByteView bytes) {

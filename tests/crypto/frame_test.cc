@@ -222,10 +222,10 @@ using FrameDeathTest = FrameTest;
 TEST_F(FrameDeathTest, HeadersThatCannotBe_AreBugs) {
   Bytes out;
   FrameHeader h = header(FrameKind::done);
-  EXPECT_DEATH(seal_frame(h, {}, data_key, namer, out), "only a put or a note");
+  EXPECT_DEATH(seal_frame(h, {}, data_key, namer, out), "only put and note frames");
   h = header();
   h.data_key_id = 0;
-  EXPECT_DEATH(seal_frame(h, {}, data_key, namer, out), "names its data key");
+  EXPECT_DEATH(seal_frame(h, {}, data_key, namer, out), "needs a data key id");
   h = header();
   h.priority = 10;
   EXPECT_DEATH(seal_frame(h, {}, data_key, namer, out), "priority");
@@ -233,7 +233,7 @@ TEST_F(FrameDeathTest, HeadersThatCannotBe_AreBugs) {
   EXPECT_DEATH(write_done_frame(h, {}, namer, out), "not the header of a done");
   h = header();
   const ByteView huge(out.data(), std::size_t{kMaxFrameBody} - kFrameTagSize + 1);  // refused before it is looked at
-  EXPECT_DEATH(seal_frame(h, huge, data_key, namer, out), "over the limit");
+  EXPECT_DEATH(seal_frame(h, huge, data_key, namer, out), "exceeds the size limit");
 }
 
 // A header by hand, so that the limit can be tested without a body of that size.

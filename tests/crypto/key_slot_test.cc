@@ -171,11 +171,12 @@ TEST(KeyFile, AnyOtherByteAnywhere_IsRefusedOrAnotherKey) {
 
 TEST(KeySlotDeathTest, NumbersThatDoNotFitTheKind_AreBugs) {
   const SecretKey key = SecretKey::random();
-  EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::data_key, 0, key), "data key has a number");
-  EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::naming_key, 1, key), "data key has a number");
-  EXPECT_DEATH((void)wrap_for_public_key(key, WrappedKind::data_key, 1, std::array<std::uint8_t, 32>{}), "not usable");
+  EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::data_key, 0, key), "data keys must be numbered");
+  EXPECT_DEATH((void)wrap_for_key(key, WrappedKind::naming_key, 1, key), "data keys must be numbered");
+  EXPECT_DEATH((void)wrap_for_public_key(key, WrappedKind::data_key, 1, std::array<std::uint8_t, 32>{}),
+               "invalid public key");
   Bytes out;
-  EXPECT_DEATH(write_slot(KeySlot{}, out), "wrong length");
+  EXPECT_DEATH(write_slot(KeySlot{}, out), "invalid key slot length");
 }
 
 }  // namespace

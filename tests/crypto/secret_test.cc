@@ -128,7 +128,7 @@ TEST(SecretKeyDeathTest, ReadBehindTheEnd_IsCaught) {
 TEST(SecretKeyDeathTest, UseAfterMove_IsABug) {
   SecretKey key = SecretKey::random();
   const SecretKey owner = std::move(key);
-  EXPECT_DEATH((void)key.bytes(), "moved away");  // NOLINT(bugprone-use-after-move): the point
+  EXPECT_DEATH((void)key.bytes(), "moved-from");  // NOLINT(bugprone-use-after-move): the point
 }
 
 }  // namespace

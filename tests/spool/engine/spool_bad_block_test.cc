@@ -243,7 +243,7 @@ TEST(SpoolBadBlock, InTheJournal_WhatWasDeliveredFromThere_IsNotLost) {
   EXPECT_EQ(world.spool->status().totals.delivered, 3u);
   const auto notices = world.spool->status().notices;
   EXPECT_TRUE(std::ranges::any_of(notices, [](const std::string& text) {
-    return text.starts_with("1 delivered records were in damaged bytes") && text.ends_with("is taken for new");
+    return text.starts_with("1 delivered records were in corrupt bytes") && text.ends_with("delivered again");
   }));
   world.may_be_missing = {4};
   world.may_repeat = true;  // the journal alone knew the name of 3

@@ -214,7 +214,7 @@ TEST(ManifestBytes, Mutated_AreRefusedOrCanonical) {
 TEST(ManifestDeathTest, ARouteToATargetThatIsNotInTheTable_IsABug) {
   Manifest manifest;
   manifest.routes = {{{TargetNumber{1}, true}}};
-  EXPECT_DEATH(encode_manifest(manifest, 1), "must be true");
+  EXPECT_DEATH(encode_manifest(manifest, 1), "assertion failed");
 }
 
 // --- The MAC

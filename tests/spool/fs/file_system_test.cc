@@ -259,7 +259,7 @@ TEST_P(FileSystemTest, ADirectReadThatIsNotAligned_IsABug) {
   auto file = fs().open("a", OpenMode::read_direct);
   if (!file.ok()) GTEST_SKIP() << file.error().text;
   Bytes out(100);
-  EXPECT_DEATH((void)(*file)->read_at(0, out).ok(), "must be true");
+  EXPECT_DEATH((void)(*file)->read_at(0, out).ok(), "assertion failed");
 }
 
 TEST_P(FileSystemTest, Syncs_Succeed) {

@@ -165,7 +165,7 @@ TEST(RecordBody, Mutated_IsNoneOrCanonical) {
 TEST(RecordBodyDeathTest, APayloadThatIsSaidToBeOmitted_IsABug) {
   Envelope envelope = small_envelope();
   envelope.payload_omitted = true;
-  EXPECT_DEATH(encoded("k", envelope), "must be true");
+  EXPECT_DEATH(encoded("k", envelope), "assertion failed");
 }
 
 TEST(FindHeader, ComparesNamesWithoutCase_AndTakesTheFirst) {

@@ -46,7 +46,7 @@ TEST(Priority, TheNamedConstants_AreTheRanksOfTheirWords) {
 }
 
 TEST(PriorityDeathTest, ARankAboveTheLast_IsABug) {
-  EXPECT_DEATH(priority_text(kPriorities), "must be true");
+  EXPECT_DEATH(priority_text(kPriorities), "assertion failed");
 }
 
 }  // namespace
