@@ -7,7 +7,6 @@ set(holdfast_separate_sources
     archive_target
     certification_faults
     certify
-    config_file config_sql surroundings
     fault_proxy
     file_name
     guarded_connect
@@ -18,7 +17,6 @@ set(holdfast_separate_sources
     position_ledger
     record_files
     s3_readback sigv4
-    sql_durability sql_refusal
     zstd
     # tests/support
     appliance nats_relay tcp_relay nats_server swift_server wire_upstream)

@@ -1,5 +1,5 @@
 // A target as certification needs it: how to make it anew, led through a proxy or not, and how to see what its upstream
-// holds. Every kind of target is described by one of these (appliance/service/certified_endpoints.h), and nothing else
+// holds. Every kind of target is described by one of these (TargetFactory::for_certification), and nothing else
 // of certification knows a kind.
 #pragma once
 
@@ -37,7 +37,7 @@ struct CertifiedTarget {
   std::string upstream_address;        // host:port behind the proxy; empty: its connection cannot be led through one
   bool local = false;                  // there is no connection that could be cut
   std::unique_ptr<Readback> readback;  // none: what the upstream holds cannot be seen
-  std::string to_see;                  // what would make it visible ("give it a verify_url"); empty: nothing
+  std::string to_see;                  // what would make it visible ("set verify_url"); empty: nothing
   bool keeps_order = false;            // records of one window arrive in their order
   bool stores_by_key = false;  // a repeat goes to the same row or object, even if it is not reported as a duplicate
   // A delivery to an upstream from which nothing comes ends by itself within so long, its connect included.

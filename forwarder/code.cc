@@ -6,18 +6,18 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"unreachable", "connection failed or lost"},
+    {"unreachable", "connection failed or lost; check the address, the network and the server"},
     {"credentials_refused", "authentication failed; check the credentials", CodeKind::of_error},
-    {"file_unusable", "a credentials or TLS file is unreadable or invalid", CodeKind::of_error},
-    {"unreported", "no result was reported for some records"},
+    {"file_unusable", "cannot load a credentials or TLS file; check its content and permissions", CodeKind::of_error},
+    {"unreported", "no result was reported for some records; they will be retried"},
     {"refused", "the target asked for a retry"},
-    {"rejected_unproven", "a record was rejected, and no other has been accepted since"},
-    {"no_resources", "the server is out of storage or other resources", CodeKind::of_error},
+    {"rejected_unproven", "a record was rejected and none accepted since; check that the target expects this data"},
+    {"no_resources", "the server is out of storage or other resources; check its log and limits", CodeKind::of_error},
     {"in_progress", "the server is still storing the record"},
-    {"unknown_error", "the server returned an unrecognised error"},
-    {"disk_full", "the target's disk is full"},
-    {"certificate_refused", "the TLS certificate is expired, untrusted or for another host", CodeKind::of_error},
-    {"no_answer", "the request was sent but got no response"},
+    {"unknown_error", "unrecognised server error; see the server's log"},
+    {"disk_full", "the target's disk is full; free some space"},
+    {"certificate_refused", "invalid server certificate; check its expiry, host name and tls_ca", CodeKind::of_error},
+    {"no_answer", "no response to the request; check the server and the network"},
 };
 
 const Code* find_code(const CodeFilter& matches) {

@@ -46,12 +46,12 @@ set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_PRIORITY optional)
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "edge store-and-forward appliance for NATS JetStream")
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "\
-holdfast takes messages from a local NATS JetStream, commits each one to
-encrypted custody on the local disk, acknowledges only then, and forwards what
-it holds to upstream targets whenever the uplink allows.
+holdfast pulls messages from a local NATS JetStream stream, stores each one
+encrypted on the local disk before acknowledging it, and forwards them to
+upstream targets whenever the uplink is available.
 .
-What it acknowledged survives a power cut, reaches every required target at
-least once under one stable key, and is never dropped in silence.")
+An acknowledged message survives a power cut, reaches every required target at
+least once under one stable key, and is never dropped silently.")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd | systemd-standalone-sysusers | systemd-sysusers")
 # Of public upstreams: without them no certificate is believed, where a target names no `tls_ca`.

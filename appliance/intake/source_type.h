@@ -8,7 +8,7 @@
 #include <string_view>
 
 #include "appliance/intake/dead_letters.h"
-#include "appliance/intake/intake.h"
+#include "appliance/intake/own_output.h"
 #include "appliance/intake/source.h"
 #include "forwarder/target_type.h"
 

@@ -16,7 +16,6 @@
 #include "appliance/service/source_loop.h"
 #include "appliance/service/target_loop.h"
 #include "appliance/service/watchdog.h"
-#include "appliance/sources/nats/source_own_output.h"
 #include "appliance/status/watch.h"
 #include "forwarder/settings/quantity.h"
 

@@ -8,9 +8,9 @@
 #include <string>
 
 #include "forwarder/certify/fault_proxy.h"
-#include "forwarder/targets/sql/sql_options.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
+#include "tests/support/servers/database_server.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
@@ -51,6 +51,6 @@ std::unique_ptr<FaultProxy> far_link(const std::string& address);
 Upstream nats_upstream(std::size_t window, std::size_t size = kPayload);
 Upstream http_upstream(std::size_t in_flight);
 Upstream s3_upstream(std::size_t in_flight);
-Upstream database_upstream(SqlDialect dialect, std::size_t batch);
+Upstream database_upstream(DatabaseKind dialect, std::size_t batch);
 
 }  // namespace holdfast

@@ -16,7 +16,7 @@ void measure(const std::string& name, const Upstream& upstream, std::uint64_t at
   report("drain_" + name + "_100ms", pair.ours, pair.limit, "records/s");
 }
 
-void measure_database(const std::string& name, SqlDialect dialect, const Scale& scale) {
+void measure_database(const std::string& name, DatabaseKind dialect, const Scale& scale) {
   if (DatabaseServer::why_none(dialect).empty()) measure(name, database_upstream(dialect, kRows), kRows, scale);
 }
 
@@ -26,8 +26,8 @@ void measure_far(const Scale& scale) {
   measure("nats", nats_upstream(kWindow), kWindow, scale);
   if (why_no_nginx().empty()) measure("http", http_upstream(kInFlight), kInFlight, scale);
   measure("s3", s3_upstream(kInFlight), kInFlight, scale);
-  measure_database("postgres", SqlDialect::postgres, scale);
-  measure_database("mysql", SqlDialect::mysql, scale);
+  measure_database("postgres", DatabaseKind::postgres, scale);
+  measure_database("mysql", DatabaseKind::mysql, scale);
 }
 
 }  // namespace holdfast

@@ -33,7 +33,7 @@ std::string target_table(const DatabaseServer& server, const std::string& at, st
   return fmt::format(
       "type = \"{}\"\nhost = \"{}\"\nport = {}\ndatabase = \"{}\"\nuser = \"{}\"\npassword_file = \"{}\"\n"
       "batch = {}\n[[target.table]]\ntable = \"effects\"\ncolumns = {{ body = \"payload\" }}\n",
-      server.dialect() == SqlDialect::postgres ? "postgres" : "mysql", at.substr(0, colon), at.substr(colon + 1),
+      server.dialect() == DatabaseKind::postgres ? "postgres" : "mysql", at.substr(0, colon), at.substr(colon + 1),
       DatabaseServer::kDatabase, DatabaseServer::kUser, server.password_file(), batch);
 }
 
@@ -173,7 +173,7 @@ double limit(const std::string& at, const Statements& statements, std::uint64_t 
   return meter.rate();
 }
 
-void measure(SqlDialect dialect, const std::string& name, const Scale& scale) {
+void measure(DatabaseKind dialect, const std::string& name, const Scale& scale) {
   if (!DatabaseServer::why_none(dialect).empty()) return;
   constexpr std::size_t kUsual = 256;
   Edge edge(scale.quick ? 10'240 : 51'200);
@@ -188,18 +188,19 @@ void measure(SqlDialect dialect, const std::string& name, const Scale& scale) {
 
 }  // namespace
 
-Upstream database_upstream(SqlDialect dialect, std::size_t batch) {
+Upstream database_upstream(DatabaseKind dialect, std::size_t batch) {
   const SqlTable table = bench_table();
-  const Statements statements{insert_new_statement(dialect, into_inbox(table, true), kInboxKey, batch),
-                              insert_statement(dialect, into_table(table), batch)};
+  const SqlDialect& sql = dialect_of(dialect);
+  const Statements statements{sql.insert_new_statement(into_inbox(table, true), kInboxKey, batch, false),
+                              insert_statement(sql, into_table(table), batch)};
   const auto server = std::make_shared<DatabaseServer>(DatabaseServerOptions{.dialect = dialect, .syncs = true});
-  server->query(sql_schema(dialect, {table}));
+  server->query(sql_schema(sql, {table}));
   Upstream upstream;
   upstream.address = fmt::format("127.0.0.1:{}", server->port());
   upstream.target = [=](const std::string& at) { return target_table(*server, at, batch); };
   upstream.limit = [=](const std::string& at, std::uint64_t count) {
-    return dialect == SqlDialect::postgres ? limit<PostgresLoop>(at, statements, count, batch)
-                                           : limit<MysqlLoop>(at, statements, count, batch);
+    return dialect == DatabaseKind::postgres ? limit<PostgresLoop>(at, statements, count, batch)
+                                             : limit<MysqlLoop>(at, statements, count, batch);
   };
   upstream.empty = [server] { server->query("TRUNCATE TABLE inbox; TRUNCATE TABLE effects"); };
   upstream.stop = [server] { server->stop(); };
@@ -208,8 +209,8 @@ Upstream database_upstream(SqlDialect dialect, std::size_t batch) {
 }
 
 void measure_databases(const Scale& scale) {
-  measure(SqlDialect::postgres, "drain_postgres", scale);
-  measure(SqlDialect::mysql, "drain_mysql", scale);
+  measure(DatabaseKind::postgres, "drain_postgres", scale);
+  measure(DatabaseKind::mysql, "drain_mysql", scale);
 }
 
 }  // namespace holdfast

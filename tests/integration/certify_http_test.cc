@@ -84,7 +84,7 @@ TEST(CertifyHttp, WhatCannotBeLookedInto_IsSafeByItsOwnWordAlone) {
   EXPECT_EQ(certified.code, 0) << certified;
   EXPECT_EQ(certified.answer["safety"].text(), "safe_with_conditions") << certified;
   EXPECT_EQ(certified.with("conditional"), kAll) << certified;
-  EXPECT_NE(certified.property("repeat")["reason"].text().find("give it a verify_url"), std::string::npos) << certified;
+  EXPECT_NE(certified.property("repeat")["reason"].text().find("set verify_url"), std::string::npos) << certified;
   EXPECT_TRUE(certified.answer["may_be_left"].flag());
 }
 
@@ -97,7 +97,7 @@ TEST(CertifyHttp, AVerifyUrlThatNeverAnswers_IsNotWaitedForForEver) {
   EXPECT_EQ(certified.code, 0) << certified;
   EXPECT_EQ(certified.answer["safety"].text(), "safe_with_conditions") << certified;
   EXPECT_EQ(certified.with("passed"), Names{}) << certified;
-  EXPECT_NE(certified.property("repeat")["reason"].text().find("verify_url does not answer"), std::string::npos)
+  EXPECT_NE(certified.property("repeat")["reason"].text().find("no response from verify_url"), std::string::npos)
       << certified;
   EXPECT_EQ(silent.requests(), 2) << "of the two records it was asked for, once each";
 }
@@ -126,7 +126,7 @@ TEST(CertifyHttp, AnEndpointThatKeepsSomethingElse_IsNotSafe) {
   const Certified certified = Configuration(api(inbox.url(), inbox.verify_url())).certify({"--target", "api"});
   EXPECT_EQ(certified.code, 1) << certified;
   EXPECT_EQ(certified.with("failed"), Names{"delivery"}) << certified;
-  EXPECT_NE(certified.property("delivery")["reason"].text().find("not what was sent"), std::string::npos) << certified;
+  EXPECT_NE(certified.property("delivery")["reason"].text().find("record differs"), std::string::npos) << certified;
   EXPECT_EQ(inbox.held().size(), 0u);
 }
 

@@ -104,7 +104,7 @@ TEST_F(CertifyS3, AStoreThatKeepsOtherBytes_IsNotSafe) {
   const Certified certified = certify([](Manners& manners) { manners.keeps_bytes = false; });
   EXPECT_EQ(certified.code, 1) << certified;
   EXPECT_EQ(certified.with("failed"), Names{"delivery"}) << certified;
-  EXPECT_NE(certified.property("delivery")["reason"].text().find("not what was sent"), std::string::npos) << certified;
+  EXPECT_NE(certified.property("delivery")["reason"].text().find("record differs"), std::string::npos) << certified;
   EXPECT_EQ(stub_.objects().size(), 0u);
 }
 

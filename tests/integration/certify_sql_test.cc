@@ -20,12 +20,12 @@ using Names = std::vector<std::string>;
 const Names kAll{"delivery",    "content",     "repeat",  "concurrent", "batch",         "lost_answer",
                  "unreachable", "slow_answer", "silence", "in_the_end", "other_content", "removal"};
 
-class CertifySql : public testing::TestWithParam<SqlDialect> {
+class CertifySql : public testing::TestWithParam<DatabaseKind> {
  protected:
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
     // Only a server that syncs is safe.
-    static std::map<SqlDialect, DatabaseServer> servers;
+    static std::map<DatabaseKind, DatabaseServer> servers;
     server_ =
         &servers.try_emplace(GetParam(), DatabaseServerOptions{.dialect = GetParam(), .syncs = true}).first->second;
     static int tests = 0;
@@ -35,7 +35,7 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
   void use_server_that_does_not_sync() { server_ = &shared_server(GetParam()); }
   void use_pooler() { pooler_ = std::make_unique<PgBouncer>(*server_, 4); }
   int port() const { return pooler_ ? pooler_->port() : server_->port(); }
-  bool postgres() const { return GetParam() == SqlDialect::postgres; }
+  bool postgres() const { return GetParam() == DatabaseKind::postgres; }
   std::string table(const std::string& of) const { return prefix_ + of; }
   std::string query(const std::string& statements) const { return server_->query(statements); }
   std::string rows(const std::string& of) const { return query("SELECT count(*) FROM " + table(of)); }
@@ -64,9 +64,9 @@ class CertifySql : public testing::TestWithParam<SqlDialect> {
   std::unique_ptr<PgBouncer> pooler_;
   std::string prefix_;
 };
-INSTANTIATE_TEST_SUITE_P(Databases, CertifySql, testing::Values(SqlDialect::postgres, SqlDialect::mysql),
+INSTANTIATE_TEST_SUITE_P(Databases, CertifySql, testing::Values(DatabaseKind::postgres, DatabaseKind::mysql),
                          [](const auto& chosen) {
-                           return chosen.param == SqlDialect::postgres ? "Postgres" : "Mariadb";
+                           return chosen.param == DatabaseKind::postgres ? "Postgres" : "Mariadb";
                          });
 
 // Side by side: most of it is waiting for a database that does not answer.
@@ -108,7 +108,7 @@ TEST_P(CertifySql, ServerThatDoesNotSync_IsSafeOnlyWithACondition) {
 }
 
 class CertifyPooled : public CertifySql {};
-INSTANTIATE_TEST_SUITE_P(Postgres, CertifyPooled, testing::Values(SqlDialect::postgres));
+INSTANTIATE_TEST_SUITE_P(Postgres, CertifyPooled, testing::Values(DatabaseKind::postgres));
 
 TEST_P(CertifyPooled, TableBehindPgBouncer_IsSafe) {
   if (!PgBouncer::installed()) GTEST_SKIP() << "pgbouncer is not installed";
@@ -182,7 +182,7 @@ TEST_P(CertifySql, ATableThatKeepsSomethingElse_IsNotSafe) {
   const Certified certified = certify(altered);
   EXPECT_EQ(certified.code, 1) << certified;
   EXPECT_EQ(certified.with("failed"), Names{"delivery"}) << certified;
-  EXPECT_NE(certified.property("delivery")["reason"].text().find("not what was sent"), std::string::npos) << certified;
+  EXPECT_NE(certified.property("delivery")["reason"].text().find("record differs"), std::string::npos) << certified;
   EXPECT_EQ(rows("altered"), "0\n");
 }
 
@@ -198,7 +198,7 @@ TEST_P(CertifySql, WithoutItsTables_ItIsNotProven) {
   EXPECT_NE(other.get().property("delivery")["reason"].text().find("--subject"), std::string::npos);
   EXPECT_EQ(certified.code, 75) << certified;
   EXPECT_NE(certified.property("delivery")["reason"].text().find("no_table"), std::string::npos) << certified;
-  for (const char* part : {"missing_inbox: the table is not there", "create it"})
+  for (const char* part : {"missing_inbox: table not found", "create it"})
     EXPECT_NE(certified.property("delivery")["reason"].text().find(part), std::string::npos) << certified;
 }
 

@@ -80,7 +80,7 @@ TEST(Certify, AHubThatKeepsOnlyTheLast_IsNotSafe) {
   const Certified certified = Configuration(hub_tables(hub.url())).certify({"--target", "hub", "--timeout", "30s"});
   EXPECT_EQ(certified.code, 1) << certified;
   EXPECT_EQ(certified.verdict("concurrent"), "failed") << certified;
-  EXPECT_NE(certified.property("concurrent")["reason"].text().find("does not hold"), std::string::npos) << certified;
+  EXPECT_NE(certified.property("concurrent")["reason"].text().find("did not store"), std::string::npos) << certified;
 }
 
 TEST(Certify, ABucket_IsSafe_UnderTheConditionsThatItStates) {
@@ -154,8 +154,8 @@ TEST(Certify, Interrupted_ItRemovesWhatItSent) {
   Program program;
   program.start({holdfast_binary(), "certify", configuration.file(), "--target", "hub"},
                 {directory / "out", directory / "err"});
-  ASSERT_TRUE(eventually([&] { return file_text(directory / "err").find("trying: lost_answer") != std::string::npos; },
-                         kPatience));
+  ASSERT_TRUE(eventually(
+      [&] { return file_text(directory / "err").find("checking: lost_answer") != std::string::npos; }, kPatience));
   EXPECT_GT(client.stream(kHubStream).messages, 0u);
   program.signal(SIGINT);
   EXPECT_EQ(program.wait(kCertifyLimit), 75) << file_text(directory / "err");
@@ -173,8 +173,8 @@ TEST(Certify, Killed_ItsRecordsAreRemovedByTheNameOfTheRun) {
   Program program;
   program.start({holdfast_binary(), "certify", configuration.file(), "--target", "hub"},
                 {directory / "out", directory / "err"});
-  ASSERT_TRUE(eventually([&] { return file_text(directory / "err").find("trying: lost_answer") != std::string::npos; },
-                         kPatience));
+  ASSERT_TRUE(eventually(
+      [&] { return file_text(directory / "err").find("checking: lost_answer") != std::string::npos; }, kPatience));
   program.kill();
   const std::string talk = file_text(directory / "err");
   const std::size_t at = talk.find("run ") + 4;

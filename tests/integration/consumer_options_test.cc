@@ -59,7 +59,7 @@ TEST_P(ConsumerOption, Holds_AlsoWhenTheConsumerIsLost) {
   scene_.publish(301, 100);
   start();
   expect_from_first_to(400);
-  EXPECT_NE(source()["last_find"].text().find("consumer holdfast was gone"), std::string::npos);
+  EXPECT_NE(source()["last_find"].text().find("consumer holdfast no longer existed"), std::string::npos);
 }
 
 INSTANTIATE_TEST_SUITE_P(

@@ -155,7 +155,7 @@ TEST_F(Damage, GarbageForAnIndex_IsRebuiltFromTheFiles) {
   scene.box.start();
   ASSERT_TRUE(eventually([&] { return scene.box.status()["accounting"]["in_custody"].count() == 0; }, kPatience));
   EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), kEachOnce);
-  EXPECT_TRUE(scene.box.log_has("the index was missing or damaged")) << scene.box.log_of_this_start();
+  EXPECT_TRUE(scene.box.log_has("the index was missing or corrupt")) << scene.box.log_of_this_start();
   EXPECT_TRUE(fs::exists(scene.box.spool() + "/index.bad"));
   EXPECT_TRUE(scene.box.audit()["balanced"].flag());
 }

@@ -29,7 +29,7 @@ TEST(Demo, WithoutAServer_SaysAtOnceWhichPackageItTakes) {
   const ProgramAnswer demo =
       run_program({"unshare", "-m", "sh", "-c", hide + " && exec " + holdfast_binary() + " demo"});
   EXPECT_EQ(demo.code, 1) << demo.out << demo.err;
-  EXPECT_EQ(demo.err, "holdfast demo: nats-server is not installed (Debian's package nats-server)\n");
+  EXPECT_EQ(demo.err, "holdfast demo: nats-server not found; install the nats-server package\n");
   EXPECT_EQ(demo.out, "");
 }
 
@@ -38,7 +38,7 @@ TEST(Demo, Interrupted_LeavesNothingBehind) {
   Program demo;
   demo.start({holdfast_binary(), "demo", "--messages", "1000000"}, {directory / "out", directory / "err"});
   const auto said = [&] { return file_text(directory / "err"); };
-  ASSERT_TRUE(eventually([&] { return said().find("are published at the edge") != std::string::npos; }, kPatience));
+  ASSERT_TRUE(eventually([&] { return said().find("uplink up: publishing") != std::string::npos; }, kPatience));
   const std::size_t at = said().find("/var/tmp/");
   const std::string place = said().substr(at, said().find('\n', at) - at);
   ASSERT_TRUE(std::filesystem::is_directory(place)) << said();

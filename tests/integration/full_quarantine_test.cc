@@ -37,7 +37,7 @@ TEST(FullQuarantine, HoldsTheSourceThatFillsIt_AndWhatItShutOutIsTakenWhenThereI
   EXPECT_EQ(full["disk"]["pressure"].text(), "");
   EXPECT_TRUE(needs_attention(box, "quarantine_full"));
   EXPECT_FALSE(needs_attention(box, "intake_paused"));
-  EXPECT_NE(box.command({"status"}).out.find("source noisy is held"), std::string::npos);
+  EXPECT_NE(box.command({"status"}).out.find("source noisy is on hold"), std::string::npos);
   EXPECT_TRUE(eventually([&] { return source_of(box.status(), "noisy")["in_progress_sent"].count() > 0; }, kPatience))
       << "what it has in hand is not kept alive";
 

@@ -103,7 +103,8 @@ void expect_no_claim_about_copies(const Certified& certified) {
   EXPECT_EQ(certified.with("passed"), Texts{}) << certified;
   EXPECT_TRUE(contains(certified.property("repeat")["reason"].text(), "probably stored twice")) << certified;
   EXPECT_TRUE(contains(certified.property("delivery")["reason"].text(), "not verified"));
-  EXPECT_FALSE(contains(pretty_json_text(certified.answer), "one copy"));
+  for (const char* claim : {"one copy", "stored once", "exactly once"})
+    EXPECT_FALSE(contains(pretty_json_text(certified.answer), claim)) << claim;
 }
 
 TEST_F(Endpoint, CertifyWithoutASubject_UsesOneOfTheSourceStream) {

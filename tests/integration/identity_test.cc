@@ -140,7 +140,7 @@ TEST(StreamMadeAgain, WhileTheApplianceIsAway_NothingNewIsTakenForADuplicate) {
   ASSERT_TRUE(delivered(scene.box, 1000)) << pretty_json_text(scene.box.status());
   EXPECT_EQ(arrivals(scene.hub, kHubStream, 1000), kEachOnce);
   const Json source = scene.box.status()["sources"].list()[0];
-  EXPECT_EQ(source["last_find"].text(), "stream EDGE was made again; it is read from its beginning on");
+  EXPECT_EQ(source["last_find"].text(), "stream EDGE was recreated; reading from the beginning");
   EXPECT_EQ(source["went_back"].count(), 1u);
 }
 

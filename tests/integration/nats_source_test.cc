@@ -199,7 +199,7 @@ TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
   EXPECT_TRUE(site.accepts(10));
   EXPECT_NE(site.consumer(), "holdfast");
   const std::string found = site.source()["last_find"].text();
-  EXPECT_TRUE(found.starts_with("consumer holdfast was gone; created consumer " + site.consumer())) << found;
+  EXPECT_TRUE(found.starts_with("consumer holdfast no longer existed; created consumer " + site.consumer())) << found;
   EXPECT_TRUE(site.has_no_source_alert());
 }
 
@@ -362,7 +362,8 @@ TEST(PullLimits, OfTheConsumer_AreRespected) {
 TEST(PullLimits, AckPendingAboveTheServersLimit_IsNamedWithTheErrorCode) {
   Site site({.jetstream_extra = "limits { max_ack_pending: 100 }"});
   site.box.start();
-  EXPECT_TRUE(site.alerts("source_on_hold", "error 10121; set the source's max_ack_pending"));
+  EXPECT_TRUE(site.alerts("source_on_hold", "set the source's max_ack_pending"));
+  EXPECT_TRUE(site.alerts("source_on_hold", "error 10121"));
 }
 
 TEST(PullLimits, PriorityGroups_AreUsedOrNamed) {

@@ -77,7 +77,7 @@ TEST(OptionalTarget, ThatIsDown_HoldsNobodyUp_AndGetsItsShareWhenItIsBack) {
   const Json audit = box.audit();
   EXPECT_EQ(audit["left_without"]["archive"].count(), 4900u) << pretty_json_text(audit);
   EXPECT_TRUE(audit["balanced"].flag());
-  EXPECT_NE(box.command({"status"}).out.find("100 wait for it alone; 4,900 left without it"), std::string::npos);
+  EXPECT_NE(box.command({"status"}).out.find("100 queued only for this target; 4,900 skipped"), std::string::npos);
   ASSERT_TRUE(eventually([&] { return box.log_has("target_left_behind"); }, kPatience));
 
   box.kill9();
@@ -177,7 +177,7 @@ TEST(OptionalTarget, AsTheOnlyOneOfARoute_IsRefused) {
                 {nats_source("nats://127.0.0.1:1", kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1", kOptional)});
   const ProgramAnswer check = box.command({"check"});
   EXPECT_EQ(check.code, 2);
-  EXPECT_NE(check.err.find("no target is required"), std::string::npos) << check.err << check.out;
+  EXPECT_NE(check.err.find("must be true for at least one target"), std::string::npos) << check.err << check.out;
   EXPECT_EQ(box.run_to_the_end(), 2);
 }
 

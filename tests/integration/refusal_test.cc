@@ -121,7 +121,7 @@ TEST(Refusal, OfASpoolThatOthersCanRead_SaysSo) {
   ASSERT_EQ(box.terminate(), 0);
   ::chmod(box.spool().c_str(), 0755);
   const std::string said = refusal(box, 2);
-  EXPECT_NE(said.find("others"), std::string::npos) << said;
+  EXPECT_NE(said.find("gives other users access"), std::string::npos) << said;
 }
 
 TEST(Refusal, OfASpoolOfAnotherUser_SaysSo) {

@@ -62,7 +62,7 @@ TEST(DeadLetters, WhatHasNoIdentity_IsPublishedAside_AndTheRestOfItsBatchGoesOn)
   EXPECT_EQ(refused["refused"].count(), 4u);
   EXPECT_EQ(refused["last_reason"].text(), "no_identity");
   EXPECT_TRUE(refused["last_refused"].is_null());
-  EXPECT_TRUE(eventually([&] { return scene.box.log_has("messages refused"); }, kPatience));
+  EXPECT_TRUE(eventually([&] { return scene.box.log_has("messages rejected"); }, kPatience));
   EXPECT_TRUE(scene.box.log_has("reason=no_identity")) << scene.box.log();
   EXPECT_EQ(scene.box.status()["accounting"]["taken"].count(), 36u);
 
@@ -87,10 +87,10 @@ TEST(DeadLetters, WithoutAStreamForThem_GoToQuarantine) {
   EXPECT_EQ(letters["published"].count(), 0u);
   EXPECT_GE(letters["failed"].count(), 5u);
   EXPECT_EQ(letters["last_reason"].text(), "no_stream");
-  EXPECT_NE(scene.box.command({"status"}).out.find("dead letters not stored"), std::string::npos);
+  EXPECT_NE(scene.box.command({"status"}).out.find("dead letters failed"), std::string::npos);
   EXPECT_TRUE(eventually([&] { return scene.box.log_has("dead letters were not stored"); }, kPatience));
   EXPECT_TRUE(scene.box.log_has("reason=no_stream")) << scene.box.log();
-  expect_told_by_id(scene, "messages refused", "last_refused");
+  expect_told_by_id(scene, "messages rejected", "last_refused");
   EXPECT_FALSE(scene.box.log_has("dead.telemetry")) << scene.box.log();
 }
 
@@ -194,7 +194,7 @@ TEST(Conflicts, AreForwardedWhenTheSourceAsksForIt) {
   const std::string key = std::string("msg:") + kId;
   EXPECT_EQ(arrived[0].header("Nats-Msg-Id"), key);
   EXPECT_EQ(arrived[1].header("Nats-Msg-Id").rfind(key + ":conflict:", 0), 0u);
-  expect_told_by_id(scene, "conflicts kept", "last_conflict");
+  expect_told_by_id(scene, "conflicting messages stored", "last_conflict");
   const Json status = scene.box.status();
   EXPECT_EQ(verdicts_of(status, "message_id")["conflicts"].count(), 1u);
   EXPECT_EQ(status["quarantine"]["records"].count(), 0u);
@@ -207,7 +207,7 @@ TEST(Duplicates, AreKeptWhenTheSourceAsksForIt_AndARedeliveryIsNone) {
     scene.box.start();
     ASSERT_TRUE(all_acknowledged(scene, 2)) << pretty_json_text(scene.box.status());
     EXPECT_EQ(scene.box.status()["quarantine"]["records"].count(), 1u) << "life " << life;
-    expect_told_by_id(scene, "duplicates recognised", "last_duplicate");
+    expect_told_by_id(scene, "duplicates detected", "last_duplicate");
     ASSERT_EQ(scene.box.terminate(), 0);
     JetStreamClient(scene.edge.url()).delete_consumer(kEdgeStream, "holdfast");
   }

@@ -11,7 +11,7 @@
 namespace holdfast {
 namespace {
 
-class BoxAndDatabase : public ::testing::TestWithParam<SqlDialect> {
+class BoxAndDatabase : public ::testing::TestWithParam<DatabaseKind> {
  protected:
   void SetUp() override {
     if (const std::string why = DatabaseServer::why_none(GetParam()); !why.empty()) GTEST_SKIP() << why;
@@ -22,7 +22,7 @@ class BoxAndDatabase : public ::testing::TestWithParam<SqlDialect> {
   }
 
   std::string target() const {
-    const bool postgres = GetParam() == SqlDialect::postgres;
+    const bool postgres = GetParam() == DatabaseKind::postgres;
     return fmt::format(
         "[[target]]\nname = \"ledger\"\ntype = \"{}\"\nhost = \"127.0.0.1\"\nport = {}\ndatabase = \"{}\"\nuser = "
         "\"{}\"\npassword_file = \"{}\"\n[[target.table]]\ntable = \"effects\"\ncolumns = {{ body = \"payload\", "
@@ -49,9 +49,9 @@ class BoxAndDatabase : public ::testing::TestWithParam<SqlDialect> {
   std::unique_ptr<DatabaseServer> server;
   std::unique_ptr<Appliance> box;
 };
-INSTANTIATE_TEST_SUITE_P(Databases, BoxAndDatabase, ::testing::Values(SqlDialect::postgres, SqlDialect::mysql),
+INSTANTIATE_TEST_SUITE_P(Databases, BoxAndDatabase, ::testing::Values(DatabaseKind::postgres, DatabaseKind::mysql),
                          [](const auto& chosen) {
-                           return chosen.param == SqlDialect::postgres ? "Postgres" : "Mariadb";
+                           return chosen.param == DatabaseKind::postgres ? "Postgres" : "Mariadb";
                          });
 
 TEST_P(BoxAndDatabase, WithoutItsTables_SaysSo_AndGoesOnWhenTheyAreMade) {
@@ -87,7 +87,7 @@ TEST_P(BoxAndDatabase, BoxAndServerKilledInTheMiddle_EachHasItsEffectOnce) {
 
 TEST_P(BoxAndDatabase, WeakDurabilitySetting_IsNamedInStatus_AndRecordsAreDelivered) {
   make_tables();
-  const bool postgres = GetParam() == SqlDialect::postgres;
+  const bool postgres = GetParam() == DatabaseKind::postgres;
   server->query(postgres ? "ALTER SYSTEM SET fsync = off" : "SET GLOBAL innodb_flush_log_at_trx_commit = 0");
   if (postgres) {
     server->stop();
@@ -103,8 +103,8 @@ TEST_P(BoxAndDatabase, WeakDurabilitySetting_IsNamedInStatus_AndRecordsAreDelive
 
 TEST_P(BoxAndDatabase, APasswordThatIsWrong_IsSaid) {
   make_tables();
-  server->query(GetParam() == SqlDialect::postgres ? "ALTER ROLE box PASSWORD 'another'"
-                                                   : "ALTER USER 'box'@'%' IDENTIFIED BY 'another'");
+  server->query(GetParam() == DatabaseKind::postgres ? "ALTER ROLE box PASSWORD 'another'"
+                                                     : "ALTER USER 'box'@'%' IDENTIFIED BY 'another'");
   publish(1, 5);
   box->start();
   EXPECT_TRUE(eventually(

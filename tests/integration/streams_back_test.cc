@@ -174,7 +174,7 @@ TEST_P(StreamsBack, WithItsConsumer_NothingIsSkipped) {
   lose_50_of_150_and_publish(60, {}, scene_.edge.store());
   expect_each_once(210);
   EXPECT_EQ(went_back(scene_.box.status()), 1u);
-  EXPECT_NE(last_find(scene_.box.status()).find("stream EDGE went back"), std::string::npos);
+  EXPECT_NE(last_find(scene_.box.status()).find("stream EDGE rolled back"), std::string::npos);
   expect_calm();
 }
 
@@ -198,7 +198,7 @@ TEST_P(StreamsBack, ConsumerDeleted_EveryRepeatIsRecognised) {
   publish(101, 50);
   come_back();
   expect_each_once(150);
-  EXPECT_NE(last_find(scene_.box.status()).find("consumer holdfast was gone"), std::string::npos);
+  EXPECT_NE(last_find(scene_.box.status()).find("consumer holdfast no longer existed"), std::string::npos);
   // A life that had seen the consumer begins behind what it had last heard to be acknowledged.
   if (std::get<1>(GetParam()) == Away::ended) {
     EXPECT_EQ(duplicates(scene_.box.status()), 100u);
@@ -223,8 +223,7 @@ TEST_P(StreamsBack, ConsumerReplacedByOthers_IsSaidAndEveryRepeatIsRecognised) {
   EXPECT_EQ(duplicates(scene_.box.status()), 100u);
   // Only a life that had seen the earlier one can tell.
   if (std::get<1>(GetParam()) == Away::frozen) {
-    EXPECT_EQ(last_find(scene_.box.status()),
-              "consumer holdfast was replaced by another; it hands out from its beginning on");
+    EXPECT_EQ(last_find(scene_.box.status()), "consumer holdfast was replaced; the new one reads from the beginning");
   }
   expect_calm();
 }
@@ -269,7 +268,7 @@ class StreamsOfOthers : public StreamsBack {
 
   // Of a stream whose messages may all be known nothing more can be said.
   void expect_said() {
-    EXPECT_EQ(last_find(scene_.box.status()), "stream EDGE was made again; it is read from its beginning on");
+    EXPECT_EQ(last_find(scene_.box.status()), "stream EDGE was recreated; reading from the beginning");
   }
 };
 

@@ -95,10 +95,10 @@ class Bucket : public Upstream {
 
 class Database : public Upstream {
  public:
-  explicit Database(SqlDialect dialect) : server_(shared_server(dialect)) {}
+  explicit Database(DatabaseKind dialect) : server_(shared_server(dialect)) {}
   int port() override { return server_.port(); }
   std::string tables(int port) override {
-    const bool postgres = server_.dialect() == SqlDialect::postgres;
+    const bool postgres = server_.dialect() == DatabaseKind::postgres;
     return fmt::format(
         "[[target]]\nname = \"up\"\ntype = \"{}\"\nhost = \"127.0.0.1\"\nport = {}\ndatabase = \"{}\"\n"
         "user = \"{}\"\npassword_file = \"{}\"\n[[target.table]]\ntable = \"unsettled\"\n"
@@ -108,7 +108,7 @@ class Database : public Upstream {
   }
   void prepare(Appliance& box) override { server_.query(box.command({"target", "schema", "up"}).out); }
   // MariaDB nearby is asked step by step.
-  std::string last_word() override { return server_.dialect() == SqlDialect::mysql ? "COMMIT" : kLast; }
+  std::string last_word() override { return server_.dialect() == DatabaseKind::mysql ? "COMMIT" : kLast; }
   Payloads held() override {
     std::istringstream lines(server_.query("SELECT body FROM unsettled"));
     Payloads payloads;
@@ -209,10 +209,10 @@ INSTANTIATE_TEST_SUITE_P(
                     Kind{"S3WithoutTheCondition",
                          [] { return std::make_unique<Bucket<S3StubWorld>>(Condition::ignored); }},
                     Kind{"Swift", [] { return std::make_unique<Bucket<SwiftWorld>>(); }, why_no_swift},
-                    Kind{"Postgres", [] { return std::make_unique<Database>(SqlDialect::postgres); },
-                         [] { return DatabaseServer::why_none(SqlDialect::postgres); }},
-                    Kind{"Mariadb", [] { return std::make_unique<Database>(SqlDialect::mysql); },
-                         [] { return DatabaseServer::why_none(SqlDialect::mysql); }},
+                    Kind{"Postgres", [] { return std::make_unique<Database>(DatabaseKind::postgres); },
+                         [] { return DatabaseServer::why_none(DatabaseKind::postgres); }},
+                    Kind{"Mariadb", [] { return std::make_unique<Database>(DatabaseKind::mysql); },
+                         [] { return DatabaseServer::why_none(DatabaseKind::mysql); }},
                     Kind{"File", [] { return std::make_unique<Directory>(); }}),
     [](const auto& chosen) { return chosen.param.name; });
 

@@ -42,7 +42,7 @@ TOML
 
 quietly systemctl start holdfast
 holds "without a key it is not started, nor tried again" test "$(service ActiveState) $(service NRestarts)" = "failed 0"
-holds "and the journal says why, as an error" eventually errors "does not hold a key"
+holds "and the journal says why, as an error" eventually errors "is missing or not a key"
 
 quietly holdfast keygen /etc/holdfast/spool.key
 systemctl start holdfast
@@ -58,7 +58,7 @@ echo 'jetstream { store_dir: "/var/lib/nats" }' >>/etc/nats-server.conf
 systemctl kill -s KILL nats-server
 eventually systemctl is-failed --quiet nats-server
 systemctl start nats-server
-holds "with JetStream, the stream is waited for" eventually says "stream TELEMETRY is not there"
+holds "with JetStream, the stream is waited for" eventually says "stream TELEMETRY not found"
 exec 3<>/dev/tcp/127.0.0.1/4222
 printf 'CONNECT {"verbose":false}\r\n' >&3
 # shellcheck disable=SC2016  # the dollar is JetStream's

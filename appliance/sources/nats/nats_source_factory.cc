@@ -121,7 +121,7 @@ std::unique_ptr<OwnOutput> make_own_output(const std::string& site, std::span<co
     if (const auto* nats = dynamic_cast<const NatsTargetFactory*>(target.factory.get()))
       destinations.push_back(nats->options().to);
   }
-  return destinations.empty() ? nullptr : std::make_unique<OwnOutput>(site, std::move(destinations));
+  return destinations.empty() ? nullptr : std::make_unique<NatsOwnOutput>(site, std::move(destinations));
 }
 
 std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceTraits& traits) {

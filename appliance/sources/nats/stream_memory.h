@@ -1,4 +1,4 @@
-// What is remembered of a stream and its consumer, and told of them, as functions: of the spool (endpoints.cc), or of a
+// What is remembered of a stream and its consumer, and told of them, as functions: of the spool, or of a
 // test.
 #pragma once
 

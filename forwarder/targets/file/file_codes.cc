@@ -1,4 +1,4 @@
-#include "forwarder/code.h"
+#include "forwarder/targets/file/file_factory.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "forwarder/code.h"
+#include "forwarder/targets/http/http_factory.h"
 
 namespace holdfast {
 namespace {

@@ -1,4 +1,4 @@
-#include "forwarder/code.h"
+#include "forwarder/targets/nats/nats_factory.h"
 
 namespace holdfast {
 namespace {

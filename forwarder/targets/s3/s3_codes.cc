@@ -1,4 +1,4 @@
-#include "forwarder/code.h"
+#include "forwarder/targets/s3/s3_factory.h"
 
 namespace holdfast {
 namespace {

@@ -45,7 +45,6 @@ SqlMeaning meaning_of(const SqlDialect& dialect, const SqlRefusal& refusal, cons
 Outcome explained(Outcome outcome, std::string context) {
   const std::string_view code = outcome.state;
   if (const std::string_view text = code_text(code); !text.empty()) context.append(": ").append(text);
-  if (code == "unknown_error" || code == "no_resources") context += "; see the server's log";
   return with_detail(std::move(outcome), std::move(context));
 }
 

@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "appliance/status/status_answer.h"
+#include "forwarder/code.h"
 
 namespace holdfast {
 namespace {
@@ -127,14 +128,18 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
   expect_fits(text);
   EXPECT_EQ(text,
             "holdfast at truck-07: ATTENTION\n"
-            "  - nothing is taken in: spool.max_bytes is reached\n"
-            "  - the disk is slow: a sync took 2.4 s\n"
+            "  - intake is paused, with 987,654 messages waiting at the source:\n"
+            "    spool.max_bytes is reached; restore delivery or raise the limit\n"
+            "  - the disk is slow: a sync took 2.4 s; check its health and load\n"
             "  - source local is on hold: the consumer holdfast of TELEMETRY was made by\n"
             "    somebody else and filters other subjects\n"
-            "  - target hub takes nothing for 1 h 6 min (no_connection); next try in 23 s\n"
-            "  - 1 record that had been acknowledged cannot be found or read any more\n"
-            "  - 7 records wait for target old-hub, which the configuration does not have\n"
-            "  - 3 records in quarantine\n"
+            "  - target hub has been failing for 1 h 6 min, 1,234,560 records queued, next\n"
+            "    retry in 23 s (no_connection)\n"
+            "  - 1 acknowledged record lost (missing or corrupt); check the disk and run\n"
+            "    `holdfast audit`\n"
+            "  - target old-hub is no longer configured but has 7 records queued; restore it,\n"
+            "    or run `holdfast spool retarget old-hub NEW`\n"
+            "  - 3 records in quarantine; see `holdfast quarantine list`\n"
             "\n"
             "sources     local          held       0/s, 987,654 waiting in the stream, 256\n"
             "            unacknowledged\n"
@@ -176,7 +181,7 @@ TEST(Report, OfAnOptionalTarget_WhatWaitsForItAloneAndWhatLeftWithoutIt) {
   hub.left_without_now = 4000;
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - since the start 4,000 records left without optional target hub, which had"),
+  EXPECT_NE(text.find("  - 4,000 records skipped optional target hub since holdfast started, because it"),
             std::string::npos)
       << text;
   EXPECT_NE(text.find("optional: 8,000 queued only for this target; 5,000 skipped"), std::string::npos) << text;
@@ -201,12 +206,14 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   hub.window.code = "server_error";
   hub.window.refused = 500;
   hub.window.apart = 400;
+  status.spool.targets[0].waiting_records = 900;
   std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub takes nothing for 1 h 0 min (server_error: it fails (5xx)); next\n"
-                      "    try in 23 s\n"),
+  EXPECT_NE(text.find("  - target hub has been failing for 1 h 0 min, 900 records queued, next retry in\n"
+                      "    23 s (server_error): "),
             std::string::npos)
       << text;
+  EXPECT_TRUE(attentions(status).at(0).text.ends_with(": " + std::string(code_text("server_error"))));
   EXPECT_EQ(text.find("rejected"), std::string::npos) << text;
 
   hub.state = ForwarderState::holding;
@@ -221,7 +228,9 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   hub.window.refused = 1;
   text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub has refused 1 record for 1 h 0 min (no_answer: "), std::string::npos) << text;
+  EXPECT_NE(text.find("  - target hub has not accepted 1 record for 1 h 0 min, next retry in 23 s\n    (no_answer): "),
+            std::string::npos)
+      << text;
 }
 
 TEST(Report, ARecordThatIsStuck_IsTold_ThoughItsTargetFlows) {
@@ -234,7 +243,8 @@ TEST(Report, ARecordThatIsStuck_IsTold_ThoughItsTargetFlows) {
   hub.next_attempt = 5023s;
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub has refused 1 record again and again, others go (raised: "), std::string::npos)
+  EXPECT_NE(text.find("  - target hub keeps refusing 1 record but accepts others, next retry in 23 s\n    (raised): "),
+            std::string::npos)
       << text;
   EXPECT_TRUE(status_answer(status)["on_hold"].flag());
 }
@@ -293,7 +303,7 @@ TEST(Report, DeadLettersThatWereNotStored_AreToldWithTheReason) {
   expect_fits(text);
   EXPECT_NE(text.find("              dead letters published: 1,200\n"
                       "              dead letters failed and quarantined: 7; last error no_stream: no\n"
-                      "            stream there takes the subject, or JetStream is not there\n"),
+                      "            stream matches the subject; enable JetStream and create the stream\n"),
             std::string::npos)
       << text;
   const Json letters = status_answer(status)["sources"].list()[0]["dead_letters"];
@@ -377,10 +387,9 @@ TEST(Report, AFullQuarantine_IsSaidOfTheSourceThatFillsIt) {
   EXPECT_EQ(answer["sources"].list()[1]["state"].text(), "held");
   EXPECT_EQ(answer["sources"].list()[1]["shut_out"].count(), 1300u);
   ASSERT_EQ(answer["attention"].list().size(), 1u);
-  EXPECT_EQ(
-      answer["attention"].list()[0]["text"].text(),
-      "source noisy is held: 1,300 messages wait for room in the quarantine, which is full; requeue or drop what is "
-      "in it, or raise spool.quarantine_max_bytes");
+  EXPECT_EQ(answer["attention"].list()[0]["text"].text(),
+            "source noisy is on hold: the quarantine is full, which blocks 1,300 messages; requeue or drop quarantined "
+            "records, or raise spool.quarantine_max_bytes");
   EXPECT_TRUE(answer["on_hold"].flag());
   status.spool.pressure.kind = PressureKind::max_bytes;
   EXPECT_EQ(status_answer(status)["sources"].list()[1]["state"].text(), "paused");

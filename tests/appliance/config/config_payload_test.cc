@@ -145,7 +145,7 @@ TEST(Backoff, WithoutMaxDeliver_IsWarnedOf) {
 
 TEST(PayloadField, WrittenAsJsonPath_IsToldHowToWriteIt) {
   const std::string how =
-      "payload_field: begins as JSONPath does; write only the keys, with dots between them, like \"order.id\"\n";
+      "payload_field: must not use JSONPath syntax; write the keys separated by dots, like \"order.id\"\n";
   EXPECT_EQ(said_of("identity = { payload_field = \"$.order.id\" }\n", kHub), "error h:10: source.identity." + how);
   EXPECT_EQ(said_of("", kHub + "[[route]]\nsubjects = [\">\"]\ntargets = [\"hub\"]\n"
                                "identity = { payload_field = \"$['order']\" }\n"),

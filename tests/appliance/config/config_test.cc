@@ -349,12 +349,12 @@ const BadFile kBadFiles[] = {
     {"FieldBlank", "identity = \"stream_sequence\"", "identity = { payload_field = \" \" }",
      "h.toml:14: source.identity.payload_field: is blank; must name a field, like \"order.id\"\n"},
     {"FieldEmptyKey", "identity = \"stream_sequence\"", "identity = { payload_field = \"a..b\" }",
-     "h.toml:14: source.identity.payload_field: has an empty key; each dot stands between two keys, \\. is a dot in "
-     "one\n"},
+     "h.toml:14: source.identity.payload_field: has an empty key; dots separate keys, so write \\. for a dot in "
+     "a key\n"},
     {"FieldControl", "identity = \"stream_sequence\"", "identity = { payload_field = \"a\\tb\" }",
-     "h.toml:14: source.identity.payload_field: has a control character in it\n"},
+     "h.toml:14: source.identity.payload_field: contains a control character\n"},
     {"FieldEscape", "identity = \"stream_sequence\"", "identity = { payload_field = 'a\\b' }",
-     "h.toml:14: source.identity.payload_field: has a backslash that escapes nothing; \\. is a dot in a key, \\\\ a "
+     "h.toml:14: source.identity.payload_field: has an invalid escape; write \\. for a dot in a key and \\\\ for a "
      "backslash\n"},
     {"FieldDeep", "identity = \"stream_sequence\"",
      "identity = { payload_field = \"a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a\" }",
@@ -374,8 +374,8 @@ const BadFile kBadFiles[] = {
      "h.toml:30: route.identity: \"random\" is invalid; must be one of \"stream_sequence\", \"message_id\", "
      "\"payload_field\", \"payload_hash\"\n"},
     {"RouteField", "priority = \"normal\"", "identity = { payload_field = \"a.\" }",
-     "h.toml:30: route.identity.payload_field: has an empty key; each dot stands between two keys, \\. is a dot in "
-     "one\n"},
+     "h.toml:30: route.identity.payload_field: has an empty key; dots separate keys, so write \\. for a dot in "
+     "a key\n"},
     {"RouteScopeAlone", "priority = \"normal\"", "message_id_scope = \"site\"",
      "h.toml:30: route.message_id_scope: requires identity = \"message_id\"\n"},
     {"ScopeWithoutMessageId", "identity = \"stream_sequence\"", "message_id_scope = \"site\"",

@@ -83,7 +83,7 @@ Shore s3_shore() {
           }};
 }
 
-Shore sql_shore(SqlDialect dialect) {
+Shore sql_shore(DatabaseKind dialect) {
   const auto scene = std::make_shared<SqlScene>(dialect);
   scene->options.tables = {scene->table("effects", SqlMode::inbox, {column_of("wire_key", ColumnSource::key)})};
   scene->options.server.connect_limit = kLimit;
@@ -106,7 +106,7 @@ struct Kind {
 
 std::vector<Kind> kinds() {
   std::vector<Kind> all{{"Nats", nats_shore}, {"Http", http_shore}, {"S3", s3_shore}};
-  for (const SqlDialect dialect : {SqlDialect::postgres, SqlDialect::mysql}) {
+  for (const DatabaseKind dialect : {DatabaseKind::postgres, DatabaseKind::mysql}) {
     all.push_back({dialect_name(dialect), [dialect] { return sql_shore(dialect); },
                    [dialect] { return DatabaseServer::why_none(dialect); }});
   }

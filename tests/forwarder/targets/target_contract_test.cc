@@ -2,15 +2,18 @@
 #include <gtest/gtest.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <atomic>
 #include <chrono>
 #include <cstdio>
+#include <regex>
 #include <set>
 #include <thread>
 
 #include "forwarder/targets/file/file_name.h"
 #include "forwarder/targets/file/file_target.h"
 #include "forwarder/targets/nats/nats_target.h"
+#include "forwarder/targets/registry.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/file/file_worlds.h"
 #include "tests/forwarder/targets/http/worlds_http.h"
@@ -165,6 +168,16 @@ std::vector<TargetCase> all_targets() {
 }
 
 namespace {
+
+TEST(Registry, EveryTargetType_HasAContractFixture) {
+  for (const TargetType& type : target_types()) {
+    std::string name(type.name == "mysql" ? "mariadb" : type.name);  // those fixtures are named after the server
+    std::erase(name, '_');
+    const std::regex pattern(name, std::regex::icase);
+    const auto covers = [&](const TargetCase& fixture) { return std::regex_search(fixture.name, pattern); };
+    EXPECT_TRUE(std::ranges::any_of(all_targets(), covers)) << "all_targets() has no fixture named after " << type.name;
+  }
+}
 
 // --- The contract
 

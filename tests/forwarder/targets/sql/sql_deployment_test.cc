@@ -424,7 +424,7 @@ TEST_P(SqlDeployment, UnknownError_ShowsItsCodeButNotItsText) {
   ASSERT_EQ(one.kinds(), Kinds{hold_lane});
   EXPECT_STREQ(one.outcomes[0]->state, "unknown_error");
   EXPECT_EQ(one.outcomes[0]->detail, std::string(scene->postgres() ? "SQLSTATE ZZ123" : "error 9876") + ": " +
-                                         std::string(code_text("unknown_error")) + "; see the server's log");
+                                         "unrecognised server error; see the server's log");
 }
 
 TEST_P(SqlDeployment, DocumentedPrivileges_AreSufficient) {
