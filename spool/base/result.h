@@ -98,7 +98,12 @@ Result<void> unless_full(const Result<T>& result) {
   return result.error();
 }
 
-// Leave early with the error of an expression that yields a Result<void>.
+// For removing or moving a file that may be gone already.
+inline Result<void> unless_missing(const Result<void>& result) {
+  return result.ok() || result.error().kind == ErrorKind::not_found ? Result<void>() : result;
+}
+
+// Leave early with the error of an expression that yields a Result; its value, if any, is discarded.
 #define HOLDFAST_TRY(expression)                                                        \
   do {                                                                                  \
     if (auto try_result_ = (expression); !try_result_.ok()) return try_result_.error(); \

@@ -1,5 +1,5 @@
 // What the spool knows about its records: the index on disk and the state in memory, each behind its own lock.
-// Threads: any. The index is locked before the state, and the state is never locked across a disk access.
+// Threads: any. The index is locked before the state, and only recovery holds the state across a disk access.
 #pragma once
 
 #include <atomic>

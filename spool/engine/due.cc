@@ -1,7 +1,5 @@
 // What waits for a target, in order, from the journal and from files.
 
-#include <fmt/format.h>
-
 #include <algorithm>
 
 #include "spool/engine/parts.h"
@@ -69,8 +67,7 @@ Result<void> add_filed(Catalog& catalog, TargetNumber target, const DueCursor& c
         after = row.sequence;
         if (row.sequence >= horizon || state->unwritten.hides(row.sequence, target)) continue;
         // While its segment is there, one read of the journal is cheaper than opening a file.
-        const JournalRecord* record = state->custody.records().find(row.sequence);
-        const auto spot = record == nullptr ? std::nullopt : std::optional(record->spot);
+        const auto spot = state->custody.records().spot_of(row.sequence);
         places.push_back({row.sequence, row.id, priority, row.size, spot, false, true});
         ++found;
       }
@@ -137,7 +134,7 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
     ByteView frame;
     if (const auto& spot = places[i].spot; spot && read)
       frame = ByteView(buffers.run).subspan(spot->offset - first->offset, spot->size);
-    if (read ? !storage.frames.is_frame_of(frame, places[i].sequence) : places[i].filed) {
+    if (read ? !is_frame_of(frame, places[i].sequence, storage.keyring) : places[i].filed) {
       read = storage.files.read(places[i].id, places[i].sequence, buffers.file);
       frame = buffers.file;
     }

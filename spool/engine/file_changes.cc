@@ -3,8 +3,8 @@
 namespace holdfast {
 
 Result<void> FileChanges::sync_files() {
-  HOLDFAST_TRY(lot.remove_empty(storage_.next_sequence() -
-                                1));  // the last that was given: a commit may be writing just that one
+  // The last that was given: a commit may be writing just that one.
+  HOLDFAST_TRY(lot.remove_empty(storage_.next_sequence() - 1));
   HOLDFAST_TRY(lot.sync());
   if (leaving.unsynced().empty()) return {};
   IndexChange change;

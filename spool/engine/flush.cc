@@ -13,10 +13,10 @@ constexpr std::size_t kFileTogether = 32;    // records: what a helper of the cr
 // From the journal; what has rotted there may be sound in its file. False: it is in neither.
 Result<bool> read_frame(Storage& storage, const JournalRecord& record, Bytes& frame) {
   HOLDFAST_TRY(storage.journal->read(record.spot, frame));
-  if (storage.frames.is_frame_of(frame, record.sequence)) return true;
+  if (is_frame_of(frame, record.sequence, storage.keyring)) return true;
   const auto read = storage.files.read(record.id, record.sequence, frame);
   if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
-  return read.ok() && storage.frames.is_frame_of(frame, record.sequence);
+  return read.ok() && is_frame_of(frame, record.sequence, storage.keyring);
 }
 
 void reject(const StateLock& state, const JournalRecord& record, Reason reason) {

@@ -21,18 +21,9 @@ std::variant<OpenedBody, Reason> open_record(ByteView frame, const Keyring& keyr
   return OpenedBody{*header, std::move(*body)};
 }
 
-bool FrameReader::is_frame_of(ByteView bytes, Sequence sequence) const {
-  const auto header = read_header(bytes, namer_);
-  return header && header->sequence == sequence && read_body(*header, bytes, namer_);
-}
-
-Result<void> FrameReader::read(Sequence sequence, const RecordId& id, const std::optional<FrameSpot>& spot,
-                               Bytes& frame) const {
-  if (spot) {
-    HOLDFAST_TRY(journal_.read(*spot, frame));
-    if (is_frame_of(frame, sequence)) return {};
-  }
-  return files_.read(id, sequence, frame);
+bool is_frame_of(ByteView bytes, Sequence sequence, const Keyring& keyring) {
+  const auto header = read_header(bytes, keyring.namer());
+  return header && header->sequence == sequence && read_body(*header, bytes, keyring.namer());
 }
 
 }  // namespace holdfast

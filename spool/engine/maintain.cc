@@ -1,8 +1,5 @@
 // Housekeeping in rounds, and the last of them: a clean stop.
 
-#include <algorithm>
-#include <utility>
-
 #include "spool/engine/parts.h"
 
 namespace holdfast {

@@ -10,31 +10,39 @@
 namespace holdfast {
 namespace {
 
-RecordSummary summary_of(const IndexedRecord& row) {
-  return {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, row.waiting, true};
+RecordSummary summary_of(const IndexedRecord& row, bool in_file) {
+  return {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, row.waiting, in_file};
 }
 
-RecordSummary summary_of_journalled(const StateLock& state, const JournalRecord& record) {
-  return {record.sequence,
-          record.id,
-          record.route,
-          record.priority,
-          record.spot.size,
-          record.accepted_wall_ns,
-          state->custody.waiting_targets(record),
-          false};
-}
-
-Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
-  std::optional<FrameSpot> spot;
-  {
-    const auto state = catalog.lock_state();
-    if (const JournalRecord* record = state->custody.records().find(summary.sequence);
-        record != nullptr && !summary.in_file)
-      spot = record->spot;
+// The only record whose id starts with the prefix. `list_page` returns the next kPage records above a sequence.
+template <typename Record>
+Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_page, const std::string& not_found) {
+  std::optional<Record> found;
+  for (Sequence after = 0;;) {
+    const auto some = list_page(after);
+    if (!some) return some.error();
+    for (const Record& record : *some) {
+      after = record.sequence;
+      if (!record.id.hex().starts_with(id_prefix)) continue;
+      if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
+      found = record;
+    }
+    if (some->size() < kPage) break;
   }
+  if (!found || id_prefix.empty()) return Error{ErrorKind::not_found, not_found};
+  return *found;
+}
+
+// From the journal if it is still there, whole: a segment may have been reused since its place was looked up, and
+// what has rotted in the one place may be sound in the other. Else from its file; errors as RecordFiles::read.
+Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
+  const auto spot = catalog.lock_state()->custody.records().spot_of(summary.sequence);
   Bytes frame;
-  HOLDFAST_TRY(storage.frames.read(summary.sequence, summary.id, spot, frame));
+  if (spot && !summary.in_file) {
+    HOLDFAST_TRY(storage.journal->read(*spot, frame));
+    if (is_frame_of(frame, summary.sequence, storage.keyring)) return frame;
+  }
+  HOLDFAST_TRY(storage.files.read(summary.id, summary.sequence, frame));
   return frame;
 }
 
@@ -127,7 +135,7 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
     const auto index = parts.catalog.lock_index();
     auto rows = index->list(after, limit);
     if (!rows) return parts.storage.life.fail(rows.error());
-    for (const IndexedRecord& row : *rows) found.push_back(summary_of(row));
+    for (const IndexedRecord& row : *rows) found.push_back(summary_of(row, /*in_file=*/true));
   }
   {
     const auto state = parts.catalog.lock_state();
@@ -136,7 +144,7 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
       for (const JournalRecord& record : segment.records) {
         if (added >= limit) break;
         if (record.sequence <= after || !state->custody.in_custody(record)) continue;
-        found.push_back(summary_of_journalled(state, record));
+        found.push_back(summary_of(row_of(record, state->custody.waiting_targets(record)), /*in_file=*/false));
         ++added;
       }
     }
@@ -147,21 +155,10 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
 }
 
 Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
-  std::optional<RecordSummary> found;
-  for (Sequence after = 0;;) {
-    auto some = list(after, kPage);
-    if (!some) return some.error();
-    for (const RecordSummary& summary : *some) {
-      after = summary.sequence;
-      if (!summary.id.hex().starts_with(id_prefix)) continue;
-      if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
-      found = summary;
-    }
-    if (some->size() < kPage) break;
-  }
-  if (!found || id_prefix.empty())
-    return Error{ErrorKind::not_found,
-                 fmt::format("record {} not found in the queue; it may have been delivered or quarantined", id_prefix)};
+  const auto page = [this](Sequence after) { return list(after, kPage); };
+  const auto found = find_by_prefix<RecordSummary>(
+      id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered or quarantined");
+  if (!found) return found.error();
   auto frame = frame_of(parts_->storage, parts_->catalog, *found);
   if (!frame) return frame.error();
   auto opened = open_record(*frame, parts_->storage.keyring);
@@ -254,20 +251,10 @@ Result<std::vector<QuarantinedRecord>> Spool::list_quarantine(Sequence after, st
 }
 
 Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
-  std::optional<QuarantinedRecord> found;
-  for (Sequence after = 0;;) {
-    auto some = list_quarantine(after, kPage);
-    if (!some) return some.error();
-    for (const QuarantinedRecord& record : *some) {
-      after = record.sequence;
-      if (!record.id.hex().starts_with(id_prefix)) continue;
-      if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
-      found = record;
-    }
-    if (some->size() < kPage) break;
-  }
-  if (!found || id_prefix.empty())
-    return Error{ErrorKind::not_found, "record " + id_prefix + " not found in quarantine"};
+  const auto page = [this](Sequence after) { return list_quarantine(after, kPage); };
+  const auto found =
+      find_by_prefix<QuarantinedRecord>(id_prefix, page, "record " + id_prefix + " not found in quarantine");
+  if (!found) return found.error();
   return read_quarantined(parts_->storage, *found);
 }
 

@@ -1,7 +1,5 @@
 #include "spool/engine/pressure_gauge.h"
 
-#include <algorithm>
-
 namespace holdfast {
 namespace {
 

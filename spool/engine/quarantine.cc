@@ -44,22 +44,18 @@ void back_into_line(const StateLock& state, Sequence sequence) {
 // The bytes as they are, sound or not: from the journal while it holds the record, else from the file. Sound ones
 // rather than others. `corrupt`: the medium does not give the file back.
 Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequence, const RecordId& id, const Row& row) {
-  std::optional<FrameSpot> spot;
-  {
-    const auto state = catalog.lock_state();
-    if (const JournalRecord* record = state->custody.records().find(sequence)) spot = record->spot;
-  }
+  const auto spot = catalog.lock_state()->custody.records().spot_of(sequence);
   Bytes frame;
   if (spot) {
     const auto read = storage.journal->read(*spot, frame);
-    if (read && (!row || storage.frames.is_frame_of(frame, sequence))) return frame;
+    if (read && (!row || is_frame_of(frame, sequence, storage.keyring))) return frame;
     if (!row) return read.error();
   }
   CHECK(row.has_value());
   auto file = read_file(storage.fs, record_path(id, sequence), kMaxFileRead);
   // Nor does what the journal has made of it stand for a file that cannot be read just now (R79).
   if (!file && file.error().kind != ErrorKind::not_found && file.error().kind != ErrorKind::invalid) return file;
-  if (spot && !frame.empty() && !(file && storage.frames.is_frame_of(*file, sequence))) return frame;
+  if (spot && !frame.empty() && !(file && is_frame_of(*file, sequence, storage.keyring))) return frame;
   return file;
 }
 

@@ -12,6 +12,7 @@
 #include "spool/engine/stream_places.h"
 #include "spool/files/file_lot.h"
 #include "spool/format/sealer.h"
+#include "spool/journal/journal.h"
 
 namespace holdfast {
 
@@ -64,7 +65,6 @@ class Storage {
   const StreamPlaces places{keyring, run.site};
   RecordFiles files;
   const std::unique_ptr<Journal> journal;
-  const FrameReader frames{keyring.namer(), *journal, files};
 
  private:
   Guarded<CommitBuffers> commit_{std::make_unique<CommitBuffers>(files, run.whole_sync)};

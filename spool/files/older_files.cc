@@ -53,8 +53,7 @@ Result<void> move_older_files(FileSystem& fs, RecordFiles& files, bool whole_syn
   if (!moved && moved.error().kind != ErrorKind::full) return moved;
   HOLDFAST_TRY(sync_all_directories(files, whole_sync));
   for (const std::string& directory : directories) {
-    const auto removed = remove_if_empty(fs, directory);
-    if (!removed) return removed.error();
+    HOLDFAST_TRY(remove_if_empty(fs, directory));
   }
   HOLDFAST_TRY(fs.sync_directory(kRecords));
   return moved;

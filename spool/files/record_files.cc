@@ -324,8 +324,7 @@ Result<std::string> RecordFiles::move_damaged(const std::string& path) {
 }
 
 Result<void> RecordFiles::remove_quarantined(const RecordId& id, Sequence sequence) {
-  auto removed = fs_.remove(quarantine_path(id, sequence));
-  if (!removed && removed.error().kind != ErrorKind::not_found) return removed;
+  HOLDFAST_TRY(unless_missing(fs_.remove(quarantine_path(id, sequence))));
   return fs_.sync_directory(std::string(kQuarantine));
 }
 

@@ -6,7 +6,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <string>
 
 #include "crypto/digest.h"
 #include "crypto/secret.h"

@@ -28,25 +28,13 @@ Result<std::uint64_t> ask_number(Database& database, std::string_view sql) {
   return *row ? statement.u64(0) : 0;
 }
 
-Result<void> move_if_there(FileSystem& fs, const char* from, const char* to) {
-  auto moved = fs.rename(from, to, Rename::replace);
-  if (!moved.ok() && moved.error().kind != ErrorKind::not_found) return moved;
-  return {};
-}
-
-Result<void> remove_if_there(FileSystem& fs, const char* path) {
-  auto removed = fs.remove(path);
-  if (!removed.ok() && removed.error().kind != ErrorKind::not_found) return removed;
-  return {};
-}
-
 // The database first: a WAL without its database is set aside at the next open, a database without its WAL would be
 // believed.
 Result<void> set_aside(FileSystem& fs) {
-  HOLDFAST_TRY(remove_if_there(fs, kBadWalPath));
-  HOLDFAST_TRY(move_if_there(fs, kPath, kBadPath));
-  HOLDFAST_TRY(move_if_there(fs, kWalPath, kBadWalPath));
-  HOLDFAST_TRY(remove_if_there(fs, kJournalPath));
+  HOLDFAST_TRY(unless_missing(fs.remove(kBadWalPath)));
+  HOLDFAST_TRY(unless_missing(fs.rename(kPath, kBadPath, Rename::replace)));
+  HOLDFAST_TRY(unless_missing(fs.rename(kWalPath, kBadWalPath, Rename::replace)));
+  HOLDFAST_TRY(unless_missing(fs.remove(kJournalPath)));
   return fs.sync_directory("");
 }
 
@@ -57,7 +45,7 @@ Result<void> finish_setting_aside(FileSystem& fs) {
   if (database.error().kind != ErrorKind::not_found) return database.error();
   const auto wal = fs.inspect(kWalPath);
   if (!wal.ok() && wal.error().kind == ErrorKind::not_found) return {};
-  HOLDFAST_TRY(move_if_there(fs, kWalPath, kBadWalPath));
+  HOLDFAST_TRY(unless_missing(fs.rename(kWalPath, kBadWalPath, Rename::replace)));
   return fs.sync_directory("");
 }
 

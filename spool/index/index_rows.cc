@@ -29,16 +29,8 @@ constexpr const char* kTables =
     " quarantined INTEGER NOT NULL, quarantine_bytes INTEGER NOT NULL);"
     "INSERT INTO state VALUES(1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0)";
 
-std::uint64_t number(TargetNumber target) {
-  return static_cast<std::uint64_t>(target);
-}
-std::uint64_t number(RouteNumber route) {
-  return static_cast<std::uint64_t>(route);
-}
-std::uint64_t number(Reason reason) {
-  return static_cast<std::uint64_t>(reason);
-}
-std::uint64_t from_signed(std::int64_t value) {
+// An enum or a signed integer, as Statement::bind takes it.
+std::uint64_t number(auto value) {
   return static_cast<std::uint64_t>(value);
 }
 
@@ -74,13 +66,21 @@ std::uint64_t bounded(std::size_t limit) {
 
 // Calls `read` for each row until it says false.
 template <typename Read>
-Result<void> each_row(Statement& statement, Read read) {
+Result<void> each_row_while(Statement& statement, Read read) {
   const ResetAtEnd reset(statement);
   for (;;) {
     const auto row = statement.step();
     if (!row.ok()) return row.error();
     if (!*row || !read()) return {};
   }
+}
+
+template <typename Read>
+Result<void> each_row(Statement& statement, Read read) {
+  return each_row_while(statement, [&] {
+    read();
+    return true;
+  });
 }
 
 // Neighbours among sequences. A backlog leaves in their order, and what is said once of neighbours costs a fraction of
@@ -129,10 +129,7 @@ Result<std::unique_ptr<IndexRows>> IndexRows::open(Database& database) {
   HOLDFAST_TRY(database.prepare(top,
                                 "SELECT max((SELECT ifnull(max(sequence), 0) FROM tombstone WHERE unlinked = 0),"
                                 " (SELECT ifnull(max(sequence), 0) FROM tombstone WHERE unlinked = 1))"));
-  HOLDFAST_TRY(each_row(top, [&] {
-    rows->tombstone_top_ = top.u64(0);
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(top, [&] { rows->tombstone_top_ = top.u64(0); }));
   return rows;
 }
 
@@ -183,7 +180,7 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
 Result<void> IndexRows::file(const IndexedRecord& record, Tally& tally) {
   const auto insert = [&]() -> Result<std::uint64_t> {
     insert_record_.bind(1, record.sequence).bind(2, record.id.bytes).bind(3, number(record.route));
-    insert_record_.bind(4, record.priority).bind(5, record.size).bind(6, from_signed(record.accepted_wall_ns));
+    insert_record_.bind(4, record.priority).bind(5, record.size).bind(6, number(record.accepted_wall_ns));
     HOLDFAST_TRY(insert_record_.run());
     return database_.changes();
   };
@@ -234,7 +231,6 @@ Result<void> IndexRows::leave_together(Sequence first, Sequence last, Tally& tal
     ++records;
     priorities.insert(static_cast<Priority>(measure_records_.u64(0)));
     bytes += allocated(measure_records_.u64(1));
-    return true;
   }));
   if (records != last - first + 1) {
     for (Sequence sequence = first; sequence <= last; ++sequence) HOLDFAST_TRY(leave(sequence, tally));
@@ -256,7 +252,6 @@ Result<void> IndexRows::remove_waiting_run(WaitingCount& count, Priority priorit
   HOLDFAST_TRY(each_row(measure_waiting_, [&] {
     ++records;
     bytes += measure_waiting_.u64(0);
-    return true;
   }));
   if (records == 0) return {};
   delete_waiting_.bind(1, number(count.target)).bind(2, priority).bind(3, first).bind(4, last);
@@ -270,7 +265,6 @@ Result<std::optional<IndexedRecord>> IndexRows::find(Sequence sequence) {
   list_records_.bind(1, std::max<Sequence>(sequence, 1) - 1).bind(2, 1);
   HOLDFAST_TRY(each_row(list_records_, [&] {
     if (list_records_.u64(0) == sequence) record = record_at(list_records_);
-    return true;
   }));
   return record;
 }
@@ -319,7 +313,7 @@ Result<void> IndexRows::set_aside(const QuarantinedRecord& record, Tally& tally)
       .bind(3, number(record.reason))
       .bind(4, number(record.target));
   insert.bind(5, number(record.route)).bind(6, record.priority).bind(7, record.size);
-  HOLDFAST_TRY(insert.bind(8, from_signed(record.accepted_wall_ns)).run());
+  HOLDFAST_TRY(insert.bind(8, number(record.accepted_wall_ns)).run());
   ++tally.quarantined;
   tally.quarantine_bytes += allocated(record.size);
   return {};
@@ -328,10 +322,7 @@ Result<void> IndexRows::set_aside(const QuarantinedRecord& record, Tally& tally)
 Result<void> IndexRows::drop_quarantined(const RecordId& id, Sequence sequence, Tally& tally) {
   std::optional<std::uint64_t> size;
   find_quarantined_.bind(1, sequence).bind(2, id.bytes);
-  HOLDFAST_TRY(each_row(find_quarantined_, [&] {
-    size = find_quarantined_.u64(0);
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(find_quarantined_, [&] { size = find_quarantined_.u64(0); }));
   if (!size) return {};
   HOLDFAST_TRY(delete_quarantined_.bind(1, sequence).bind(2, id.bytes).run());
   HOLDFAST_TRY(subtract(tally.quarantined, 1));
@@ -357,17 +348,12 @@ Result<Tally> IndexRows::read_tally() {
                   state.u64(9),
                   state.u64(10),
                   {}};
-    return true;
   }));
   if (!tally) return database_.damaged("missing state row");
   HOLDFAST_TRY(each_row(counts, [&] {
     tally->waiting.push_back({target_at(counts, 0), counts.u64(1), counts.u64(2)});
-    return true;
   }));
-  HOLDFAST_TRY(each_row(without, [&] {
-    tally->totals.without[target_at(without, 0)] = without.u64(1);
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(without, [&] { tally->totals.without[target_at(without, 0)] = without.u64(1); }));
   return *std::move(tally);
 }
 
@@ -375,7 +361,7 @@ Result<void> IndexRows::write_tally(const Tally& before, const Tally& tally) {
   const Totals& totals = tally.totals;
   Statement& state = write_state_;
   state.bind(1, totals.taken).bind(2, totals.delivered).bind(3, totals.discarded).bind(4, totals.expired);
-  state.bind(5, totals.lost).bind(6, tally.retired_base).bind(7, from_signed(tally.running_time.count()));
+  state.bind(5, totals.lost).bind(6, tally.retired_base).bind(7, number(tally.running_time.count()));
   state.bind(8, tally.records).bind(9, tally.file_bytes).bind(10, tally.quarantined).bind(11, tally.quarantine_bytes);
   HOLDFAST_TRY(state.run());
   for (const WaitingCount& count : before.waiting) {
@@ -426,20 +412,14 @@ Result<void> IndexRows::prepare_questions() {
 Result<std::vector<DueRow>> IndexRows::due(TargetNumber target, Priority priority, Sequence after, std::size_t limit) {
   std::vector<DueRow> rows;
   due_.bind(1, number(target)).bind(2, priority).bind(3, after).bind(4, bounded(limit));
-  HOLDFAST_TRY(each_row(due_, [&] {
-    rows.push_back({due_.u64(0), id_at(due_, 1), due_.u64(2)});
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(due_, [&] { rows.push_back({due_.u64(0), id_at(due_, 1), due_.u64(2)}); }));
   return rows;
 }
 
 Result<std::vector<IndexedRecord>> IndexRows::list(Sequence after, std::size_t limit, const Tally& tally) {
   std::vector<IndexedRecord> records;
   list_records_.bind(1, after).bind(2, bounded(limit));
-  HOLDFAST_TRY(each_row(list_records_, [&] {
-    records.push_back(record_at(list_records_));
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(list_records_, [&] { records.push_back(record_at(list_records_)); }));
   if (records.empty()) return records;
   std::set<Priority> priorities;
   for (const IndexedRecord& record : records) priorities.insert(record.priority);
@@ -457,7 +437,6 @@ Result<void> IndexRows::read_waiting(TargetNumber target, Priority priority, std
   return each_row(list_waiting_, [&] {
     while (record != records.end() && record->sequence < list_waiting_.u64(0)) ++record;
     if (record != records.end() && record->sequence == list_waiting_.u64(0)) record->waiting.push_back(target);
-    return true;
   });
 }
 
@@ -465,7 +444,7 @@ Result<std::vector<QuarantinedRecord>> IndexRows::list_quarantine(Sequence after
   std::vector<QuarantinedRecord> records;
   Statement& row = list_quarantined_;
   row.bind(1, after);
-  HOLDFAST_TRY(each_row(row, [&] {
+  HOLDFAST_TRY(each_row_while(row, [&] {
     // Those of one sequence come together, or the next page would miss some.
     if (records.size() >= limit && (records.empty() || records.back().sequence != row.u64(0))) return false;
     records.push_back({row.u64(0), id_at(row, 1), static_cast<Reason>(row.u64(2)), target_at(row, 3), route_at(row, 4),
@@ -479,17 +458,14 @@ Result<bool> IndexRows::is_tombstone(Sequence sequence) {
   bool found = false;
   if (sequence > tombstone_top_) return found;
   find_tombstone_.bind(1, sequence);
-  HOLDFAST_TRY(each_row(find_tombstone_, [&] { return found = true; }));
+  HOLDFAST_TRY(each_row(find_tombstone_, [&] { found = true; }));
   return found;
 }
 
 Result<std::vector<std::pair<Sequence, RecordId>>> IndexRows::tombstones_to_unlink(Sequence after, std::size_t limit) {
   std::vector<std::pair<Sequence, RecordId>> tombstones;
   to_unlink_.bind(1, after).bind(2, bounded(limit));
-  HOLDFAST_TRY(each_row(to_unlink_, [&] {
-    tombstones.emplace_back(to_unlink_.u64(0), id_at(to_unlink_, 1));
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(to_unlink_, [&] { tombstones.emplace_back(to_unlink_.u64(0), id_at(to_unlink_, 1)); }));
   return tombstones;
 }
 
@@ -500,10 +476,7 @@ Result<Sequence> IndexRows::highest_sequence() {
                                  "SELECT max((SELECT ifnull(max(sequence), 0) FROM record),"
                                  " (SELECT ifnull(max(sequence), 0) FROM quarantine))"));
   Sequence highest = tombstone_top_;
-  HOLDFAST_TRY(each_row(top, [&] {
-    highest = std::max(highest, top.u64(0));
-    return true;
-  }));
+  HOLDFAST_TRY(each_row(top, [&] { highest = std::max(highest, top.u64(0)); }));
   return highest;
 }
 
@@ -513,10 +486,9 @@ Result<std::optional<std::int64_t>> IndexRows::oldest_waiting(TargetNumber targe
   for (Priority priority = 0; priority < kPriorities; ++priority) {
     first_waiting_.bind(1, number(target)).bind(2, priority);
     HOLDFAST_TRY(each_row(first_waiting_, [&] {
-      if (first_waiting_.u64(0) >= oldest) return true;
+      if (first_waiting_.u64(0) >= oldest) return;
       oldest = first_waiting_.u64(0);
       accepted = static_cast<std::int64_t>(first_waiting_.u64(1));
-      return true;
     }));
   }
   return accepted;

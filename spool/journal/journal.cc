@@ -385,8 +385,7 @@ Result<void> Journal::start_segment(std::uint64_t base) {
   parts.next_batch = 0;
   // From this sync on, whatever the segment held before is stale (R35).
   Bytes empty(kBatchHeaderSize);
-  auto taken = append(empty, 0, 0);
-  if (!taken) return taken.error();
+  HOLDFAST_TRY(append(empty, 0, 0));
   return {};
 }
 

@@ -90,6 +90,10 @@ class JournalRecords {
 
   JournalRecord* find(const RecordId& id);
   JournalRecord* find(Sequence sequence);
+  std::optional<FrameSpot> spot_of(Sequence sequence) {
+    const JournalRecord* record = find(sequence);
+    return record == nullptr ? std::nullopt : std::optional(record->spot);
+  }
   std::deque<Segment>& segments() { return segments_; }
 
   // Records of one priority above `after`, in order, until `visit` returns false.

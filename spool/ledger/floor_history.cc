@@ -1,7 +1,6 @@
 #include "spool/ledger/floor_history.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace holdfast {
 

@@ -193,8 +193,7 @@ Result<void> IdLedger::load() {
   }
   Statement forgotten;
   HOLDFAST_TRY(database_.prepare(forgotten, "SELECT ifnull(max(record), 0) FROM id_forgotten"));
-  const auto row = forgotten.step();
-  if (!row.ok()) return row.error();
+  HOLDFAST_TRY(forgotten.step());
   forgotten_ = forgotten.u64(0);
   keep();
   return {};

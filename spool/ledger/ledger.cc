@@ -109,8 +109,7 @@ Result<bool> Ledger::prune(Nanoseconds now, const IdLimits& limits) {
                                 limits.max_ids};
   if (!ids.has_old(bounds)) return false;
   return parts_->alone([&]() -> Result<bool> {
-    const auto forgot = ids.forget_oldest(bounds);
-    if (!forgot.ok()) return forgot.error();
+    HOLDFAST_TRY(ids.forget_oldest(bounds));
     return ids.has_old(bounds);
   });
 }

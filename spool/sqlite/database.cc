@@ -3,8 +3,6 @@
 #include <sqlite3.h>
 
 #include <algorithm>
-#include <atomic>
-#include <cstring>
 #include <optional>
 #include <utility>
 

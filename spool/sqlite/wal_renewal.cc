@@ -33,8 +33,7 @@ Result<void> copy_file(FileSystem& fs, const std::string& from_path, const std::
 Result<void> renew_wal(FileSystem& fs, const std::string& database) {
   const std::string wal = database + "-wal";
   const std::string copy = database + "-wal-copy";
-  const auto stale = fs.remove(copy);
-  if (!stale.ok() && stale.error().kind != ErrorKind::not_found) return stale;
+  HOLDFAST_TRY(unless_missing(fs.remove(copy)));
   const auto info = fs.inspect(wal);
   if (!info.ok() && info.error().kind != ErrorKind::not_found) return info.error();
   if (!info.ok() || info->size == 0) return {};
