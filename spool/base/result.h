@@ -88,7 +88,7 @@ class [[nodiscard]] Result<void> {
 template <typename T>
 Result<void> undone(const Result<T>& taken_back) {
   if (taken_back.ok()) return {};
-  return Error{ErrorKind::io, "what was begun cannot be taken back: " + taken_back.error().text};
+  return Error{ErrorKind::io, "cannot roll back an incomplete change: " + taken_back.error().text};
 }
 
 // A step for which there is no room is left out where a full disk is a state, not a failure (R29).

@@ -47,8 +47,7 @@ Result<KeyedManifest> first_manifest(FileSystem& fs, const std::string& site, co
     if (there)
       return Error{
           ErrorKind::invalid,
-          fmt::format("both copies of the manifest are missing, but {} exists; restore manifest.0 from a backup",
-                      used)};
+          fmt::format("both copies of the manifest are missing, but {} exists; restore their latest backup", used)};
     if (there.error().kind != ErrorKind::not_found) return there.error();
   }
   Manifest first;
