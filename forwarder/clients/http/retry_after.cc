@@ -11,17 +11,15 @@
 #include "crypto/text.h"
 
 namespace holdfast {
-namespace {
-
-constexpr std::int64_t kMost = 24 * 60 * 60;  // a longer one is a mistake, and an operator may want to wait for it
-
-}  // namespace
 
 // Sun, 06 Nov 1994 08:49:37 GMT; Sunday, 06-Nov-94 08:49:37 GMT; Sun Nov  6 08:49:37 1994.
 std::optional<std::int64_t> parse_http_date(std::string_view text) {
   const std::time_t time = curl_getdate(std::string(text).c_str(), nullptr);
+  if (time == -1) return std::nullopt;
+  const std::time_t without_leap = text.find(":60") == text.npos ? time : time - 1;
   std::tm utc{};
-  if (time == -1 || ::gmtime_r(&time, &utc) == nullptr) return std::nullopt;
+  if (::gmtime_r(&without_leap, &utc) == nullptr) return std::nullopt;
+  if (without_leap != time) utc.tm_sec = 60;
   // libcurl also accepts a missing time or zone, and reads 30 February as a day in March.
   std::array<char, 16> month{}, clock{}, year{};
   std::strftime(month.data(), month.size(), "%b", &utc);
@@ -33,6 +31,7 @@ std::optional<std::int64_t> parse_http_date(std::string_view text) {
 }
 
 std::optional<Nanoseconds> retry_after(const HttpResponse& response) {
+  constexpr std::int64_t kMost = 24 * 60 * 60;  // a longer one is a mistake, and an operator may want to wait for it
   const auto asked = response.header("Retry-After");
   if (!asked || asked->empty()) return std::nullopt;
   const auto seconds = [](std::int64_t count) -> Nanoseconds {
