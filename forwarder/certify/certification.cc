@@ -186,10 +186,7 @@ std::string_view safety_text(Safety safety) {
 }
 
 Safety safety_of(const std::vector<Property>& properties) {
-  const auto any = [&](Proof proof) {
-    return std::any_of(properties.begin(), properties.end(),
-                       [&](const Property& property) { return property.verdict == proof; });
-  };
+  const auto any = [&](Proof proof) { return std::ranges::count(properties, proof, &Property::verdict) > 0; };
   if (any(Proof::failed)) return Safety::not_safe;
   if (any(Proof::unproven)) return Safety::unproven;
   if (any(Proof::conditional)) return Safety::safe_with_conditions;

@@ -98,10 +98,6 @@ Judgement check_batch(Trial& trial) {
   return trial.judge(batch, "five records, including a repeat, were sent together and each stored once");
 }
 
-bool ascending(const std::vector<Held>& held) {
-  return std::is_sorted(held.begin(), held.end(), [](const Held& a, const Held& b) { return a.position < b.position; });
-}
-
 Judgement check_order(Trial& trial) {
   if (!trial.about().keeps_order) return {Proof::not_applicable, "this target does not guarantee order"};
   const auto target = trial.make_target();
@@ -117,7 +113,7 @@ Judgement check_order(Trial& trial) {
     if (!held.ok()) return {Proof::unproven, "read-back failed: " + held.error().text};
     const bool told = std::all_of(held->begin(), held->end(), [](const Held& one) { return one.position.has_value(); });
     if (!told) return {Proof::conditional, "order not verified: the endpoint does not report positions"};
-    if (!ascending(*held)) return {Proof::failed, "records were stored out of order"};
+    if (!std::ranges::is_sorted(*held, {}, &Held::position)) return {Proof::failed, "records were stored out of order"};
     return {Proof::passed, fmt::format("{} records were stored in the order sent", kInOrder)};
   }
   return {Proof::unproven, "no batch was accepted in a single attempt"};

@@ -13,10 +13,9 @@ namespace {
 constexpr std::size_t kRead = 16u << 10;
 
 // A reset, not an end: as a link that went away looks to whoever sends into it.
-void reset(int fd) {
+void reset_on_close(int fd) {
   const linger none{1, 0};
   (void)::setsockopt(fd, SOL_SOCKET, SO_LINGER, &none, sizeof none);
-  ::close(fd);
 }
 
 bool is_transient() {
@@ -32,12 +31,8 @@ FaultLink::FaultLink(int client, std::span<const PeerAddress> upstreams) : clien
 
 FaultLink::~FaultLink() {
   own_ = HeldSocket();
-  if (ended_well_) {
-    ::close(client_);
-    if (server_ >= 0) ::close(server_);
-    return;
-  }
-  reset(client_);
+  if (!ended_well_) reset_on_close(client_);
+  ::close(client_);
   // What the client sent before has arrived, or is on its way: a reset would take it back.
   if (server_ >= 0) ::close(server_);
 }

@@ -23,13 +23,7 @@ constexpr std::size_t kMostAddresses = 8;
 constexpr int kBacklog = 64;
 constexpr auto kLook = milliseconds(200);  // when nothing else wakes it
 
-// Without brackets.
-struct HostPort {
-  std::string host;
-  std::uint16_t port = 0;
-};
-
-std::optional<HostPort> parse_host_port(std::string_view text) {
+std::optional<NatsEndpoint> parse_host_port(std::string_view text) {
   const std::size_t colon = text.rfind(':');
   if (colon == std::string_view::npos || colon == 0) return std::nullopt;
   const auto port = parse_decimal<std::uint16_t>(text.substr(colon + 1));
@@ -37,15 +31,12 @@ std::optional<HostPort> parse_host_port(std::string_view text) {
   if (host.starts_with('[') != host.ends_with(']')) return std::nullopt;
   if (host.starts_with('[')) host = host.substr(1, host.size() - 2);
   if (!port || *port == 0 || host.empty()) return std::nullopt;
-  return HostPort{std::string(host), *port};
+  return NatsEndpoint{.login = "", .host = std::string(host), .port = *port};
 }
 
 // The resolver may hang: who waits for it leaves it behind.
-std::vector<PeerAddress> addresses_of(const HostPort& place, Nanoseconds limit) {
+std::vector<PeerAddress> addresses_of(const NatsEndpoint& endpoint, Nanoseconds limit) {
   const auto found = std::make_shared<std::vector<Candidate>>();
-  NatsEndpoint endpoint;
-  endpoint.host = place.host;
-  endpoint.port = place.port;
   auto call = BoundedCall::start([found, endpoint] { resolve(endpoint, kMostAddresses, *found); });
   if (!call || !call->wait_until(steady_clock::now() + limit)) return {};
   std::vector<PeerAddress> addresses;
@@ -103,10 +94,7 @@ class FaultProxy::Relay {
   }
 
  private:
-  void wake() {
-    const std::uint64_t one = 1;
-    (void)!::write(wake_, &one, sizeof one);  // full: it is awake
-  }
+  void wake() { (void)::eventfd_write(wake_, 1); }  // full: it is awake
 
   void run(const std::stop_token& stop) {
     while (!stop.stop_requested()) {
@@ -114,7 +102,7 @@ class FaultProxy::Relay {
       const int patience = what_to_wait_for(watched);
       (void)::poll(watched.data(), watched.size(), patience);
       std::uint64_t woken = 0;
-      if ((watched[1].revents & POLLIN) != 0) (void)!::read(wake_, &woken, sizeof woken);
+      if ((watched[1].revents & POLLIN) != 0) (void)::eventfd_read(wake_, &woken);
       const std::lock_guard lock(mutex_);
       if ((watched[0].revents & POLLIN) != 0) accept_all();
       const Moment now = steady_clock::now();

@@ -41,11 +41,8 @@ bool Outside::set_apart(const DueRecord& record, const Wait& wait) {
 }
 
 std::optional<Wait> Outside::take_back(Sequence sequence) {
-  const auto found = apart_.find(sequence);
-  if (found == apart_.end()) return std::nullopt;
-  const Wait wait = found->second.wait;
-  apart_.erase(found);
-  return wait;
+  const auto node = apart_.extract(sequence);
+  return node ? std::optional(node.mapped().wait) : std::nullopt;
 }
 
 template <typename Visit>
@@ -61,8 +58,7 @@ void Outside::each(Visit visit) const {
 std::optional<Recall> Outside::ripe(Nanoseconds now, std::uint64_t accepted) const {
   std::optional<Recall> found;
   each([&](const Wait& wait, const auto& recall) {
-    if (found) return;
-    if (wait.over(now) || (wait.proven(accepted) && now >= wait.asked_until)) found = recall();
+    if (!found && now >= wait.next_try(accepted)) found = recall();
   });
   return found;
 }
@@ -80,8 +76,7 @@ std::optional<Recall> Outside::oldest(Nanoseconds now, Nanoseconds& tried_at) co
 Nanoseconds Outside::next(std::uint64_t accepted, bool asked_only) const {
   Nanoseconds next = Nanoseconds::max();
   each([&](const Wait& wait, const auto&) {
-    const bool own_time = !asked_only && !wait.proven(accepted);
-    next = std::min(next, own_time ? wait.end() : wait.asked_until);
+    next = std::min(next, asked_only ? wait.asked_until : wait.next_try(accepted));
   });
   return next;
 }

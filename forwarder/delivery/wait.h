@@ -21,7 +21,7 @@ struct Wait {
   std::optional<std::uint64_t> rejected_after;
 
   Nanoseconds end() const { return std::max(until, asked_until); }
-  bool over(Nanoseconds now) const { return now >= end(); }
+  Nanoseconds next_try(std::uint64_t accepted) const { return proven(accepted) ? asked_until : end(); }
   // It has failed for a while by itself: what refuses it is no moment of the target's.
   bool is_stuck() const { return backoff.failures() >= kStuck && !rejected_after; }
   // The target has accepted another record since it rejected this one.

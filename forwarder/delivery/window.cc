@@ -20,6 +20,29 @@ constexpr Nanoseconds kGrowsFor = std::chrono::seconds(1);
 // Codes for status, of what is no answer.
 constexpr const char* kUnreported = "unreported";  // it said that all was well, and nothing of some records
 
+// The fixed code for status: the target's, or ours where it gave none.
+const char* code_of(const Outcome& outcome) {
+  if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
+  return outcome.state != nullptr && *outcome.state != '\0' ? outcome.state : "refused";
+}
+
+Answers hear(const std::vector<Flown>& flight) {
+  Answers answers;
+  for (const Flown& flown : flight) {
+    answers.scouted |= flown.entry->refused;
+    answers.unreported |= !flown.outcome;
+    if (!flown.outcome) continue;
+    const OutcomeKind kind = flown.outcome->kind;
+    answers.accepted |= is_accepted(flown.outcome);
+    answers.answered |= kind != OutcomeKind::hold_target;
+    answers.lane_refused |= kind == OutcomeKind::hold_lane;
+    if (kind != OutcomeKind::hold_target) continue;
+    if (answers.hold == nullptr || flown.outcome->retry_after > answers.hold->retry_after)
+      answers.hold = &*flown.outcome;
+  }
+  return answers;
+}
+
 }  // namespace
 
 Window::Window(const WindowOptions& options, std::uint64_t seed)
@@ -123,8 +146,7 @@ void Window::probed(const Result<void>& result, Nanoseconds now) {
 
 // Its own time has come, or what it waited for has happened; what never failed has nothing to wait for.
 bool Window::may_try(const WindowRecord& entry, Nanoseconds now) const {
-  if (!entry.refused || entry.wait.over(now)) return true;
-  return entry.wait.proven(accepted_) && now >= entry.wait.asked_until;
+  return !entry.refused || now >= entry.wait.next_try(accepted_);
 }
 
 const WindowRecord* Window::oldest_refused(Nanoseconds now) const {
@@ -195,8 +217,7 @@ Nanoseconds Window::next() const {
   Nanoseconds next = may_recall() ? outside_.next(accepted_, doubted) : Nanoseconds::max();
   for (const auto& [place, entry] : entries_) {
     if (!entry.refused) return Nanoseconds(0);
-    const bool own_time = !doubted && !entry.wait.proven(accepted_);
-    next = std::min(next, own_time ? entry.wait.end() : entry.wait.asked_until);
+    next = std::min(next, doubted ? entry.wait.asked_until : entry.wait.next_try(accepted_));
   }
   if (next == Nanoseconds::max() || !doubted) return next;
   return std::max(next, standing_.wait().until);

@@ -30,10 +30,10 @@
 #include <string_view>
 #include <vector>
 
-#include "forwarder/delivery/flight.h"
 #include "forwarder/delivery/forwarder_status.h"
 #include "forwarder/delivery/outside.h"
 #include "forwarder/delivery/standing.h"
+#include "forwarder/target.h"
 
 namespace holdfast {
 
@@ -43,6 +43,34 @@ struct WindowOptions {
   std::size_t held = 1024;  // lanes on hold, and as many records set apart
   Drain drain = Drain::fifo;
   BackoffOptions backoff{};
+};
+
+// A record in the window.
+struct WindowRecord {
+  DueRecord record;
+  Wait wait;
+  bool refused = false;  // tried, and to be tried again
+  bool probe = false;    // of its lane
+  bool suspect = false;  // it went alone, and nothing was heard: it may be what cuts the target off
+  bool flying = false;
+};
+
+// One record of a flight (the records that are with the target), and its outcome.
+struct Flown {
+  WindowRecord* entry = nullptr;
+  std::optional<Outcome> outcome;
+  std::uint64_t accepted = 0;  // records that the target had accepted by then
+  bool settled = false;
+};
+
+// A flight's outcomes taken together.
+struct Answers {
+  bool accepted = false;  // a record
+  bool answered = false;  // something about a record
+  bool scouted = false;   // one flew that had failed before
+  bool lane_refused = false;
+  bool unreported = false;
+  const Outcome* hold = nullptr;  // the first that stops everything for longest; lives in the flight
 };
 
 class Window {

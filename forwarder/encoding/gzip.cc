@@ -15,13 +15,11 @@ constexpr int kMemory = 8;
 constexpr int kUnknownSystem = 255;
 constexpr std::size_t kPiece = 64u << 10;
 
-uInt at_most(std::size_t size) {
-  return static_cast<uInt>(std::min<std::size_t>(size, std::numeric_limits<uInt>::max()));
-}
-
-// zlib takes a pointer to what it will not change.
-Bytef* unchanged(ByteView bytes) {
-  return const_cast<Bytef*>(bytes.data());
+void refill_input(z_stream& stream, ByteView& rest) {
+  if (stream.avail_in != 0) return;
+  stream.next_in = const_cast<Bytef*>(rest.data());  // zlib does not modify its input
+  stream.avail_in = static_cast<uInt>(std::min<std::size_t>(rest.size(), std::numeric_limits<uInt>::max()));
+  rest = rest.subspan(stream.avail_in);
 }
 
 }  // namespace
@@ -35,11 +33,7 @@ Bytes gzip(ByteView bytes) {
   Bytes out;
   int state = Z_OK;
   while (state != Z_STREAM_END) {
-    if (stream.avail_in == 0) {
-      stream.next_in = unchanged(bytes);
-      stream.avail_in = at_most(bytes.size());
-      bytes = bytes.subspan(stream.avail_in);
-    }
+    refill_input(stream, bytes);
     const std::size_t had = out.size();
     out.resize(had + kPiece);
     stream.next_out = out.data() + had;
@@ -58,11 +52,7 @@ std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit) {
   Bytes out;
   int state = Z_OK;
   while (state == Z_OK) {
-    if (stream.avail_in == 0) {
-      stream.next_in = unchanged(bytes);
-      stream.avail_in = at_most(bytes.size());
-      bytes = bytes.subspan(stream.avail_in);
-    }
+    refill_input(stream, bytes);
     const std::size_t had = out.size();
     out.resize(had + std::min(kPiece, limit - had + 1));  // one more than it may be shows that it is more
     stream.next_out = out.data() + had;

@@ -1,33 +1,10 @@
 #include "forwarder/encoding/utc_time.h"
 
 #include <algorithm>
+#include <chrono>
 
 namespace holdfast {
 namespace {
-
-// Days since 1970 of a date of the Gregorian calendar (counting from the first of March, so that leap days come last).
-std::int64_t days_since_1970(std::int64_t year, std::int64_t month, std::int64_t day) {
-  year -= month <= 2 ? 1 : 0;
-  const std::int64_t era = (year >= 0 ? year : year - 399) / 400;
-  const std::int64_t year_of_era = year - era * 400;
-  const std::int64_t day_of_year = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1;
-  return era * 146097 + year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year - 719468;
-}
-
-struct Date {
-  std::int64_t year, month, day;
-};
-
-Date date_of(std::int64_t days) {
-  days += 719468;
-  const std::int64_t era = (days >= 0 ? days : days - 146096) / 146097;
-  const std::int64_t day_of_era = days - era * 146097;
-  const std::int64_t year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;
-  const std::int64_t day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-  const std::int64_t shifted = (5 * day_of_year + 2) / 153;
-  const std::int64_t month = shifted + (shifted < 10 ? 3 : -9);
-  return {year_of_era + era * 400 + (month <= 2 ? 1 : 0), month, day_of_year - (153 * shifted + 2) / 5 + 1};
-}
 
 // Reads fields of fixed places.
 class TimeReader {
@@ -66,12 +43,6 @@ class TimeReader {
   bool good_ = true;
 };
 
-std::int64_t days_in_month(std::int64_t year, std::int64_t month) {
-  const std::int64_t next_year = month == 12 ? year + 1 : year;
-  const std::int64_t next_month = month == 12 ? 1 : month + 1;
-  return days_since_1970(next_year, next_month, 1) - days_since_1970(year, month, 1);
-}
-
 }  // namespace
 
 std::optional<std::int64_t> parse_time(std::string_view text) {
@@ -103,8 +74,10 @@ std::optional<std::int64_t> parse_time(std::string_view text) {
   } else {
     in.skip('Z');
   }
-  if (!in.done() || day > days_in_month(year, month)) return std::nullopt;
-  const std::int64_t minutes = (days_since_1970(year, month, day) * 24 + hour) * 60 + minute - offset_minutes;
+  const auto date = std::chrono::year(static_cast<int>(year)) / static_cast<int>(month) / static_cast<int>(day);
+  if (!in.done() || !date.ok()) return std::nullopt;
+  const std::int64_t days = std::chrono::sys_days(date).time_since_epoch().count();
+  const std::int64_t minutes = (days * 24 + hour) * 60 + minute - offset_minutes;
   return (minutes * 60 + second) * 1'000'000'000 + ns;
 }
 
@@ -114,14 +87,14 @@ std::string format_time(std::int64_t ns_since_1970) {
   const std::int64_t ns = ((ns_since_1970 % kSecond) + kSecond) % kSecond;
   const std::int64_t seconds = ns_since_1970 / kSecond - (ns_since_1970 % kSecond < 0 ? 1 : 0);
   const std::int64_t of_day = ((seconds % kDay) + kDay) % kDay;
-  const Date date = date_of((seconds - of_day) / kDay);
+  const std::chrono::year_month_day date{std::chrono::sys_days(std::chrono::days((seconds - of_day) / kDay))};
   std::string text("0000-00-00T00:00:00.000000000Z");  // by hand: one goes out with every record
   const auto put = [&](std::size_t end, std::int64_t number) {
     for (; number > 0; number /= 10) text[--end] = static_cast<char>('0' + number % 10);
   };
-  put(4, date.year);
-  put(7, date.month);
-  put(10, date.day);
+  put(4, static_cast<int>(date.year()));
+  put(7, static_cast<unsigned>(date.month()));
+  put(10, static_cast<unsigned>(date.day()));
   put(13, of_day / 3600);
   put(16, of_day / 60 % 60);
   put(19, of_day % 60);

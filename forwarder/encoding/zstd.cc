@@ -7,13 +7,9 @@
 #include "spool/base/check.h"
 
 namespace holdfast {
-namespace {
-
-constexpr int kLevel = 3;
-
-}  // namespace
 
 Bytes zstd_compress(ByteView bytes) {
+  constexpr int kLevel = 3;
   Bytes out(ZSTD_compressBound(bytes.size()));
   const std::size_t size = ZSTD_compress(out.data(), out.size(), bytes.data(), bytes.size(), kLevel);
   CHECK(ZSTD_isError(size) == 0);

@@ -18,8 +18,6 @@ CallWatch::CallWatch(Nanoseconds limit, std::function<std::uint64_t()> progress,
   thread_ = std::jthread([this](const std::stop_token& stop) { watch(stop); });
 }
 
-CallWatch::~CallWatch() = default;
-
 std::atomic<std::int64_t>& CallWatch::place() {
   const std::int64_t now = now_ns();
   for (;;) {

@@ -23,7 +23,7 @@ class CallWatch {
  public:
   // Both are called on the watching thread and must return at once. A number that changes is progress.
   CallWatch(Nanoseconds limit, std::function<std::uint64_t()> progress, std::function<void()> late);
-  ~CallWatch();  // no call is in progress
+  ~CallWatch() = default;  // no call is in progress
 
   class Call {
    public:

@@ -15,11 +15,6 @@ bool take_prefix(std::string_view& text, std::string_view prefix) {
   return true;
 }
 
-std::optional<std::uint16_t> parse_port(std::string_view text) {
-  const auto port = parse_decimal<std::uint16_t>(text);
-  return port == 0 ? std::nullopt : port;
-}
-
 // Splits "host:port", "[v6]:port" or either without a port. False: it is none of these.
 bool read_place(std::string_view text, NatsEndpoint& endpoint) {
   std::string_view port;
@@ -36,8 +31,8 @@ bool read_place(std::string_view text, NatsEndpoint& endpoint) {
   if (endpoint.host.empty() || endpoint.host.find_first_of("/?#@ \t[]") != std::string::npos) return false;
   if (port.empty()) return true;
   if (!take_prefix(port, ":")) return false;
-  const auto number = parse_port(port);
-  if (!number) return false;
+  const auto number = parse_decimal<std::uint16_t>(port);
+  if (!number || *number == 0) return false;
   endpoint.port = *number;
   return true;
 }

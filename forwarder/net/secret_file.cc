@@ -5,11 +5,6 @@
 #include <fstream>
 
 namespace holdfast {
-namespace {
-
-constexpr std::size_t kMost = 16u << 10;  // what servers take for a header, with room to spare
-
-}  // namespace
 
 SecretFile::~SecretFile() {
   forget();
@@ -21,6 +16,7 @@ void SecretFile::forget() {
 }
 
 Result<std::string_view> SecretFile::read() {
+  constexpr std::size_t kMost = 16u << 10;  // what servers take for a header, with room to spare
   const FileStamp stamp = file_stamp(path_);
   if (stamp != FileStamp() && stamp == stamp_) return std::string_view(text_);
   forget();

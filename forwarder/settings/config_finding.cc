@@ -7,8 +7,7 @@ namespace holdfast {
 namespace {
 
 std::vector<Finding> by_line(std::vector<Finding> findings) {
-  std::stable_sort(findings.begin(), findings.end(),
-                   [](const Finding& a, const Finding& b) { return a.line < b.line; });
+  std::ranges::stable_sort(findings, {}, &Finding::line);
   return findings;
 }
 

@@ -2,10 +2,12 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 #include <ctime>
 #include <limits>
+#include <span>
 
 namespace holdfast {
 namespace {
@@ -15,41 +17,34 @@ struct Unit {
   std::uint64_t factor;
 };
 
-constexpr std::array kByteUnits{
-    Unit{"B", 1}, Unit{"KiB", 1ull << 10}, Unit{"MiB", 1ull << 20}, Unit{"GiB", 1ull << 30}, Unit{"TiB", 1ull << 40},
-};
-
+constexpr std::array kByteUnits{Unit{"B", 1}, Unit{"KiB", kKiB}, Unit{"MiB", kMiB}, Unit{"GiB", kGiB},
+                                Unit{"TiB", kTiB}};
 constexpr std::uint64_t kSecond = 1'000'000'000;
 constexpr std::array kTimeUnits{
     Unit{"ms", 1'000'000},     Unit{"s", kSecond},         Unit{"m", 60 * kSecond},
     Unit{"h", 3600 * kSecond}, Unit{"d", 86400 * kSecond},
 };
 
-// "12unit" in the smallest unit; nothing when it is not that or is above `limit`.
-template <std::size_t N>
-std::optional<std::uint64_t> parse_with_unit(std::string_view text, const std::array<Unit, N>& units,
-                                             std::uint64_t limit) {
+// "12unit" in the smallest unit; nothing when it is not that or does not fit in int64_t.
+std::optional<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Unit> units) {
   std::uint64_t number = 0;
   const char* end = text.data() + text.size();
   const auto parsed = std::from_chars(text.data(), end, number);
   if (parsed.ec != std::errc{}) return std::nullopt;
   const std::string_view name(parsed.ptr, static_cast<std::size_t>(end - parsed.ptr));
-  for (const Unit& unit : units) {
-    if (unit.name != name) continue;
-    if (number > limit / unit.factor) return std::nullopt;
-    return number * unit.factor;
-  }
-  return std::nullopt;
+  const auto unit = std::ranges::find(units, name, &Unit::name);
+  if (unit == units.end() || number > std::numeric_limits<std::int64_t>::max() / unit->factor) return std::nullopt;
+  return number * unit->factor;
 }
 
 }  // namespace
 
 std::optional<std::uint64_t> parse_bytes(std::string_view text) {
-  return parse_with_unit(text, kByteUnits, std::numeric_limits<std::int64_t>::max());
+  return parse_with_unit(text, kByteUnits);
 }
 
 std::optional<Nanoseconds> parse_duration(std::string_view text) {
-  const auto count = parse_with_unit(text, kTimeUnits, std::numeric_limits<std::int64_t>::max());
+  const auto count = parse_with_unit(text, kTimeUnits);
   if (!count) return std::nullopt;
   return Nanoseconds(static_cast<std::int64_t>(*count));
 }
@@ -84,13 +79,7 @@ std::string bytes_text(std::uint64_t bytes) {
 }
 
 std::string count_text(std::uint64_t count) {
-  const std::string digits = std::to_string(count);
-  std::string text;
-  for (std::size_t place = 0; place < digits.size(); ++place) {
-    if (place > 0 && (digits.size() - place) % 3 == 0) text += ',';
-    text += digits[place];
-  }
-  return text;
+  return fmt::format("{}", fmt::group_digits(count));
 }
 
 std::string duration_text(Nanoseconds duration) {

@@ -1,13 +1,11 @@
 #include "forwarder/clients/http/http_client.h"
 
 #include <curl/curl.h>
-#include <fmt/format.h>
 
 #include <algorithm>
 
 #include "crypto/text.h"
 #include "forwarder/clients/http/http_url.h"
-#include "forwarder/net/file_stamp.h"
 #include "forwarder/net/own_socket.h"
 #include "spool/base/ascii.h"
 
@@ -208,7 +206,6 @@ bool HttpClient::Exchange::set_up() {
   for (const std::string& place : options.connect_to) connect_to = curl_slist_append(connect_to, place.c_str());
   to.set(CURLOPT_CONNECT_TO, connect_to);
   set_up_tls(to);
-  to.set(CURLOPT_PRIVATE, this);
   to.set(CURLOPT_HEADERFUNCTION, &on_header);
   to.set(CURLOPT_HEADERDATA, this);
   to.set(CURLOPT_WRITEFUNCTION, &on_body);
@@ -337,11 +334,7 @@ HttpClient::~HttpClient() {
 // nothing of the old files.
 Result<void> HttpClient::prepare() {
   if (!library_is_set_up()) return Error{ErrorKind::unavailable, "cannot initialize libcurl"};
-  std::string stamps;
-  for (const std::string* path : {&options_.tls_ca, &options_.tls_cert, &options_.tls_key}) {
-    const FileStamp stamp = file_stamp(*path);
-    stamps += fmt::format("{}.{}.{}.{}.{} ", stamp.device, stamp.inode, stamp.size, stamp.changed_ns, stamp.touched_ns);
-  }
+  const std::array stamps{file_stamp(options_.tls_ca), file_stamp(options_.tls_cert), file_stamp(options_.tls_key)};
   if (multi_ && stamps == stamps_ && !suspect_) return {};
   idle_.clear();
   auto multi = std::make_unique<Multi>();
@@ -354,7 +347,7 @@ Result<void> HttpClient::prepare() {
     const std::lock_guard lock(mutex_);
     multi_.swap(multi);
   }
-  stamps_ = std::move(stamps);
+  stamps_ = stamps;
   suspect_ = false;
   return {};
 }
@@ -501,11 +494,7 @@ bool is_http_token_character(char c) {
 
 bool http_header_fits(const Header& header) {
   if (header.name.empty() || !std::ranges::all_of(header.name, is_http_token_character)) return false;
-  const auto is_control = [](char c) {
-    const auto byte = static_cast<unsigned char>(c);
-    return byte < 0x20 || byte == 0x7f;
-  };
-  if (std::ranges::any_of(header.value, is_control)) return false;
+  if (std::ranges::any_of(header.value, [](unsigned char c) { return c < 0x20 || c == 0x7f; })) return false;
   return header.value.empty() || (header.value.front() != ' ' && header.value.back() != ' ');
 }
 

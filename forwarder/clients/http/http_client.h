@@ -20,6 +20,7 @@
 // peer's words.
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -30,6 +31,7 @@
 #include <vector>
 
 #include "forwarder/clients/http/link_room.h"
+#include "forwarder/net/file_stamp.h"
 #include "forwarder/net/slowest_link.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
@@ -128,7 +130,7 @@ class HttpClient {
   std::vector<std::unique_ptr<Exchange>> idle_;
   std::vector<std::unique_ptr<Exchange>> going_;
   LinkRoom room_{options_.deadline, options_.slowest_link};  // for bodies
-  std::string stamps_;                                       // of the files, when the connections were begun
+  std::array<FileStamp, 3> stamps_;                          // of the files, when the connections were begun
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
   std::chrono::steady_clock::time_point progress_at_{};

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <limits>
@@ -629,10 +628,6 @@ std::size_t NatsConnection::max_payload() const {
   const CallWatch::Call call(parts_->watch);
   const std::int64_t most = natsConnection_GetMaxPayload(parts_->client->connection);
   return most < 0 ? 0 : static_cast<std::size_t>(most);
-}
-
-bool credentials_refused(const Error& error) {
-  return error.text.starts_with(kCredentialsRefused);
 }
 
 }  // namespace holdfast

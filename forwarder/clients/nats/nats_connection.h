@@ -6,7 +6,7 @@
 // so for good and the owner makes another.
 //
 // Errors are `unavailable`, or `invalid` for what can never be sent; their texts are ours and hold no peer's words, no
-// subject and no secret. A refusal of credentials is told by credentials_refused(); where the server's certificate
+// subject and no secret. A refusal of credentials begins with "credentials_refused"; where the server's certificate
 // is not believed they begin with "certificate_refused", for a file that cannot be used with "file_unusable".
 //
 // Threads: any, except that the owner destroys it when no other call is in progress. Callbacks come from threads of the
@@ -125,9 +125,5 @@ class NatsConnection {
   Result<void> listen_for_replies();
   std::unique_ptr<Parts> parts_;
 };
-
-// The error of a connect that failed because the server does not know or take the credentials (state
-// "credentials_refused").
-bool credentials_refused(const Error& error);
 
 }  // namespace holdfast

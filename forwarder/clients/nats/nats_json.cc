@@ -1,4 +1,4 @@
-// The JSON of nats_messages.h: the one file of this room that knows Boost.JSON.
+// The JSON of nats_messages.h and nats_stream.h.
 #include <algorithm>
 #include <boost/json.hpp>
 #include <limits>
@@ -38,10 +38,8 @@ class Fields {
   explicit Fields(const json::object* object) : object_(object) {}
 
   Fields object(const char* name) {
-    const json::value* value = find(name);
-    if (value == nullptr) return Fields(nullptr);
-    if (!value->is_object()) good_ = false;
-    return Fields(value->if_object());
+    const json::value* value = typed(find(name), json::kind::object);
+    return Fields(value == nullptr ? nullptr : &value->get_object());
   }
   // The first element of an array of objects.
   Fields first_object(const char* name) const {
@@ -50,11 +48,8 @@ class Fields {
     return Fields(array == nullptr || array->empty() ? nullptr : array->front().if_object());
   }
   std::string text(const char* name) {
-    const json::value* value = find(name);
-    if (value == nullptr) return {};
-    const json::string* text = value->if_string();
-    if (text == nullptr) good_ = false;
-    return text == nullptr ? std::string() : std::string(text->data(), text->size());
+    const json::value* value = typed(find(name), json::kind::string);
+    return value == nullptr ? std::string() : json::value_to<std::string>(*value);
   }
   std::uint64_t count(const char* name) {
     const json::value* value = find(name);
@@ -65,49 +60,35 @@ class Fields {
     return 0;
   }
   std::int64_t number(const char* name, std::int64_t absent) {
-    const json::value* value = find(name);
-    if (value == nullptr) return absent;
-    if (!value->is_int64()) good_ = false;
-    return value->is_int64() ? value->get_int64() : absent;
+    const json::value* value = typed(find(name), json::kind::int64);
+    return value == nullptr ? absent : value->get_int64();
   }
   bool flag(const char* name) {
-    const json::value* value = find(name);
-    if (value == nullptr) return false;
-    if (!value->is_bool()) good_ = false;
-    return value->is_bool() && value->get_bool();
+    const json::value* value = typed(find(name), json::kind::bool_);
+    return value != nullptr && value->get_bool();
   }
-  std::vector<std::string> texts(const char* name) {
-    std::vector<std::string> found;
-    const json::value* value = find(name);
-    if (value == nullptr) return found;
-    if (!value->is_array()) {
-      good_ = false;
-      return found;
-    }
-    for (const json::value& element : value->get_array()) {
-      const json::string* text = element.if_string();
-      if (text == nullptr) good_ = false;
-      if (text != nullptr) found.emplace_back(text->data(), text->size());
-    }
-    return found;
-  }
-  std::vector<Nanoseconds> times(const char* name) {
-    std::vector<Nanoseconds> found;
-    const json::value* value = find(name);
-    if (value == nullptr) return found;
-    const json::array* array = value->if_array();
-    good_ = good_ && array != nullptr;
-    for (std::size_t i = 0; array != nullptr && i < array->size(); ++i) {
-      good_ = good_ && (*array)[i].is_int64();
-      if ((*array)[i].is_int64()) found.emplace_back((*array)[i].get_int64());
-    }
-    return found;
-  }
+  std::vector<std::string> texts(const char* name) { return list<std::string>(name, json::kind::string); }
+  std::vector<Nanoseconds> times(const char* name) { return list<Nanoseconds, std::int64_t>(name, json::kind::int64); }
   bool has(const char* name) const { return find(name) != nullptr; }
   bool present() const { return object_ != nullptr; }
   bool good() const { return good_; }
 
  private:
+  template <typename Item, typename Stored = Item>
+  std::vector<Item> list(const char* name, json::kind kind) {
+    std::vector<Item> found;
+    const json::value* array = typed(find(name), json::kind::array);
+    if (array == nullptr) return found;
+    for (const json::value& element : array->get_array()) {
+      if (typed(&element, kind) != nullptr) found.emplace_back(json::value_to<Stored>(element));
+    }
+    return found;
+  }
+  const json::value* typed(const json::value* value, json::kind kind) {
+    if (value == nullptr || value->kind() == kind) return value;
+    good_ = false;
+    return nullptr;
+  }
   const json::value* find(const char* name) const {
     if (object_ == nullptr) return nullptr;
     const json::value* value = object_->if_contains(name);
@@ -162,12 +143,6 @@ ConsumerConfig read_config(Fields config, bool& good) {
   return read;
 }
 
-json::array array_of(std::span<const std::string> texts) {
-  json::array array;
-  for (const std::string& text : texts) array.emplace_back(text);
-  return array;
-}
-
 // As they lie in a stored message: a line that names the version, one of each header, an empty one.
 std::optional<std::vector<Header>> read_header_lines(std::string_view lines) {
   constexpr std::string_view kEnd = "\r\n";
@@ -209,6 +184,15 @@ std::optional<PubAck> read_usual_ack(std::string_view text) {
   if (!text.starts_with(kBetween) || text.substr(kBetween.size()).starts_with('0')) return std::nullopt;
   const auto sequence = parse_decimal<std::uint64_t>(text.substr(kBetween.size()));
   return sequence ? std::optional(PubAck{*sequence, false}) : std::nullopt;
+}
+
+ApiReply<std::vector<std::string>> parse_names(std::string_view text, const char* key) {
+  const Document document(text);
+  Fields root(document.root());
+  if (auto error = error_in(root)) return *std::move(error);
+  std::vector<std::string> names = root.texts(key);
+  if (!root.present() || !root.good()) return ApiError{};
+  return names;
 }
 
 }  // namespace
@@ -268,12 +252,7 @@ ApiReply<StreamKeeping> parse_stream_keeping(std::string_view text) {
 }
 
 ApiReply<std::vector<std::string>> parse_stream_names(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
-  if (auto error = error_in(root)) return *std::move(error);
-  std::vector<std::string> names = root.texts("streams");
-  if (!root.present() || !root.good()) return ApiError{};
-  return names;
+  return parse_names(text, "streams");
 }
 
 ApiReply<ConsumerInfo> parse_consumer_info(std::string_view text) {
@@ -296,12 +275,7 @@ ApiReply<ConsumerInfo> parse_consumer_info(std::string_view text) {
 }
 
 ApiReply<std::vector<std::string>> parse_consumer_names(std::string_view text) {
-  const Document document(text);
-  Fields root(document.root());
-  if (auto error = error_in(root)) return *std::move(error);
-  std::vector<std::string> names = root.texts("consumers");
-  if (!root.present() || !root.good()) return ApiError{};
-  return names;
+  return parse_names(text, "consumers");
 }
 
 ApiReply<std::uint64_t> parse_leaf_count(std::string_view text) {
@@ -363,7 +337,7 @@ std::string create_consumer_request(std::string_view stream, const ConsumerConfi
     wanted["backoff"] = std::move(backoff);
   }
   if (config.filters.size() == 1) wanted["filter_subject"] = config.filters.front();
-  if (config.filters.size() > 1) wanted["filter_subjects"] = array_of(config.filters);
+  if (config.filters.size() > 1) wanted["filter_subjects"] = json::value_from(config.filters);
   // Only if it is not there; a server before 2.10 does not know the action and does not mind.
   return json::serialize(
       json::object{{"stream_name", json::string(stream)}, {"config", std::move(wanted)}, {"action", "create"}});
@@ -397,9 +371,9 @@ std::string delete_message_request(std::uint64_t sequence) {
 
 std::string create_stream_request(const StreamRequest& request) {
   return json::serialize(json::object{{"name", request.name},
-                                      {"subjects", array_of(request.subjects)},
+                                      {"subjects", json::value_from(request.subjects)},
                                       {"retention", request.retention},
-                                      {"storage", request.file_storage ? "file" : "memory"},
+                                      {"storage", "file"},
                                       {"max_consumers", -1},
                                       {"max_msgs", request.max_messages},
                                       {"max_bytes", request.max_bytes},

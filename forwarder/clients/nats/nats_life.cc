@@ -17,10 +17,7 @@ Lives& lives() {
 
 void NatsLife::lost() {
   const bool first = alive_.exchange(false);
-  {
-    const std::lock_guard lock(mutex_);
-    changed_.notify_all();
-  }
+  end();
   if (!first || !events_.lost) return;
   gate_.pass([&] { events_.lost(); });
 }

@@ -9,10 +9,7 @@ namespace holdfast {
 bool valid_api_name(std::string_view name) {
   constexpr std::size_t kLongest = 255;
   if (name.empty() || name.size() > kLongest) return false;
-  for (const char c : name) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (byte <= 0x20 || byte == 0x7f) return false;
-  }
+  if (std::ranges::any_of(name, [](unsigned char c) { return c <= 0x20 || c == 0x7f; })) return false;
   return name.find_first_of(".*>/\\") == std::string_view::npos;
 }
 
@@ -27,9 +24,7 @@ std::size_t header_bytes(std::span<const Header> headers) {
 bool header_fits_wire(const Header& header) {
   const std::string_view name = header.name;
   if (name.empty() || name.front() == ' ' || name.back() == ' ') return false;
-  for (const char c : name) {
-    if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f || c == ':') return false;
-  }
+  if (std::ranges::any_of(name, [](unsigned char c) { return c < 0x20 || c == 0x7f || c == ':'; })) return false;
   return std::ranges::none_of(header.value, [](char c) { return c == '\r' || c == '\n' || c == '\0'; });
 }
 

@@ -99,9 +99,6 @@ std::string create_stream_subject(std::string_view stream) {
 std::string update_stream_subject(std::string_view stream) {
   return api_subject("STREAM.UPDATE", stream);
 }
-std::string delete_stream_subject(std::string_view stream) {
-  return api_subject("STREAM.DELETE", stream);
-}
 
 std::string get_message_request(std::uint64_t sequence) {
   return fmt::format(R"({{"seq":{}}})", sequence);

@@ -1,4 +1,4 @@
-// Streams as a whole: making and deleting them, which the demo and the tests do; finding one and asking what it
+// Streams as a whole: making and updating them, which the demo and the tests do; finding one and asking what it
 // promises, which certification does. Pure.
 #pragma once
 
@@ -22,13 +22,11 @@ struct StreamRequest {
   std::int64_t max_bytes = -1;
   bool discard_new = false;
   Nanoseconds duplicate_window = std::chrono::minutes(2);
-  bool file_storage = true;
   int replicas = 1;
 };
 std::string create_stream_request(const StreamRequest& request);
 std::string create_stream_subject(std::string_view stream);
 std::string update_stream_subject(std::string_view stream);  // with the same request
-std::string delete_stream_subject(std::string_view stream);
 
 // How it keeps what it takes.
 struct StreamKeeping {
