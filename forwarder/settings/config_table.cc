@@ -41,6 +41,12 @@ const char* type_text(const toml::node& node) {
   }
 }
 
+// duration_text() would show a minimum of 100 ms as "0 s".
+std::string limit_text(Nanoseconds limit) {
+  const auto milliseconds = limit / std::chrono::milliseconds(1);
+  return milliseconds % 1000 == 0 ? duration_text(limit) : std::to_string(milliseconds) + " ms";
+}
+
 std::string quoted_list(const std::vector<std::string_view>& words) {
   std::string list;
   for (const std::string_view word : words) list += (list.empty() ? "\"" : ", \"") + std::string(word) + '"';
@@ -189,7 +195,7 @@ void ConfigTable::duration(std::string_view key, Nanoseconds& into, Nanoseconds 
   const auto value = inside_->quantity(key, "a duration like \"500ms\" (ms, s, m, h, d)", parse_duration);
   if (!value) return;
   if (*value < least || *value > most)
-    return complain(key, "must be from " + duration_text(least) + " to " + duration_text(most));
+    return complain(key, "must be from " + limit_text(least) + " to " + limit_text(most));
   into = *value;
 }
 
