@@ -31,7 +31,8 @@ std::optional<std::int64_t> parse_http_date(std::string_view text) {
 }
 
 std::optional<Nanoseconds> retry_after(const HttpResponse& response) {
-  constexpr std::int64_t kMost = 24 * 60 * 60;  // a longer one is a mistake, and an operator may want to wait for it
+  // A longer one is a mistake, and an operator may want to wait for it.
+  static constexpr std::int64_t kMost = 24 * 60 * 60;
   const auto asked = response.header("Retry-After");
   if (!asked || asked->empty()) return std::nullopt;
   const auto seconds = [](std::int64_t count) -> Nanoseconds {
