@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crypto/digest.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
 
 namespace holdfast {
@@ -17,21 +18,11 @@ bool is_digit(char c) {
 }
 
 std::string escape(std::string_view text, char mark = '%') {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string out;
-  for (std::size_t n = 0; n < text.size(); ++n) {
-    const char c = text[n];
+  const auto is_plain = [&](char c, std::size_t n) {
     const bool at_end = n == 0 || n + 1 == text.size();
-    if ((c >= 'a' && c <= 'z') || is_digit(c) || c == '-' || c == '_' || (c == '.' && !at_end)) {
-      out.push_back(c);
-      continue;
-    }
-    const auto byte = static_cast<unsigned char>(c);
-    out.push_back(mark);
-    out.push_back(kDigits[byte >> 4]);
-    out.push_back(kDigits[byte & 0xf]);
-  }
-  return out;
+    return (c >= 'a' && c <= 'z') || is_digit(c) || c == '-' || c == '_' || (c == '.' && !at_end);
+  };
+  return hex_escaped(text, mark, is_plain, "0123456789abcdef");
 }
 
 std::string directory_name(std::string_view token) {

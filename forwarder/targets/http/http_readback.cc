@@ -1,28 +1,14 @@
 #include "forwarder/targets/http/http_readback.h"
 
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
 
 std::string escaped(std::string_view key) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  constexpr std::string_view kPlain = "-._~";
-  std::string text;
-  for (const char c : key) {
-    const auto byte = static_cast<unsigned char>(c);
-    const bool plain = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-                       kPlain.find(c) != std::string_view::npos;
-    if (plain) {
-      text.push_back(c);
-    } else {
-      text.push_back('%');
-      text.push_back(kDigits[byte >> 4]);
-      text.push_back(kDigits[byte & 0xf]);
-    }
-  }
-  return text;
+  return hex_escaped(key, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); });
 }
 
 class HttpReadback : public Readback {

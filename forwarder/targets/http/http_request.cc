@@ -2,55 +2,29 @@
 
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/encoding/file_content.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
 
 namespace holdfast {
 namespace {
 
-void append_escaped(std::string& out, char c) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  const auto byte = static_cast<unsigned char>(c);
-  out.push_back('%');
-  out.push_back(kDigits[byte >> 4]);
-  out.push_back(kDigits[byte & 0xf]);
-}
-
-std::string value_of(std::string_view text) {
-  std::string value;
-  value.reserve(text.size());
-  for (const char c : text) {
-    if (c > 0x20 && c < 0x7f && c != '%') {
-      value.push_back(c);
-    } else {
-      append_escaped(value, c);
-    }
-  }
-  return value;
-}
-
 std::string name_of(std::string_view text) {
-  std::string name = "Holdfast-Header-";
-  for (const char c : text) {
-    if (c != '%' && is_http_token_character(c)) {
-      name.push_back(c);
-    } else {
-      append_escaped(name, c);
-    }
-  }
-  return name;
+  const auto is_plain = [](char c, std::size_t) { return c != '%' && is_http_token_character(c); };
+  return "Holdfast-Header-" + hex_escaped(text, '%', is_plain);
 }
 
 void add_message(const Envelope& envelope, std::vector<Header>& headers) {
-  headers.push_back({"Holdfast-Subject", value_of(envelope.subject)});
+  headers.push_back({"Holdfast-Subject", escaped_header_value(envelope.subject)});
   if (!envelope.origin.stream.empty()) {
-    headers.push_back({"Holdfast-Stream", value_of(envelope.origin.stream)});
+    headers.push_back({"Holdfast-Stream", escaped_header_value(envelope.origin.stream)});
     headers.push_back({"Holdfast-Sequence", std::to_string(envelope.origin.sequence)});
     headers.push_back({"Holdfast-Timestamp", std::to_string(envelope.origin.timestamp_ns)});
   }
   if (envelope.payload_omitted) {
     headers.push_back({"Holdfast-Payload-Omitted", std::to_string(envelope.original_size)});
   }
-  for (const Header& header : envelope.headers) headers.push_back({name_of(header.name), value_of(header.value)});
+  for (const Header& header : envelope.headers)
+    headers.push_back({name_of(header.name), escaped_header_value(header.value)});
 }
 
 }  // namespace

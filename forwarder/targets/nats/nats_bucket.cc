@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/targets/nats/nats_wire.h"
 #include "spool/base/ascii.h"
 
@@ -12,31 +13,12 @@ namespace {
 constexpr std::size_t kMostBucketName = 200;  // with KV_ before it, a stream's name
 constexpr std::string_view kReserved = "_kv";
 
-bool is_letter_or_digit(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
-bool is_plain(char c) {
-  return is_letter_or_digit(c) || c == '-' || c == '_' || c == '/';
-}
-
 std::string escape_key(std::string_view name) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (std::size_t n = 0; n < name.size(); ++n) {
-    const char c = name[n];
+  return hex_escaped(name, '=', [&](char c, std::size_t n) {
     const bool inner_dot = c == '.' && n > 0 && n + 1 < name.size() && name[n - 1] != '.';
     const bool reserved = n == 0 && name.starts_with(kReserved);
-    if ((is_plain(c) && !reserved) || inner_dot) {
-      out.push_back(c);
-      continue;
-    }
-    const auto byte = static_cast<unsigned char>(c);
-    out.push_back('=');
-    out.push_back(kDigits[byte >> 4]);
-    out.push_back(kDigits[byte & 0xf]);
-  }
-  return out;
+    return (is_alphanumeric_or(c, "-_/") && !reserved) || inner_dot;
+  });
 }
 
 std::string_view value_of(const std::vector<Header>& headers, std::string_view name) {
@@ -55,7 +37,7 @@ bool is_marker(const StoredContent& stored) {
 
 bool valid_bucket_name(std::string_view name) {
   return !name.empty() && name.size() <= kMostBucketName &&
-         std::all_of(name.begin(), name.end(), [](char c) { return is_letter_or_digit(c) || c == '-' || c == '_'; });
+         std::all_of(name.begin(), name.end(), [](char c) { return is_alphanumeric_or(c, "-_"); });
 }
 
 bool valid_key_template(std::string_view text) {

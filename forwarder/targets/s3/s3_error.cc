@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "forwarder/clients/http/retry_after.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -40,10 +41,8 @@ class Scan {
 };
 
 bool is_word(std::string_view text) {
-  return !text.empty() && text.size() <= kMostCode && std::ranges::all_of(text, [](char c) {
-    const char folded = ascii_lower(c);
-    return (folded >= 'a' && folded <= 'z') || (c >= '0' && c <= '9') || c == '.';
-  });
+  return !text.empty() && text.size() <= kMostCode &&
+         std::ranges::all_of(text, [](char c) { return is_alphanumeric_or(c, "."); });
 }
 
 // Past the declaration and the opening of the root.

@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/http_config.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/s3/s3_conditions.h"
-#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -14,14 +14,8 @@ constexpr std::size_t kMostPrefix = 256;  // with a name of 200 and a suffix, fa
 constexpr std::size_t kMostSuffix = 32;
 constexpr std::size_t kMostWord = 64;
 
-bool is_letter_or_digit(char c) {
-  const char folded = ascii_lower(c);
-  return (folded >= 'a' && folded <= 'z') || (c >= '0' && c <= '9');
-}
-
 bool is_of(std::string_view text, std::string_view marks) {
-  return std::ranges::all_of(text,
-                             [&](char c) { return is_letter_or_digit(c) || marks.find(c) != std::string_view::npos; });
+  return std::ranges::all_of(text, [&](char c) { return is_alphanumeric_or(c, marks); });
 }
 
 const char* endpoint_rule(std::string_view value) {

@@ -4,6 +4,7 @@
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/targets/s3/s3_key.h"
 
@@ -13,16 +14,7 @@ namespace {
 constexpr std::size_t kMostValue = 256;
 
 std::string encoded(std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  std::string out;
-  for (const char c : text) {
-    if (c > 0x20 && c < 0x7f && c != '%') {
-      out.push_back(c);
-      continue;
-    }
-    const auto byte = static_cast<unsigned char>(c);
-    out.append({'%', kDigits[byte >> 4], kDigits[byte & 0xf]});
-  }
+  std::string out = escaped_header_value(text);
   if (out.size() > kMostValue) out = "h:" + to_hex(sha256(as_bytes(out)));
   return out;
 }

@@ -8,6 +8,7 @@
 
 #include "crypto/digest.h"
 #include "crypto/secret.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -109,21 +110,7 @@ std::string SigV4Signer::authorization(std::string_view access_key, std::string_
 }
 
 std::string sigv4_encoded_path(std::string_view path) {
-  constexpr std::string_view kDigits = "0123456789ABCDEF";
-  constexpr std::string_view kPlainMarks = "-._~/";
-  std::string encoded;
-  for (const char c : path) {
-    const char folded = ascii_lower(c);
-    const bool plain =
-        (folded >= 'a' && folded <= 'z') || (c >= '0' && c <= '9') || kPlainMarks.find(c) != std::string_view::npos;
-    if (plain) {
-      encoded.push_back(c);
-      continue;
-    }
-    const auto byte = static_cast<unsigned char>(c);
-    encoded.append({'%', kDigits[byte >> 4], kDigits[byte & 0xf]});
-  }
-  return encoded;
+  return hex_escaped(path, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~/"); });
 }
 
 }  // namespace holdfast

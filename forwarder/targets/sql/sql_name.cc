@@ -2,26 +2,15 @@
 
 #include <algorithm>
 
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 
 namespace holdfast {
-namespace {
-
-constexpr std::size_t kMaxName = 63;
-
-bool is_letter(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
-}
-
-bool is_name_character(char c) {
-  return is_letter(c) || (c >= '0' && c <= '9');
-}
-
-}  // namespace
 
 bool valid_sql_name(std::string_view name) {
-  return !name.empty() && name.size() <= kMaxName && is_letter(name.front()) &&
-         std::all_of(name.begin(), name.end(), is_name_character);
+  constexpr std::size_t kMaxName = 63;
+  if (name.empty() || name.size() > kMaxName || (name.front() >= '0' && name.front() <= '9')) return false;
+  return std::ranges::all_of(name, [](char c) { return is_alphanumeric_or(c, "_"); });
 }
 
 bool valid_sql_table(std::string_view name) {

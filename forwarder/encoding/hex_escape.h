@@ -1,0 +1,36 @@
+// Percent-encoding, and its variants with another escape character. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace holdfast {
+
+// Whether `c` is an ASCII letter, a digit or one of `others`.
+constexpr bool is_alphanumeric_or(char c, std::string_view others) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+         others.find(c) != std::string_view::npos;
+}
+
+// Replaces each byte with `mark` and two hexadecimal digits, unless is_plain(byte, index).
+template <typename IsPlain>
+std::string hex_escaped(std::string_view text, char mark, IsPlain is_plain, const char* digits = "0123456789ABCDEF") {
+  std::string out;
+  out.reserve(text.size());
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    const auto byte = static_cast<unsigned char>(text[at]);
+    if (is_plain(text[at], at)) {
+      out.push_back(text[at]);
+    } else {
+      out.append({mark, digits[byte >> 4], digits[byte & 0xf]});
+    }
+  }
+  return out;
+}
+
+// For a header value: '%' and bytes outside 0x21 to 0x7E become %XX.
+inline std::string escaped_header_value(std::string_view text) {
+  return hex_escaped(text, '%', [](char c, std::size_t) { return c > 0x20 && c < 0x7f && c != '%'; });
+}
+
+}  // namespace holdfast
