@@ -7,6 +7,17 @@
 #include "forwarder/targets/file/file_readback.h"
 
 namespace holdfast {
+namespace {
+
+constexpr Code kCodes[] = {
+    {"directory_missing", "directory not found; create it or mount its disk", CodeKind::of_error},
+    {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths",
+     CodeKind::of_error},
+    {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
+    {"name_taken", "another process is writing the file; if this persists, stop that process"},
+};
+
+}  // namespace
 
 FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& context) {
   options_.writer = context.site + '-' + context.name;
@@ -67,7 +78,7 @@ CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subjec
 }
 
 TargetType file_target_type() {
-  return {"file", parse_target<FileTargetFactory>, file_codes()};
+  return {"file", parse_target<FileTargetFactory>, kCodes};
 }
 
 }  // namespace holdfast

@@ -7,8 +7,6 @@
 
 namespace holdfast {
 
-std::span<const Code> file_codes();
-
 class FileTargetFactory final : public TargetFactory {
  public:
   FileTargetFactory(ConfigTable& in, const TargetContext& context);

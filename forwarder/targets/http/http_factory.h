@@ -6,8 +6,6 @@
 
 namespace holdfast {
 
-std::span<const Code> http_codes();
-
 class HttpTargetFactory final : public TargetFactory {
  public:
   HttpTargetFactory(ConfigTable& in, const TargetContext& context);

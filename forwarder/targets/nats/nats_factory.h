@@ -6,8 +6,6 @@
 
 namespace holdfast {
 
-std::span<const Code> nats_codes();
-
 class NatsTargetFactory final : public TargetFactory {
  public:
   NatsTargetFactory(ConfigTable& in, const TargetContext& context);

@@ -6,8 +6,6 @@
 
 namespace holdfast {
 
-std::span<const Code> s3_codes();
-
 class S3TargetFactory final : public TargetFactory {
  public:
   S3TargetFactory(ConfigTable& in, const TargetContext& context);

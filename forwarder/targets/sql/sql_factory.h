@@ -7,8 +7,6 @@
 
 namespace holdfast {
 
-std::span<const Code> sql_codes();
-
 class SqlTargetFactory final : public TargetFactory {
  public:
   SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect);
