@@ -4,7 +4,6 @@
 #include <vector>
 
 #include "forwarder/targets/file/archive_segment.h"
-#include "forwarder/targets/file/disk_failure.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_name.h"
 

@@ -4,7 +4,7 @@
 #include <unordered_map>
 
 #include "forwarder/targets/file/archive_segment.h"
-#include "forwarder/targets/file/disk_failure.h"
+#include "forwarder/targets/file/file_directory.h"
 
 namespace holdfast {
 namespace {

@@ -7,7 +7,6 @@
 #include <set>
 #include <vector>
 
-#include "forwarder/targets/file/disk_failure.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "spool/fs/path.h"
 

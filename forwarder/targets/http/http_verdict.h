@@ -14,7 +14,7 @@ namespace holdfast {
 struct HttpExpect {
   std::vector<int> statuses = {200, 201, 202, 204};
   std::string header;        // its name; none: not looked at
-  std::string header_value;  // a pattern (wildcard.h); none: it need only be there
+  std::string header_value;  // a pattern (matches_wildcard); none: it need only be there
   std::string body;          // a pattern of the whole body; none: not looked at
 };
 
@@ -28,6 +28,8 @@ struct HttpRules {
 // statuses alone. Among equals a rejection wins, because it keeps the record.
 std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const HttpRules& rules);
 
+// Matches the whole text. '*' stands for any bytes, none included; time is bounded by the product of the two lengths.
+bool matches_wildcard(std::string_view pattern, std::string_view text);
 // Whether it is a success by its status, and is what was expected.
 bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 

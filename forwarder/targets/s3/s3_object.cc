@@ -6,12 +6,19 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/encoding/utc_time.h"
-#include "forwarder/targets/s3/s3_key.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostValue = 256;
+constexpr std::size_t kMostValue = 256;  // S3 allows 2 KiB of metadata in all
+constexpr std::size_t kMaxName = 200;    // of 255 that file systems have; the suffix comes on top
+
+std::string escape(std::string_view text) {
+  return hex_escaped(text, '_', [&](char c, std::size_t n) {
+    const bool at_end = n == 0 || n + 1 == text.size();
+    return is_alphanumeric_or(c, "-") || (c == '.' && !at_end);
+  });
+}
 
 std::string encoded(std::string_view text) {
   std::string out = escaped_header_value(text);
@@ -67,6 +74,12 @@ bool agree(const S3Object& object, const HttpResponse& found, std::string_view n
 }
 
 }  // namespace
+
+std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix) {
+  std::string name = escape(wire_key);
+  if (name.size() > kMaxName) name = escape("h:" + to_hex(sha256(as_bytes(wire_key))));
+  return std::string(prefix).append(name).append(suffix);
+}
 
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   S3Object object;

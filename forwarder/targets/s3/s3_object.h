@@ -43,6 +43,8 @@ struct S3Naming {
   Compression compression = Compression::none;
 };
 
+// No byte of the name has two spellings in a URL, so no client, proxy or server can disagree on it or on its signature.
+std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix);
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming);
 
 enum class S3Likeness : std::uint8_t {

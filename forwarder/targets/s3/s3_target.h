@@ -4,8 +4,7 @@
 // `delivered` means that the store has answered 200 to the very request that put the object there, with an ETag and
 // without a body: something that is no store does not. The store compares the digests that go with each request, so
 // that what was damaged on its way is refused. An object is put under the condition that its name is free; when it is
-// not, the object that is there is looked at, and is a duplicate where it is this record (`on_existing` of
-// s3_options.h).
+// not, the object that is there is looked at, and is a duplicate where it is this record (`on_existing`).
 //
 // Not every store knows the condition, and some take it and do not keep it. So the first object of a life is put twice
 // (once, where it was there already): a store that takes it the second time, too, ignores the condition. What follows
@@ -26,9 +25,34 @@
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "forwarder/targets/s3/s3_credentials.h"
 #include "forwarder/targets/s3/s3_expiry.h"
-#include "forwarder/targets/s3/s3_options.h"
+#include "forwarder/targets/s3/s3_object.h"
 
 namespace holdfast {
+
+enum class S3OnExisting : std::uint8_t {
+  skip,     // the same content: a duplicate; any other: rejected
+  replace,  // put without a condition, and delivered
+  fail,     // a duplicate only where this very record put it there; else rejected, whatever its content
+};
+
+enum class S3Conditional : std::uint8_t {
+  required,      // a store that does not keep the condition holds the target
+  if_supported,  // there, each name is looked at before the object is put: one more request, and no guarantee
+};
+
+struct S3TargetOptions {
+  S3Place place;
+  S3Naming naming;
+  std::string credentials_file;
+  std::string profile = "default";
+  S3OnExisting on_existing = S3OnExisting::skip;
+  S3Conditional conditional = S3Conditional::required;
+  bool compare = true;          // false: what has the name is taken for the record unseen (skip only)
+  std::vector<Header> headers;  // with every object: storage class, encryption
+  std::string proxy_login_file;
+  HttpClientOptions client;
+  const Clock* clock = &system_clock();
+};
 
 class S3Target : public Target {
  public:
