@@ -1,12 +1,5 @@
 // The keys of a closed segment, in a file beside it: what tells, years later, that a record is there already, without
-// reading the segment and without keeping it in memory.
-//
-//     "HFKEYS01", u64 records, u64 first and u64 last spool sequence, u32 CRC32C of these; then for each record,
-//     sorted, 16 bytes of the digest of its key and 16 of its content's (archive_line.h). Little-endian.
-//
-// It is written under a temporary name, synced and renamed, so under its own name it is whole; one that is not (its
-// length, its header) is made again from its segment. A record is looked for only where its spool sequence lies between
-// first and last; there it costs a read or two of 16 KiB, since digests are evenly spread. Threads: one.
+// reading the segment and without keeping it in memory. Format: docs/targets/file.md, "Key index". Threads: one.
 #pragma once
 
 #include <string>

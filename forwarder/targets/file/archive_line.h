@@ -1,14 +1,5 @@
-// One record as one line of an archive: a contract with whoever reads it. Pure.
-//
-// The object of file_content.h's json, and behind its last key three more:
-//     ,"spool_sequence":<n>,"window_at":<offset>,"crc32c":"<8 hex digits>"}
-// spool_sequence is the record's place in the spool that sent it. window_at is where in the file the lines begin that
-// were synced together with this one: a line with a window_at above some byte proves that the byte was on the medium
-// when the line was written. crc32c (RFC 3720) is over all of the line before ,"crc32c": a line that has it right is
-// whole.
-//
-// A record is known again by two digests, each the first 16 bytes of a SHA-256 of a piece of the line as it stands: its
-// key, and its key with subject and payload.
+// One record as one line of an archive: a contract with whoever reads it. The line and its two digests are specified in
+// docs/targets/file.md, "Archive format". Pure.
 #pragma once
 
 #include <array>

@@ -1,8 +1,5 @@
-// How certification learns what an HTTP endpoint holds, from the endpoint itself (docs/targets/http.md,
-// "Certification"):
-//
-//     GET    {verify_url}?key=<wire key, %XX>    200 {"copies":<n>}, and ,"as_sent":false where the content is another
-//     DELETE {verify_url}?key=<wire key, %XX>    2xx, or 404
+// How certification learns what an HTTP endpoint holds, from the endpoint itself. The requests are specified in
+// docs/targets/http.md, "Certification".
 #pragma once
 
 #include <memory>

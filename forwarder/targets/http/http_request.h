@@ -1,12 +1,5 @@
-// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/targets/http.md). Pure.
-//
-// raw: the payload, byte for byte, and all else in headers: Holdfast-Subject, -Site, -Stream, -Sequence, -Timestamp
-// (nanoseconds since 1970, the stream's), -Spool-Sequence, -Accepted-At, -Clock; the producer's under
-// Holdfast-Header-<name>; of a payload that was left out, Holdfast-Payload-Omitted has its size. Bytes of a value
-// outside 0x21 to 0x7E, and '%', travel as %XX; so do bytes of a name that no header's name may have. A line of the
-// envelope holds all of that but the -Site, -Spool-Sequence, -Accepted-At and -Clock headers, which go with it.
-//
-// The same record gives the same body for ever.
+// What the HTTP target makes of records: a contract with whoever runs the endpoint (docs/targets/http.md, "Wire
+// format"). The same record gives the same body for ever. Pure.
 #pragma once
 
 #include <span>

@@ -1,24 +1,5 @@
-// A key-value bucket of JetStream as the place that records go to: keys, and what is there already. Pure.
-//
-// A bucket NAME is the stream KV_NAME; the value of a key is the last message on $KV.NAME.<key> (the public description
-// of NATS key-value stores, ADR-8). A record's key is the wire key, or what a template makes of it, with every byte
-// that a key may not have as =XX: letters, digits and - _ / . stand for themselves, all else, and the = itself, is
-// escaped; so is a dot at either end or behind another, and the first byte of "_kv", which is reserved. Two names never
-// get one key, and any decoder of quoted-printable gives the name back:
-//
-//     seq:truck-07:TELEMETRY:12:1700000000000000000 -> seq=3Atruck-07=3ATELEMETRY=3A12=3A1700000000000000000
-//
-// The value is the payload, byte for byte; the headers are those of nats_wire.h, the wire key among them as
-// Nats-Msg-Id, by which the record is known again after the server has forgotten the id.
-//
-// What happens to a key that has a value:
-// - fail (the default): the same record (its wire key and its payload), a duplicate; anything else stays, and the
-//   record is rejected, exists_otherwise. So a record whose value somebody has changed since is in quarantine when it
-//   comes twice, never lost.
-// - skip: whatever is there stays, and the record counts as a duplicate: the first one wins, by the operator's word.
-// - replace: the record is put. The same record twice is harmless; but a record that is tried again may put back what a
-//   later one had replaced, where a template gives both one key. For keys of which the last value counts, use it with
-//   one record on its way at a time (window = 1).
+// A key-value bucket of JetStream (NATS ADR-8) as the place that records go to: keys, and what is there already. Both
+// are specified in docs/targets/nats.md, "Key-value buckets". Pure.
 //
 // A key that was deleted or purged has no value, only a marker: it is created again, on the marker's revision.
 #pragma once

@@ -1,17 +1,5 @@
-// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/targets/s3.md). Pure.
-//
-// The object's bytes are those that file_content.h has for the format, compressed where it is asked for (the object is
-// then a .gz or .zst file, and has no Content-Encoding that somebody on the way could undo). Its metadata, all of it
-// the same on every attempt (x-amz-meta-holdfast-):
-//
-//     key             the wire key
-//     digest          SHA-256 of the record's payload, in hexadecimal
-//     subject         site            stream          sequence        timestamp (the stream's, nanoseconds since 1970)
-//     spool-sequence  accepted-at     clock (trusted, untrusted)
-//     payload-omitted the payload's size, where it was left out
-//
-// Bytes of a value outside 0x21 to 0x7E, and '%', are %XX; a value that would be longer than 256 bytes is "h:" and the
-// SHA-256 of it in hexadecimal: S3 has room for 2 KiB in all.
+// What an S3 target makes of a record: a contract with whoever reads the bucket (docs/targets/s3.md, "Object format").
+// A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 
 #include <optional>
