@@ -111,26 +111,26 @@ Result<void> each_chunk(File& file, std::uint64_t from, std::uint64_t to, std::a
   return {};
 }
 
+Result<Scan> scan_lines(File& file, std::uint64_t size, std::atomic<bool>& interrupted) {
+  Scan scan;
+  HOLDFAST_TRY(each_chunk(file, 0, size, interrupted, [&](std::uint64_t, ByteView bytes) {
+    scan.take(as_text(bytes));
+    return Result<void>();
+  }));
+  scan.finish();
+  return scan;
+}
+
 // Of a segment that is synced: what the medium has, or what was put there just now.
 Result<Scan> scan(FileSystem& fs, const std::string& path, File& file, std::uint64_t size,
                   std::atomic<bool>& interrupted) {
-  Scan scan;
-  const auto take = [&](std::uint64_t, ByteView bytes) {
-    scan.take(as_text(bytes));
-    return Result<void>();
-  };
   const auto direct = fs.open(path, OpenMode::read_direct);
-  if (!direct.ok() && direct.error().kind != ErrorKind::unavailable) return direct.error();
-  if (direct.ok()) {
-    HOLDFAST_TRY(each_chunk(**direct, 0, size, interrupted, take));
-  } else {
-    HOLDFAST_TRY(each_chunk(file, 0, size, interrupted,
-                            [&](std::uint64_t at, ByteView bytes) { return file.write_at(at, bytes); }));
-    HOLDFAST_TRY(file.sync());
-    HOLDFAST_TRY(each_chunk(file, 0, size, interrupted, take));
-  }
-  scan.finish();
-  return scan;
+  if (direct.ok()) return scan_lines(**direct, size, interrupted);
+  if (direct.error().kind != ErrorKind::unavailable) return direct.error();
+  const auto rewrite = [&](std::uint64_t at, ByteView bytes) { return file.write_at(at, bytes); };
+  HOLDFAST_TRY(each_chunk(file, 0, size, interrupted, rewrite));
+  HOLDFAST_TRY(file.sync());
+  return scan_lines(file, size, interrupted);
 }
 
 // What is about to be cut off, and has whole lines in it.
@@ -169,14 +169,10 @@ Result<std::vector<ArchiveMark>> read_segment(FileSystem& fs, const std::string&
   if (!file.ok()) return file.error();
   const auto size = (*file)->size();
   if (!size.ok()) return size.error();
-  Scan scan;
   std::atomic<bool> never = false;
-  HOLDFAST_TRY(each_chunk(**file, 0, *size, never, [&](std::uint64_t, ByteView bytes) {
-    scan.take(as_text(bytes));
-    return Result<void>();
-  }));
-  scan.finish();
-  return scan.marks_before(std::nullopt);
+  const auto scanned = scan_lines(**file, *size, never);
+  if (!scanned.ok()) return scanned.error();
+  return scanned->marks_before(std::nullopt);
 }
 
 Result<SegmentContent> recover_segment(FileSystem& fs, const std::string& path, bool open,

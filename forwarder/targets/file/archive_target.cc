@@ -144,7 +144,7 @@ Result<void> Archive::open_segment(ArchiveState& state) {
   return {};
 }
 
-// One window on its way into the archive.
+// One window on its way into the archive. `report` must ignore all but the first outcome of each record.
 class Round {
  public:
   Round(FileSystem& fs, Archive& archive, ArchiveState& state, std::span<const Delivery> window, const Report& report,
@@ -158,13 +158,6 @@ class Round {
     return append();
   }
 
-  // What nothing was said of, when the disk says something of all.
-  void report_rest(const Outcome& outcome) {
-    for (std::size_t place = 0; place < window_.size(); ++place) {
-      if (!reported_[place]) report(place, outcome);
-    }
-  }
-
  private:
   struct Fresh {
     std::size_t place = 0;
@@ -172,10 +165,6 @@ class Round {
     std::vector<std::size_t> again;  // other places with the same record
   };
 
-  void report(std::size_t place, Outcome outcome) {
-    reported_[place] = true;
-    report_(place, std::move(outcome));
-  }
   Result<void> sort_out();
   Result<std::optional<ArchiveDigest>> find(const ArchiveMark& mark);
   Result<void> append();
@@ -187,7 +176,6 @@ class Round {
   const std::span<const Delivery> window_;
   const Report& report_;
   std::atomic<bool>& interrupted_;
-  std::vector<bool> reported_ = std::vector<bool>(window_.size());
   std::vector<Fresh> fresh_;
   std::unordered_map<ArchiveDigest, std::size_t, ArchiveState::Hash> fresh_by_key_;
   std::uint64_t end_ = 0;  // of what this window has written so far
@@ -203,14 +191,14 @@ Result<void> Round::sort_out() {
     if (!there.ok()) return there.error();
     const auto twin = fresh_by_key_.find(mark.key);
     if (*there) {
-      report(place, **there == mark.content ? accepted(OutcomeKind::duplicate) : rejected(Reason::exists_otherwise));
+      report_(place, **there == mark.content ? accepted(OutcomeKind::duplicate) : rejected(Reason::exists_otherwise));
     } else if (twin == fresh_by_key_.end()) {
       fresh_by_key_.emplace(mark.key, fresh_.size());
       fresh_.push_back({place, std::move(line), {}});
     } else if (fresh_[twin->second].line.mark.content == mark.content) {
       fresh_[twin->second].again.push_back(place);
     } else {
-      report(place, rejected(Reason::exists_otherwise));
+      report_(place, rejected(Reason::exists_otherwise));
     }
   }
   return {};
@@ -264,10 +252,11 @@ Result<void> Round::append() {
   }
   for (std::size_t n = 0; n < written; ++n) {
     open.marks.emplace(fresh_[n].line.mark.key, fresh_[n].line.mark);
-    report(fresh_[n].place, accepted());
-    for (const std::size_t place : fresh_[n].again) report(place, accepted(OutcomeKind::duplicate));
+    report_(fresh_[n].place, accepted());
+    for (const std::size_t place : fresh_[n].again) report_(place, accepted(OutcomeKind::duplicate));
   }
-  if (!room) report_rest(retry("disk_full"));
+  if (room) return {};
+  for (std::size_t place = 0; place < window_.size(); ++place) report_(place, retry("disk_full"));
   return {};
 }
 
@@ -292,6 +281,7 @@ Result<void> ArchiveTarget::contact() {
 Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Report& report) {
   std::vector<bool> reported(window.size());
   const Report note = [&](std::size_t place, Outcome outcome) {
+    if (reported[place]) return;
     reported[place] = true;
     report(place, std::move(outcome));
   };
@@ -314,9 +304,7 @@ Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Repo
   state_.reset();  // whatever was half done is found there
   const std::optional<Outcome> rest = outcome_of_disk(carried.error());
   if (!rest) return disk_failed("write to", carried.error());
-  for (std::size_t place = 0; place < window.size(); ++place) {
-    if (!reported[place]) report(place, *rest);
-  }
+  for (std::size_t place = 0; place < window.size(); ++place) note(place, *rest);
   return {};
 }
 

@@ -198,10 +198,7 @@ Result<void> Round::name_all() {
 
 // A directory that was there already may be one whose own name an earlier life did not sync.
 Result<void> Round::sync_names() {
-  if (syncs_whole_ && named_.size() >= kWorthSyncingWhole) {
-    const Result<void> synced = fs_.sync_all();
-    return synced.ok() ? synced : disk_failed("sync", synced.error());
-  }
+  if (syncs_whole_ && named_.size() >= kWorthSyncingWhole) return sync_whole();
   for (const std::string& directory : named_) {
     if (auto synced = fs_.sync_directory(directory); !synced.ok()) return disk_failed("sync", synced.error());
   }

@@ -20,25 +20,6 @@ std::string window_text(Nanoseconds window) {
   return fmt::format("{} h", std::chrono::duration_cast<hours>(window).count());
 }
 
-}  // namespace
-
-std::vector<Condition> conditions_of(const StreamKeeping& stream) {
-  std::vector<Condition> conditions;
-  if (stream.duplicate_window < kLongOutage)
-    conditions.push_back(
-        {"duplicate_window", fmt::format("the stream's duplicate window is {}, so a later retry is stored twice; raise "
-                                         "duplicate_window, or deduplicate on Nats-Msg-Id",
-                                         window_text(stream.duplicate_window))});
-  if (stream.replicas <= 1)
-    conditions.push_back({"replicas",
-                          "the stream has one replica, so a power loss can lose confirmed records; add replicas or use "
-                          "sync_interval: always"});
-  if (stream.in_memory) conditions.push_back({"storage", "memory storage does not survive a server restart"});
-  return conditions;
-}
-
-namespace {
-
 Result<std::string> stream_that_takes(NatsConnection& connection, const std::string& subject,
                                       const std::string& domain) {
   const auto reply =
@@ -55,6 +36,21 @@ Result<std::string> stream_that_takes(NatsConnection& connection, const std::str
 }
 
 }  // namespace
+
+std::vector<Condition> conditions_of(const StreamKeeping& stream) {
+  std::vector<Condition> conditions;
+  if (stream.duplicate_window < kLongOutage)
+    conditions.push_back(
+        {"duplicate_window", fmt::format("the stream's duplicate window is {}, so a later retry is stored twice; raise "
+                                         "duplicate_window, or deduplicate on Nats-Msg-Id",
+                                         window_text(stream.duplicate_window))});
+  if (stream.replicas <= 1)
+    conditions.push_back({"replicas",
+                          "the stream has one replica, so a power loss can lose confirmed records; add replicas or use "
+                          "sync_interval: always"});
+  if (stream.in_memory) conditions.push_back({"storage", "memory storage does not survive a server restart"});
+  return conditions;
+}
 
 Result<std::string> stream_behind(NatsConnection& connection, const NatsTargetOptions& target, const Delivery& record) {
   if (target.to.bucket) return bucket_stream(target.to.bucket->name);

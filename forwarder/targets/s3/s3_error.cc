@@ -1,7 +1,6 @@
 #include "forwarder/targets/s3/s3_error.h"
 
 #include <algorithm>
-#include <cstring>
 #include <vector>
 
 #include "forwarder/clients/http/retry_after.h"
@@ -14,7 +13,6 @@ namespace {
 constexpr std::size_t kMostBody = 4096;
 constexpr std::size_t kMostCode = 64;
 constexpr std::size_t kMostWords = 1024;
-constexpr const char* kThrottled = "throttled";
 
 // Walks over a document; what does not fit makes it stand still for good.
 class Scan {
@@ -121,10 +119,8 @@ Outcome outcome_of_status(int status) {
 
 Outcome classify(const HttpResponse& response) {
   const std::string_view code = s3_error_code(response.body);
-  if (!code.empty()) {
-    const auto knows = [&](const Row& row) { return std::ranges::find(row.codes, code) != row.codes.end(); };
-    const auto found = std::ranges::find_if(rows(), knows);
-    if (found != rows().end()) return found->outcome;
+  for (const Row& row : rows()) {
+    if (std::ranges::count(row.codes, code) > 0) return row.outcome;
   }
   return outcome_of_status(response.status);
 }
@@ -168,10 +164,6 @@ S3Feature s3_refused_feature(std::string_view body) {
   if (names("encrypt") || names("kms")) return S3Feature::encryption;
   if (names("storage-class") || names("storage class")) return S3Feature::storage_class;
   return S3Feature::unknown;
-}
-
-bool s3_asks_for_less(const Outcome& outcome) {
-  return outcome.kind == OutcomeKind::retry && std::strcmp(outcome.state, kThrottled) == 0;
 }
 
 }  // namespace holdfast

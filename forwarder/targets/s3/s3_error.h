@@ -22,7 +22,4 @@ Outcome outcome_of_s3_refusal(const HttpResponse& response);
 enum class S3Feature : std::uint8_t { unknown, checksum, condition, encryption, storage_class };
 S3Feature s3_refused_feature(std::string_view body);
 
-// The store wants less of everything: nothing else is to go for now.
-bool s3_asks_for_less(const Outcome& outcome);
-
 }  // namespace holdfast

@@ -77,7 +77,6 @@ class S3Target::Round {
   HttpRequest request(std::size_t place);
   HttpRequest put_request(const Going& going);
   void go_on(std::size_t place, Step step);
-  void answered(std::size_t place, const Going& going, const HttpResponse& response);
   void unanswered(std::size_t place, const Going& going, const HttpResponse& response);
   void put_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void proof_ended(std::size_t place, const Going& going, const HttpResponse& response);
@@ -187,10 +186,6 @@ void S3Target::Round::ended(std::size_t place, const HttpResponse& response) {
     const S3Expiry expiry = s3_expiry(response);
     if (std::exchange(of_.expiry_, expiry) != expiry) of_.retention().expire();
   }
-  answered(place, going, response);
-}
-
-void S3Target::Round::answered(std::size_t place, const Going& going, const HttpResponse& response) {
   switch (going.step) {
     case Step::put:
     case Step::put_bare:
@@ -350,7 +345,8 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   if (outcome.kind == OutcomeKind::hold_target) stop(outcome);
   failures_in_row_ = response.status / 100 == 5 ? failures_in_row_ + 1 : 0;
   if (failures_in_row_ >= options_.client.window) stop(explained(hold_target("server_error")));
-  if (s3_asks_for_less(outcome)) stop(explained(hold_target("throttled")));
+  if (outcome.kind == OutcomeKind::retry && std::string_view(outcome.state) == "throttled")
+    stop(explained(hold_target("throttled")));
 }
 
 void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpResponse& response) {

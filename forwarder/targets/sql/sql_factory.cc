@@ -12,7 +12,6 @@
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
-#include "forwarder/targets/sql/sql_statement.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -234,21 +233,15 @@ bool is_of_this_machine(const std::string& host) {
   return host.starts_with('/') || host == "localhost" || host == "::1" || host.starts_with("127.");
 }
 
-bool is_of_payload(const SqlColumn& column) {
-  return column.source == ColumnSource::payload || column.source == ColumnSource::payload_text ||
-         column.source == ColumnSource::field;
-}
-
 // What a table is given of the payload: nothing, columns that are NULL then, or what no record is taken without.
 enum class Use : std::uint8_t { none, some, required };
 
 Use use_of(const SqlTable& table) {
   const bool effect = table.effect_key && *table.effect_key && is_of_payload(**table.effect_key);
   const bool required =
-      std::ranges::any_of(table.columns, [](const SqlColumn& one) { return one.required && is_of_payload(one); });
+      std::ranges::any_of(table.columns, [](const SqlColumn& one) { return one.required && one.needs_payload(); });
   if (effect || required) return Use::required;
-  const bool some = std::ranges::any_of(table.columns, [](const SqlColumn& one) { return is_of_payload(one); });
-  return some ? Use::some : Use::none;
+  return std::ranges::any_of(table.columns, &SqlColumn::needs_payload) ? Use::some : Use::none;
 }
 
 void check_tables(const SourceTraits& source, const TargetConfig& target, const SqlTargetOptions& sql,

@@ -51,6 +51,9 @@ struct SqlColumn {
   std::string type;       // for the printed schema; empty: what fits the source
   // The column may round a number or a time. Otherwise a record that would lose digits is rejected.
   bool allow_rounding = false;
+
+  bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
+  bool needs_payload() const { return is_payload() || source == ColumnSource::field; }
 };
 
 // The identity of the effect, which follows the business operation. Nothing in it: the delivery's own key.

@@ -26,10 +26,6 @@ struct Place {
   bool by_mark = false;   // of what its payload begins with
 };
 
-bool is_payload(const SqlColumn& column) {
-  return column.source == ColumnSource::payload || column.source == ColumnSource::payload_text;
-}
-
 // What only this record's payload begins with; empty: it does not say whose it is.
 std::string mark_of(const Envelope& envelope) {
   const auto run = find_header(envelope, kCertificationHeader);
@@ -82,7 +78,7 @@ class SqlReadback : public Readback {
 
   // A column that keeps what it is given: jsonb has another text.
   Result<const SqlColumn*> payload_column(const SqlTable& table) {
-    const auto column = std::ranges::find_if(table.columns, is_payload);
+    const auto column = std::ranges::find_if(table.columns, &SqlColumn::is_payload);
     if (column == table.columns.end()) return nullptr;
     if (!payload_types_.contains(&*column)) {
       const SqlQuestion question = dialect_.table_questions(table.name).back();

@@ -127,9 +127,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
 }
 
 Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
-  if (envelope.payload_omitted && (column.source == ColumnSource::field || column.source == ColumnSource::payload ||
-                                   column.source == ColumnSource::payload_text))
-    return Reason::payload_omitted;
+  if (envelope.payload_omitted && column.needs_payload()) return Reason::payload_omitted;
   return column.source == ColumnSource::field ? Reason::field_missing : Reason::rejected;
 }
 
@@ -137,8 +135,7 @@ Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
 bool survives_without_fields(const SqlTable& table, const Envelope& envelope) {
   return std::ranges::any_of(table.columns, [&](const SqlColumn& column) {
     if (column.source == ColumnSource::field) return column.field.text == "payload";
-    return envelope.payload.empty() || column.source == ColumnSource::payload ||
-           column.source == ColumnSource::payload_text;
+    return envelope.payload.empty() || column.is_payload();
   });
 }
 

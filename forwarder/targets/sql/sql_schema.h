@@ -15,7 +15,6 @@
 namespace holdfast {
 
 inline constexpr const char* kInboxKey = "message_id";
-inline constexpr std::size_t kKeyBytes = 200;  // of a key as it travels (wire_key)
 
 // CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables);

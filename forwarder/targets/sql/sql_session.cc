@@ -26,8 +26,7 @@ constexpr auto kLook = milliseconds(20);  // how often a connect in progress is 
 
 struct Connecting {
   std::mutex mutex;
-  std::unique_ptr<SqlConnection> made;
-  Error error{ErrorKind::unavailable, "the connection attempt did not finish"};
+  Result<std::unique_ptr<SqlConnection>> made = Error{ErrorKind::unavailable, "the connection attempt did not finish"};
 };
 
 // Finds a dead link within a minute, however long a large statement may wait. Fails harmlessly on a Unix socket.
@@ -48,11 +47,7 @@ Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, c
   auto call = BoundedCall::start([state, connect = std::move(connect)] {
     auto connected = connect();
     const std::lock_guard lock(state->mutex);
-    if (connected.ok()) {
-      state->made = *std::move(connected);
-    } else {
-      state->error = connected.error();
-    }
+    state->made = std::move(connected);
   });
   if (!call) return Error{ErrorKind::unavailable, "too many connection attempts are stuck; check DNS and the network"};
   while (!call->wait_until(std::min(deadline, steady_clock::now() + kLook))) {
@@ -61,7 +56,6 @@ Result<std::unique_ptr<SqlConnection>> connect_within(const SqlServer& server, c
       return Error{ErrorKind::unavailable, "connection timed out; check `host`, `port` and the network"};
   }
   const std::lock_guard lock(state->mutex);
-  if (!state->made) return state->error;
   return std::move(state->made);
 }
 
