@@ -25,7 +25,6 @@
 
 #include <atomic>
 #include <map>
-#include <memory>
 #include <unordered_map>
 
 #include "forwarder/targets/file/archive_keys.h"

@@ -1,6 +1,5 @@
 #include "forwarder/targets/http/http_target.h"
 
-#include <algorithm>
 #include <deque>
 #include <map>
 

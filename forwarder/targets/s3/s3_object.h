@@ -2,7 +2,6 @@
 // A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 

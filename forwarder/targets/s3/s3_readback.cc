@@ -1,6 +1,4 @@
 // What a bucket holds of given records: for certification.
-#include <optional>
-
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/targets/s3/s3_error.h"
 #include "forwarder/targets/s3/s3_target.h"

@@ -1,6 +1,5 @@
 #include "forwarder/targets/s3/s3_target.h"
 
-#include <algorithm>
 #include <deque>
 #include <map>
 
