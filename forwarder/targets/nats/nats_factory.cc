@@ -17,7 +17,7 @@ constexpr Code kCodes[] = {
     {"wrong_stream", "an unexpected stream matches the subject; check the target's stream and domain"},
     {"not_permitted", "permission denied; allow the user to publish to the subject"},
     {"not_a_stream", "the responder is not a stream; create the stream or change the target's subject"},
-    {"stream_full", "the stream is full; raise its limits or remove messages"},
+    {"stream_full", "the stream is full; raise its limits or remove consumed messages"},
     {"stream_busy", "the stream is overloaded; if this persists, lower the target's window"},
     {"own_stream", "records would loop back into the source's stream; set the target's subject, stream or domain",
      CodeKind::unfit},

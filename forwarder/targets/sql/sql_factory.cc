@@ -26,7 +26,7 @@ constexpr Code kCodes[] = {
     {"column_mismatch", "a column is generated, has the wrong type or needs a value; see `holdfast target schema`"},
     {"no_privilege", "permission denied on the table; grant the user the missing privilege"},
     {"no_unique_key", "the key column has no unique constraint of its own; add one", CodeKind::unfit},
-    {"other_unique_key", "an upsert could match another unique constraint; drop it, or use another mode",
+    {"other_unique_key", "an upsert could match another unique constraint; use another mode, or drop it if unneeded",
      CodeKind::unfit},
     {"key_not_exact", "the key column is too short or has an unsafe type or collation; see `holdfast target schema`",
      CodeKind::unfit},
