@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -52,6 +53,14 @@ class Json {
   friend struct JsonText;
   std::variant<std::monostate, bool, std::int64_t, std::uint64_t, double, std::string, List, Fields> value_;
 };
+
+// A list with `convert(item)` for each item.
+template <typename Convert = std::identity>
+Json json_list(const auto& items, Convert convert = {}) {
+  Json::List list;
+  for (const auto& item : items) list.emplace_back(convert(item));
+  return list;
+}
 
 // On one line. Bytes that are not UTF-8 become U+FFFD.
 std::string json_text(const Json& value);

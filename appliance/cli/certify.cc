@@ -160,14 +160,9 @@ std::optional<std::string> certification_subject(const Config& config, const std
 
 Json certification_answer(const CertificationReport& report, const CertificationOptions& options,
                           const std::string& target) {
-  Json properties{Json::List()};
-  for (const Property& property : report.properties) {
-    Json one;
-    one.set("name", property.name);
-    one.set("verdict", proof_text(property.verdict));
-    one.set("reason", property.reason);
-    properties.add(std::move(one));
-  }
+  const auto property_fields = [](const Property& one) {
+    return Json::Fields{{"name", one.name}, {"verdict", proof_text(one.verdict)}, {"reason", one.reason}};
+  };
   Json answer;
   answer.set("target", target);
   answer.set("safety", safety_text(report.safety));
@@ -175,7 +170,7 @@ Json certification_answer(const CertificationReport& report, const Certification
   answer.set("subject", options.subject);
   answer.set("records", report.records);
   answer.set("may_be_left", report.may_be_left);
-  answer.set("properties", std::move(properties));
+  answer.set("properties", json_list(report.properties, property_fields));
   return answer;
 }
 

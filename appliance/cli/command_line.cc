@@ -243,9 +243,7 @@ Json CommandLine::arguments() const {
   set("to", to_);
   set("target", target_);
   set("reason", reason_);
-  Json words{Json::List()};
-  for (const std::string& word : filter_) words.add(word);
-  if (!filter_.empty()) arguments.set("filter", std::move(words));
+  if (!filter_.empty()) arguments.set("filter", json_list(filter_));
   if (after_ != 0) arguments.set("after", after_);
   arguments.set("limit", limit_);
   if (dry_run_) arguments.set("dry_run", true);

@@ -76,16 +76,8 @@ std::optional<Config> good_config(const std::string& file) {
   return std::nullopt;
 }
 
-Json findings_list(const std::vector<Finding>& findings) {
-  Json list{Json::List()};
-  for (const Finding& finding : findings) {
-    Json one;
-    one.set("line", finding.line);
-    one.set("key", finding.key);
-    one.set("text", finding.text);
-    list.add(std::move(one));
-  }
-  return list;
+Json finding_fields(const Finding& finding) {
+  return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
 }
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
@@ -123,10 +115,7 @@ int verify(Respondent& respondent, const CommonOptions& options) {
     }
     arguments.set("after", (*answer)["next"].count());
   } while (arguments["after"].count() != 0);
-  Json result;
-  result.set("good", bad == 0);
-  result.set("bad_records", bad);
-  result.set("bad", std::move(all));
+  const Json result = Json::Fields{{"good", bad == 0}, {"bad_records", bad}, {"bad", std::move(all)}};
   if (options.json) put(pretty_json_text(result) + '\n');
   say(bad == 0   ? "all records are readable"
       : bad == 1 ? "1 record is unreadable"
@@ -162,9 +151,7 @@ int keygen(const std::string& path, bool json) {
   if (!guard_secrets()) return kExitTemporary;
   const auto id = make_key_file(path);
   if (!id) return fail(id.error(), kExitFailed);
-  Json answer;
-  answer.set("key_id", *id);
-  answer.set("path", path);
+  const Json answer = Json::Fields{{"key_id", *id}, {"path", path}};
   put(json ? pretty_json_text(answer) + '\n' : fmt::format("key id {}\n", *id));
   say(
       fmt::format("The spool cannot be decrypted without {}, and a lost key cannot be recreated.\n"
@@ -186,8 +173,8 @@ int check(const CommonOptions& options) {
   if (options.json) {
     Json answer;
     answer.set("good", loaded.ok());
-    answer.set("errors", findings_list(loaded.errors));
-    answer.set("warnings", findings_list(loaded.warnings));
+    answer.set("errors", json_list(loaded.errors, finding_fields));
+    answer.set("warnings", json_list(loaded.warnings, finding_fields));
     put(pretty_json_text(answer) + '\n');
     return loaded.ok() ? kExitGood : kExitUsage;
   }

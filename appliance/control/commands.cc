@@ -35,8 +35,7 @@ Result<TargetNumber> known_target(const Spool& spool, const std::string& name, b
 }
 
 Result<std::string> parse_id(std::string id) {
-  const bool hex =
-      std::all_of(id.begin(), id.end(), [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); });
+  const bool hex = id.find_first_not_of("0123456789abcdef") == std::string::npos;
   if (!hex || id.size() < kMinIdDigits || id.size() > 64)
     return invalid("invalid record id: expected 4 to 64 lowercase hexadecimal digits, as shown by `spool list`");
   return id;
@@ -59,17 +58,9 @@ Result<Json> page(const Premises& premises, const Json& arguments) {
   const auto records = (premises.spool.*read)(after_of(arguments), limit);
   if (!records) return records.error();
   const TargetNames names = names_of(premises.spool);
-  Json list{Json::List()};
-  for (const auto& record : *records) list.add(show(record, names));
   Json json;
-  json.set("records", std::move(list));
+  json.set("records", json_list(*records, [&](const auto& record) { return show(record, names); }));
   json.set("next", records->size() < limit ? Sequence{0} : records->back().sequence);
-  return json;
-}
-
-Json changed(std::uint64_t count) {
-  Json json;
-  json.set("changed", count);
   return json;
 }
 
@@ -114,10 +105,7 @@ Result<Json> spool_verify(const Premises& premises, const Json& arguments) {
   };
   const auto next = premises.spool.verify(after_of(arguments), limit_of(arguments), note);
   if (!next) return next.error();
-  Json json;
-  json.set("bad", std::move(bad));
-  json.set("next", *next);
-  return json;
+  return Json(Json::Fields{{"bad", std::move(bad)}, {"next", *next}});
 }
 
 Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
@@ -128,7 +116,7 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
   if (*from == *to) return invalid("the old and new targets must differ");
   const auto count = premises.spool.retarget(*from, *to);
   if (!count) return count.error();
-  return changed(*count);
+  return Json(Json::Fields{{"changed", *count}});
 }
 
 Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
@@ -141,9 +129,7 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
       place == Place::custody ? spool.discard(*filter, dry_run) : spool.drop_quarantined(*filter, dry_run);
   if (!count) return count.error();
   HOLDFAST_TRY(check_found(*filter, *count, place == Place::custody ? "queued" : "quarantined"));
-  Json json = changed(*count);
-  json.set("dry_run", dry_run);
-  return json;
+  return Json(Json::Fields{{"changed", *count}, {"dry_run", dry_run}});
 }
 
 Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
@@ -173,9 +159,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
   });
   if (!done) return done.error();
   HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, "quarantined"));
-  Json json = changed(done->changed);
-  json.set("stayed", done->stayed);
-  return json;
+  return Json(Json::Fields{{"changed", done->changed}, {"stayed", done->stayed}});
 }
 
 Result<Json> quarantine_drop(const Premises& premises, const Json& arguments) {
@@ -186,9 +170,7 @@ Result<Json> quarantine_drop(const Premises& premises, const Json& arguments) {
 template <TargetOrder order>
 Result<Json> target_order(const Premises& premises, const Json& arguments) {
   HOLDFAST_TRY(premises.order(arguments["target"].text(), order));
-  Json json;
-  json.set("target", arguments["target"].text());
-  return json;
+  return Json(Json::Fields{{"target", arguments["target"].text()}});
 }
 
 struct Command {

@@ -57,12 +57,8 @@ int status_of(const Error& error) {
 }
 
 std::string failure_body(const Error& error) {
-  Json failure;
-  failure.set("kind", error_kind_text(error.kind));
-  failure.set("text", error.text);
-  Json body;
-  body.set("error", std::move(failure));
-  return json_text(body);
+  const Json::Fields failure{{"kind", error_kind_text(error.kind)}, {"text", error.text}};
+  return json_text(Json::Fields{{"error", failure}});
 }
 
 Error read_failure(std::string_view body) {

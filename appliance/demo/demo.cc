@@ -354,14 +354,8 @@ Json Demo::figures() const {
   json.set("missing", missing_);
   json.set("twice", twice_);
   json.set("backlog_files", backlog_files_);
-  Json claims{Json::List{}};
-  for (const Claim& claim : claims_) {
-    Json one;
-    one.set("claim", claim.text);
-    one.set("holds", claim.holds);
-    claims.add(std::move(one));
-  }
-  json.set("claims", std::move(claims));
+  const auto claim_fields = [](const Claim& one) { return Json::Fields{{"claim", one.text}, {"holds", one.holds}}; };
+  json.set("claims", json_list(claims_, claim_fields));
   return json;
 }
 

@@ -56,6 +56,4 @@ struct Attention {
 // The worst first. Pure.
 std::vector<Attention> attentions(const ApplianceStatus& status);
 
-const char* source_state_text(SourceState state);
-
 }  // namespace holdfast

@@ -181,20 +181,6 @@ void look_at_records(const SpoolStatus& spool, std::vector<Attention>& out) {
 
 }  // namespace
 
-const char* source_state_text(SourceState state) {
-  switch (state) {
-    case SourceState::connecting:
-      return "connecting";
-    case SourceState::no_stream:
-      return "no_stream";
-    case SourceState::flowing:
-      return "flowing";
-    case SourceState::held:
-      return "held";
-  }
-  return "unknown";
-}
-
 std::vector<Attention> attentions(const ApplianceStatus& status) {
   std::vector<Attention> out;
   look_at_disk(status, out);

@@ -26,17 +26,8 @@ void add_age(Json& json, const char* prefix, std::optional<std::int64_t> accepte
   if (now.trusted && age.count() >= 0) json.set(std::string(prefix) + "_age_s", seconds(age));
 }
 
-Json attention_fields(const std::vector<Attention>& all) {
-  Json list{Json::List()};
-  for (const Attention& one : all) {
-    Json json;
-    json.set("code", one.code);
-    json.set("about", one.about);
-    json.set("text", one.text);
-    json.set("on_hold", one.on_hold);
-    list.add(std::move(json));
-  }
-  return list;
+Json attention_fields(const Attention& one) {
+  return Json::Fields{{"code", one.code}, {"about", one.about}, {"text", one.text}, {"on_hold", one.on_hold}};
 }
 
 Json verdict_fields(const VerdictCounts& verdicts) {
@@ -69,9 +60,18 @@ Json dead_letter_fields(const DeadLetterCounts& counts) {
 }
 
 const char* source_state(const SourceView& source, bool paused) {
-  if (source.status.state != SourceState::flowing) return source_state_text(source.status.state);
-  if (paused) return "paused";
-  return source_state_text(source.held_by_quarantine ? SourceState::held : SourceState::flowing);
+  switch (source.status.state) {
+    case SourceState::connecting:
+      return "connecting";
+    case SourceState::no_stream:
+      return "no_stream";
+    case SourceState::flowing:
+      if (paused) return "paused";
+      return source.held_by_quarantine ? "held" : "flowing";
+    case SourceState::held:
+      return "held";
+  }
+  return "unknown";
 }
 
 Json source_fields(const SourceView& source, bool paused) {
@@ -102,16 +102,8 @@ Json source_fields(const SourceView& source, bool paused) {
   return json;
 }
 
-Json retention_fields(const std::vector<RetentionFinding>& findings) {
-  Json list{Json::List()};
-  for (const RetentionFinding& finding : findings) {
-    Json json;
-    json.set("risk", risk_text(finding.risk));
-    json.set("code", finding.code);
-    json.set("text", finding.text);
-    list.add(std::move(json));
-  }
-  return list;
+Json retention_fields(const RetentionFinding& finding) {
+  return Json::Fields{{"risk", risk_text(finding.risk)}, {"code", finding.code}, {"text", finding.text}};
 }
 
 void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
@@ -120,7 +112,7 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   json.set("code", status.window.code);
   json.set("detail", status.detail);
   json.set("reached", status.reached);
-  json.set("retention", retention_fields(status.retention));
+  json.set("retention", json_list(status.retention, retention_fields));
   json.set("state_for_s", seconds(now - status.since));
   json.set("hung", view.hung);
   json.set("per_second", rate(view.per_second));
@@ -210,16 +202,11 @@ Json accounting_fields(const SpoolStatus& spool) {
 }
 
 Json clock_fields(const WallTime& wall) {
-  Json json;
-  json.set("now", wall_text(wall.since_1970.count()));
-  json.set("trusted", wall.trusted);
-  return json;
+  return Json::Fields{{"now", wall_text(wall.since_1970.count())}, {"trusted", wall.trusted}};
 }
 
-Json names_list(const std::vector<std::string>& names) {
-  Json list{Json::List()};
-  for (const std::string& name : names) list.add(name);
-  return list;
+Json header_fields(const Header& header) {
+  return Json::Fields{{"name", header.name}, {"value", header.value}};
 }
 
 void add_payload(Json& json, const Envelope& envelope) {
@@ -237,12 +224,11 @@ void add_payload(Json& json, const Envelope& envelope) {
 
 Json status_answer(const ApplianceStatus& status) {
   const std::vector<Attention> looks = attentions(status);
-  const bool on_hold = std::any_of(looks.begin(), looks.end(), [](const Attention& one) { return one.on_hold; });
   Json json;
   json.set("running", status.running);
   json.set("good", looks.empty());
-  json.set("on_hold", on_hold);
-  json.set("attention", attention_fields(looks));
+  json.set("on_hold", std::ranges::any_of(looks, &Attention::on_hold));
+  json.set("attention", json_list(looks, attention_fields));
   json.set("version", status.version);
   json.set("site", status.site);
   json.set("configured_site", status.configured_site);
@@ -250,21 +236,15 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("uptime_s", seconds(status.uptime));
   json.set("clock", clock_fields(status.wall));
   json.set("backlog", backlog_fields(status));
-  Json sources{Json::List()};
-  for (const SourceView& source : status.sources) sources.add(source_fields(source, status.spool.pressure.paused()));
-  json.set("sources", std::move(sources));
-  Json targets{Json::List()};
-  for (const TargetStatus& target : status.spool.targets) targets.add(target_fields(target, status));
-  json.set("targets", std::move(targets));
-  Json quarantine;
-  quarantine.set("records", status.spool.quarantined);
-  quarantine.set("bytes", status.spool.quarantine_bytes);
-  json.set("quarantine", std::move(quarantine));
+  const bool paused = status.spool.pressure.paused();
+  json.set("sources", json_list(status.sources, [&](const auto& one) { return source_fields(one, paused); }));
+  json.set("targets", json_list(status.spool.targets, [&](const auto& one) { return target_fields(one, status); }));
+  json.set("quarantine", Json::Fields{{"records", status.spool.quarantined}, {"bytes", status.spool.quarantine_bytes}});
   json.set("disk", disk_fields(status.spool, status.max_bytes));
   json.set("verdicts", verdict_fields(status.spool.verdicts));
   json.set("accounting", accounting_fields(status.spool));
   json.set("reconciling", status.spool.reconciling);
-  json.set("notices", names_list(status.spool.notices));
+  json.set("notices", json_list(status.spool.notices));
   return json;
 }
 
@@ -279,9 +259,7 @@ Json audit_answer(const AuditReport& report) {
   json.set("expired", report.expired);
   json.set("discarded", report.discarded);
   json.set("lost", report.lost);
-  Json without{Json::Fields()};
-  for (const auto& [target, records] : report.left_without) without.set(target, records);
-  json.set("left_without", std::move(without));
+  json.set("left_without", Json::Fields(report.left_without.begin(), report.left_without.end()));
   json.set("files_without_row", report.files_without_row);
   json.set("rows_without_file", report.rows_without_file);
   return json;
@@ -295,9 +273,7 @@ Json summary_answer(const RecordSummary& record, const TargetNames& names) {
   json.set("bytes", record.size);
   json.set("accepted", wall_text(record.accepted_wall_ns));
   json.set("in", record.in_file ? "file" : "journal");
-  Json waiting{Json::List()};
-  for (const TargetNumber target : record.waiting) waiting.add(names(target));
-  json.set("waits_for", std::move(waiting));
+  json.set("waits_for", json_list(record.waiting, names));
   return json;
 }
 
@@ -325,14 +301,7 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names) {
   json.set("stream_sequence", envelope.origin.sequence);
   json.set("stream_time", wall_text(envelope.origin.timestamp_ns));
   json.set("subject", envelope.subject);
-  Json headers{Json::List()};
-  for (const Header& header : envelope.headers) {
-    Json one;
-    one.set("name", header.name);
-    one.set("value", header.value);
-    headers.add(std::move(one));
-  }
-  json.set("headers", std::move(headers));
+  json.set("headers", json_list(envelope.headers, header_fields));
   add_payload(json, envelope);
   return json;
 }
