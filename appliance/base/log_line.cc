@@ -9,33 +9,23 @@ namespace {
 
 constexpr std::size_t kMaxWords = 512;  // of one field
 
-const char* level_text(LogLevel level) {
-  switch (level) {
-    case LogLevel::debug:
-      return "debug";
-    case LogLevel::info:
-      return "info";
-    case LogLevel::warning:
-      return "warning";
-    case LogLevel::error:
-      return "error";
-  }
-  return "error";
-}
+struct LevelLabel {
+  const char* text;
+  int priority;  // as in syslog(3)
+};
 
-// As in syslog(3).
-int journal_priority(LogLevel level) {
+LevelLabel label_of(LogLevel level) {
   switch (level) {
     case LogLevel::debug:
-      return 7;
+      return {"debug", 7};
     case LogLevel::info:
-      return 6;
+      return {"info", 6};
     case LogLevel::warning:
-      return 4;
+      return {"warning", 4};
     case LogLevel::error:
-      return 3;
+      break;
   }
-  return 3;
+  return {"error", 3};
 }
 
 // Printable ASCII as it is, the rest as a question mark: a file's name may hold anything.
@@ -70,7 +60,7 @@ std::string value_text(const LogField& field, bool json) {
 }
 
 std::string json_line(LogLevel level, std::int64_t wall_ns, Fixed text, LogFields fields) {
-  std::string line = fmt::format(R"({{"time":"{}","level":"{}","text":{})", wall_text(wall_ns), level_text(level),
+  std::string line = fmt::format(R"({{"time":"{}","level":"{}","text":{})", wall_text(wall_ns), label_of(level).text,
                                  in_quotes(text.text));
   for (const LogField& field : fields)
     if (!is_empty(field)) line += fmt::format(",\"{}\":{}", field.name(), value_text(field, true));
@@ -85,8 +75,8 @@ LogField::LogField(Fixed name, Nanoseconds value)
 std::string render_line(LineForm form, LogLevel level, std::int64_t wall_ns, Fixed text, LogFields fields) {
   if (form == LineForm::json) return json_line(level, wall_ns, text, fields);
   std::string line = form == LineForm::journal
-                         ? fmt::format("<{}>{}", journal_priority(level), text.text)
-                         : fmt::format("{} {:7} {}", wall_text(wall_ns), level_text(level), text.text);
+                         ? fmt::format("<{}>{}", label_of(level).priority, text.text)
+                         : fmt::format("{} {:7} {}", wall_text(wall_ns), label_of(level).text, text.text);
   for (const LogField& field : fields)
     if (!is_empty(field)) line += fmt::format(" {}={}", field.name(), value_text(field, false));
   return line;

@@ -6,7 +6,7 @@
 #pragma once
 
 #include <atomic>
-#include <cstdint>
+#include <chrono>
 
 #include "spool/base/clock.h"
 
@@ -18,16 +18,16 @@ inline constexpr Nanoseconds kSyncBound = std::chrono::minutes(10);
 class Progress {
  public:
   // What is done next is over within `bound`.
-  void begin(Nanoseconds bound);
+  void begin(Nanoseconds bound) { deadline_.store(now() + bound, std::memory_order_relaxed); }
   // At rest: nothing is under way that could hang.
-  void end();
-  bool overdue(Nanoseconds now) const;
+  void end() { deadline_.store(kAtRest, std::memory_order_relaxed); }
+  bool overdue(Nanoseconds now) const { return now > deadline_.load(std::memory_order_relaxed); }
 
-  static Nanoseconds now();
+  static Nanoseconds now() { return std::chrono::steady_clock::now().time_since_epoch(); }
 
  private:
-  static constexpr std::int64_t kAtRest = 0;
-  std::atomic<std::int64_t> deadline_{kAtRest};
+  static constexpr Nanoseconds kAtRest = Nanoseconds::max();
+  std::atomic<Nanoseconds> deadline_{kAtRest};
 };
 
 }  // namespace holdfast

@@ -1,12 +1,11 @@
 #include "appliance/control/control_loop.h"
 
+#include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
-#include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <csignal>
 #include <utility>
-#include <vector>
 
 namespace holdfast {
 namespace {
@@ -56,10 +55,6 @@ void ControlLoop::on_signal(std::function<void(int)> heard) {
 
 void ControlLoop::every(Nanoseconds interval, std::function<void()> work) {
   std::make_shared<Ticker>(parts_->context, interval, std::move(work))->wait();
-}
-
-void ControlLoop::post(std::function<void()> work) {
-  boost::asio::post(parts_->context, std::move(work));
 }
 
 void ControlLoop::run() {

@@ -11,8 +11,6 @@
 #include <thread>
 #include <utility>
 
-#include "appliance/base/progress.h"
-
 namespace holdfast {
 namespace {
 

@@ -101,7 +101,7 @@ Result<Peer> peer_of(int socket) {
   socklen_t size = sizeof credentials;
   if (::getsockopt(socket, SOL_SOCKET, SO_PEERCRED, &credentials, &size) != 0)
     return Error{ErrorKind::unavailable, std::string("cannot identify the client: ") + std::strerror(errno)};
-  return Peer{credentials.uid, credentials.pid};
+  return Peer{credentials.uid};
 }
 
 }  // namespace holdfast

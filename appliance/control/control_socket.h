@@ -18,7 +18,6 @@ Result<int> connect_to(const std::string& path);
 // Who is at the other end (SO_PEERCRED).
 struct Peer {
   unsigned uid = 0;
-  int pid = 0;
 };
 Result<Peer> peer_of(int socket);
 

@@ -64,9 +64,8 @@ bool SourceLoop::idle_for(Nanoseconds time, Nanoseconds now) const {
   return at_rest && now.count() - took_at_.load(std::memory_order_relaxed) >= time.count();
 }
 
-SourceView SourceLoop::look(Nanoseconds now) {
+void SourceLoop::look(Nanoseconds now) {
   per_second_.store(meter_.note(now, source_->status().acknowledged), std::memory_order_relaxed);
-  return view();
 }
 
 SourceView SourceLoop::view() const {

@@ -30,8 +30,8 @@ class SourceLoop {
   bool overdue(Nanoseconds now) const { return progress_.overdue(now) || keeper_progress_.overdue(now); }
   // Took nothing for so long, and has nothing in hand but what there is no room for.
   bool idle_for(Nanoseconds time, Nanoseconds now) const;
-  // Also measures the rate; called by one thread every second.
-  SourceView look(Nanoseconds now);
+  // Measures the rate; called by one thread every second.
+  void look(Nanoseconds now);
   SourceView view() const;
 
  private:

@@ -55,10 +55,9 @@ bool TargetLoop::hung(Nanoseconds now) const {
   return progress_.overdue(now) && hangs(forwarder_.status(), system_clock().monotonic());
 }
 
-TargetView TargetLoop::look(Nanoseconds now) {
+void TargetLoop::look(Nanoseconds now) {
   const FateCounts fates = forwarder_.status().window.fates;
   per_second_.store(meter_.note(now, fates.delivered + fates.duplicates), std::memory_order_relaxed);
-  return view();
 }
 
 TargetView TargetLoop::view() const {

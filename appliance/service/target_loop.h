@@ -35,7 +35,7 @@ class TargetLoop {
 
   // By a clock that stands still while the machine is suspended, too.
   bool hung(Nanoseconds now) const;
-  TargetView look(Nanoseconds now);
+  void look(Nanoseconds now);
   TargetView view() const;
 
  private:

@@ -15,14 +15,10 @@ Watch::Changes Watch::look(Nanoseconds now, const std::vector<Attention>& attent
     known.told = true;
     changes.began.push_back(one);
   }
-  for (auto place = known_.begin(); place != known_.end();) {
-    if (place->second.still) {
-      ++place;
-      continue;
-    }
-    if (place->second.told) changes.ended.push_back(place->second.attention);
-    place = known_.erase(place);
+  for (const auto& [name, known] : known_) {
+    if (known.told && !known.still) changes.ended.push_back(known.attention);
   }
+  std::erase_if(known_, [](const auto& entry) { return !entry.second.still; });
   return changes;
 }
 
