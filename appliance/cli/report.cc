@@ -71,8 +71,7 @@ std::string source_line(const Json& source) {
 }
 
 // What was not simply taken, for each way of naming messages.
-std::vector<std::string> source_details(const Json& source) {
-  std::vector<std::string> out;
+void add_source_details(const Json& source, std::vector<std::string>& out) {
   for (const char* strategy : {"stream_sequence", "message_id", "payload_field", "payload_hash"}) {
     const Json& verdicts = source["verdicts"][strategy];
     const std::uint64_t duplicates = verdicts["duplicates_in_batch"].count() +
@@ -96,7 +95,6 @@ std::vector<std::string> source_details(const Json& source) {
     out.push_back(fmt::format("  dead letters failed and quarantined: {}; last error {}{}{}",
                               count_text(letters["failed"].count()), reason, meaning.empty() ? "" : ": ", meaning));
   }
-  return out;
 }
 
 std::string age_text(const Json& of, const Json& clock) {
@@ -132,9 +130,8 @@ std::string target_line(const Json& target) {
 }
 
 // What a target did so far, when it did anything out of the ordinary.
-std::vector<std::string> target_details(const Json& target) {
-  std::vector<std::string> out;
-  if (target["state"].text() == "stopped" || target["state"].text() == "gone") return out;
+void add_target_details(const Json& target, std::vector<std::string>& out) {
+  if (target["state"].text() == "stopped" || target["state"].text() == "gone") return;
   std::string counts = fmt::format("since startup: delivered {}", count_text(target["delivered"].count()));
   if (target["duplicates"].count() > 0)
     counts += fmt::format(", duplicates {}", count_text(target["duplicates"].count()));
@@ -154,7 +151,6 @@ std::vector<std::string> target_details(const Json& target) {
   if (!target["last_error"].text().empty())
     out.push_back(
         fmt::format("  last error, {} ago: {}", seconds_text(target["last_error_s"]), target["last_error"].text()));
-  return out;
 }
 
 std::string targets_block(const Json& status) {
@@ -162,7 +158,7 @@ std::string targets_block(const Json& status) {
   for (const Json& target : status["targets"].list()) {
     if (!target["configured"].flag() && target["waiting_records"].count() == 0) continue;  // gone, and nobody misses it
     lines.push_back(target_line(target));
-    for (std::string& detail : target_details(target)) lines.push_back(std::move(detail));
+    add_target_details(target, lines);
   }
   return block("targets", lines);
 }
@@ -171,7 +167,7 @@ std::string sources_block(const Json& status) {
   std::vector<std::string> lines;
   for (const Json& source : status["sources"].list()) {
     lines.push_back(source_line(source));
-    for (std::string& detail : source_details(source)) lines.push_back(std::move(detail));
+    add_source_details(source, lines);
   }
   return block("sources", lines);
 }

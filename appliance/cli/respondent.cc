@@ -44,8 +44,8 @@ Result<Json> Respondent::ask(const std::string& command, const Json& arguments) 
   if (client_) return client_->ask(command, arguments);
   if (command.starts_with("target ")) return no_orders("", {}).error();
   if (!custody_) HOLDFAST_TRY(open_spool());
-  return run_command({*custody_->spool, custody_->router, config_.sources, [this] { return idle_status(); }, no_orders},
-                     command, arguments);
+  const auto status = [this] { return idle_status(config_, *custody_->spool); };
+  return run_command({*custody_->spool, custody_->router, config_.sources, status, no_orders}, command, arguments);
 }
 
 Result<void> Respondent::open_spool() {
@@ -63,19 +63,6 @@ Result<void> Respondent::open_spool() {
   if (!custody) return custody.error();
   custody_ = std::move(*custody);
   return {};
-}
-
-ApplianceStatus Respondent::idle_status() const {
-  ApplianceStatus status;
-  status.version = HOLDFAST_VERSION;
-  status.site = custody_->spool->site();
-  status.configured_site = config_.appliance.site;
-  status.wall = system_clock().wall();
-  status.monotonic = system_clock().monotonic();
-  status.max_bytes = config_.spool.limits.max_bytes;
-  status.max_records = config_.spool.limits.max_records;
-  status.spool = custody_->spool->status();
-  return status;
 }
 
 }  // namespace holdfast

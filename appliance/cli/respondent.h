@@ -14,7 +14,6 @@
 #include "appliance/config/config.h"
 #include "appliance/control/control_client.h"
 #include "appliance/service/custody.h"
-#include "appliance/status/appliance_status.h"
 
 namespace holdfast {
 
@@ -33,7 +32,6 @@ class Respondent {
  private:
   Respondent(const Config& config, std::string key_file) : config_(config), key_file_(std::move(key_file)) {}
   Result<void> open_spool();
-  ApplianceStatus idle_status() const;
 
   const Config& config_;
   const std::string key_file_;

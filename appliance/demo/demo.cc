@@ -70,7 +70,6 @@ class Demo {
   Result<void> start_server(ChildProcess& server, const std::string& name, int port);
   Result<void> open_hub();
   Result<void> start_appliance();
-  Result<void> run_command(const std::vector<std::string>& arguments, const std::string& output_file);
   Result<void> wait_for(const std::string& what, const std::function<bool()>& condition);
   Result<Json> ask(const std::string& command) const;
   Json status();
@@ -140,15 +139,6 @@ Result<void> Demo::open_hub() {
   return {};
 }
 
-// Runs this very program, as a user would.
-Result<void> Demo::run_command(const std::vector<std::string>& arguments, const std::string& output_file) {
-  ChildProcess command;
-  std::vector<std::string> argv{"/proc/self/exe"};
-  argv.insert(argv.end(), arguments.begin(), arguments.end());
-  HOLDFAST_TRY(command.start(argv, output_file));
-  return wait_for(arguments[0], [&] { return !command.running(); });
-}
-
 Result<void> Demo::start_appliance() {
   const std::string log = directory_ + "/holdfast.log";
   HOLDFAST_TRY(appliance_.start({"/proc/self/exe", "run", "--config", directory_ + "/holdfast.toml"}, log));
@@ -214,7 +204,9 @@ Result<void> Demo::set_the_stage() {
 
   std::filesystem::create_directories(directory_ + "/state");
   std::filesystem::create_directories(directory_ + "/run");
-  HOLDFAST_TRY(run_command({"keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
+  ChildProcess keygen;  // this very program, as a user would run it
+  HOLDFAST_TRY(keygen.start({"/proc/self/exe", "keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
+  HOLDFAST_TRY(wait_for("keygen", [&] { return !keygen.running(); }));
   // The demo kills processes, not power, so any file system will do. A short ack_wait: what a kill leaves
   // unacknowledged comes again soon.
   std::ofstream(directory_ + "/holdfast.toml") << fmt::format(

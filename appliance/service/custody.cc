@@ -42,24 +42,13 @@ Result<void> NewDirectories::make(const std::string& path) {
   return {};
 }
 
-Result<std::vector<TargetNumber>> number_targets(const Config& config, Spool& spool) {
-  std::vector<TargetNumber> numbers;
-  for (const TargetConfig& target : config.targets) {
-    const auto number = spool.target_number(target.name);
-    if (!number) return number.error();
-    numbers.push_back(*number);
-  }
-  return numbers;
-}
-
 // The targets that a route names, or all of them.
 std::vector<RouteTarget> ends_of(const Config& config, const std::vector<TargetNumber>& numbers,
                                  const RouteConfig* route) {
   std::vector<RouteTarget> ends;
   for (std::size_t place = 0; place < config.targets.size(); ++place) {
     const TargetConfig& target = config.targets[place];
-    const bool named = route == nullptr ||
-                       std::find(route->targets.begin(), route->targets.end(), target.name) != route->targets.end();
+    const bool named = route == nullptr || std::ranges::count(route->targets, target.name) > 0;
     if (named) ends.push_back({numbers[place], target.required});
   }
   return ends;
@@ -104,14 +93,29 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   custody.spool = std::move(*spool);
   directories.keep();
 
-  auto targets = number_targets(config, *custody.spool);
-  if (!targets) return targets.error();
-  custody.targets = std::move(*targets);
+  for (const TargetConfig& target : config.targets) {
+    const auto number = custody.spool->target_number(target.name);
+    if (!number) return number.error();
+    custody.targets.push_back(*number);
+  }
   custody.spool->set_active_targets(custody.targets);
   auto router = number_routes(config, custody.targets, *custody.spool);
   if (!router) return router.error();
   custody.router = std::move(*router);
   return custody;
+}
+
+ApplianceStatus idle_status(const Config& config, const Spool& spool) {
+  ApplianceStatus status;
+  status.version = HOLDFAST_VERSION;
+  status.site = spool.site();
+  status.configured_site = config.appliance.site;
+  status.wall = system_clock().wall();
+  status.monotonic = system_clock().monotonic();
+  status.max_bytes = config.spool.limits.max_bytes;
+  status.max_records = config.spool.limits.max_records;
+  status.spool = spool.status();
+  return status;
 }
 
 }  // namespace holdfast

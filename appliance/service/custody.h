@@ -7,6 +7,7 @@
 
 #include "appliance/config/config.h"
 #include "appliance/intake/router.h"
+#include "appliance/status/appliance_status.h"
 #include "crypto/secret.h"
 #include "spool/spool.h"
 
@@ -22,5 +23,8 @@ struct Custody {
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.
 // `unavailable`: another process holds the spool. Others as Spool::open.
 Result<Custody> open_custody(const Config& config, const SecretKey& key);
+
+// The status without sources and targets, as it is when the service is not running.
+ApplianceStatus idle_status(const Config& config, const Spool& spool);
 
 }  // namespace holdfast

@@ -82,9 +82,8 @@ class Service {
   std::vector<LoopSeen> loops_seen(Nanoseconds now) const;
   void watch();
   void tell_notices(const SpoolStatus& spool);
-  void tell_finds(const std::vector<SourceView>& sources);
-  void tell_verdicts(const std::vector<SourceView>& sources);
-  void tell_dead_letters(const std::vector<SourceView>& sources);
+  void tell_changes(const SourceView& told, const SourceView& now);
+  void tell_verdicts(ConfigName source, Strategy strategy, const VerdictTally& told, const VerdictTally& now);
   ApplianceStatus view() const;
   CallAnswer answer(const CommandCall& call, const Peer& peer);
   void note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result);
@@ -114,9 +113,7 @@ class Service {
   std::unique_ptr<Worker> watcher_;
   Watch watch_;
   std::size_t notices_told_ = 0;
-  std::vector<VerdictTallies> verdicts_told_;  // by source
-  std::vector<std::uint64_t> finds_told_;      // by source
-  std::vector<std::uint64_t> failures_told_;   // of dead letters, by source
+  std::vector<SourceView> sources_told_;  // as of the previous watch()
 };
 
 // Without it the appliance does its work, so it is no reason not to start.
@@ -226,9 +223,10 @@ void Service::watch() {
   for (const auto& target : targets_) target->look(now);
   const ApplianceStatus status = view();
   tell_notices(status.spool);
-  tell_finds(status.sources);
-  tell_verdicts(status.sources);
-  tell_dead_letters(status.sources);
+  sources_told_.resize(status.sources.size());
+  for (std::size_t place = 0; place < status.sources.size(); ++place)
+    tell_changes(sources_told_[place], status.sources[place]);
+  sources_told_ = status.sources;
   const std::vector<Attention> looks = attentions(status);
   const Watch::Changes changes = watch_.look(now, looks);
   for (const Attention& one : changes.began)
@@ -244,69 +242,38 @@ void Service::tell_notices(const SpoolStatus& spool) {
     log_.warning("spool warning", {{"what", OwnWords{spool.notices[notices_told_]}}});
 }
 
-void Service::tell_finds(const std::vector<SourceView>& sources) {
-  finds_told_.resize(sources.size());
-  for (std::size_t place = 0; place < sources.size(); ++place) {
-    const SourceStatus& source = sources[place].status;
-    if (std::exchange(finds_told_[place], source.finds) < source.finds)
-      log_.warning("stream or consumer changed",
-                   {{"source", ConfigName{source.name}}, {"found", OwnWords{source.last_find}}});
-  }
+void Service::tell_changes(const SourceView& told, const SourceView& now) {
+  const ConfigName source{now.status.name};
+  if (told.status.finds < now.status.finds)
+    log_.warning("stream or consumer changed", {{"source", source}, {"found", OwnWords{now.status.last_find}}});
+  for (std::size_t strategy = 0; strategy < kStrategies; ++strategy)
+    tell_verdicts(source, static_cast<Strategy>(strategy), told.verdicts[strategy], now.verdicts[strategy]);
+  if (const std::uint64_t failed = now.dead_letters.failed - told.dead_letters.failed; failed > 0)
+    log_.warning("dead letters were not stored; quarantined instead",
+                 {{"source", source}, {"messages", failed}, {"reason", OwnWords{now.dead_letters.last_reason}}});
 }
 
 // Of what was not simply taken: how many since the last look, and which was the last (never its key: I7).
-void Service::tell_verdicts(const std::vector<SourceView>& sources) {
-  verdicts_told_.resize(sources.size());
-  for (std::size_t place = 0; place < sources.size(); ++place) {
-    const ConfigName source{sources[place].status.name};
-    for (std::size_t strategy = 0; strategy < kStrategies; ++strategy) {
-      const VerdictTally& now = sources[place].verdicts[strategy];
-      VerdictTally& told = verdicts_told_[place][strategy];
-      const OwnWords identity{strategy_text(static_cast<Strategy>(strategy))};
-      const auto tell = [&](Fixed what, std::uint64_t before, std::uint64_t after, const RecordId& last,
-                            std::string_view reason = {}) {
-        const std::string id = last == RecordId() ? "" : last.short_hex();
-        if (after > before)
-          log_.info(what, {{"source", source},
-                           {"identity", identity},
-                           {"messages", after - before},
-                           {"last", OwnWords{id}},
-                           {"reason", OwnWords{reason}}});
-      };
-      tell("duplicates detected", told.counts.duplicates(), now.counts.duplicates(), now.last_duplicate);
-      tell("conflicting messages stored", told.counts.conflicts, now.counts.conflicts, now.last_conflict);
-      tell("messages rejected", told.counts.refused, now.counts.refused, now.last_refused,
-           reason_text(now.last_reason));
-      told = now;
-    }
-  }
-}
-
-void Service::tell_dead_letters(const std::vector<SourceView>& sources) {
-  failures_told_.resize(sources.size());
-  for (std::size_t place = 0; place < sources.size(); ++place) {
-    const DeadLetterCounts& now = sources[place].dead_letters;
-    const std::uint64_t told = std::exchange(failures_told_[place], now.failed);
-    if (told == now.failed) continue;
-    log_.warning("dead letters were not stored; quarantined instead",
-                 {{"source", ConfigName{sources[place].status.name}},
-                  {"messages", now.failed - told},
-                  {"reason", OwnWords{now.last_reason}}});
-  }
+void Service::tell_verdicts(ConfigName source, Strategy strategy, const VerdictTally& told, const VerdictTally& now) {
+  const auto tell = [&](Fixed what, std::uint64_t before, std::uint64_t after, const RecordId& last,
+                        std::string_view reason = {}) {
+    const std::string id = last == RecordId() ? "" : last.short_hex();
+    if (after > before)
+      log_.info(what, {{"source", source},
+                       {"identity", OwnWords{strategy_text(strategy)}},
+                       {"messages", after - before},
+                       {"last", OwnWords{id}},
+                       {"reason", OwnWords{reason}}});
+  };
+  tell("duplicates detected", told.counts.duplicates(), now.counts.duplicates(), now.last_duplicate);
+  tell("conflicting messages stored", told.counts.conflicts, now.counts.conflicts, now.last_conflict);
+  tell("messages rejected", told.counts.refused, now.counts.refused, now.last_refused, reason_text(now.last_reason));
 }
 
 ApplianceStatus Service::view() const {
-  ApplianceStatus status;
+  ApplianceStatus status = idle_status(config_, spool_);
   status.running = true;
-  status.version = HOLDFAST_VERSION;
-  status.site = spool_.site();
-  status.configured_site = config_.appliance.site;
-  status.wall = system_clock().wall();
-  status.monotonic = system_clock().monotonic();
   status.uptime = Progress::now() - began_;
-  status.max_bytes = config_.spool.limits.max_bytes;
-  status.max_records = config_.spool.limits.max_records;
-  status.spool = spool_.status();
   for (const auto& source : sources_) status.sources.push_back(source->view());
   for (const auto& target : targets_) status.targets.push_back(target->view());
   return status;

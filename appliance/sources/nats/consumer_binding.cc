@@ -397,7 +397,6 @@ Result<void> ConsumerBinding::return_to_skipped(NatsConnection& connection, Foun
   if (!skipped.ok()) return failed(skipped.error());
   if (skipped->first == 0) return {};
   const ConsumerConfig& config = found.consumer.config;
-  const std::string& name = consumer_;
   if (options_.bind_only || !is_ours(config)) {
     const bool said = config.deliver_policy == "by_start_sequence" && config.start_sequence > skipped->last;
     if (said) {
@@ -408,13 +407,13 @@ Result<void> ConsumerBinding::return_to_skipped(NatsConnection& connection, Foun
     return held(fmt::format(
         "consumer {} is past sequence {} of stream {}, which holdfast has not stored; {}recreate the consumer with "
         "start sequence {} to read those messages, or {} to skip them",
-        name, range_text(*skipped), options_.stream, precaution(found.stream), skipped->first, skipped->last + 1));
+        consumer_, range_text(*skipped), options_.stream, precaution(found.stream), skipped->first, skipped->last + 1));
   }
   HOLDFAST_TRY(make_again(connection, found, skipped->first));
   owner_.note_find(
       fmt::format(
           "consumer {} was past sequence {} of stream {}, which holdfast had not stored; it was recreated and reads {}",
-          name, range_text(*skipped), options_.stream, start_text(skipped->first)),
+          consumer_, range_text(*skipped), options_.stream, start_text(skipped->first)),
       /*went_back=*/false);
   return {};
 }

@@ -287,16 +287,12 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
     incarnation = incarnation_;
     tick = std::min<Nanoseconds>({kTick, ack_wait_ / 6, options_.look_every});
   }
-  const auto subscribed = connection->subscribe(inbox + ".*", [this, binding, incarnation](const NatsMessage& message) {
-    arrived(message, binding, incarnation);
-  });
-  if (!subscribed.ok()) return;
-  const auto confirming = connection->subscribe(
-      inbox + kConfirmation + "*", [this, binding](const NatsMessage& message) { confirmed(message, binding); });
-  if (!confirming.ok()) return;
-  const auto probing =
-      connection->subscribe(inbox + kProbeReply + "*", [this](const NatsMessage& message) { probe_answered(message); });
-  if (!probing.ok()) return;
+  const auto on_message = [=, this](const NatsMessage& message) { arrived(message, binding, incarnation); };
+  const auto on_confirmation = [=, this](const NatsMessage& message) { confirmed(message, binding); };
+  const auto on_probe_reply = [this](const NatsMessage& message) { probe_answered(message); };
+  if (!connection->subscribe(inbox + ".*", on_message)) return;
+  if (!connection->subscribe(inbox + kConfirmation + "*", on_confirmation)) return;
+  if (!connection->subscribe(inbox + kProbeReply + "*", on_probe_reply)) return;
   {
     const std::lock_guard lock(mutex_);
     connection_ = connection;
