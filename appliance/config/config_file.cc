@@ -12,6 +12,7 @@
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
+#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
@@ -188,29 +189,6 @@ LoadedConfig failed(int line, std::string text) {
   return loaded;
 }
 
-// All of the file, or why not.
-Result<std::string> read_text(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-  if (fd < 0) return Error{ErrorKind::invalid, std::string("cannot be read: ") + std::strerror(errno)};
-  struct stat facts {};
-  std::string text;
-  std::string wrong;
-  if (::fstat(fd, &facts) != 0 || !S_ISREG(facts.st_mode)) {
-    wrong = "is not a regular file";
-  } else {
-    text.resize(kMaxConfigBytes + 1);
-    std::size_t filled = 0;
-    ssize_t got = 0;
-    while (filled < text.size() && (got = ::read(fd, text.data() + filled, text.size() - filled)) > 0)
-      filled += static_cast<std::size_t>(got);
-    text.resize(filled);
-    if (got < 0) wrong = std::string("cannot be read: ") + std::strerror(errno);
-  }
-  ::close(fd);
-  if (!wrong.empty()) return Error{ErrorKind::invalid, wrong};
-  return text;
-}
-
 }  // namespace
 
 LoadedConfig parse_config(std::string_view text) {
@@ -227,9 +205,18 @@ LoadedConfig parse_config(std::string_view text) {
 }
 
 LoadedConfig load_config(const std::string& path) {
-  const Result<std::string> text = read_text(path);
-  if (!text) return failed(1, text.error().text);
-  return parse_config(*text);
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  if (!file) return failed(1, std::string("cannot be read: ") + std::strerror(errno));
+  struct stat facts {};
+  if (::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return failed(1, "is not a regular file");
+  std::string text(kMaxConfigBytes + 1, '\0');
+  std::size_t filled = 0;
+  ssize_t got = 0;
+  while (filled < text.size() && (got = ::read(file.get(), text.data() + filled, text.size() - filled)) > 0)
+    filled += static_cast<std::size_t>(got);
+  if (got < 0) return failed(1, std::string("cannot be read: ") + std::strerror(errno));
+  text.resize(filled);
+  return parse_config(text);
 }
 
 }  // namespace holdfast

@@ -12,26 +12,12 @@
 
 #include "crypto/key_slot.h"
 #include "spool/fs/path.h"
+#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kMaxKeyFile = 256;  // a key file has 80 bytes
-
-// Closed when it goes.
-class OpenFile {
- public:
-  OpenFile(const char* path, int flags, mode_t mode = 0) : fd_(::open(path, flags | O_CLOEXEC, mode)) {}
-  ~OpenFile() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  OpenFile(const OpenFile&) = delete;
-  OpenFile& operator=(const OpenFile&) = delete;
-  int fd() const { return fd_; }
-
- private:
-  int fd_;
-};
 
 Error refuse(const std::string& path, const std::string& why) {
   return {ErrorKind::invalid, "key file " + path + ' ' + why};
@@ -59,15 +45,15 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
 }
 
 Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_owner) {
-  const OpenFile file(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
-  if (file.fd() < 0 && errno == ELOOP) return refuse(path, "is a symbolic link; use the real path");
-  if (file.fd() < 0) return system_error("open", path);
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!file && errno == ELOOP) return refuse(path, "is a symbolic link; use the real path");
+  if (!file) return system_error("open", path);
   struct stat facts {};
-  if (::fstat(file.fd(), &facts) != 0) return system_error("stat", path);
+  if (::fstat(file.get(), &facts) != 0) return system_error("stat", path);
   if (const auto why = objection(facts, kept, also_owner)) return refuse(path, *why);
 
   std::array<std::uint8_t, kMaxKeyFile> text{};
-  const ssize_t got = ::read(file.fd(), text.data(), text.size());
+  const ssize_t got = ::read(file.get(), text.data(), text.size());
   std::optional<SecretKey> key;
   if (got > 0) key = parse_key_file(as_text(ByteView(text).first(static_cast<std::size_t>(got))));
   wipe(text);
@@ -82,20 +68,20 @@ Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_own
   return std::move(*key);
 }
 
-Result<void> write_whole(const OpenFile& file, ByteView bytes, const std::string& path) {
+Result<void> write_whole(const Descriptor& file, ByteView bytes, const std::string& path) {
   while (!bytes.empty()) {
-    const ssize_t wrote = ::write(file.fd(), bytes.data(), bytes.size());
+    const ssize_t wrote = ::write(file.get(), bytes.data(), bytes.size());
     if (wrote < 0 && errno == EINTR) continue;
     if (wrote <= 0) return system_error("write", path);
     bytes = bytes.subspan(static_cast<std::size_t>(wrote));
   }
   // A power cut after this must not leave a spool that was begun and no key for it.
-  if (::fsync(file.fd()) != 0) return system_error("sync", path);
+  if (::fsync(file.get()) != 0) return system_error("sync", path);
   const std::string parent = path.find('/') == std::string::npos ? "."
                              : parent_path(path).empty()         ? "/"
                                                                  : parent_path(path);
-  const OpenFile directory(parent.c_str(), O_RDONLY | O_DIRECTORY);
-  if (directory.fd() < 0 || ::fsync(directory.fd()) != 0) return system_error("sync the directory of", path);
+  const Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory || ::fsync(directory.get()) != 0) return system_error("sync the directory of", path);
   return {};
 }
 
@@ -111,10 +97,10 @@ Result<SecretKey> read_key(const KeyPlace& place, uid_t also_owner) {
 }
 
 Result<std::string> make_key_file(const std::string& path) {
-  const OpenFile file(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW, 0600);
-  if (file.fd() < 0 && errno == EEXIST)
+  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
+  if (!file && errno == EEXIST)
     return Error{ErrorKind::exists, path + " already exists and will not be overwritten: a spool may need it"};
-  if (file.fd() < 0) return system_error("create", path);
+  if (!file) return system_error("create", path);
   const SecretKey key = SecretKey::random();
   Bytes text;
   render_key_file(key, text);

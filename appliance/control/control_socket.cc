@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "spool/fs/path.h"
+#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
@@ -30,12 +31,6 @@ Result<sockaddr_un> address_of(const std::string& path) {
 
 const sockaddr* generic(const sockaddr_un& address) {
   return reinterpret_cast<const sockaddr*>(&address);
-}
-
-Result<int> new_socket(const std::string& path) {
-  const int fd = ::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return failure(ErrorKind::unavailable, "create", path);
-  return fd;
 }
 
 // Removes a socket that nobody listens at.
@@ -67,24 +62,22 @@ Result<int> listen_at(const std::string& path) {
       return failure(ErrorKind::invalid, "set permissions on the directory of", path);
   }
   HOLDFAST_TRY(clear_away(path));
-  const auto fd = new_socket(path);
-  if (!fd) return fd;
+  Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (!fd) return failure(ErrorKind::unavailable, "create", path);
   // So that there is no moment at which others could connect.
   const mode_t before = ::umask(0117);
-  const bool bound = ::bind(*fd, generic(*address), sizeof *address) == 0;
+  const bool bound = ::bind(fd.get(), generic(*address), sizeof *address) == 0;
   ::umask(before);
-  if (bound && ::listen(*fd, kWaiting) == 0) return fd;
-  const Error error = failure(ErrorKind::invalid, "bind", path);
-  ::close(*fd);
-  return error;
+  if (bound && ::listen(fd.get(), kWaiting) == 0) return fd.release();
+  return failure(ErrorKind::invalid, "bind", path);
 }
 
 Result<int> connect_to(const std::string& path) {
   const auto address = address_of(path);
   if (!address) return address.error();
-  const auto fd = new_socket(path);
-  if (!fd) return fd;
-  if (::connect(*fd, generic(*address), sizeof *address) == 0) return fd;
+  Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (!fd) return failure(ErrorKind::unavailable, "create", path);
+  if (::connect(fd.get(), generic(*address), sizeof *address) == 0) return fd.release();
   const bool nobody = errno == ENOENT || errno == ECONNREFUSED || errno == ENOTDIR;
   const bool not_allowed = errno == EACCES;
   Error error = failure(nobody            ? ErrorKind::not_found
@@ -92,7 +85,6 @@ Result<int> connect_to(const std::string& path) {
                                           : ErrorKind::invalid,
                         "connect to", path);
   if (not_allowed) error.text += "; run as root or as a member of the service's group";
-  ::close(*fd);
   return error;
 }
 

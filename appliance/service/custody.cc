@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "spool/fs/path.h"
+#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
@@ -34,11 +35,9 @@ Result<void> NewDirectories::make(const std::string& path) {
   }
   made_.push_back(path);
   const std::string parent = parent_path(path).empty() ? "/" : parent_path(path);
-  const int fd = ::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool synced = fd >= 0 && ::fsync(fd) == 0;
-  const int why = errno;
-  if (fd >= 0) ::close(fd);
-  if (!synced) return Error{ErrorKind::io, "cannot sync " + parent + ": " + std::strerror(why)};
+  const Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory || ::fsync(directory.get()) != 0)
+    return Error{ErrorKind::io, "cannot sync " + parent + ": " + std::strerror(errno)};
   return {};
 }
 
