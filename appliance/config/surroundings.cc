@@ -44,9 +44,11 @@ void check_room(const Config& config, Findings& findings) {
   const SpoolLimits& limits = config.spool.limits;
   const KeyLines& lines = config.spool_lines;
   if (!space->safe && !config.spool.allow_unsafe_fs)
-    findings.warning(config.appliance.lines, "state_dir",
-                     "is on " + space->type + ", which can lose synced data; move it, or set allow_unsafe_fs = true" +
-                         lines.beside("allow_unsafe_fs"));
+    findings.warning(
+        config.appliance.lines, "state_dir",
+        "is on " + space->type +
+            ", which can lose synced data; move it, or set allow_unsafe_fs = true to let holdfast start anyway" +
+            lines.beside("allow_unsafe_fs"));
   if (limits.max_bytes + limits.min_free_bytes > space->total_bytes)
     findings.warning(lines, "max_bytes",
                      "plus min_free_bytes exceeds the file system's size, " + bytes_text(space->total_bytes) +

@@ -359,7 +359,7 @@ Result<void> ConsumerBinding::return_to_stream(NatsConnection& connection, Found
   if (options_.bind_only || !is_ours(found.consumer.config)) {
     return held(
         fmt::format("stream {} rolled back, so consumer {} would skip messages, and holdfast does not manage it; "
-                    "{}recreate the consumer",
+                    "{}recreate the consumer with `--deliver all`",
                     options_.stream, consumer_, precaution(found.stream)));
   }
   HOLDFAST_TRY(make_again(connection, found, verdict.resume_at));

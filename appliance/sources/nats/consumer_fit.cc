@@ -43,8 +43,7 @@ std::string cure(const ConsumerConfig& made, const StreamInfo& stream) {
     return fmt::format("{}run `nats consumer rm {}`, and holdfast recreates it as configured", first, it);
   return fmt::format(
       "holdfast did not create it: {0}change it (`nats consumer edit {1}`), or remove it (`nats consumer rm {1}`) so "
-      "that it is "
-      "recreated as configured",
+      "that it is recreated as configured",
       first, it);
 }
 
@@ -125,8 +124,7 @@ std::string precaution(const StreamInfo& stream) {
   if (!stream.by_interest) return {};
   return fmt::format(
       "this stream discards messages that have no consumer, so first run `nats consumer add {} keep --pull "
-      "--defaults`, and "
-      "remove that one when messages flow again; then ",
+      "--defaults`, and remove that one when messages flow again; then ",
       stream.name);
 }
 
