@@ -61,8 +61,7 @@ bool reaches(const Config& config, const SourceConfig& source, const RouteConfig
 
 bool reaches(const Config& config, const SourceConfig& source, const TargetConfig& target) {
   return config.routes.empty() || std::ranges::any_of(config.routes, [&](const RouteConfig& route) {
-           return std::ranges::find(route.targets, target.name) != route.targets.end() &&
-                  reaches(config, source, route);
+           return std::ranges::count(route.targets, target.name) > 0 && reaches(config, source, route);
          });
 }
 

@@ -49,8 +49,7 @@ Result<void> ChildProcess::start(const std::vector<std::string>& argv, const std
 
 bool ChildProcess::running() {
   if (pid_ < 0) return false;
-  int status = 0;
-  if (::waitpid(pid_, &status, WNOHANG) == 0) return true;
+  if (::waitpid(pid_, nullptr, WNOHANG) == 0) return true;
   pid_ = -1;
   return false;
 }

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <limits>
 #include <random>
 #include <utility>
@@ -52,12 +51,10 @@ struct Receipt {
 };
 
 std::optional<Receipt> read_receipt(std::string_view text) {
-  Receipt receipt;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), receipt.incarnation);
-  const auto used = static_cast<std::size_t>(end - text.data());
-  if (error != std::errc{} || used == text.size() || *end != kReceiptMark) return std::nullopt;
-  receipt.reply = text.substr(used + 1);
-  return receipt;
+  const std::size_t mark = text.find(kReceiptMark);
+  const auto incarnation = parse_decimal<std::uint64_t>(text.substr(0, mark));
+  if (!incarnation || mark == text.npos) return std::nullopt;
+  return Receipt{*incarnation, text.substr(mark + 1)};
 }
 
 bool asked_for(const std::vector<std::string>& subjects, std::string_view subject) {
