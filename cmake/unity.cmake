@@ -17,7 +17,6 @@ set(holdfast_separate_sources
     position_ledger
     record_files
     s3_readback sigv4
-    zstd
     # tests/support
     appliance nats_relay tcp_relay nats_server swift_server wire_upstream)
 

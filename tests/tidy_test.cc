@@ -266,7 +266,7 @@ TEST(Tidy, EveryRuleOfTheSpoolIsCitedByCode_AndNamesATestThatThereIs) {
 // What a target says of a lane or of itself: an operator meets it in `status`, and looks it up.
 TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
   std::string texts, table;
-  for (const auto& file : files_under("forwarder", {"code.cc", "_codes.cc"})) texts += content(file);
+  for (const auto& file : files_under("forwarder", {"code.cc", "_factory.cc"})) texts += content(file);
   for (const auto& file : files_under("docs/targets", {".md"})) table += content(file);
   const std::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
   std::size_t codes = 0;
@@ -274,7 +274,7 @@ TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
     for (auto match = std::sregex_iterator(line.text.begin(), line.text.end(), said); match != std::sregex_iterator();
          ++match, ++codes) {
       const std::string code = (*match)[2];
-      EXPECT_NE(texts.find("{\"" + code + "\", "), std::string::npos) << "no list of codes has a text for\n  " << line;
+      EXPECT_NE(texts.find("{\"" + code + "\", \""), std::string::npos) << "no code table has a text for\n  " << line;
       EXPECT_NE(table.find("`" + code + "`"), std::string::npos) << "docs/targets/ has no row for\n  " << line;
     }
   }

@@ -220,9 +220,10 @@ std::string audit_verdict(const Json& audit) {
 }
 
 std::string audit_report(const Json& audit) {
-  std::string out = fmt::format("{:<28}{:>16}\n", "taken", count_text(audit["taken"].count()));
+  std::string out = fmt::format("{:<28}{:>16}\n", "accepted", count_text(audit["taken"].count()));
   for (const char* part : {"delivered", "in_custody", "quarantined", "expired", "discarded", "lost"})
-    out += fmt::format("  {:<26}{:>16}\n", part, count_text(audit[part].count()));
+    out += fmt::format("  {:<26}{:>16}\n", std::string_view(part) == "in_custody" ? "queued" : part,
+                       count_text(audit[part].count()));
   for (const auto& [target, records] : audit["left_without"].fields())
     out += fmt::format("delivered records that skipped optional target {}: {}\n", target, count_text(records.count()));
   out += fmt::format("{:<28}{:>16}\n", "files missing from the index", count_text(audit["files_without_row"].count()));
@@ -349,7 +350,7 @@ std::string certify_report(const Json& answer) {
     out += begin + wrapped(one["reason"].text(), begin.size()) + '\n';
   }
   out += fmt::format("\n{} in run {}", records_text(answer["records"].count()), answer["run"].text());
-  if (!answer["may_be_left"].flag()) return out + "; none remain at the target\n";
+  if (!answer["may_be_left"].flag()) return out + "; none remain upstream\n";
   return out +
          ".\nSome may remain at the target. Look for the run id in their key, payload or\nHoldfast-Certification "
          "header.\n";

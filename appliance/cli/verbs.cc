@@ -118,8 +118,8 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   const Json result = Json::Fields{{"good", bad == 0}, {"bad_records", bad}, {"bad", std::move(all)}};
   if (options.json) put(pretty_json_text(result) + '\n');
   say(bad == 0   ? "all records are readable"
-      : bad == 1 ? "1 record is unreadable"
-                 : fmt::format("{} records are unreadable", bad));
+      : bad == 1 ? "1 record is unreadable; check the disk and run `holdfast audit`"
+                 : fmt::format("{} records are unreadable; check the disk and run `holdfast audit`", bad));
   return bad == 0 ? kExitGood : kExitFailed;
 }
 

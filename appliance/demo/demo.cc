@@ -320,7 +320,7 @@ Result<void> Demo::prove() {
   const auto audit = ask("audit");
   if (!audit) return audit.error();
   const bool balanced = (*audit)["balanced"].flag() && (*audit)["lost"].count() == 0;
-  claims_.push_back({fmt::format("the audit balances: taken {} = delivered {} + queued {} + quarantined {}",
+  claims_.push_back({fmt::format("the audit balances: accepted {} = delivered {} + queued {} + quarantined {}",
                                  (*audit)["taken"].count(), (*audit)["delivered"].count(),
                                  (*audit)["in_custody"].count(), (*audit)["quarantined"].count()),
                      balanced});

@@ -310,11 +310,11 @@ Result<void> Service::order(const std::string& name, TargetOrder what) {
     if (target->name() != name) continue;
     const bool held = target->view().status.state == ForwarderState::held_by_operator;
     if (what == TargetOrder::kick && held)
-      return Error{ErrorKind::unavailable, "target " + name + " is held by an operator; run `target resume` first"};
+      return Error{ErrorKind::unavailable, "target " + name + " is paused; run `holdfast target resume` first"};
     target->order(what);
     return {};
   }
-  return Error{ErrorKind::not_found, "target not found in the running configuration"};
+  return Error{ErrorKind::not_found, "target not found in the running configuration; see `holdfast status`"};
 }
 
 // Nothing that is in flight is cut short before its time, and nothing that hangs keeps the process.

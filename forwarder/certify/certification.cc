@@ -115,7 +115,7 @@ class Certification {
     if (options_.keep) return add("removal", {Proof::not_applicable, "the test records were kept (--keep)"});
     if (!trial_.sees())
       return add("removal", {Proof::conditional,
-                             "the test records remain because read-back is unavailable; remove them manually"});
+                             "test records may remain because read-back is unavailable; remove them manually"});
     begin("removal");
     const Result<void> removed = remove_all();
     if (!removed.ok()) return add("removal", {Proof::conditional, "test records may remain: " + removed.error().text});

@@ -76,7 +76,7 @@ Result<void> trust_file_system(FileSystem& fs, const SpoolOptions& options, RunI
 Result<void> take_lock(FileSystem& fs, RunInfo& run) {
   auto locked = fs.lock("LOCK");
   if (!locked && locked.error().kind == ErrorKind::unavailable) {
-    return Error{ErrorKind::unavailable, "the spool is locked by another process (LOCK)"};
+    return Error{ErrorKind::unavailable, "the spool is locked by another process (LOCK); is holdfast already running?"};
   }
   if (!locked) return locked.error();
   run.lock_file = std::move(*locked);

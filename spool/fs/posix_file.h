@@ -1,4 +1,5 @@
-// The ground under the real FileSystem: descriptors, errno as an Error, one open file. For posix_*.cc only.
+// The ground under the real FileSystem: descriptors, errno as an Error, one open file.
+// Only Descriptor is for use outside posix_*.cc.
 #pragma once
 
 #include <cerrno>

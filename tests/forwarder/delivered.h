@@ -7,7 +7,7 @@
 #include <optional>
 #include <vector>
 
-#include "forwarder/delivery/flight.h"
+#include "forwarder/target.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {

@@ -45,7 +45,7 @@ void check_http_client(const KeyLines& lines, const HttpClientOptions& client, c
   if (!proxy_login_file.empty() && client.proxy.empty()) findings.error(lines, "proxy_login_file", "requires proxy");
   // What is in the clear because it stays here would leave.
   if (!client.proxy.empty() && !is_on_this_machine(client.proxy) && is_on_this_machine(url))
-    findings.error(lines, "proxy", fmt::format("must be a loopback address when {} is", key), key);
+    findings.error(lines, "proxy", fmt::format("must be a loopback address because {} is one", key), key);
 }
 
 std::string address_of(const HttpUrl& url) {

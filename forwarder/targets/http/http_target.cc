@@ -192,7 +192,7 @@ HttpTarget::HttpTarget(HttpTargetOptions options)
   // HTTP has no way to ask, so this finding never changes.
   (void)retention().verify("", system_clock(), [] {
     return std::vector<RetentionFinding>{
-        {Risk::unverified, "retention", "an HTTP endpoint cannot be asked how it keeps records"}};
+        {Risk::unverified, "retention", "HTTP endpoints do not report retention or durability"}};
   });
 }
 

@@ -77,7 +77,7 @@ TEST(CertifyReport, FitsATerminal_AndSaysTheWorstFirst) {
   const std::string text = report_text("certify", answer);
   EXPECT_TRUE(text.starts_with("target hub: NOT SAFE\n")) << text;
   EXPECT_NE(text.find("\nrepeat            FAILED     it holds 2 copies of one record\n"), std::string::npos) << text;
-  EXPECT_NE(text.find("61 records in run 0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0f9; none remain at the target\n"),
+  EXPECT_NE(text.find("61 records in run 0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0f9; none remain upstream\n"),
             std::string::npos)
       << text;
   std::istringstream lines(text);

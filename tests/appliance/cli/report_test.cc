@@ -402,9 +402,9 @@ TEST(Report, Audit_IsASum) {
   report.delivered = 999'990;
   report.in_custody = 10;
   EXPECT_EQ(report_text("audit", audit_answer(report)),
-            "taken                              1,000,000\n"
+            "accepted                           1,000,000\n"
             "  delivered                          999,990\n"
-            "  in_custody                              10\n"
+            "  queued                                  10\n"
             "  quarantined                              0\n"
             "  expired                                  0\n"
             "  discarded                                0\n"

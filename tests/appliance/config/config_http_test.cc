@@ -115,7 +115,7 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
 TEST(ConfigHttp, OnThisMachine_NotThroughAProxyElsewhere) {
   const std::string here = kGood + kTarget + "url = \"http://127.0.0.1:8080/in\"\n";
   EXPECT_EQ(findings_text(parse_config(here + "proxy = \"http://gateway:3128\"\n").errors),
-            "h.toml:16: target.proxy: must be a loopback address when url is (url: line 15)\n");
+            "h.toml:16: target.proxy: must be a loopback address because url is one (url: line 15)\n");
   EXPECT_EQ(findings_text(parse_config(here + "proxy = \"http://127.0.0.1:3128\"\n").errors), "");
 }
 

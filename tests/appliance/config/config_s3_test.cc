@@ -161,7 +161,7 @@ TEST(ConfigS3, Places) {
   };
   EXPECT_EQ(errors("http://127.0.0.1:9000", "abc"), "");
   EXPECT_EQ(errors("http://127.0.0.1:9000", "abc", "proxy = \"http://gateway:3128\"\n"),
-            "h.toml:18: target.proxy: must be a loopback address when endpoint is (endpoint: line 15)\n");
+            "h.toml:18: target.proxy: must be a loopback address because endpoint is one (endpoint: line 15)\n");
   EXPECT_NE(errors("http://s3.example", "abc"), "");
   EXPECT_NE(errors("https://s3.example/path", "abc"), "");
   for (const char* bucket : {"ab", "Abc", "a_b", "-ab", "a..b", "abc-"})

@@ -84,7 +84,7 @@ void JetStreamClient::ask_until_gone(const std::string& subject, ApiCode gone) {
 
 void JetStreamClient::delete_stream(const std::string& name) {
   check_done(ask(stream_info_subject(name), ""));
-  ask_until_gone(delete_stream_subject(name), ApiCode::stream_not_found);
+  ask_until_gone("$JS.API.STREAM.DELETE." + name, ApiCode::stream_not_found);
 }
 
 void JetStreamClient::delete_messages(const std::string& stream_name, const std::string& subject) {

@@ -185,7 +185,7 @@ TEST(NatsConnection, NobodyListens_FailsAtOnce) {
     const auto connection = NatsConnection::connect(options_for("nats://127.0.0.1:" + std::to_string(free_port())));
     ASSERT_FALSE(connection.ok());
     EXPECT_EQ(connection.error().kind, ErrorKind::unavailable);
-    EXPECT_FALSE(credentials_refused(connection.error()));
+    EXPECT_STRNE(code_of(connection.error()), "credentials_refused");
   });
   EXPECT_LT(took, seconds(2));
 }
@@ -392,7 +392,7 @@ TEST(NatsConnection, Nkey_IsTakenAndAForeignOneIsRefused) {
   options.nkey_file = directory / "bad.nk";
   const auto refused = NatsConnection::connect(options);
   ASSERT_FALSE(refused.ok());
-  EXPECT_TRUE(credentials_refused(refused.error())) << refused.error().text;
+  EXPECT_STREQ(code_of(refused.error()), "credentials_refused") << refused.error().text;
 
   for (const char* file : {"none.nk", "absent.nk"}) {
     options.nkey_file = directory / file;
@@ -400,7 +400,7 @@ TEST(NatsConnection, Nkey_IsTakenAndAForeignOneIsRefused) {
     ASSERT_FALSE(unusable.ok());
     EXPECT_TRUE(unusable.error().text.starts_with("file_unusable: " + (directory / file))) << unusable.error().text;
   }
-  EXPECT_TRUE(credentials_refused(NatsConnection::connect(options_for(server.url())).error()));
+  EXPECT_STREQ(code_of(NatsConnection::connect(options_for(server.url())).error()), "credentials_refused");
 }
 
 TEST(NatsConnection, FileThatCannotBeUsed_IsNamed) {
@@ -429,7 +429,7 @@ TEST(NatsConnection, LoginInUrl_IsUsedAndNeverTold) {
   EXPECT_TRUE(NatsConnection::connect(options_for("nats://mule:hush@" + place)).ok());
   const auto refused = NatsConnection::connect(options_for("nats://mule:wrong@" + place));
   ASSERT_FALSE(refused.ok());
-  EXPECT_TRUE(credentials_refused(refused.error()));
+  EXPECT_STREQ(code_of(refused.error()), "credentials_refused");
   EXPECT_EQ(refused.error().text.find("wrong"), std::string::npos);
   EXPECT_EQ(refused.error().text.find("mule"), std::string::npos);
 }

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/code.h"
 #include "tests/support/servers/nats_server.h"
 #include "tests/support/temporary_directory.h"
 
@@ -71,7 +72,7 @@ TEST(NatsCreds, OfAUser_AreTaken_AndAreReadAnewForEachConnection) {
   std::ofstream(options.creds_file) << creds(kStranger, kStrangerSeed);
   const auto refused = NatsConnection::connect(options);
   ASSERT_FALSE(refused.ok());
-  EXPECT_TRUE(credentials_refused(refused.error())) << refused.error().text;
+  EXPECT_STREQ(code_of(refused.error()), "credentials_refused") << refused.error().text;
   EXPECT_EQ(refused.error().text.find(kStrangerSeed), std::string::npos);
 
   std::ofstream(options.creds_file) << creds(kUser, kUserSeed);

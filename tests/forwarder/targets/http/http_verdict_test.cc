@@ -4,7 +4,6 @@
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
-#include "forwarder/targets/http/wildcard.h"
 #include "tests/forwarder/targets/documented_answers.h"
 
 namespace holdfast {
@@ -208,6 +207,7 @@ TEST(HttpVerdict, HttpDates) {
   EXPECT_EQ(parse_http_date("Thu, 01 Jan 1970 00:00:00 GMT"), 0);
   EXPECT_EQ(parse_http_date("Sun, 06 Nov 1994 08:49:37 GMT"), 784111777);
   EXPECT_EQ(parse_http_date("Tue, 29 Feb 2028 12:00:00 GMT"), 1835438400);
+  EXPECT_EQ(parse_http_date("Sat, 31 Dec 2016 23:59:60 GMT"), 1483228800);  // a leap second
   for (const char* same :
        {"Sunday, 06-Nov-94 08:49:37 GMT", "Sun Nov  6 08:49:37 1994", "Sun, 6 Nov 1994 08:49:37 GMT"})
     EXPECT_EQ(parse_http_date(same), 784111777) << same;

@@ -9,7 +9,6 @@
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "forwarder/targets/s3/s3_credentials.h"
 #include "forwarder/targets/s3/s3_error.h"
-#include "forwarder/targets/s3/s3_key.h"
 #include "forwarder/targets/s3/s3_object.h"
 #include "forwarder/targets/s3/sigv4.h"
 #include "tests/forwarder/delivered.h"
