@@ -6,6 +6,7 @@
 #include <filesystem>
 
 #include "tests/support/patience.h"
+#include "tests/support/servers/nats_consumer_file.h"
 
 namespace holdfast {
 namespace {
@@ -91,6 +92,7 @@ Aftermath roll_back_store(Stage& stage) {
   stage.edge.start();
   stage.tell_new_events(kLost);
   stage.soon_at_rest();
+  stage.soon("the consumer is saved", [&] { return saved_ack_floor(stage.edge, kEdge, kConsumer) == kMany + kLost; });
 
   stage.box.freeze();  // so that the new ones are there before it looks
   stage.edge.stop();

@@ -8,6 +8,7 @@
 
 #include "appliance/sources/nats/consumer_fit.h"
 #include "tests/integration/scene.h"
+#include "tests/support/servers/nats_consumer_file.h"
 
 namespace holdfast {
 namespace {
@@ -415,10 +416,15 @@ class EditedStream : public testing::Test {
     ASSERT_TRUE(site_.starts());
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(5));
+    ASSERT_TRUE(position_is_saved(25));
     site_.restart_edge();
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(10));
+    ASSERT_TRUE(position_is_saved(30));
     site_.set_stream("UPDATE", R"("max_msgs":1000,)");
+  }
+  bool position_is_saved(std::uint64_t sequence) {
+    return eventually([&] { return saved_ack_floor(site_.edge, kStream, kDefaultConsumer) == sequence; });
   }
   Site site_;
 };
