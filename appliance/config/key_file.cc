@@ -47,6 +47,11 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
 Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_owner) {
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   if (!file && errno == ELOOP) return refuse(path, "is a symbolic link; use the real path");
+  if (!file && errno == ENOENT) {
+    Error missing = system_error("open", path);
+    missing.text += "; restore it from backup, or run `holdfast keygen` if there is no spool yet";
+    return missing;
+  }
   if (!file) return system_error("open", path);
   struct stat facts {};
   if (::fstat(file.get(), &facts) != 0) return system_error("stat", path);

@@ -175,7 +175,7 @@ std::string mysql_assignments(const SqlTable& table, bool text_version) {
     std::string value = "VALUES(" + it + ")";
     if (!version.empty()) value = fmt::format("IF({} IS NULL OR {}, {}, {})", version, wins, value, it);
     std::string& where = column.name == table.version_column ? last : out;
-    where += (out.empty() && &where == &out ? "" : ", ") + it + " = " + value;
+    where += fmt::format("{}{} = {}", out.empty() && &where == &out ? "" : ", ", it, value);
   }
   if (out.empty() && !last.empty()) last.erase(0, 2);
   return out + last;
