@@ -177,7 +177,8 @@ TEST_P(Unsettled, KilledBetweenTheUpstreamsStoreAndItsOwnNote_SendsAgain_AndEach
   publish(kLast);
   ASSERT_TRUE(taken(box, kCount));
   if (relay) {
-    relay->hold_answer_to(upstream->last_word());
+    // If MariaDB responds slowly, COMMIT is prepared before the records are sent.
+    relay->hold_answer_to(upstream->last_word(), kLast);
     ASSERT_EQ(box.command({"target", "resume", "up"}).code, 0);
     ASSERT_TRUE(eventually([&] { return relay->holding(); }, kPatience)) << pretty_json_text(box.status());
   } else {

@@ -127,9 +127,10 @@ void TcpRelay::buffer_deeply(std::size_t bytes_per_second) {
   passed_at_ = std::chrono::steady_clock::now();
 }
 
-void TcpRelay::hold_answer_to(std::string word) {
+void TcpRelay::hold_answer_to(std::string word, std::string also) {
   const std::lock_guard lock(mutex_);
-  word_ = std::move(word);
+  words_ = {std::move(word), std::move(also)};
+  std::erase(words_, "");
   holding_ = false;
 }
 
@@ -153,7 +154,7 @@ void TcpRelay::cut() {
   end_all();
   until_cut_.reset();
   holding_ = false;
-  word_.clear();
+  words_.clear();
 }
 
 // Shut down here, so that it is done when the caller returns; closed by the thread, which may be waiting on them.
@@ -227,10 +228,8 @@ bool TcpRelay::carry_up(Link& link) {
       per_second_ == 0 ? kMostOut : held + static_cast<std::size_t>(std::min<double>(kPacket, may_pass_));
   const bool open = take(link.client, link.up, most);
   if (per_second_ > 0) may_pass_ -= static_cast<double>(link.up.size() - held);
-  if (!word_.empty() && link.up.find(word_) != std::string::npos) {
-    link.deaf = true;
-    word_.clear();
-  }
+  const auto sent = [&](const std::string& word) { return link.up.find(word) != std::string::npos; };
+  if (std::erase_if(words_, sent) > 0 && words_.empty()) link.deaf = true;
   return give(link.server, link.up) && open;
 }
 

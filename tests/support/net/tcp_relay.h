@@ -39,7 +39,8 @@ class TcpRelay {
   void buffer_deeply(std::size_t bytes_per_second);
   // When the client next says `word`, it reaches the server, and nothing that the server says after that reaches the
   // client, until cut().
-  void hold_answer_to(std::string word);
+  // With `also`, that begins once the client has sent both, in either order.
+  void hold_answer_to(std::string word, std::string also = "");
   bool holding() const;  // the server has answered it
   // The next `bytes` that the server says still reach the client; at one more all connections end.
   void cut_after(std::size_t bytes);
@@ -79,7 +80,7 @@ class TcpRelay {
   std::size_t per_second_ = 0;                         // 0: as fast as it goes
   double may_pass_ = 0;                                // bytes, by now
   std::chrono::steady_clock::time_point passed_at_{};  // when that was
-  std::string word_;
+  std::vector<std::string> words_;
   bool holding_ = false;
   bool losing_ = false;  // and swallowing, then
   std::optional<std::size_t> until_cut_;
