@@ -83,7 +83,7 @@ run_preset() {
   say "$preset: testing, after $((SECONDS - began)) s of building"
   # Most of them wait for servers and clocks, not for the processor.
   local status=0
-  ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((4 * $(nproc)))" "$@" || status=$?
+  ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((3 * $(nproc)))" "$@" || status=$?
   report_slowest "$preset"
   report_skips "$preset"
   say "$preset: $((SECONDS - began)) s"
