@@ -10,8 +10,8 @@ install_packages build demo
 export PATH="$PATH:/usr/sbin"
 
 say "building into build/try (a few minutes the first time)"
-# Without debug information, which a demo does not need.
-cmake --preset release -B build/try -DHOLDFAST_TESTS=OFF -DCMAKE_CXX_FLAGS_RELWITHDEBINFO="-O2 -D_FORTIFY_SOURCE=2" >/dev/null
+# Lightly optimized and without debug information, to build quickly. build_deb.sh builds the fully optimized program.
+cmake --preset release -B build/try -DHOLDFAST_TESTS=OFF -DCMAKE_CXX_FLAGS_RELWITHDEBINFO="-O1 -D_FORTIFY_SOURCE=2" >/dev/null
 cmake --build build/try -j "$(build_jobs)" --target holdfast
 
 say "build/try/holdfast demo $*"
