@@ -11,6 +11,7 @@ import hashlib
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -18,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+BUILD = Path("build/lint")
 FOLDERS = ["appliance", "crypto", "forwarder", "packaging", "spool", "tests"]
 
 
@@ -42,32 +44,65 @@ def with_includes(file: str) -> frozenset[str]:
     return frozenset([file]).union(*map(with_includes, included))
 
 
+def batches(sources: list[str]) -> list[list[str]]:
+    """Groups files as the unity build does: most of clang-tidy's time goes to the library headers that they share."""
+    separate = re.split(r"[()]", Path("cmake/unity.cmake").read_text().partition("holdfast_separate_sources")[2])[0]
+    groups: dict[Path, list[str]] = {}
+    for path in map(Path, sources):
+        alone = path.parts[0] == "tests" or path.stem in separate.split()
+        groups.setdefault(path if alone else path.parent, []).append(str(path))
+    return list(groups.values())
+
+
+def tidy_passes(options: list[str], files: list[str], headers: frozenset[str]) -> bool:
+    """Several files are concatenated, not included, because some checks examine only the main file."""
+    main_file, compilation = files[0], ["-p", str(BUILD)]
+    if len(files) > 1:
+        main_file = str(BUILD / files[0].replace("/", "_"))
+        Path(main_file).write_bytes(b"".join(Path(file).read_bytes() for file in files))
+        commands = json.loads((BUILD / "compile_commands.json").read_text())
+        words = shlex.split(next(entry["command"] for entry in commands if entry["file"].endswith("/" + files[0])))
+        compilation = ["--", *words[1 : words.index("-o")]]
+    reported = json.dumps([{"name": name} for name in headers | {main_file}])
+    command = ["clang-tidy", *options, f"--line-filter={reported}", main_file, *compilation]
+    origins = [f"{file}:{line + 1}" for file in files for line in range(Path(file).read_bytes().count(b"\n"))]
+    result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+    if result.returncode != 0:
+        findings = re.sub(rf"\S*{re.escape(main_file)}:(\d+)", lambda at: origins[int(at[1]) - 1], result.stdout)
+        print(f"clang-tidy failed:\n{findings}", flush=True)
+    return result.returncode == 0
+
+
 def clang_tidy(cache: Path) -> bool:
     # clang-tidy needs a compile command for each file, and cannot read GCC's precompiled headers.
-    build = "build/lint"
     plain = ["-DCMAKE_UNITY_BUILD=OFF", "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON"]
-    subprocess.run(["cmake", "--preset", "dev", "-B", build, *plain], stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(["cmake", "--preset", "dev", "-B", BUILD, *plain], stdout=subprocess.DEVNULL, check=True)
     sources, headers = new_files(".cc"), set(new_files(".h"))
     unvisited = headers.difference(*map(with_includes, sources))
     version = subprocess.check_output(["clang-tidy", "--version"])
 
-    def check(file: str) -> bool:
-        inputs = with_includes(file)
-        reported = json.dumps([{"name": name} for name in sorted(inputs & headers | {file})])
-        options = ["--quiet", "--warnings-as-errors=*", "--header-filter=.*", f"--line-filter={reported}"]
-        if file.startswith("tests/"):
+    def check(files: list[str]) -> bool:
+        options = ["--quiet", "--warnings-as-errors=*", "--header-filter=.*"]
+        if files[0].startswith("tests/"):
             # Path analysis of GoogleTest's macros takes minutes per file.
             options.append("--checks=-clang-analyzer-*")
-        digest = hashlib.sha256(version + " ".join(options).encode())
-        for name in [".clang-tidy", *sorted(inputs)]:
-            digest.update(Path(name).read_bytes())
-        stamp = cache / digest.hexdigest()
-        if not stamp.exists() and passes(["clang-tidy", "-p", build, *options], [file]):
-            stamp.touch()
-        return stamp.exists()
+
+        def stamp(file: str) -> Path:
+            digest = hashlib.sha256(version + " ".join(options + sorted(with_includes(file) & headers)).encode())
+            for name in [".clang-tidy", *sorted(with_includes(file))]:
+                digest.update(Path(name).read_bytes())
+            return cache / digest.hexdigest()
+
+        changed = {file: stamp(file) for file in files if not stamp(file).exists()}
+        included = frozenset[str]().union(*map(with_includes, changed))
+        if changed and not tidy_passes(options, list(changed), included & headers):
+            return False
+        for path in changed.values():
+            path.touch()
+        return True
 
     with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
-        return all(list(pool.map(check, sources + sorted(unvisited))))
+        return all(list(pool.map(check, batches(sources) + [[header] for header in sorted(unvisited)])))
 
 
 def main() -> int:
