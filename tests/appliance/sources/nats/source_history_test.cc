@@ -5,6 +5,7 @@
 #include "appliance/base/json.h"
 #include "tests/appliance/sources/nats/source_scene.h"
 #include "tests/support/net/tcp_relay.h"
+#include "tests/support/servers/nats_consumer_file.h"
 
 namespace holdfast {
 namespace {
@@ -29,8 +30,10 @@ class StreamThatGoesBack : public NatsSourceTest {
   }
   // The server has taken in the last acknowledgement, and keeps that over a restart.
   bool all_acknowledged(std::uint64_t floor) {
-    return eventually(
-        [&] { return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence == floor; });
+    return eventually([&] {
+      return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence == floor &&
+             saved_ack_floor(server_, "S", "holdfast") == floor;
+    });
   }
   // At startup, nats-server 2.15 moves a consumer that is ahead of its stream back to the stream's end.
   bool server_rewound_consumer() {
