@@ -43,6 +43,11 @@ boost_version() {
   done
 }
 
+# Debian 12 ships promtool in the package of the Prometheus server; later releases have a package for it.
+promtool_package() {
+  if is_installed promtool || apt-cache show promtool 2>/dev/null | grep -q '^Package:'; then echo promtool; else echo prometheus; fi
+}
+
 packages_for() {
   local purpose boost
   for purpose in "$@"; do
@@ -52,11 +57,13 @@ packages_for() {
         echo g++ cmake ninja-build pkg-config \
           "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
-          zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev ;;
+          zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
+          prometheus-cpp-dev libssl-dev ;;
       demo) echo nats-server ;;
       test)
         echo ccache lld libgtest-dev nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
-          swift-proxy swift-account swift-container swift-object openssl systemd patch python3 xz-utils
+          swift-proxy swift-account swift-container swift-object openssl systemd patch python3 xz-utils \
+          curl chromium mosquitto-clients zsh "$(promtool_package)"
         # Not every Debian release has these. The tests of a missing one are skipped.
         apt-cache show clickhouse-server influxdb victoria-metrics 2>/dev/null | sed -n 's/^Package: //p' || true ;;
       deb) echo dpkg-dev fakeroot lintian ;;
