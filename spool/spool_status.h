@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "spool/base/clock.h"
+#include "spool/record/reason.h"
 #include "spool/record/types.h"
 
 namespace holdfast {
@@ -56,6 +57,7 @@ struct SpoolStatus {
   std::uint64_t in_files = 0;
   std::uint64_t quarantined = 0;
   std::uint64_t quarantine_bytes = 0;
+  std::map<Reason, std::uint64_t> quarantined_by_reason;  // only reasons that occur
   std::uint64_t disk_bytes = 0;  // everything of ours, as allocated
   std::uint64_t free_bytes = 0;
   std::uint64_t free_inodes = 0;

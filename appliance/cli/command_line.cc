@@ -1,30 +1,24 @@
 #include "appliance/cli/command_line.h"
 
-#include <CLI/CLI.hpp>
-#include <cstdio>
-#include <functional>
 #include <string>
 #include <vector>
 
 #include "appliance/cli/certify.h"
+#include "appliance/cli/command_tree.h"
 #include "appliance/cli/verbs.h"
-#include "appliance/demo/demo.h"
 
 namespace holdfast {
 namespace {
 
 // The words of one invocation, as CLI11 finds them; and what they ask for.
-class CommandLine {
+class CommandLine : public CommandTree {
  public:
   CommandLine() {
-    app_.get_formatter()->column_width(26);
-    app_.require_subcommand(0, 1);
-    app_.set_version_flag("--version", std::string("holdfast ") + HOLDFAST_VERSION);
-    app_.footer(
-        "Exit codes: 0 success, 1 failure (status: something is on hold or lost), 2 usage\n"
-        "or configuration error, 75 temporary failure (status: not running).\n"
-        "Run `holdfast COMMAND --help` for options and examples.");
-    add_process_commands();
+    add_setup_commands(*this);
+    add_demo_command(*this);
+    add_key_commands(*this);
+    add_check();
+    add_service_commands(*this);
     add_certify();
     add_looking_commands();
     add_spool_commands();
@@ -32,55 +26,17 @@ class CommandLine {
     add_target_commands();
   }
 
-  int run(int argc, char** argv) {
-    try {
-      app_.parse(argc, argv);
-    } catch (const CLI::ParseError& error) {
-      return app_.exit(error) == 0 ? kExitGood : kExitUsage;
-    }
-    return chosen_ ? chosen_() : explain();
-  }
-
  private:
-  // No command was named: what there is, of the group that was named.
-  int explain() {
-    const auto named = app_.get_subcommands();
-    std::fputs((named.empty() ? app_ : *named.front()).help().c_str(), stderr);
-    return kExitUsage;
-  }
-
-  CLI::App* add(CLI::App& parent, const std::string& name, const std::string& what, const std::string& examples) {
-    CLI::App* command = parent.add_subcommand(name, what);
-    command->footer("Examples:\n" + examples);
-    return command;
-  }
-
-  // One that reads the configuration.
-  CLI::App* add_configured(CLI::App& parent, const std::string& name, const std::string& what,
-                           const std::string& examples) {
-    CLI::App* command = add(parent, name, what, examples);
-    command->add_option("--config", common_.config, "Configuration file")->capture_default_str();
-    return command;
-  }
-
   // One that the running appliance answers, or the spool itself.
   CLI::App* add_operator(CLI::App& parent, const std::string& name, const std::string& what,
                          const std::string& examples, bool opens_spool = true) {
     CLI::App* command = add_configured(parent, name, what, examples);
     add_json(command);
     if (opens_spool)
-      command->add_option("--key-file", common_.key_file, "Key file to use if the service is not running");
-    const std::string full = &parent == &app_ ? name : parent.get_name() + ' ' + name;
-    command->callback([this, full] { chosen_ = [this, full] { return operate(common_, full, arguments()); }; });
+      command->add_option("--key-file", common().key_file, "Key file to use if the service is not running");
+    const std::string full = &parent == &root() ? name : parent.get_name() + ' ' + name;
+    on_run(command, [this, full] { return operate(common(), full, arguments()); });
     return command;
-  }
-
-  void add_json(CLI::App* command) { command->add_flag("--json", common_.json, "Print JSON"); }
-
-  CLI::App& add_group(const std::string& name, const std::string& what) {
-    CLI::App* group = app_.add_subcommand(name, what);
-    group->require_subcommand(0, 1);
-    return *group;
   }
 
   void add_filter(CLI::App* command, const std::string& more = "") {
@@ -98,7 +54,7 @@ class CommandLine {
         ->check(CLI::Range(1, 1000));
   }
 
-  void add_process_commands();
+  void add_check();
   void add_certify();
   void add_looking_commands();
   void add_spool_commands();
@@ -107,55 +63,29 @@ class CommandLine {
 
   Json arguments() const;
 
-  CLI::App app_{
-      "holdfast: stores messages from a local NATS JetStream stream on disk and\nforwards them when the uplink is "
-      "available",
-      "holdfast"};
-  std::function<int()> chosen_;
-  CommonOptions common_;
-  DemoOptions demo_;
   CertifyOptions certify_;
-  std::string path_, id_, from_, to_, target_, reason_;
+  std::string id_, from_, to_, target_, reason_;
   std::vector<std::string> filter_;
   std::uint64_t after_ = 0;
   std::uint64_t limit_ = 100;
   bool dry_run_ = false;
 };
 
-void CommandLine::add_process_commands() {
-  CLI::App* demo = add(app_, "demo", "Run a one-minute demo with an outage and two crashes",
-                       "  holdfast demo\n  holdfast demo --messages 100000 --json");
-  demo->add_option("--messages", demo_.messages, "Number of messages to publish")
-      ->capture_default_str()
-      ->check(CLI::Range(100u, 100'000'000u));
-  demo->add_flag("--json", demo_.json, "Print the results as JSON");
-  demo->add_flag("--keep", demo_.keep, "Keep the demo's directory");
-  demo->callback([this] { chosen_ = [this] { return run_demo(demo_); }; });
-
-  CLI::App* key = add(app_, "keygen", "Generate a spool encryption key", "  holdfast keygen /etc/holdfast/spool.key");
-  key->add_option("path", path_, "Key file to create; it must not exist")->required();
-  add_json(key);
-  key->callback([this] { chosen_ = [this] { return keygen(path_, common_.json); }; });
-
-  CLI::App* checking = add_configured(app_, "check", "Validate the configuration",
+void CommandLine::add_check() {
+  CLI::App* checking = add_configured(root(), "check", "Validate the configuration",
                                       "  holdfast check\n  holdfast check --config ./holdfast.toml --json");
   add_json(checking);
-  checking->callback([this] { chosen_ = [this] { return check(common_); }; });
-
-  CLI::App* service = add_configured(app_, "run", "Run the service in the foreground",
-                                     "  holdfast run\n  holdfast run --config ./holdfast.toml");
-  service->add_option("--key-file", common_.key_file, "Key file to use instead of the configured key");
-  service->callback([this] { chosen_ = [this] { return holdfast::run(common_); }; });
+  on_run(checking, [this] { return check(common()); });
 }
 
 void CommandLine::add_certify() {
   CLI::App* certify =
-      add_configured(app_, "certify", "Test whether a target is safe to deliver to",
+      add_configured(root(), "certify", "Test whether a target is safe to deliver to",
                      "  holdfast certify --target hub\n  holdfast certify ./holdfast.toml --target hub --json\n\n"
                      "Sends test records to the real endpoint, then removes them where possible.\n"
                      "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
                      "75 not proven (unreachable or timed out).");
-  certify->add_option("file", common_.config, "Configuration file");
+  certify->add_option("file", common().config, "Configuration file");
   certify->add_option("--target", certify_.target, "Target name")->required();
   certify->add_option("--subject", certify_.subject, "Test subject (default: from a route or source)");
   certify->add_option("--payload", certify_.payload, "File with the test payload (default: generated JSON)");
@@ -163,18 +93,16 @@ void CommandLine::add_certify() {
   certify->add_flag("--keep", certify_.keep, "Do not remove the test records");
   certify->add_option("--remove", certify_.remove, "Only remove the test records of this earlier run");
   certify->add_flag("--json", certify_.json, "Print JSON");
-  certify->callback([this] {
-    chosen_ = [this] {
-      certify_.config = common_.config;
-      return run_certify(certify_);
-    };
+  on_run(certify, [this] {
+    certify_.config = common().config;
+    return run_certify(certify_);
   });
 }
 
 void CommandLine::add_looking_commands() {
-  add_operator(app_, "status", "Show alerts, sources, backlog, targets and disk usage",
+  add_operator(root(), "status", "Show alerts, sources, backlog, targets and disk usage",
                "  holdfast status\n  holdfast status --json | jq .backlog");
-  add_operator(app_, "audit", "Verify that every accepted record is accounted for",
+  add_operator(root(), "audit", "Verify that every accepted record is accounted for",
                "  holdfast audit && echo balanced");
 }
 
@@ -230,7 +158,7 @@ void CommandLine::add_target_commands() {
   CLI::App* schema = add_configured(target, "schema", "Print the SQL that creates the target's tables",
                                     "  holdfast target schema ledger | psql ops");
   schema->add_option("name", target_, "Name of a postgres or mysql target")->required();
-  schema->callback([this] { chosen_ = [this] { return target_schema(common_, target_); }; });
+  on_run(schema, [this] { return target_schema(common(), target_); });
 }
 
 Json CommandLine::arguments() const {

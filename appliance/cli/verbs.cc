@@ -1,80 +1,24 @@
 #include "appliance/cli/verbs.h"
 
 #include <fmt/format.h>
-#include <sched.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <cstdio>
-#include <filesystem>
 #include <optional>
 
-#include "appliance/base/log.h"
 #include "appliance/base/systemd.h"
+#include "appliance/cli/console.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/respondent.h"
 #include "appliance/config/config_file.h"
-#include "appliance/config/key_file.h"
 #include "appliance/config/surroundings.h"
 #include "appliance/control/commands.h"
-#include "appliance/service/service.h"
-#include "crypto/text.h"
 
 namespace holdfast {
 namespace {
 
 // The bad records that one answer of `spool verify --json` lists; the rest are counted.
 constexpr std::size_t kMostBad = 10'000;
-
-void say(const std::string& text) {
-  fmt::print(stderr, "{}\n", text);
-}
-
-void put(const std::string& text) {
-  fmt::print("{}", text);
-  std::fflush(stdout);
-}
-
-int fail(const Error& error, int code) {
-  say("holdfast: " + error.text);
-  return code;
-}
-
-int exit_code(const Error& error) {
-  switch (error.kind) {
-    case ErrorKind::io:
-    case ErrorKind::unavailable:
-    case ErrorKind::full:
-      return kExitTemporary;
-    case ErrorKind::invalid:
-      return kExitUsage;
-    default:
-      return kExitFailed;
-  }
-}
-
-// Before anything secret is read: no dump of this process reaches a disk (I7), and the source of random numbers is
-// there.
-bool guard_secrets() {
-  const rlimit none{0, 0};
-  (void)::setrlimit(RLIMIT_CORE, &none);
-  if (init_crypto()) return true;
-  say("holdfast: cannot initialize the random number generator");
-  return false;
-}
-
-void tell_errors(const std::string& file, const LoadedConfig& loaded) {
-  for (const Finding& finding : loaded.errors) say(finding_text(file, finding));
-  if (loaded.errors_left_out > 0) say(fmt::format("{}: and {} more", file, loaded.errors_left_out));
-}
-
-// The configuration, or nothing, and the errors have been told.
-std::optional<Config> good_config(const std::string& file) {
-  LoadedConfig loaded = load_config(file);
-  if (loaded.ok()) return std::move(loaded.config);
-  tell_errors(file, loaded);
-  return std::nullopt;
-}
 
 Json finding_fields(const Finding& finding) {
   return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
@@ -123,43 +67,7 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   return bad == 0 ? kExitGood : kExitFailed;
 }
 
-// To the log, where the service manager knows an error by its priority.
-int refuse_to_run(const std::string& file, const LoadedConfig& loaded) {
-  Log log(LogLevel::info, LogFormat::automatic);
-  for (const Finding& finding : loaded.errors)
-    log.error("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
-  if (loaded.errors_left_out > 0) log.error("configuration", {{"more_errors", std::uint64_t{loaded.errors_left_out}}});
-  return kExitUsage;
-}
-
-// Why the service cannot begin; 2 is a configuration that no restart mends.
-int start_code(const Error& error) {
-  switch (error.kind) {
-    case ErrorKind::invalid:
-    case ErrorKind::not_found:
-      return kExitUsage;
-    case ErrorKind::corrupt:
-      return kExitFailed;
-    default:
-      return kExitTemporary;
-  }
-}
-
 }  // namespace
-
-int keygen(const std::string& path, bool json) {
-  if (!guard_secrets()) return kExitTemporary;
-  const auto id = make_key_file(path);
-  if (!id) return fail(id.error(), kExitFailed);
-  const Json answer = Json::Fields{{"key_id", *id}, {"path", path}};
-  put(json ? pretty_json_text(answer) + '\n' : fmt::format("key id {}\n", *id));
-  say(
-      fmt::format("The spool cannot be decrypted without {}, and a lost key cannot be recreated.\n"
-                  "Back it up off this device, labelled with its key id.\n"
-                  "If the key is on the same disk as the spool, anyone who steals the disk can read the data.",
-                  path));
-  return kExitGood;
-}
 
 int check(const CommonOptions& options) {
   LoadedConfig loaded = load_config(options.config);
@@ -199,42 +107,6 @@ int target_schema(const CommonOptions& options, const std::string& name) {
     say(fmt::format("holdfast: target \"{}\" has no schema; only database targets have one", name));
   }
   return kExitUsage;
-}
-
-// Many threads that each do a little for a record: woken, they would take the processor from each other, and from the
-// servers beside us, at every turn. Inherited by every thread (sched(7), "SCHED_BATCH"); a drain is a third faster.
-void be_patient() {
-  const sched_param none{};
-  (void)::sched_setscheduler(0, SCHED_BATCH, &none);
-  // The spool's thread pools are running already.
-  std::error_code error;
-  for (std::filesystem::directory_iterator task("/proc/self/task", error), end; task != end; task.increment(error)) {
-    if (const auto id = parse_decimal<pid_t>(task->path().filename().string()))
-      (void)::sched_setscheduler(*id, SCHED_BATCH, &none);
-  }
-}
-
-int run(const CommonOptions& options) {
-  LoadedConfig loaded = load_config(options.config);
-  if (!loaded.ok()) return refuse_to_run(options.config, loaded);
-  const Config& config = loaded.config;
-  Log log(config.appliance.log_level, config.appliance.log_format);
-  for (const Finding& finding : loaded.warnings)
-    log.warning("configuration", {{"what", OwnWords{finding_text(options.config, finding)}}});
-
-  if (!guard_secrets()) return kExitTemporary;
-  const auto refuse = [&](const Error& error) {
-    log.error("cannot start", {{"error", error}});
-    return start_code(error);
-  };
-  const auto key = read_key(options.key_file.empty() ? config.key : KeyPlace{options.key_file, ""}, ::geteuid());
-  if (!key) return refuse(key.error());
-  notify_status("opening the spool");
-  auto custody = open_custody(config, *key);
-  if (!custody) return refuse(custody.error());
-  // Not earlier: on a busy machine, every sync during recovery would also wait for a time slice.
-  be_patient();
-  return run_service(config, std::move(*custody), log);
 }
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {

@@ -15,9 +15,7 @@ struct CommonOptions {
   bool json = false;
 };
 
-int keygen(const std::string& path, bool json);
 int check(const CommonOptions& options);
-int run(const CommonOptions& options);
 // The tables that a target of a database needs.
 int target_schema(const CommonOptions& options, const std::string& name);
 // A command of commands.h.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "appliance/base/log_line.h"
+#include "appliance/config/web_config.h"
 #include "appliance/intake/source_type.h"
 #include "forwarder/settings/config_finding.h"
 #include "forwarder/target_type.h"
@@ -52,6 +53,7 @@ struct Config {
   std::vector<TargetConfig> targets;
   std::vector<RouteConfig> routes;  // none were written: one that sends everything everywhere
   ControlConfig control;
+  WebConfig web;
 };
 
 inline std::string spool_directory(const Config& config) {

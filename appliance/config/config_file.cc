@@ -178,6 +178,7 @@ void read_all(ConfigTable& top, Config& config) {
   top.section("appliance", true, [&](ConfigTable& in) { read_appliance(in, config); });
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
   top.section("control", false, [&](ConfigTable& in) { in.text("socket", config.control.socket, socket_rule); });
+  top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
   top.each("source", [&](ConfigTable& in) { config.sources.push_back(read_source(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });

@@ -7,8 +7,10 @@
 #include <string>
 #include <string_view>
 
+#include "appliance/http/listen_address.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/own_output.h"
+#include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
 #include "forwarder/target_type.h"
 
@@ -50,6 +52,12 @@ class SourceFactory {
   }
   // Asks the source's server for a subject pattern. Certification uses it if the configuration names none.
   virtual Result<std::string> discover_subject() const { return Error{ErrorKind::not_found, "it lists no subjects"}; }
+  // For `holdfast send`.
+  virtual Result<std::unique_ptr<Sender>> create_sender() const {
+    return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};
+  }
+  // Where the source accepts connections, if it does.
+  virtual std::optional<ListenAddress> listen_address() const { return std::nullopt; }
 };
 
 struct SourceType {

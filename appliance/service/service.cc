@@ -17,6 +17,7 @@
 #include "appliance/service/target_loop.h"
 #include "appliance/service/watchdog.h"
 #include "appliance/status/watch.h"
+#include "appliance/web/web_service.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -57,6 +58,7 @@ class Service {
   int run() {
     open_control();
     start_loops();
+    web_ = start_web_service(config_, {[this] { return view(); }, [this] { return !stopping_; }}, log_);
     loop_.on_signal([this](int signal) { heard(signal); });
     loop_.every(kTick, [this] { tick(); });
     notify_ready();
@@ -111,6 +113,7 @@ class Service {
   Progress upkeep_progress_, watch_progress_;
   std::unique_ptr<Worker> upkeep_;
   std::unique_ptr<Worker> watcher_;
+  std::unique_ptr<WebService> web_;
   Watch watch_;
   std::size_t notices_told_ = 0;
   std::vector<SourceView> sources_told_;  // as of the previous watch()
@@ -333,6 +336,7 @@ int Service::stop() {
     ended = control_->stop(began + kEndLoops) && ended;
     ::unlink(config_.control.socket.c_str());
   }
+  web_.reset();
   watcher_->stop();
   upkeep_->stop();
   ended = watcher_->ended_by(began + kEndUpkeep) && ended;

@@ -2,6 +2,7 @@
 // looks.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -41,6 +42,8 @@ struct ApplianceStatus {
   SpoolStatus spool;
   std::uint64_t max_bytes = 0;  // the limits of the configuration
   std::uint64_t max_records = 0;
+  // Forecasts from recent rates; empty if the backlog is not shrinking, or not growing.
+  std::optional<Nanoseconds> drained_in, full_in;
   std::vector<SourceView> sources;
   std::vector<TargetView> targets;
 };

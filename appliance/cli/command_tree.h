@@ -1,0 +1,42 @@
+// The tree of commands, and the helpers with which each group of commands adds itself to it.
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <functional>
+#include <string>
+
+#include "appliance/cli/verbs.h"
+
+namespace holdfast {
+
+class CommandTree {
+ public:
+  CommandTree();
+
+  CLI::App& root() { return app_; }
+  // Filled in when the arguments are parsed.
+  CommonOptions& common() { return common_; }
+
+  CLI::App* add(CLI::App& parent, const std::string& name, const std::string& what, const std::string& examples);
+  // A command that reads the configuration.
+  CLI::App* add_configured(CLI::App& parent, const std::string& name, const std::string& what,
+                           const std::string& examples);
+  CLI::App& add_group(const std::string& name, const std::string& what);
+  void add_json(CLI::App* command);
+  // `action` runs if `command` is chosen, and returns the exit code. It owns the variables that options are bound to.
+  void on_run(CLI::App* command, std::function<int()> action);
+
+  int run(int argc, char** argv);
+
+ private:
+  CLI::App app_;
+  std::function<int()> chosen_;
+  CommonOptions common_;
+};
+
+void add_setup_commands(CommandTree& tree);
+void add_demo_command(CommandTree& tree);
+void add_key_commands(CommandTree& tree);
+void add_service_commands(CommandTree& tree);
+
+}  // namespace holdfast

@@ -1,0 +1,60 @@
+#include "appliance/cli/console.h"
+
+#include <fmt/format.h>
+#include <sys/resource.h>
+
+#include <cstdio>
+
+#include "appliance/base/exit_code.h"
+#include "crypto/secret.h"
+
+namespace holdfast {
+
+void say(const std::string& text) {
+  fmt::print(stderr, "{}\n", text);
+}
+
+void put(const std::string& text) {
+  fmt::print("{}", text);
+  std::fflush(stdout);
+}
+
+int fail(const Error& error, int code) {
+  say("holdfast: " + error.text);
+  return code;
+}
+
+int exit_code(const Error& error) {
+  switch (error.kind) {
+    case ErrorKind::io:
+    case ErrorKind::unavailable:
+    case ErrorKind::full:
+      return kExitTemporary;
+    case ErrorKind::invalid:
+      return kExitUsage;
+    default:
+      return kExitFailed;
+  }
+}
+
+bool guard_secrets() {
+  const rlimit none{0, 0};
+  (void)::setrlimit(RLIMIT_CORE, &none);
+  if (init_crypto()) return true;
+  say("holdfast: cannot initialize the random number generator");
+  return false;
+}
+
+void tell_errors(const std::string& file, const LoadedConfig& loaded) {
+  for (const Finding& finding : loaded.errors) say(finding_text(file, finding));
+  if (loaded.errors_left_out > 0) say(fmt::format("{}: and {} more", file, loaded.errors_left_out));
+}
+
+std::optional<Config> good_config(const std::string& file) {
+  LoadedConfig loaded = load_config(file);
+  if (loaded.ok()) return std::move(loaded.config);
+  tell_errors(file, loaded);
+  return std::nullopt;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,18 @@
+// The [web] section: the status page, the metrics and the health checks.
+#pragma once
+
+#include <optional>
+
+#include "appliance/http/listen_address.h"
+#include "forwarder/settings/config_table.h"
+
+namespace holdfast {
+
+struct WebConfig {
+  std::optional<ListenAddress> listen;  // none: nothing is served
+  KeyLines lines;
+};
+
+void read_web(ConfigTable& in, WebConfig& web);
+
+}  // namespace holdfast

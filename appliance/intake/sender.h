@@ -1,0 +1,34 @@
+// The client side of a source: how `holdfast send` submits messages to it, as a producer would.
+//
+// Threads: one.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "spool/base/result.h"
+#include "spool/record/envelope.h"
+
+namespace holdfast {
+
+struct OutgoingMessage {
+  std::string subject;  // valid, without wildcards
+  std::string id;       // the producer's idempotency key; may be empty
+  std::vector<Header> headers;
+  Bytes payload;
+};
+
+struct SendReceipt {
+  bool duplicate = false;  // the id was known already
+  std::string reference;   // for the operator: the record's key, or the stream and sequence
+};
+
+class Sender {
+ public:
+  virtual ~Sender() = default;
+  // Returns once the source has stored the message. `invalid`: it was refused, and would be again. `unavailable`: it
+  // may or may not be stored; try again later.
+  virtual Result<SendReceipt> send(const OutgoingMessage& message) = 0;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,29 @@
+// Serves the status page, the metrics and the health checks of a running service.
+//
+// Threads: the owner constructs and destroys it. It calls the probe from threads of its own.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "appliance/base/log.h"
+#include "appliance/config/config.h"
+#include "appliance/status/appliance_status.h"
+
+namespace holdfast {
+
+struct ServiceProbe {
+  std::function<ApplianceStatus()> status;  // can wait for the spool's locks
+  std::function<bool()> live;               // whether the loops run; never waits
+};
+
+class WebService {
+ public:
+  virtual ~WebService() = default;
+};
+
+// Null without a [web] section. A failure to listen is logged and does not stop the service. `config` and `log` outlive
+// the result.
+std::unique_ptr<WebService> start_web_service(const Config& config, const ServiceProbe& probe, Log& log);
+
+}  // namespace holdfast
