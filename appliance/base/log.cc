@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstdlib>
 #include <mutex>
 
@@ -39,8 +40,8 @@ struct Log::Parts {
     logger.set_error_handler([](const std::string&) {});
   }
 
-  const LogLevel least;
-  const LineForm form;
+  std::atomic<LogLevel> least;
+  std::atomic<LineForm> form;
   spdlog::logger logger;
   std::mutex mutex;
   RepeatLimit limit;
@@ -49,8 +50,13 @@ struct Log::Parts {
 Log::Log(LogLevel least, LogFormat format) : parts_(std::make_unique<Parts>(least, format)) {}
 Log::~Log() = default;
 
+void Log::configure(LogLevel least, LogFormat format) {
+  parts_->least = least;
+  parts_->form = form_for(format);
+}
+
 void Log::say(LogLevel level, Fixed text, LogFields fields) {
-  if (level < parts_->least) return;
+  if (level < parts_->least.load()) return;
   RepeatLimit::Admission admission;
   {
     const std::lock_guard lock(parts_->mutex);

@@ -15,6 +15,8 @@ class Log {
   Log(LogLevel least, LogFormat format);
   ~Log();
 
+  void configure(LogLevel least, LogFormat format);
+
   void debug(Fixed text, LogFields fields = {}) { say(LogLevel::debug, text, fields); }
   void info(Fixed text, LogFields fields = {}) { say(LogLevel::info, text, fields); }
   void warning(Fixed text, LogFields fields = {}) { say(LogLevel::warning, text, fields); }

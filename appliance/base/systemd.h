@@ -8,10 +8,12 @@
 namespace holdfast {
 
 void notify_ready();
+// notify_ready() ends it.
+void notify_reloading();
 void notify_stopping();
 void notify_watchdog();
 void notify_status(const std::string& line);
-// Start or stop may take this much longer from now.
+// A start, reload or stop may take this much longer from now. It postpones the watchdog too.
 void notify_extend_timeout(Nanoseconds by);
 // A line of a command's own in the system's journal (sd_journal_print(3)); false where there is none.
 bool tell_journal(const std::string& line);

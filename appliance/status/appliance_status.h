@@ -44,6 +44,7 @@ struct ApplianceStatus {
   std::uint64_t max_records = 0;
   // Forecasts from recent rates; empty if the backlog is not shrinking, or not growing.
   std::optional<Nanoseconds> drained_in, full_in;
+  bool config_changed = false;  // the file differs from the running configuration
   std::vector<SourceView> sources;
   std::vector<TargetView> targets;
 };
