@@ -1,11 +1,14 @@
 #include "forwarder/targets/http/http_credentials.h"
 
 #include "crypto/text.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 
 HttpCredentials::HttpCredentials(const HttpTargetOptions& options)
-    : bearer_(options.bearer_file), basic_(options.basic_file), proxy_login_(options.proxy_login_file) {
+    : bearer_(options.bearer_file),
+      basic_(options.basic_file, SecretKind::password),
+      proxy_login_(options.proxy_login_file, SecretKind::password) {
   for (const Header& header : options.header_files) headers_.try_emplace(header.name, header.value);
 }
 
@@ -14,7 +17,11 @@ Result<HttpSecrets> HttpCredentials::read() {
   if (bearer_.is_named()) {
     const auto token = bearer_.read();
     if (!token.ok()) return token.error();
-    secrets.headers.push_back({"Authorization", "Bearer " + std::string(*token)});
+    // A token that was copied from a header brings the scheme with it.
+    constexpr std::string_view kScheme = "Bearer ";
+    const bool has_scheme = equal_ignoring_case(token->substr(0, kScheme.size()), kScheme);
+    secrets.headers.push_back(
+        {"Authorization", std::string(kScheme).append(token->substr(has_scheme ? kScheme.size() : 0))});
   }
   if (basic_.is_named()) {
     const auto login = basic_.read();
@@ -24,10 +31,7 @@ Result<HttpSecrets> HttpCredentials::read() {
   for (auto& [name, file] : headers_) {
     const auto line = file.read();
     if (!line.ok()) return line.error();
-    std::string_view value = *line;
-    while (value.starts_with(' ')) value.remove_prefix(1);
-    while (value.ends_with(' ')) value.remove_suffix(1);
-    secrets.headers.push_back({name, std::string(value)});
+    secrets.headers.push_back({name, std::string(*line)});
   }
   auto proxy_login = proxy_login_.read_if_named();
   if (!proxy_login.ok()) return proxy_login.error();

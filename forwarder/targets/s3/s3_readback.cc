@@ -13,7 +13,7 @@ class S3Readback : public Readback {
   explicit S3Readback(S3TargetOptions options)
       : options_(std::move(options)),
         credentials_(options_.credentials_file, options_.profile),
-        proxy_login_(options_.proxy_login_file),
+        proxy_login_(options_.proxy_login_file, SecretKind::password),
         bucket_(options_.place, *options_.clock),
         client_(client_options()) {}
 

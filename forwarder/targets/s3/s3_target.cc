@@ -383,7 +383,7 @@ Result<void> S3Target::Round::end() {
 S3Target::S3Target(S3TargetOptions options)
     : options_(std::move(options)),
       credentials_(options_.credentials_file, options_.profile),
-      proxy_login_(options_.proxy_login_file),
+      proxy_login_(options_.proxy_login_file, SecretKind::password),
       bucket_(options_.place, *options_.clock),
       client_(options_.client) {}
 
