@@ -9,7 +9,9 @@
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
+#include "spool/base/ascii.h"
 #include "spool/base/check.h"
+#include "spool/base/text_encoding.h"
 #include "spool/record/plain_decimal.h"
 
 namespace holdfast {
@@ -19,11 +21,32 @@ namespace json = boost::json;
 using Found = std::variant<FieldValue, Reason>;
 using Failure = boost::system::error_code;
 
+// How far the path could be followed, for explain_missing_field().
+struct Trace {
+  std::size_t depth = 0;         // the keys of the path that were found
+  const char* holder = nullptr;  // what they lead to, unless it is an object
+  std::string similar;           // a key of that object which resembles the next one of the path
+  std::size_t error_offset = 0;
+  Failure error;
+};
+
+// Whether two keys differ only in case and word separators, like "orderId" and "order_id".
+bool resembles(std::string_view key, std::string_view wanted) {
+  const auto letters = [](std::string_view text) {
+    std::string kept;
+    for (const char c : text) {
+      if (c != '_' && c != '-' && c != ' ') kept.push_back(ascii_lower(c));
+    }
+    return kept;
+  };
+  return key.size() <= kMaxFieldPath && letters(key) == letters(wanted);
+}
+
 // Follows the path while the parser walks over the whole text. The objects that are open from the outermost one in and
 // lie on the path are `on_path_`; while no other one is open inside them, keys are compared with the path's next.
 class PathHandler {
  public:
-  explicit PathHandler(const FieldPath& path) : keys_(path.keys) {}
+  PathHandler(const FieldPath& path, Trace* trace) : keys_(path.keys), trace_(trace) {}
 
   Found result() && { return repeated_ ? Found(Reason::field_repeated) : std::move(found_); }
 
@@ -39,6 +62,7 @@ class PathHandler {
     if (at_field()) {
       found_ = Reason::field_object;
     } else if (on_the_way()) {
+      trace_value(nullptr);
       seen_.at(on_path_++) = false;
     }
     return open();
@@ -50,6 +74,7 @@ class PathHandler {
   }
   bool on_array_begin(Failure&) {
     if (at_field()) found_ = Reason::field_array;
+    trace_value("an array");
     return open();
   }
   bool on_array_end(std::size_t, Failure&) {
@@ -67,6 +92,10 @@ class PathHandler {
     compare(part, size);
     wanted_ = same_ && size == keys_[on_path_ - 1].size();
     if (wanted_ && std::exchange(seen_.at(on_path_ - 1), true)) repeated_ = true;
+    if (trace_ != nullptr && trace_->depth == on_path_ - 1 && size == part.size()) {
+      const std::string_view key(part.data(), part.size());
+      if (resembles(key, keys_[on_path_ - 1])) trace_->similar = key;
+    }
     return true;
   }
 
@@ -75,7 +104,7 @@ class PathHandler {
     return true;
   }
   bool on_string(json::string_view part, std::size_t size, Failure&) {
-    if (!at_field()) return pass();
+    if (!at_field()) return pass_value("a string");
     collect(part, size);
     if (size > kMaxFieldText) return end_field(Reason::identity_too_long);
     if (size == 0) return end_field(Reason::field_empty);
@@ -89,9 +118,9 @@ class PathHandler {
   bool on_double(double, json::string_view text, Failure&) { return on_number(text); }
 
   bool on_bool(bool value, Failure&) {
-    return at_field() ? end_field(FieldValue{FieldType::boolean, value ? "true" : "false"}) : pass();
+    return at_field() ? end_field(FieldValue{FieldType::boolean, value ? "true" : "false"}) : pass_value("a boolean");
   }
-  bool on_null(Failure&) { return at_field() ? end_field(Reason::field_null) : pass(); }
+  bool on_null(Failure&) { return at_field() ? end_field(Reason::field_null) : pass_value("null"); }
 
   bool on_comment_part(json::string_view, Failure&) { return true; }
   bool on_comment(json::string_view, Failure&) { return true; }
@@ -109,6 +138,16 @@ class PathHandler {
   bool pass() {
     wanted_ = false;
     return true;
+  }
+  bool pass_value(const char* type) {
+    trace_value(type);
+    return pass();
+  }
+  void trace_value(const char* type) {
+    if (trace_ == nullptr || !on_the_way()) return;
+    trace_->depth = on_path_;
+    trace_->holder = type;
+    trace_->similar.clear();
   }
   bool end_field(Found found) {
     found_ = std::move(found);
@@ -128,13 +167,14 @@ class PathHandler {
   }
 
   bool on_number(json::string_view text) {
-    if (!at_field()) return pass();
+    if (!at_field()) return pass_value("a number");
     auto plain = plain_decimal({text.data(), text.size()});
     if (!plain) return end_field(Reason::field_absurd_number);
     return end_field(FieldValue{FieldType::number, std::move(*plain)});
   }
 
   const std::vector<std::string>& keys_;
+  Trace* const trace_;
   std::size_t open_ = 0;
   std::size_t on_path_ = 0;
   std::array<bool, kMaxFieldKeys> seen_{};  // of each object on the path: its key that the path wants
@@ -146,12 +186,16 @@ class PathHandler {
 };
 
 // `failed` also where it ended before the text did.
-Found read_json(const FieldPath& path, std::string_view text, Failure& failed) {
+Found read_json(const FieldPath& path, std::string_view text, Failure& failed, Trace* trace) {
   json::parse_options strict;
   strict.max_depth = kMaxJsonDepth;
-  json::basic_parser<PathHandler> parser(strict, path);
+  json::basic_parser<PathHandler> parser(strict, path, trace);
   const std::size_t read = parser.write_some(false, text.data(), text.size(), failed);
   if (!failed && read < text.size()) failed = json::error::extra_data;
+  if (trace != nullptr) {
+    trace->error = failed;
+    trace->error_offset = read;
+  }
   return std::move(parser.handler()).result();
 }
 
@@ -187,12 +231,12 @@ std::string with_bounded_exponents(std::string_view text) {
   return bounded;
 }
 
-std::optional<Found> find_in_json(const FieldPath& path, std::string_view text) {
+std::optional<Found> find_in_json(const FieldPath& path, std::string_view text, Trace* trace = nullptr) {
   Failure failed;
-  Found found = read_json(path, text, failed);
+  Found found = read_json(path, text, failed, trace);
   if (failed == json::error::exponent_overflow) {
     failed = {};
-    found = read_json(path, with_bounded_exponents(text), failed);
+    found = read_json(path, with_bounded_exponents(text), failed, trace);
   }
   if (failed) return std::nullopt;
   return found;
@@ -219,12 +263,94 @@ Found find_in_envelope(const std::string& path, ByteView payload) {
   return Reason::not_json;
 }
 
+// Without the byte order mark of a Windows program and the terminator of a C string.
+std::string_view unwrapped(std::string_view text) {
+  using namespace std::string_view_literals;
+  text = without_bom(text);
+  return text.substr(0, text.find_last_not_of("\0 \t\r\n"sv) + 1);
+}
+
+bool begins_with_object(std::string_view text) {
+  const std::size_t first = text.find_first_not_of(" \t\r\n");
+  return first != std::string_view::npos && text[first] == '{';
+}
+
+// `text` is unwrapped(payload), and `trace` is that of reading it.
+std::string explain_not_json(std::string_view payload, std::string_view text, const Trace& trace) {
+  if (text.empty()) return "the payload is empty";
+  if (const TextEncoding encoding = detect_encoding(payload); encoding != TextEncoding::utf8)
+    return std::string("the payload is ") + encoding_name(encoding) + "; JSON must be UTF-8";
+  if (payload.starts_with("\x1f\x8b")) return "the payload is compressed with gzip";
+  const std::size_t skipped = payload.size() - without_bom(payload).size();
+  const auto at_byte = [&](std::size_t offset) { return " at byte " + std::to_string(skipped + offset); };
+  if (const auto offset = find_invalid_utf8(text)) return "invalid UTF-8" + at_byte(*offset);
+  // The parser may stop within the word.
+  for (std::size_t at = trace.error_offset - std::min<std::size_t>(trace.error_offset, 2); at <= trace.error_offset;
+       ++at) {
+    for (const std::string_view word : {"NaN", "-Infinity", "Infinity", "-inf", "inf"}) {
+      if (at < text.size() && equal_ignoring_case(text.substr(at, word.size()), word))
+        return std::string(word) + at_byte(at) + " is not allowed in JSON";
+    }
+  }
+  if (trace.error == json::error::too_deep)
+    return "JSON nested more than " + std::to_string(kMaxJsonDepth) + " levels deep" + at_byte(trace.error_offset);
+  if (trace.error == json::error::extra_data) return "more data follows the JSON value" + at_byte(trace.error_offset);
+  if (trace.error == json::error::incomplete) return "the JSON ends unexpectedly" + at_byte(text.size());
+  return "invalid JSON" + at_byte(trace.error_offset);
+}
+
+std::string explain_absence(const FieldPath& path, const Trace& trace) {
+  std::string holder;
+  for (std::size_t key = 0; key < trace.depth; ++key) holder += (key == 0 ? "" : ".") + path.keys[key];
+  holder = trace.depth == 0 ? "the payload" : '`' + holder + '`';
+  if (trace.holder != nullptr) return holder + " is " + trace.holder + ", not an object";
+  return holder + " has no field `" + path.keys[trace.depth] + '`' +
+         (trace.similar.empty() ? "" : "; found `" + trace.similar + '`');
+}
+
+// The rest of a sentence about a field that is there.
+const char* explain_unusable(Reason reason) {
+  switch (reason) {
+    case Reason::field_repeated:
+      return "is ambiguous: a key on its path occurs twice";
+    case Reason::field_null:
+      return "is null";
+    case Reason::field_object:
+      return "is an object; it must be a string, a number or a boolean";
+    case Reason::field_array:
+      return "is an array; it must be a string, a number or a boolean";
+    case Reason::field_absurd_number:
+      return "is a number of more than 100 characters in plain decimal";
+    case Reason::identity_too_long:
+      return "is longer than 1 MiB";
+    default:
+      return "is empty";
+  }
+}
+
 }  // namespace
 
 std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept {
   CHECK(!path.keys.empty() && path.keys.size() <= kMaxFieldKeys);
   if (auto found = find_in_json(path, as_text(payload))) return std::move(*found);
-  return find_in_envelope(path.text, payload);
+  // The envelope comes first: its fields already have keys, which must not change.
+  Found in_envelope = find_in_envelope(path.text, payload);
+  const std::string_view text = unwrapped(as_text(payload));
+  if (in_envelope != Found(Reason::not_json) || text.size() == payload.size() || !begins_with_object(text))
+    return in_envelope;
+  return find_in_json(path, text).value_or(Found(Reason::not_json));
+}
+
+std::string explain_missing_field(const FieldPath& path, ByteView payload) {
+  const Found found = find_field(path, payload);
+  const Reason* reason = std::get_if<Reason>(&found);
+  if (reason == nullptr) return {};
+  if (*reason != Reason::not_json && *reason != Reason::field_missing)
+    return '`' + path.text + "` " + explain_unusable(*reason);
+  Trace trace;
+  const std::string_view text = unwrapped(as_text(payload));
+  if (!find_in_json(path, text, &trace)) return explain_not_json(as_text(payload), text, trace);
+  return explain_absence(path, trace);
 }
 
 }  // namespace holdfast

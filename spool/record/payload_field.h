@@ -1,8 +1,9 @@
 // One field of a message's payload, by its path: what the payload_field identity is made of (spool/IDENTITY.md).
 //
 // A payload that is not JSON, all of it and strictly, has the fields of the envelope that nats-sinks puts around such a
-// payload, and no others. Time is linear in the payload, memory in the field; the payload is not copied, but for once
-// where it has an exponent above 2^31. Pure; nothing is thrown.
+// payload. For any other path, a byte order mark before an object and NUL bytes after it are ignored.
+// Time is linear in the payload, memory in the field; the payload is not copied, but for once where it has an
+// exponent above 2^31. Pure; nothing is thrown.
 #pragma once
 
 #include <cstdint>
@@ -32,5 +33,9 @@ struct FieldValue {
 
 // The field, or why there is none that could name a message.
 std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept;
+
+// Why find_field() finds no value, for an operator: "invalid UTF-8 at byte 15", "the payload is an array, not an
+// object". Empty if it finds one. Offsets count from 0. Of the payload it quotes only a key that resembles the path's.
+std::string explain_missing_field(const FieldPath& path, ByteView payload);
 
 }  // namespace holdfast
