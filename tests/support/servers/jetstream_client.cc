@@ -200,7 +200,7 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
         },
         2 * kLimit));
   }
-  check_done(ask(fmt::format("$JS.API.CONSUMER.DELETE.{}.{}", stream_name, name), ""));
+  ask_until_gone(delete_consumer_subject(stream_name, name), ApiCode::consumer_not_found);
   const std::lock_guard lock(pile->mutex);
   return pile->messages;
 }
