@@ -4,6 +4,7 @@
 #include <limits>
 #include <utility>
 
+#include "appliance/sources/nats/nats_sender.h"
 #include "appliance/sources/nats/source_own_output.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/encoding/utc_time.h"
@@ -209,6 +210,10 @@ Result<std::string> NatsSourceFactory::discover_subject() const {
   if (info == nullptr || info->subjects.empty())
     return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
   return info->subjects.front();
+}
+
+Result<std::unique_ptr<Sender>> NatsSourceFactory::create_sender() const {
+  return make_nats_sender(options_);
 }
 
 SourceType nats_source_type() {
