@@ -62,10 +62,12 @@ Result<void> Commit::look_ahead(std::span<Prepared> all) {
   oldest_filed_ = oldest->empty() ? std::numeric_limits<Sequence>::max() : oldest->front().sequence;
   const Ledger& ledger = index->ledger();
   for (Prepared& one : all) {
-    StreamPosition other = *one.position;
-    other.stream_tag = one.other_tag;
-    one.fresh = one.fresh && !ledger.maybe_seen(one.id, one.position) && !ledger.maybe_seen(one.id, other) &&
-                (one.positional || !ledger.maybe_seen(one.id, std::nullopt)) &&
+    if (one.position) {
+      StreamPosition other = *one.position;
+      other.stream_tag = one.other_tag;
+      one.fresh = one.fresh && !ledger.maybe_seen(one.id, one.position) && !ledger.maybe_seen(one.id, other);
+    }
+    one.fresh = one.fresh && (one.positional || !ledger.maybe_seen(one.id, std::nullopt)) &&
                 !ledger.may_have_forgotten(one.looked_up_by(), oldest_filed_);
   }
   return {};
@@ -121,7 +123,7 @@ Result<Verdict> Commit::decide_known(Prepared& prepared, const Found& found) {
     if (!redelivery) return redelivery.error();
     if (*redelivery) return verdict;
     if (arrival.on_duplicate == OnDuplicate::skip || arrival.refused != Reason::none) {
-      witnesses_.push_back(prepared.witness());
+      if (prepared.position) witnesses_.push_back(prepared.witness());
       return verdict;
     }
     verdict.reason = Reason::duplicate;
@@ -139,7 +141,7 @@ Result<Verdict> Commit::decide_known(Prepared& prepared, const Found& found) {
 Result<Verdict> Commit::kept_before(const Prepared& prepared, Verdict verdict) {
   const auto redelivery = is_redelivery(prepared);
   if (!redelivery) return redelivery.error();
-  if (!*redelivery) witnesses_.push_back(prepared.witness());
+  if (!*redelivery && prepared.position) witnesses_.push_back(prepared.witness());
   verdict.id = prepared.id;
   return verdict;
 }
@@ -150,7 +152,7 @@ Result<SeenIn> Commit::rename(Prepared& prepared, std::string key) {
   prepared.id = storage_.keyring.namer().record_id(prepared.own_key);
   prepared.content = content_of(storage_.keyring.namer(), prepared.id, arrival.envelope);
   prepared.positional = false;
-  prepared.position = storage_.places.of(arrival.envelope.origin, false);
+  prepared.position = storage_.places.of_record(arrival.envelope.origin, false);
   prepared.frame_size = sealed_frame_size(encoded_size(prepared.own_key, arrival.envelope));
   const auto found = look_up(prepared);
   if (!found) return found.error();
@@ -160,6 +162,7 @@ Result<SeenIn> Commit::rename(Prepared& prepared, std::string key) {
 // The same message of the stream once more: by its place, which is remembered of every message that was taken.
 Result<bool> Commit::is_redelivery(const Prepared& prepared) {
   if (prepared.positional) return true;
+  if (!prepared.position) return false;
   if (const auto earlier = in_group_.find(prepared.id); earlier != in_group_.end())
     return (*earlier)->arrival->envelope.origin == prepared.arrival->envelope.origin;
   {
@@ -177,6 +180,7 @@ Result<bool> Commit::is_redelivery(const Prepared& prepared) {
 // The very message was taken before, or published aside, whatever named it then: its key may be forgotten, or made in
 // another way now. What the journal has is found by its key.
 Result<bool> Commit::was_at_place(const Prepared& prepared) {
+  if (!prepared.position) return false;
   const auto index = catalog_.lock_index();
   StreamPosition place = *prepared.position;
   for (const std::uint64_t tag : {place.stream_tag, prepared.other_tag}) {

@@ -29,7 +29,8 @@ void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::spa
     }
     tagged = &one;
     one.other_tag = other_tag;
-    one.position = StreamPosition{tag, origin.sequence, origin.timestamp_ns};
+    if (StreamPlaces::has_position(origin, one.positional))
+      one.position = StreamPosition{tag, origin.sequence, origin.timestamp_ns};
     one.frame_size = sealed_frame_size(encoded_size(arrival.identity.key, arrival.envelope));
   }
 }

@@ -6,6 +6,10 @@ std::uint64_t StreamPlaces::tag(const std::string& stream, bool positional) cons
   return keyring_.namer().stream_tag(site_ + (positional ? ":" : " ") + stream);
 }
 
+bool StreamPlaces::has_position(const Origin& origin, bool positional) {
+  return positional || !origin.stream.empty();
+}
+
 void StreamPlaces::note(ByteView frame, LedgerEntry& entry) const {
   const auto opened = open_record(frame, keyring_);
   if (const OpenedBody* whole = std::get_if<OpenedBody>(&opened)) note(whole->body, entry);
@@ -16,7 +20,7 @@ void StreamPlaces::note(const RecordBody& body, LedgerEntry& entry) const {
   const auto of_place = identify({Strategy::stream_sequence, {}}, site_, body.envelope);
   const Identity* identity = std::get_if<Identity>(&of_place);
   entry.positional = identity != nullptr && identity->key == body.key;
-  entry.position = of(body.envelope.origin, entry.positional);
+  entry.position = of_record(body.envelope.origin, entry.positional);
 }
 
 }  // namespace holdfast

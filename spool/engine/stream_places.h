@@ -19,6 +19,11 @@ class StreamPlaces {
   StreamPosition of(const Origin& origin, bool positional) const {
     return {tag(origin.stream, positional), origin.sequence, origin.timestamp_ns};
   }
+  // Like of(), but a message without a stream has no position for the ledger to remember (R94).
+  std::optional<StreamPosition> of_record(const Origin& origin, bool positional) const {
+    return has_position(origin, positional) ? std::optional(of(origin, positional)) : std::nullopt;
+  }
+  static bool has_position(const Origin& origin, bool positional);
 
   // How the record was identified, from the record itself. Nothing is told by a frame that cannot be opened.
   void note(ByteView frame, LedgerEntry& entry) const;

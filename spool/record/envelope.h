@@ -17,7 +17,8 @@ struct Header {
   bool operator==(const Header&) const = default;
 };
 
-// Where the message stood in its stream.
+// Where the message stood in its stream. A message that was pushed to holdfast has no stream: its `sequence` is random,
+// and its `timestamp_ns` is the time of arrival.
 struct Origin {
   std::string stream;
   std::uint64_t sequence = 0;

@@ -1,5 +1,7 @@
 #include "spool/record/identity.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <charconv>
@@ -67,7 +69,17 @@ std::string_view message_id(const Envelope& envelope) {
       if (!header.value.empty() && equal_ignoring_case(header.name, name)) return header.value;
     }
   }
-  return {};
+  return envelope.origin.stream.empty() ? find_header(envelope, kIdempotencyKeyHeader).value_or("") : "";
+}
+
+std::string request_key(std::string_view site, const Envelope& envelope) {
+  const auto header = [&](std::string_view name) { return escape_component(find_header(envelope, name).value_or("")); };
+  const std::string id = header(kIdempotencyKeyHeader);
+  if (id.empty())
+    return fmt::format("gen:{}:{:016x}{:016x}", escape_component(site),
+                       static_cast<std::uint64_t>(envelope.origin.timestamp_ns), envelope.origin.sequence);
+  return fmt::format("req:{}:{}:{}:{}:{}", escape_component(site), escape_component(envelope.source),
+                     header(kClientHeader), header(kPathHeader), id);
 }
 
 std::string message_id_key(MessageIdScope scope, std::string_view site, std::string_view stream, std::string_view id) {
@@ -134,6 +146,8 @@ KeyOrReason key_of(const IdentityRule& rule, std::string_view site, const Envelo
     case Strategy::payload_hash:
       if (envelope.payload_omitted) return Reason::payload_omitted;
       return hash_key(envelope.subject, envelope.payload);
+    case Strategy::request:
+      return request_key(site, envelope);
   }
   return Reason::no_identity;
 }
@@ -150,6 +164,8 @@ std::string_view strategy_text(Strategy strategy) {
       return "payload_field";
     case Strategy::payload_hash:
       return "payload_hash";
+    case Strategy::request:
+      return "request";
   }
   return "unknown";
 }
@@ -158,6 +174,11 @@ std::variant<Identity, Reason> identify(const IdentityRule& rule, std::string_vi
   auto key = key_of(rule, site, envelope);
   if (const Reason* reason = std::get_if<Reason>(&key)) return *reason;
   return Identity{std::get<std::string>(std::move(key)), rule.strategy};
+}
+
+bool is_id_header(std::string_view name) {
+  const auto is = [&](std::string_view other) { return equal_ignoring_case(name, other); };
+  return is(kIdempotencyKeyHeader) || std::ranges::any_of(kMessageIdHeaders, is);
 }
 
 std::string refused_key(std::string_view site, const Envelope& envelope) {

@@ -14,11 +14,18 @@
 
 namespace holdfast {
 
-enum class Strategy : std::uint8_t { stream_sequence, message_id, payload_field, payload_hash };
+enum class Strategy : std::uint8_t { stream_sequence, message_id, payload_field, payload_hash, request };
 
-inline constexpr std::size_t kStrategies = 4;
+inline constexpr std::size_t kStrategies = 5;
 // As it is written in a configuration, and shown.
 std::string_view strategy_text(Strategy strategy);
+
+// The headers from which the `request` strategy makes a key. The source sets the last two.
+inline constexpr std::string_view kIdempotencyKeyHeader = "Idempotency-Key";
+inline constexpr std::string_view kClientHeader = "Holdfast-Client";
+inline constexpr std::string_view kPathHeader = "Holdfast-Path";
+// Whether some strategy reads a producer's id from this header.
+bool is_id_header(std::string_view name);
 
 enum class MessageIdScope : std::uint8_t { global, site, stream };
 

@@ -151,6 +151,13 @@ void discards(SpoolWorld& world) {
   world.maintain(2);
 }
 
+// Messages without a stream position: new ones and repeats arrive after earlier ones have reached the ledger.
+void streamless(SpoolWorld& world) {
+  world.streamless = true;
+  if (!world.open() || !world.put(1, 2) || !world.close()) return;
+  if (world.open() && world.maintain()) world.put(2, 3);
+}
+
 const std::vector<Scenario> kScenarios{
     {"commits", commits},
     {"flushes", flushes},
@@ -162,6 +169,7 @@ const std::vector<Scenario> kScenarios{
     {"recovers", recovers},
     {"retargets", retargets, false, [](SpoolWorld& world) { EXPECT_TRUE(give_to_hub(world).ok()); }},
     {"discards", discards},
+    {"streamless", streamless},
 };
 
 class SpoolCrash : public ::testing::TestWithParam<Scenario> {

@@ -30,6 +30,26 @@ TEST(SpoolRules, RouteNumbers_OfAChangedConfiguration_KeepTheirMeaning) {
   EXPECT_EQ(world.spool->target_name(shore), "shore");
 }
 
+TEST(SpoolRules, MessageWithoutAStream_IsKnownByItsKeyAlone) {
+  SpoolWorld world;
+  world.streamless = true;
+  const auto put = [&](const Arrival& arrival) { return world.spool->put_batch({&arrival, 1})->front(); };
+  ASSERT_TRUE(world.open() && world.put(1, 300));  // more than the journal holds
+  EXPECT_EQ(world.deliver(world.hub), 300);
+  ASSERT_TRUE(world.close() && world.open());
+  EXPECT_EQ(put(world.message(301)).kind, VerdictKind::accepted) << "before files and index are compared";
+  ASSERT_TRUE(world.settle_down());
+  EXPECT_EQ(put(world.message(302)).kind, VerdictKind::accepted);
+  for (const std::uint64_t number : {1, 302}) {
+    EXPECT_EQ(put(world.message(number)).kind, VerdictKind::duplicate);
+    EXPECT_EQ(put(world.message(number, "other")).kind, VerdictKind::conflict);
+    Arrival kept = world.message(number);
+    kept.on_duplicate = OnDuplicate::quarantine;
+    EXPECT_EQ(put(kept).reason, Reason::duplicate) << "a repeat is no redelivery";
+  }
+  EXPECT_FALSE(*world.spool->first_committed(""));
+}
+
 TEST(SpoolRules, SequencesOfALaterLife_AreAboveAllEarlierOnes) {
   SpoolWorld world;
   ASSERT_TRUE(world.open());

@@ -169,6 +169,19 @@ TEST(IdentityDocument, ItsPython_MakesItsVectors) {
   EXPECT_EQ(answer.out, std::to_string(vectors().size()) + " right\n") << answer.err;
 }
 
+TEST(Identity, OfARequest_IsScopedOrGenerated) {
+  Envelope envelope;
+  envelope.source = "devices";
+  envelope.origin = {"", 0xabc, 0x123};
+  const auto key = [&] { return std::get<Identity>(identify({Strategy::request}, "a:b", envelope)).key; };
+  EXPECT_EQ(key(), "gen:a%3Ab:00000000000001230000000000000abc");
+  envelope.headers = {{"idempotency-key", "1:2"}, {"Holdfast-Client", "pump"}, {"Holdfast-Path", "/p/%20"}};
+  EXPECT_EQ(key(), "req:a%3Ab:devices:pump:/p/%2520:1%3A2");
+  envelope.origin.stream = "S";
+  EXPECT_EQ(std::get<Reason>(identify({Strategy::message_id}, "s", envelope)), Reason::no_identity)
+      << "a NATS message's Idempotency-Key is no message id";
+}
+
 TEST(Identity, SaysWhichStrategyMadeIt) {
   EXPECT_EQ(std::get<Identity>(identify({}, "s", from_stream("T", 1, 2))).strategy, Strategy::stream_sequence);
   EXPECT_EQ(std::get<Identity>(identify({Strategy::message_id}, "s", with_id("T", "x"))).strategy,

@@ -36,6 +36,10 @@ Arrival SpoolWorld::message(std::uint64_t number, const std::string& content) co
   arrival.envelope.payload.resize(400, 'x');
   arrival.envelope.origin = {"TELEMETRY", number, static_cast<std::int64_t>(number) * 1000};
   arrival.identity = {fmt::format("seq:truck-07:TELEMETRY:{}:{}", number, number * 1000), Strategy::stream_sequence};
+  if (streamless) {
+    arrival.envelope.origin = {};
+    arrival.identity = {fmt::format("req:truck-07:local:::{}", number), Strategy::request};
+  }
   arrival.route = route;
   return arrival;
 }

@@ -51,6 +51,7 @@ class SpoolWorld {
   SecretKey key = SecretKey::random();
   std::unique_ptr<Spool> spool;
   bool two_targets = false;
+  bool streamless = false;  // messages have no stream position, like those of an HTTP source
   TargetNumber hub{}, shore{};
   RouteNumber route{};
   std::string last_error;
