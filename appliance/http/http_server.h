@@ -9,47 +9,25 @@
 #include <memory>
 #include <optional>
 #include <string>
-#include <string_view>
-#include <vector>
 
+#include "appliance/http/http_message.h"
 #include "appliance/http/listen_address.h"
 #include "spool/base/clock.h"
-#include "spool/record/envelope.h"
 
 namespace holdfast {
 
-struct ServerRequest {
-  std::string method;
-  std::string target;  // path and query, still percent-encoded
-  std::vector<Header> headers;
-  Bytes body;
-
-  // The first value of a header, whose name is compared without regard to case.
-  std::optional<std::string_view> header(std::string_view name) const;
-  std::string_view path() const;
-};
-
-// The server adds Content-Length and Connection, and omits the body for HEAD.
-struct ServerResponse {
-  int status = 200;
-  std::string_view content_type = "application/json";  // a string literal
-  std::string body{};
-  std::vector<Header> headers{};
-};
-
-// {"error": {"code": code, "text": text}}.
-ServerResponse error_response(int status, std::string_view code, std::string_view text);
-
 struct ServerOptions {
   ListenAddress listen;
-  std::string tls_cert{}, tls_key{};  // PEM files, read again when they change; empty: no TLS
-  std::size_t max_connections = 64;   // beyond it, the longest-idle connection is closed, or the new one gets 429
-  std::size_t max_header_bytes = std::size_t{16} << 10;    // beyond it: 431
-  std::size_t max_body_bytes = 0;                          // beyond it: 413
-  std::size_t max_buffered_bytes = std::size_t{16} << 20;  // of all bodies; beyond it: 503, unless it is the only one
-  Nanoseconds timeout = std::chrono::seconds(10);  // for a handshake, the headers, or a pause in a body or response
+  std::string tls_cert{}, tls_key{};                     // PEM files, read again when they change; empty: no TLS
+  std::size_t max_connections = 64;                      // beyond it: 429
+  std::size_t max_header_bytes = std::size_t{16} << 10;  // beyond it: 431
+  std::size_t max_body_bytes = 0;                        // beyond it: 413
+  // Of all bodies over 16 KiB. A request that does not fit waits for `timeout`, then gets 503. One always fits.
+  std::size_t max_buffered_bytes = std::size_t{16} << 20;
+  // For a TLS handshake, the headers, or a pause in a body. Beyond it: 408.
+  Nanoseconds timeout = std::chrono::seconds(10);
   Nanoseconds idle_timeout = std::chrono::seconds(60);  // between requests
-  std::size_t min_bytes_per_second = 256;               // of a body, averaged, after `timeout` has passed
+  std::size_t min_bytes_per_second = 256;               // average over a body, not counting `timeout`
 };
 
 // Sends the response to one request. Call it once. Does nothing if the client or the server is gone.
@@ -79,8 +57,5 @@ class HttpServer {
   explicit HttpServer(std::shared_ptr<State> state);
   std::shared_ptr<State> state_;
 };
-
-// Whether the files hold a certificate and its key.
-Result<void> check_server_certificate(const std::string& cert, const std::string& key);
 
 }  // namespace holdfast

@@ -1,0 +1,462 @@
+#include "appliance/http/http_server.h"
+
+#include <fmt/format.h>
+#include <pthread.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/ssl.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/asio/write.hpp>
+#include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/http/parser.hpp>
+#include <boost/beast/http/status.hpp>
+#include <boost/beast/http/vector_body.hpp>
+#include <deque>
+#include <set>
+#include <thread>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "appliance/http/server_certificate.h"
+#include "forwarder/net/file_stamp.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+namespace asio = boost::asio;
+namespace http = boost::beast::http;
+using Tcp = asio::ip::tcp;
+using NetError = boost::system::error_code;
+
+constexpr std::size_t kReadBytes = 4096;
+constexpr std::size_t kLargeReadBytes = std::size_t{64} << 10;
+// Smaller bodies do not count against max_buffered_bytes, because max_connections bounds them.
+constexpr std::size_t kSmallBodyBytes = std::size_t{16} << 10;
+// Connections beyond max_connections that are being refused. Any further ones wait in the kernel's queue.
+constexpr std::size_t kMaxSurplus = 64;
+// Closing a socket with unread data resets it, and the client may lose the response. So it is drained for this long.
+constexpr Nanoseconds kDrainTime = std::chrono::seconds(2);
+constexpr Nanoseconds kStopTime = std::chrono::seconds(1);
+constexpr Nanoseconds kSweepInterval = std::chrono::milliseconds(250);
+
+class Connection;
+
+}  // namespace
+
+// Everything but `context` belongs to the server's thread.
+class HttpServer::State : public std::enable_shared_from_this<State> {
+ public:
+  State(ServerOptions options_in, ServerHandlers handlers_in)
+      : options(std::move(options_in)), handlers(std::move(handlers_in)) {}
+
+  Result<void> start();
+  void stop();
+  std::uint16_t port() const { return port_; }
+  bool stopping() const { return stopping_; }
+
+  // Calls the connection's resume() once `bytes` of max_buffered_bytes are reserved for it; first come, first served.
+  void reserve(const std::shared_ptr<Connection>& connection, std::size_t bytes);
+  void release(std::size_t bytes);
+  void remove(const std::shared_ptr<Connection>& connection);
+
+  const ServerOptions options;
+  const ServerHandlers handlers;
+  asio::io_context context{1};
+
+ private:
+  Result<void> load_certificate();
+  void accept();
+  void admit(Tcp::socket socket);
+  void schedule_sweep();
+
+  Tcp::acceptor acceptor_{context};
+  asio::steady_timer sweep_timer_{context};
+  std::optional<asio::ssl::context> tls_;
+  std::pair<FileStamp, FileStamp> tls_stamps_;
+  std::set<std::shared_ptr<Connection>> connections_;
+  std::deque<std::pair<std::weak_ptr<Connection>, std::size_t>> waiting_;
+  std::size_t surplus_ = 0, reserved_ = 0;
+  std::uint16_t port_ = 0;
+  bool accepting_ = false, sweeping_ = false, stopping_ = false;
+  std::thread thread_;
+};
+
+namespace {
+
+// Reads a request, hands it over, writes the response, and repeats.
+class Connection : public std::enable_shared_from_this<Connection> {
+ public:
+  Connection(HttpServer::State& server, Tcp::socket socket, bool surplus)
+      : server_(server), options_(server.options), socket_(std::move(socket)), surplus_(surplus) {}
+
+  bool is_surplus() const { return surplus_; }
+  bool awaits_memory() const { return phase_ == Phase::awaiting_memory; }
+
+  void start(asio::ssl::context* tls) {
+    NetError ignored;
+    socket_.set_option(Tcp::no_delay(true), ignored);
+    const Nanoseconds limit = surplus_ ? std::min(kDrainTime, options_.timeout) : options_.timeout;
+    if (tls == nullptr) return await_request(limit);
+    enter(Phase::idle, limit);
+    tls_.emplace(socket_, *tls)
+        .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this(), limit](const NetError& failed) {
+          failed ? self->close() : self->await_request(limit);
+        });
+  }
+
+  void resume(std::size_t reserved) {
+    reserved_ = reserved;
+    begin_body();
+    asio::post(server_.context, [self = shared_from_this()] { self->parse(); });
+  }
+
+  void check_deadline(Nanoseconds now) {
+    if (now < deadline_) return;
+    if (phase_ == Phase::awaiting_memory)
+      return refuse(error_response(503, "busy", "too many large requests are in progress; try again"));
+    if (phase_ != Phase::headers && phase_ != Phase::body) return close();
+    // The pending read completes with an error, and then sends the response.
+    enter(Phase::timed_out, kDrainTime);
+    NetError ignored;
+    socket_.shutdown(Tcp::socket::shutdown_receive, ignored);
+  }
+
+  void stop() {
+    if (phase_ != Phase::handling && phase_ != Phase::writing) return close();
+    deadline_ = Progress::now() + kStopTime;
+  }
+
+ private:
+  enum class Phase : std::uint8_t {
+    idle,
+    headers,
+    awaiting_memory,
+    body,
+    timed_out,
+    handling,
+    writing,
+    closing,
+    closed
+  };
+
+  void enter(Phase phase, Nanoseconds limit) {
+    phase_ = phase;
+    deadline_ = Progress::now() + limit;
+  }
+
+  void await_request(Nanoseconds limit) {
+    if (phase_ == Phase::closed) return;
+    parser_ = std::make_unique<Parser>();
+    parser_->header_limit(static_cast<std::uint32_t>(options_.max_header_bytes));
+    // Checked here instead, so that `screen` comes first.
+    parser_->body_limit(UINT64_MAX);
+    request_ = {};
+    header_bytes_ = 0;
+    head_only_ = false;
+    enter(Phase::idle, limit);
+    parse();
+  }
+
+  void read() {
+    const auto space = input_.prepare(reserved_ > 0 ? kLargeReadBytes : kReadBytes);
+    auto done = [self = shared_from_this()](const NetError& failed, std::size_t size) { self->on_read(failed, size); };
+    tls_ ? tls_->async_read_some(space, std::move(done)) : socket_.async_read_some(space, std::move(done));
+  }
+
+  void on_read(const NetError& failed, std::size_t size) {
+    if (phase_ == Phase::timed_out)
+      return refuse(error_response(408, "timeout", "the request arrived too slowly; send it again"));
+    if (failed || phase_ == Phase::closed) return close();
+    if (phase_ == Phase::closing) return read();
+    input_.commit(size);
+    if (phase_ == Phase::body) {
+      // The minimum rate counts payload only, so that endless chunk framing earns no time.
+      const auto earned = std::chrono::seconds(parser_->get().body().size() / options_.min_bytes_per_second);
+      deadline_ = std::min(Progress::now(), body_began_ + earned) + options_.timeout;
+    }
+    parse();
+  }
+
+  void parse() {
+    if (phase_ == Phase::idle && input_.size() > 0) enter(Phase::headers, surplus_ ? kDrainTime : options_.timeout);
+    while (phase_ == Phase::headers || phase_ == Phase::body) {
+      if (phase_ == Phase::body && !within_body_limits()) return;
+      if (parser_->is_done()) return dispatch();
+      if (input_.size() == 0) return read();
+      NetError failed;
+      const std::size_t used = parser_->put(input_.data(), failed);
+      input_.consume(used);
+      const bool incomplete = failed == http::error::need_more;
+      if (phase_ == Phase::headers) header_bytes_ += used;
+      const std::size_t unparsed = incomplete ? input_.size() : 0;
+      if (failed == http::error::header_limit ||
+          (phase_ == Phase::headers ? header_bytes_ : 0) + unparsed > options_.max_header_bytes)
+        return refuse(error_response(431, "headers_too_large",
+                                     "the request's headers exceed " + bytes_text(options_.max_header_bytes)));
+      if (incomplete) return read();
+      if (failed) return refuse(error_response(400, "malformed", "invalid HTTP/1.1 request: " + failed.message()));
+      if (phase_ == Phase::headers && parser_->is_header_done() && !on_headers()) return;
+    }
+    if (phase_ == Phase::idle) read();
+  }
+
+  // These two return false if the request was refused or has to wait.
+  bool on_headers() {
+    const auto& message = parser_->get();
+    request_.method = std::string(message.method_string());
+    request_.target = std::string(message.target());
+    for (const auto& field : message)
+      request_.headers.push_back({std::string(field.name_string()), std::string(field.value())});
+    head_only_ = request_.method == "HEAD";
+    old_protocol_ = message.version() < 11;
+    if (auto refusal = screen()) {
+      refuse(*refusal);
+      return false;
+    }
+    expects_continue_ = !old_protocol_ && equal_ignoring_case(request_.header("Expect").value_or(""), "100-continue");
+    begin_body();
+    return true;
+  }
+
+  bool within_body_limits() {
+    const std::uint64_t size = parser_->content_length().value_or(parser_->get().body().size());
+    if (size > options_.max_body_bytes) {
+      refuse(error_response(413, "too_large", "the request's body exceeds " + bytes_text(options_.max_body_bytes)));
+    } else if (size > kSmallBodyBytes && reserved_ == 0) {
+      enter(Phase::awaiting_memory, options_.timeout);
+      server_.reserve(shared_from_this(),
+                      parser_->chunked() ? options_.max_body_bytes : static_cast<std::size_t>(size));
+    } else if (std::exchange(expects_continue_, false) && !parser_->is_done()) {
+      output_ = "HTTP/1.1 100 Continue\r\n\r\n";
+      write();
+    } else {
+      return true;
+    }
+    return false;
+  }
+
+  std::optional<ServerResponse> screen() const {
+    if (surplus_)
+      return error_response(429, "too_many_connections",
+                            fmt::format("all {} connections are in use; try again", options_.max_connections));
+    // Beast would take the body for the next request.
+    if (request_.header("Transfer-Encoding") && !parser_->chunked())
+      return error_response(400, "malformed", "unsupported Transfer-Encoding; use chunked or Content-Length");
+    return server_.handlers.screen ? server_.handlers.screen(request_) : std::nullopt;
+  }
+
+  void begin_body() {
+    body_began_ = Progress::now();
+    enter(Phase::body, options_.timeout);
+  }
+
+  void dispatch() {
+    phase_ = Phase::handling;
+    deadline_ = Nanoseconds::max();
+    keep_alive_ = parser_->keep_alive();
+    request_.body = std::move(parser_->get().body());
+    if (reserved_ > 0) input_.shrink_to_fit();
+    server_.handlers.handle(std::move(request_),
+                            [server = server_.weak_from_this(), weak = weak_from_this()](ServerResponse response) {
+                              const auto running = server.lock();
+                              if (!running) return;
+                              asio::post(running->context, [weak, response = std::move(response)] {
+                                if (const auto self = weak.lock(); self && self->phase_ == Phase::handling)
+                                  self->respond(response);
+                              });
+                            });
+  }
+
+  // The rest of the request is unread, so the connection cannot be used again.
+  void refuse(const ServerResponse& response) {
+    keep_alive_ = false;
+    respond(response);
+  }
+
+  void respond(const ServerResponse& response) {
+    parser_.reset();
+    keep_alive_ = keep_alive_ && !server_.stopping();
+    enter(Phase::writing, server_.stopping() ? kStopTime
+                                             : options_.timeout + std::chrono::seconds(response.body.size() /
+                                                                                       options_.min_bytes_per_second));
+    server_.release(std::exchange(reserved_, 0));
+    if (server_.handlers.responded) server_.handlers.responded(response.status);
+    const auto reason = http::obsolete_reason(http::int_to_status(static_cast<unsigned>(response.status)));
+    output_ = fmt::format("HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n", response.status,
+                          std::string_view(reason.data(), reason.size()), response.content_type, response.body.size());
+    if (!keep_alive_ || old_protocol_) output_ += keep_alive_ ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
+    for (const Header& header : response.headers) output_ += fmt::format("{}: {}\r\n", header.name, header.value);
+    output_ += "\r\n";
+    if (!head_only_) output_ += response.body;
+    write();
+  }
+
+  void write() {
+    auto done = [self = shared_from_this()](const NetError& failed, std::size_t) { self->on_written(failed); };
+    tls_ ? asio::async_write(*tls_, asio::buffer(output_), std::move(done))
+         : asio::async_write(socket_, asio::buffer(output_), std::move(done));
+  }
+
+  void on_written(const NetError& failed) {
+    std::string().swap(output_);
+    if (phase_ == Phase::body && !failed) return parse();  // after 100 Continue
+    if (failed || phase_ != Phase::writing || server_.stopping()) return close();
+    if (keep_alive_) return await_request(options_.idle_timeout);
+    enter(Phase::closing, kDrainTime);
+    NetError ignored;
+    socket_.shutdown(Tcp::socket::shutdown_send, ignored);
+    read();
+  }
+
+  void close() {
+    if (std::exchange(phase_, Phase::closed) == Phase::closed) return;
+    NetError ignored;
+    socket_.close(ignored);
+    server_.release(std::exchange(reserved_, 0));
+    server_.remove(shared_from_this());
+  }
+
+  using Parser = http::request_parser<http::vector_body<std::uint8_t>>;
+
+  HttpServer::State& server_;
+  const ServerOptions& options_;
+  Tcp::socket socket_;
+  std::optional<asio::ssl::stream<Tcp::socket&>> tls_;
+  const bool surplus_;
+  Phase phase_ = Phase::idle;
+  Nanoseconds deadline_{0}, body_began_{0};
+  boost::beast::flat_buffer input_;
+  std::unique_ptr<Parser> parser_;
+  ServerRequest request_;
+  std::string output_;
+  std::size_t header_bytes_ = 0, reserved_ = 0;
+  bool head_only_ = false, old_protocol_ = false, expects_continue_ = false, keep_alive_ = false;
+};
+
+}  // namespace
+
+Result<void> HttpServer::State::start() {
+  HOLDFAST_TRY(load_certificate());
+  const auto socket = open_listener(options.listen);
+  if (!socket) return socket.error();
+  NetError failed;
+  acceptor_.assign(options.listen.host.find(':') == std::string::npos ? Tcp::v4() : Tcp::v6(), *socket, failed);
+  if (failed) {
+    ::close(*socket);
+    return Error{ErrorKind::unavailable, "cannot listen on " + options.listen.text() + ": " + failed.message()};
+  }
+  port_ = acceptor_.local_endpoint(failed).port();
+  accept();
+  thread_ = std::thread([this] {
+    ::pthread_setname_np(::pthread_self(), "http");
+    context.run();
+  });
+  return {};
+}
+
+void HttpServer::State::stop() {
+  asio::post(context, [this] {
+    stopping_ = true;
+    NetError ignored;
+    acceptor_.close(ignored);
+    for (const auto& connection : std::set(connections_)) connection->stop();
+    if (connections_.empty()) context.stop();
+  });
+  thread_.join();
+}
+
+Result<void> HttpServer::State::load_certificate() {
+  if (options.tls_cert.empty()) return {};
+  const std::pair stamps(file_stamp(options.tls_cert), file_stamp(options.tls_key));
+  if (tls_ && stamps == tls_stamps_) return {};
+  tls_stamps_ = stamps;
+  auto loaded = load_server_certificate(options.tls_cert, options.tls_key);
+  if (!loaded) return loaded.error();
+  tls_.emplace(loaded->release());
+  return {};
+}
+
+void HttpServer::State::accept() {
+  if (accepting_ || stopping_ || surplus_ >= kMaxSurplus) return;
+  accepting_ = true;
+  acceptor_.async_accept([this](const NetError& failed, Tcp::socket socket) {
+    accepting_ = false;
+    // Probably out of descriptors: the sweep tries again.
+    if (failed || stopping_) return schedule_sweep();
+    admit(std::move(socket));
+    accept();
+  });
+}
+
+void HttpServer::State::admit(Tcp::socket socket) {
+  // During a renewal the two files may not match yet. The previous certificate then stays in use.
+  (void)load_certificate();
+  const bool surplus = connections_.size() - surplus_ >= options.max_connections;
+  surplus_ += surplus ? 1U : 0U;
+  const auto connection = std::make_shared<Connection>(*this, std::move(socket), surplus);
+  connections_.insert(connection);
+  connection->start(tls_ ? &*tls_ : nullptr);
+  schedule_sweep();
+}
+
+void HttpServer::State::remove(const std::shared_ptr<Connection>& connection) {
+  surplus_ -= connection->is_surplus() ? 1U : 0U;
+  connections_.erase(connection);
+  if (stopping_ && connections_.empty()) context.stop();
+  accept();
+}
+
+// One timer for all deadlines is cheaper than setting one for each read. It runs only while there are connections.
+void HttpServer::State::schedule_sweep() {
+  if (std::exchange(sweeping_, true)) return;
+  sweep_timer_.expires_after(kSweepInterval);
+  sweep_timer_.async_wait([this](const NetError&) {
+    sweeping_ = false;
+    const Nanoseconds now = Progress::now();
+    for (const auto& connection : std::vector(connections_.begin(), connections_.end()))
+      connection->check_deadline(now);
+    if (!connections_.empty()) schedule_sweep();
+    accept();
+  });
+}
+
+void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection, std::size_t bytes) {
+  waiting_.emplace_back(connection, bytes);
+  release(0);
+}
+
+void HttpServer::State::release(std::size_t bytes) {
+  reserved_ -= bytes;
+  for (; !waiting_.empty(); waiting_.pop_front()) {
+    const auto connection = waiting_.front().first.lock();
+    const std::size_t wanted = waiting_.front().second;
+    if (!connection || !connection->awaits_memory()) continue;
+    if (reserved_ > 0 && reserved_ + wanted > options.max_buffered_bytes) return;
+    reserved_ += wanted;
+    connection->resume(wanted);
+  }
+}
+
+Result<std::unique_ptr<HttpServer>> HttpServer::start(const ServerOptions& options, ServerHandlers handlers) {
+  auto state = std::make_shared<State>(options, std::move(handlers));
+  HOLDFAST_TRY(state->start());
+  return std::unique_ptr<HttpServer>(new HttpServer(std::move(state)));
+}
+
+HttpServer::HttpServer(std::shared_ptr<State> state) : state_(std::move(state)) {}
+
+HttpServer::~HttpServer() {
+  state_->stop();
+}
+
+std::uint16_t HttpServer::port() const {
+  return state_->port();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,2 @@
+pkg_check_modules(openssl REQUIRED IMPORTED_TARGET openssl)
+target_link_libraries(holdfast_appliance PRIVATE PkgConfig::openssl)
