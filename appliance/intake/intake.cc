@@ -204,6 +204,11 @@ Result<IntakeRound> Intake::commit(Nanoseconds now) {
   const auto verdicts = spool_.put_batch(arrivals_);
   if (!verdicts) {
     if (verdicts.error().kind == ErrorKind::io) return verdicts.error();
+    if (source_.decline(incoming_, "the spool cannot accept messages now")) {
+      incoming_.clear();
+      arrivals_.clear();
+      count_hand();
+    }
     return IntakeRound::paused;
   }
   CHECK(verdicts->size() == arrivals_.size());
@@ -225,6 +230,7 @@ void Intake::tally(std::span<const Verdict> verdicts) {
     if (verdict.kind != VerdictKind::refused) continue;
     tally.last_refused = verdict.id;
     tally.last_reason = verdict.reason;
+    ++tally.refused_by_reason[verdict.reason];
     if (dead_letters_.takes(arrivals_[place])) ++not_published;
   }
   dead_letters_.note_quarantined(not_published);
@@ -237,6 +243,7 @@ void Intake::tally_published(std::span<const Arrival* const> published) {
     ++tally.counts.refused;
     tally.last_refused = {};
     tally.last_reason = arrival->refused;
+    ++tally.refused_by_reason[arrival->refused];
   }
 }
 
@@ -251,8 +258,10 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts) {
   for (std::size_t place = 0; place < incoming_.size(); ++place) {
     Incoming& one = incoming_[place];
     one.envelope = std::move(arrivals_[place].envelope);
+    one.verdict = verdicts[place];
+    one.key = std::move(arrivals_[place].identity.key);
     if (!verdicts[place].taken()) {
-      keep(std::move(one));
+      if (!source_.decline({&one, 1}, "the message is invalid and the quarantine is full")) keep(std::move(one));
     } else if (const std::size_t to = taken++; to != place) {
       incoming_[to] = std::move(one);
     }

@@ -12,6 +12,7 @@
 
 #include <array>
 #include <atomic>
+#include <map>
 #include <mutex>
 #include <string>
 #include <vector>
@@ -42,6 +43,7 @@ struct VerdictTally {
   VerdictCounts counts;
   RecordId last_duplicate, last_conflict, last_refused;
   Reason last_reason = Reason::none;  // of the last that was refused
+  std::map<Reason, std::uint64_t> refused_by_reason;
 };
 using VerdictTallies = std::array<VerdictTally, kStrategies>;  // by strategy
 

@@ -4,7 +4,7 @@
 // names it. A message that is never acknowledged comes again: that is what makes an error harmless here. Nothing is
 // asked of the server beyond what pull() will hand out soon, so not calling it is back-pressure.
 //
-// Threads: one thread calls pull and acknowledge; keep_alive, status and interrupt may come from any.
+// Threads: one thread calls pull, acknowledge, decline and pause; keep_alive, status and interrupt may come from any.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "spool/arrival.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
 #include "spool/record/envelope.h"
@@ -27,6 +28,9 @@ struct Incoming {
   Reason unreadable = Reason::none;  // not none: what could be read is in the envelope, and why the rest could not
   std::string receipt;               // what acknowledging it takes; opaque
   std::uint64_t deliveries = 1;      // how often the server has handed it out
+  // Set by Intake for acknowledge(), if the message went to the spool.
+  Verdict verdict{};
+  std::string key{};
 };
 
 enum class SourceState : std::uint8_t {
@@ -67,6 +71,9 @@ class Source {
   virtual Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) = 0;
   // `unavailable`: the connection went; the messages will come again and be recognised.
   virtual Result<void> acknowledge(std::span<const Incoming> committed) = 0;
+  // Offers back messages that the spool cannot accept now. A source whose producers are waiting tells them `why` and
+  // returns true. Otherwise the caller keeps the messages and tries them again.
+  virtual bool decline(std::span<const Incoming> /*messages*/, std::string_view /*why*/) { return false; }
   // Asks for nothing more while paused; what was pulled or is on its way is kept alive.
   virtual void pause(bool paused) = 0;
   // Tells the server that what is unacknowledged is still being worked on, when that is due. Called every second or so.

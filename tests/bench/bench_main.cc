@@ -25,6 +25,7 @@ int main(int argc, char** argv) {
   };
   const std::vector<Kind> all{{"commits", measure_commits},
                               {"servers", measure_servers},
+                              {"intake_http", measure_http_intake},
                               {"http", measure_http, false},
                               {"s3", measure_s3, false},
                               {"databases", measure_databases, false},

@@ -32,6 +32,7 @@ Pair alternate(int rounds, const std::function<double()>& ours, const std::funct
 void measure_commits(const Scale& scale);
 void measure_device_writes(const Scale& scale);
 void measure_servers(const Scale& scale);
+void measure_http_intake(const Scale& scale);
 void measure_http(const Scale& scale);
 void measure_databases(const Scale& scale);
 void measure_s3(const Scale& scale);

@@ -1,0 +1,191 @@
+#include "appliance/sources/http/http_source.h"
+
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kFull = "the spool is full";
+constexpr std::string_view kStopping = "holdfast is stopping or reloading";
+
+ServerResponse with_header(ServerResponse response, Header header) {
+  response.headers.push_back(std::move(header));
+  return response;
+}
+
+ServerResponse not_accepting(std::string_view why) {
+  return error_response(503, "not_accepting", std::string(why) + "; try again later");
+}
+
+ServerResponse unauthorized() {
+  return with_header(error_response(401, "unauthorized", "send a valid token as `Authorization: Bearer TOKEN`"),
+                     {"WWW-Authenticate", "Bearer"});
+}
+
+// The listener serves no page, so comparing with Host would only admit a page that rebinds its own name.
+bool is_foreign(std::string_view origin, const ServerOptions& server) {
+  return origin != (server.tls_cert.empty() ? "http://" : "https://") + server.listen.local_text();
+}
+
+}  // namespace
+
+HttpSource::HttpSource(HttpSourceOptions options) : options_(std::move(options)), tokens_(options_.token_file) {
+  keep_alive();
+}
+
+HttpSource::~HttpSource() {
+  interrupt();
+}
+
+void HttpSource::keep_alive() {
+  std::string listen_error;
+  if (!server_) {
+    auto started = HttpServer::start(
+        options_.server,
+        {.handle = [this](ServerRequest request, Respond respond) { submit(std::move(request), std::move(respond)); },
+         .screen = [this](const ServerRequest& request) { return screen(request); },
+         .responded =
+             [this](int code) {
+               ++(code < 300 ? responses_2xx_ : code < 500 ? responses_4xx_ : responses_5xx_);
+             }});
+    if (started) {
+      server_ = std::move(*started);
+    } else {
+      listen_error = started.error().text;
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  listen_error_ = std::move(listen_error);
+  refresh_tokens();
+}
+
+void HttpSource::refresh_tokens() {
+  if (options_.token_file.empty()) return;
+  const auto refreshed = tokens_.refresh();
+  token_error_ = refreshed ? "" : refreshed.error().text;
+}
+
+std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request) {
+  if (const auto origin = request.header("Origin"); origin && is_foreign(*origin, options_.server))
+    return error_response(403, "foreign_origin", "web pages may not submit messages; send no Origin header");
+  if (request.method != "POST" && request.method != "PUT")
+    return with_header(error_response(405, "method_not_allowed", "submit a message with POST, like POST /pump/7"),
+                       {"Allow", "POST, PUT"});
+  const std::lock_guard lock(mutex_);
+  if (!options_.token_file.empty()) {
+    refresh_tokens();
+    if (!token_error_.empty()) return not_accepting("holdfast cannot read its token file");
+    if (!tokens_.name_of(request.header("Authorization").value_or(""))) return unauthorized();
+  }
+  return refusal_.empty() ? std::nullopt : std::optional(not_accepting(refusal_));
+}
+
+void HttpSource::submit(ServerRequest request, Respond respond) {
+  std::string client;
+  if (!options_.token_file.empty()) {
+    const std::lock_guard lock(mutex_);
+    // The token may have been revoked while the body was read.
+    client = tokens_.name_of(request.header("Authorization").value_or("")).value_or("");
+    if (client.empty()) return respond(unauthorized());
+  }
+  auto parsed = Submission::parse(options_, std::move(request), client);
+  auto* submission = std::get_if<Submission>(&parsed);
+  if (submission == nullptr) return respond(std::get<ServerResponse>(std::move(parsed)));
+  std::unique_lock lock(mutex_);
+  if (!refusal_.empty()) return respond(not_accepting(refusal_));
+  arrivals_.push_back({std::move(*submission), std::move(respond)});
+  lock.unlock();
+  arrived_.notify_one();
+}
+
+bool HttpSource::start_next_request(Nanoseconds wait) {
+  std::unique_lock lock(mutex_);
+  if (wait.count() > 0) arrived_.wait_for(lock, wait, [this] { return interrupted_ || !arrivals_.empty(); });
+  if (arrivals_.empty()) return false;
+  unfinished_ = std::to_string(++next_receipt_);
+  started_.emplace(unfinished_, std::move(arrivals_.front()));
+  arrivals_.pop_front();
+  return true;
+}
+
+Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait) {
+  std::vector<Incoming> batch;
+  while (batch.size() < max) {
+    const auto current = started_.find(unfinished_);
+    if (current != started_.end() && current->second.submission.messages_left() > 0) {
+      Incoming& one = batch.emplace_back();
+      one.envelope = current->second.submission.next_message();
+      one.receipt = unfinished_;
+    } else if (!start_next_request(batch.empty() ? wait : Nanoseconds(0))) {
+      break;
+    }
+  }
+  pulled_ += batch.size();
+  return batch;
+}
+
+Result<void> HttpSource::acknowledge(std::span<const Incoming> committed) {
+  acknowledged_ += committed.size();
+  for (const Incoming& one : committed) {
+    const auto request = started_.find(one.receipt);
+    CHECK(request != started_.end());
+    request->second.submission.note_verdict(one);
+    finish_if_complete(request);
+  }
+  return {};
+}
+
+bool HttpSource::decline(std::span<const Incoming> messages, std::string_view why) {
+  for (const Incoming& one : messages) {
+    const auto request = started_.find(one.receipt);
+    CHECK(request != started_.end());
+    request->second.submission.decline(not_accepting(why), 1);
+    finish_if_complete(request);
+  }
+  return true;
+}
+
+void HttpSource::finish_if_complete(Started::iterator request) {
+  if (!request->second.submission.is_complete()) return;
+  request->second.respond(request->second.submission.response());
+  started_.erase(request);
+}
+
+void HttpSource::pause(bool paused) {
+  if (const auto current = started_.find(unfinished_); paused && current != started_.end()) {
+    current->second.submission.decline(not_accepting(kFull), 0);
+    finish_if_complete(current);
+  }
+  const std::lock_guard lock(mutex_);
+  if (!interrupted_) refuse_requests(paused ? kFull : "");
+}
+
+void HttpSource::interrupt() {
+  const std::lock_guard lock(mutex_);
+  interrupted_ = true;
+  refuse_requests(kStopping);
+  arrived_.notify_all();
+}
+
+void HttpSource::refuse_requests(std::string_view why) {
+  refusal_ = why;
+  if (why.empty()) return;
+  for (const Request& request : arrivals_) request.respond(not_accepting(why));
+  arrivals_.clear();
+}
+
+SourceStatus HttpSource::status() const {
+  SourceStatus status;
+  status.name = options_.name;
+  status.pulled = pulled_;
+  status.acknowledged = acknowledged_;
+  status.labels = {{"listen", options_.server.listen.text()}};
+  status.counters = {
+      {"responses_2xx", responses_2xx_}, {"responses_4xx", responses_4xx_}, {"responses_5xx", responses_5xx_}};
+  const std::lock_guard lock(mutex_);
+  status.why = listen_error_.empty() ? token_error_ : listen_error_;
+  status.state = status.why.empty() ? SourceState::flowing : SourceState::held;
+  return status;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,72 @@
+// Messages that producers POST to holdfast (docs/sources/http.md). A request is answered from acknowledge(), so only
+// after its messages are synced. While the spool accepts nothing, requests get 503 instead of waiting.
+//
+// If it cannot listen, it reports that in status() and tries again in keep_alive().
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <deque>
+#include <map>
+#include <memory>
+#include <mutex>
+
+#include "appliance/intake/source.h"
+#include "appliance/sources/http/http_source_options.h"
+#include "appliance/sources/http/submission.h"
+#include "appliance/sources/http/token_file.h"
+
+namespace holdfast {
+
+class HttpSource final : public Source {
+ public:
+  explicit HttpSource(HttpSourceOptions options);
+  ~HttpSource() override;
+
+  Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
+  Result<void> acknowledge(std::span<const Incoming> committed) override;
+  bool decline(std::span<const Incoming> messages, std::string_view why) override;
+  void pause(bool paused) override;
+  void keep_alive() override;
+  SourceStatus status() const override;
+  void interrupt() override;
+
+ private:
+  struct Request {
+    Submission submission;
+    Respond respond;
+  };
+  using Started = std::map<std::string, Request>;  // by receipt
+
+  std::optional<ServerResponse> screen(const ServerRequest& request);
+  void submit(ServerRequest request, Respond respond);
+  // Moves the next request from arrivals_ to started_.
+  bool start_next_request(Nanoseconds wait);
+  // Responds, if every message of the request has its verdict.
+  void finish_if_complete(Started::iterator request);
+  // These two need mutex_.
+  void refresh_tokens();
+  void refuse_requests(std::string_view why);
+
+  const HttpSourceOptions options_;
+  std::atomic<std::uint64_t> pulled_ = 0, acknowledged_ = 0;
+  std::atomic<std::uint64_t> responses_2xx_ = 0, responses_4xx_ = 0, responses_5xx_ = 0;
+
+  mutable std::mutex mutex_;
+  std::condition_variable arrived_;
+  // Guarded by mutex_.
+  TokenFile tokens_;
+  std::string listen_error_, token_error_;
+  std::deque<Request> arrivals_;  // the server's connection limit bounds it
+  std::string_view refusal_;      // why requests get 503; empty while they are accepted
+  bool interrupted_ = false;
+
+  // Only for the thread that pulls.
+  Started started_;
+  std::string unfinished_;  // the receipt of a request that has more messages to hand out
+  std::uint64_t next_receipt_ = 0;
+
+  std::unique_ptr<HttpServer> server_;  // last, so that it stops first
+};
+
+}  // namespace holdfast

@@ -1,0 +1,84 @@
+#include "appliance/sources/http/request_subject.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "crypto/text.h"
+#include "forwarder/encoding/hex_escape.h"
+#include "forwarder/settings/rules.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kPathVariable = "{path}";
+
+// "/pump/7" becomes "pump.7". Nothing if an escape is invalid.
+std::optional<std::string> dotted(std::string_view path) {
+  path.remove_prefix(1);
+  if (path.ends_with('/')) path.remove_suffix(1);
+  std::string text;
+  for (std::size_t at = 0; at < path.size(); ++at) {
+    if (path[at] != '%') {
+      text += path[at] == '/' ? '.' : path[at];
+      continue;
+    }
+    const std::string_view digits = path.substr(at + 1, 2);
+    const char* end = digits.data() + digits.size();
+    unsigned char byte = 0;
+    if (digits.size() != 2 || std::from_chars(digits.data(), end, byte, 16).ptr != end) return std::nullopt;
+    text += static_cast<char>(byte);
+    at += 2;
+  }
+  return text;
+}
+
+// Null if a producer may use the subject.
+const char* subject_fault(std::string_view subject) {
+  if (subject.size() > kMaxSubject) return "the subject would exceed 1024 bytes; shorten the path";
+  if (subject.find_first_of("*>") != std::string_view::npos) return "the path must not contain the wildcards * and >";
+  if (subject.starts_with('$') || subject.starts_with("_INBOX"))
+    return "subjects that start with $ or _INBOX are reserved by NATS; choose another path";
+  if (!valid_subject(subject) || !is_utf8(subject))
+    return "the path must be like /pump/7: UTF-8, with no empty segment, space or control character";
+  return nullptr;
+}
+
+}  // namespace
+
+std::optional<RequestSubject> RequestSubject::parse(std::string_view text) {
+  RequestSubject made;
+  const std::size_t at = text.find(kPathVariable);
+  made.uses_path_ = at != std::string_view::npos;
+  made.prefix_ = text.substr(0, at);
+  if (made.uses_path_) made.suffix_ = text.substr(at + kPathVariable.size());
+  if ((made.prefix_ + made.suffix_).find_first_of("{}") != std::string::npos || !made.of_path("/a"))
+    return std::nullopt;
+  return made;
+}
+
+Result<std::string> RequestSubject::of_path(std::string_view path) const {
+  const auto middle = path.starts_with('/') ? dotted(path) : std::nullopt;
+  if (!middle) return Error{ErrorKind::invalid, "the path must start with /, and % must be followed by two hex digits"};
+  std::string subject = uses_path_ ? prefix_ + *middle + suffix_ : prefix_;
+  if (const char* fault = subject_fault(subject)) return Error{ErrorKind::invalid, fault};
+  return subject;
+}
+
+std::optional<std::string> RequestSubject::path_for(std::string_view subject) const {
+  if (!uses_path_) return subject == prefix_ ? std::optional<std::string>("/") : std::nullopt;
+  const std::size_t fixed = prefix_.size() + suffix_.size();
+  if (subject.size() <= fixed || !subject.starts_with(prefix_) || !subject.ends_with(suffix_)) return std::nullopt;
+  const auto is_plain = [](char c, std::size_t) { return is_alphanumeric_or(c, "-_."); };
+  std::string path = '/' + hex_escaped(subject.substr(prefix_.size(), subject.size() - fixed), '%', is_plain);
+  std::ranges::replace(path, '.', '/');
+  return path;
+}
+
+std::string RequestSubject::pattern() const {
+  if (!uses_path_) return prefix_;
+  const std::size_t dot = prefix_.rfind('.');
+  return dot == std::string::npos ? ">" : prefix_.substr(0, dot + 1) + '>';
+}
+
+}  // namespace holdfast

@@ -1,0 +1,29 @@
+// The subject of an HTTP request, made from its path by the source's `subject` template. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+class RequestSubject {
+ public:
+  // A subject with at most one "{path}", such as "plant.{path}".
+  static std::optional<RequestSubject> parse(std::string_view text);
+
+  // `path` is percent-encoded. The error is for the client.
+  Result<std::string> of_path(std::string_view path) const;
+  // A path that gives this subject, if there is one.
+  std::optional<std::string> path_for(std::string_view subject) const;
+  // A pattern that matches every subject that can result.
+  std::string pattern() const;
+
+ private:
+  std::string prefix_, suffix_;
+  bool uses_path_ = true;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,58 @@
+// One HTTP request on its way through the spool: the messages that it yields, and the response that their verdicts add
+// up to (docs/sources/http.md).
+//
+// Threads: one at a time.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "appliance/base/json.h"
+#include "appliance/intake/source.h"
+#include "appliance/sources/http/http_source_options.h"
+
+namespace holdfast {
+
+class Submission {
+ public:
+  // The submission, or the response that refuses the request. `client` is the name of its token, or empty. `options`
+  // outlives the submission.
+  static std::variant<Submission, ServerResponse> parse(const HttpSourceOptions& options, ServerRequest request,
+                                                        const std::string& client);
+
+  std::size_t messages_left() const { return count_ - handed_out_; }
+  Envelope next_message();
+
+  // Each message that was handed out gets one call, in any order.
+  void note_verdict(const Incoming& message);
+  // No further message is handed out, and the client gets `refusal`. `returned` messages will get no verdict.
+  void decline(ServerResponse refusal, std::size_t returned);
+
+  bool is_complete() const { return finished_ == count_; }
+  ServerResponse response() const;
+
+ private:
+  struct Line {
+    std::size_t offset, size, number;
+  };
+  struct MessageResult {
+    int status = 0;
+    Json fields;
+  };
+
+  explicit Submission(const HttpSourceOptions& options) : options_(&options) {}
+  std::optional<ServerResponse> split_lines();
+  MessageResult result_of(const Incoming& message) const;
+
+  const HttpSourceOptions* options_;
+  Envelope common_;  // its payload is the whole body
+  std::vector<Line> lines_;
+  std::size_t count_ = 1, handed_out_ = 0, finished_ = 0;
+  std::vector<MessageResult> results_;
+  std::optional<ServerResponse> refusal_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,44 @@
+// The bearer tokens that an HTTP source accepts (docs/sources/http.md).
+//
+// Threads: one. Errors name the file and the line, and never a token.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "forwarder/net/file_stamp.h"
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+struct BearerToken {
+  std::string name;  // for a line without one, derived from the token
+  std::string secret;
+};
+
+// At least one token, in the order of the file.
+Result<std::vector<BearerToken>> read_tokens(const std::string& path);
+
+class TokenFile {
+ public:
+  explicit TokenFile(std::string path) : path_(std::move(path)) {}
+
+  // Reads the file if it has changed. After an error, no token is known.
+  Result<void> refresh();
+  // The name of the token in an Authorization header, if it is known.
+  std::optional<std::string> name_of(std::string_view authorization) const;
+
+ private:
+  const std::string path_;
+  FileStamp stamp_;
+  // By SHA-256, so that the time of a lookup reveals nothing about a token.
+  std::map<std::array<std::uint8_t, 32>, std::string> names_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,120 @@
+// The program with an HTTP source and a real hub.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <fstream>
+#include <random>
+#include <thread>
+
+#include "tests/integration/scene.h"
+#include "tests/support/net/certificates.h"
+#include "tests/support/net/http_connection.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+std::string http_source(int port, const std::string& more = "") {
+  return fmt::format("[[source]]\nname = \"devices\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n{}\n", port, more);
+}
+
+// Posts each number until it gets a 2xx. Even numbers carry an Idempotency-Key.
+void produce(int port, std::atomic<std::uint64_t>& last, const std::atomic<bool>& stop) {
+  auto client = std::make_unique<HttpConnection>(port);
+  while (!stop) {
+    const std::uint64_t number = ++last;
+    const std::string key = number % 2 == 0 ? fmt::format("Idempotency-Key: {}\r\n", number) : "";
+    const std::string request = post_request("/telemetry/a", fmt::format("{:<2000}", number), key);
+    ASSERT_TRUE(eventually(
+        [&] {
+          const int status = client->exchange(request).status;
+          EXPECT_TRUE(status == 0 || status == 201 || (status == 200 && !key.empty())) << status;
+          if (status == 0) client = std::make_unique<HttpConnection>(port);
+          return status != 0;
+        },
+        kPatience));
+  }
+}
+
+// The 4 MiB journal turns over several times, so most messages arrive after the ledger has entries.
+TEST(HttpSource, UnderRepeatedKills_EveryRequestThatGotA2xxArrives) {
+  const unsigned seed = std::random_device()();
+  SCOPED_TRACE(fmt::format("seed {}", seed));
+  std::mt19937 random(seed);
+  const NatsServer hub;
+  JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
+  const int port = free_port();
+  Appliance box(holdfast_binary(), {http_source(port) + nats_target("hub", hub.url()), "journal_bytes = \"4MiB\""});
+  box.start();
+  std::atomic<std::uint64_t> last = 0;
+  std::atomic<bool> stop = false;
+  {
+    std::vector<std::jthread> producers(16);
+    for (std::jthread& producer : producers) producer = std::jthread([&] { produce(port, last, stop); });
+    for (int kill = 0; kill < 12; ++kill) {
+      const std::uint64_t next = last + 200 + random() % 600;
+      EXPECT_TRUE(eventually([&] { return last >= next; }, kPatience, 1ms));
+      box.kill9();
+      box.start();
+    }
+    stop = true;
+  }
+  ASSERT_TRUE(eventually([&] { return box.status()["backlog"]["records"].count() == 0; }, kPatience));
+  std::vector<int> times(last + 1);
+  for (const SeenMessage& message : JetStreamClient(hub.url()).read_all(kHubStream))
+    ++times.at(std::stoul(message.payload));
+  for (std::uint64_t number = 1; number <= last; ++number) {
+    ASSERT_GE(times[number], 1) << number;
+    ASSERT_TRUE(number % 2 == 1 || times[number] == 1) << number << " has a key and arrived twice";
+  }
+  EXPECT_TRUE(box.audit()["balanced"].flag());
+  EXPECT_EQ(box.status()["quarantine"]["records"].count(), 0U);
+}
+
+TEST(HttpSource, OverTls_ServesCurlAndSend_AndPicksUpARenewedCertificate) {
+  CertificateAuthority authority, next_authority;
+  const auto pair = authority.issue("device", "DNS:device.example,IP:127.0.0.1");
+  const TemporaryDirectory files;
+  std::ofstream(files / "tokens") << "pump secret\n";
+  const int port = free_port();
+  const std::string keys = fmt::format("tls_cert = \"{}\"\ntls_key = \"{}\"\ntoken_file = \"{}\"", pair.certificate,
+                                       pair.key, files / "tokens");
+  Appliance box(holdfast_binary(), {http_source(port, keys) + file_target("out", files / "out")});
+  box.start();
+  const auto curl = [&](const std::string& ca) {
+    return run_program({"curl", "-sS", "--noproxy", "*", "--fail", "--cacert", ca, "--oauth2-bearer", "secret", "-d",
+                        "21.5", fmt::format("https://127.0.0.1:{}/pump/7", port)});
+  };
+  EXPECT_EQ(curl(authority.ca()).code, 0);
+  const ProgramAnswer sent = box.command({"send", "pump.7", files / "tokens"});
+  EXPECT_EQ(sent.code, 0) << sent.err;
+  EXPECT_EQ(HttpConnection(port).exchange(post_request("/pump/7", "plain")).status, 0);
+
+  const auto renewed = next_authority.issue("device", "IP:127.0.0.1");
+  std::ofstream(pair.certificate) << file_text(renewed.certificate);
+  EXPECT_EQ(curl(authority.ca()).code, 0) << "the key does not match yet";
+  std::ofstream(pair.key) << file_text(renewed.key);
+  EXPECT_EQ(curl(next_authority.ca()).code, 0);
+  EXPECT_TRUE(delivered(box, 4));
+}
+
+TEST(HttpSource, RequeuedRequest_GetsTheKeyThatARetryHas) {
+  const TemporaryDirectory files;
+  const int port = free_port();
+  const std::string tables = http_source(port) + file_target("out", files / "out");
+  Appliance box(holdfast_binary(), {tables + route({"valve.>"}, {"out"})});
+  box.start();
+  const std::string request = post_request("/pump/7", "21.5", "Idempotency-Key: 1\r\n");
+  ASSERT_EQ(HttpConnection(port).exchange(request).status, 422);
+  ASSERT_EQ(box.terminate(), 0);
+  box.configure({tables});
+  box.start();
+  EXPECT_EQ(box.command({"quarantine", "requeue", "all"}).code, 0);
+  EXPECT_EQ(HttpConnection(port).exchange(request).status, 200);
+  EXPECT_TRUE(delivered(box, 1));
+}
+
+}  // namespace
+}  // namespace holdfast
