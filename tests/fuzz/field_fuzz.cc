@@ -87,6 +87,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     check_value(*value);
     check_key(*path, envelope, *value);
   }
-  if (found != Found(Reason::not_json) && !may_be_of_the_envelope(*path)) check_around(*path, envelope.payload, found);
+  CHECK(explain_missing_field(*path, envelope.payload).empty() == std::holds_alternative<FieldValue>(found));
+  const std::string_view payload = as_text(envelope.payload);
+  const bool wrapped = payload.starts_with("\xef\xbb\xbf") || payload.find('\0') != std::string_view::npos;
+  if (!wrapped && found != Found(Reason::not_json) && !may_be_of_the_envelope(*path))
+    check_around(*path, envelope.payload, found);
   return 0;
 }

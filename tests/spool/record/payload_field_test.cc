@@ -138,16 +138,54 @@ TEST(PayloadField, KeysThatComeTwice_DoNotMatterOffThePath) {
   EXPECT_EQ(refusal("id", R"({"id":{"id":1,"id":2}})"), Reason::field_object);
 }
 
+TEST(PayloadField, ByteOrderMarkAndTerminator_AreIgnored_ButChangeNoKeyOfTheEnvelope) {
+  const std::string whole = R"({"id":"a","payload":"p"})";
+  for (const std::string& text : {"\xef\xbb\xbf" + whole, whole + "\0"s, "\xef\xbb\xbf " + whole + "\r\n\0\0"s}) {
+    EXPECT_EQ(find("id", text), string("a"));
+    EXPECT_EQ(refusal("other", text), Reason::field_missing);
+    EXPECT_EQ(find("payload", text), string(text));
+  }
+}
+
+TEST(PayloadField, AMissingField_IsExplained) {
+  const std::string cases[][3] = {
+      {"id", R"({"id":1})", ""},
+      {"id",
+       "{\"id\":\"e\",\"u\":\"\xb0"
+       "C\"}",
+       "invalid UTF-8 at byte 15"},
+      {"id", R"({"id":1,"x":NaN})", "NaN at byte 12 is not allowed in JSON"},
+      {"id", R"({"id":1,"x":-Infinity})", "-Infinity at byte 12 is not allowed in JSON"},
+      {"id", "\xff\xfe{\0}\0"s, "the payload is UTF-16; JSON must be UTF-8"},
+      {"id", "{\0}\0"s, "the payload is UTF-16; JSON must be UTF-8"},
+      {"id", "\xef\xbb\xbf{'id':1}", "invalid JSON at byte 4"},
+      {"id", R"({"id":1,})", "invalid JSON at byte 8"},
+      {"id", R"({"id":1)", "the JSON ends unexpectedly at byte 7"},
+      {"id", "{\"id\":1}\n{\"id\":2}", "more data follows the JSON value at byte 9"},
+      {"id", "", "the payload is empty"},
+      {"id", R"([{"id":"g"}])", "the payload is an array, not an object"},
+      {"id", "21.5", "the payload is a number, not an object"},
+      {"id", R"({"ID":"i"})", "the payload has no field `id`; found `ID`"},
+      {"id", R"({"a":{"ID":"i"},"b":[1]})", "the payload has no field `id`"},
+      {"o.order_id", R"({"O":1,"o":{"orderId":1},"x":2})", "`o` has no field `order_id`; found `orderId`"},
+      {"o.id", R"({"o":[{"id":1}]})", "`o` is an array, not an object"},
+      {"id", R"({"id":null})", "`id` is null"},
+  };
+  for (const auto& [path, payload, explanation] : cases)
+    EXPECT_EQ(explain_missing_field(*parse_field_path(path), as_bytes(payload)), explanation) << payload;
+}
+
 TEST(PayloadField, WhatIsNoJson_HasNone_WhereverItCeasesToBe) {
   const std::string whole = R"({"id":"a"})";
   const std::string all[] = {
       "",
       " ",
       "id",
-      "\xef\xbb\xbf" + whole,
+      "\xef\xbb\xbf\xef\xbb\xbf" + whole,
+      "5\0"s,
       whole + "x",
       whole + whole,
-      whole + "\0"s,
+      whole + "\0x"s,
       whole + ",",
       "\0"s + whole,
       "\xff\xfe{",

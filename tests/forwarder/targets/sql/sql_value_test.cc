@@ -230,7 +230,7 @@ TEST_P(SqlValues, JsonColumn_KeepsValuesOrRefusesThem) {
 }
 
 TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
-  const std::vector records{made_record(1, R"({"n":NaN})"), made_record(2, "\xef\xbb\xbf{\"n\":1}"),
+  const std::vector records{made_record(1, R"({"n":NaN})"), made_record(2, "{\"n\":1,\"u\":\"\xb0\"}"),
                             made_record(3, R"({"n":1)")};
   scene->options.tables = {
       scene->table("rows", SqlMode::append, {field_column("n"), column_of("body", ColumnSource::payload)})};
