@@ -75,20 +75,34 @@ bool is_user_seed(std::span<const std::uint8_t, kSeedBytes> raw) {
   return (raw[0] & 0xf8) == kPrefixSeed && kind == kPrefixUser;
 }
 
+using NkeyPublicKey = std::array<std::uint8_t, crypto_sign_PUBLICKEYBYTES>;
+using NkeyPrivateKey = std::array<std::uint8_t, crypto_sign_SECRETKEYBYTES>;
+
+bool derive_key_pair(std::string_view seed, NkeyPublicKey& public_key, NkeyPrivateKey& private_key) {
+  std::array<std::uint8_t, kSeedBytes> raw{};
+  const bool valid = seed.size() == kSeedText && read_base32(seed, raw) && is_user_seed(raw);
+  if (valid) crypto_sign_seed_keypair(public_key.data(), private_key.data(), raw.data() + 2);
+  wipe(raw);
+  return valid;
+}
+
 }  // namespace
 
-std::optional<std::string> nkey_public(std::string_view seed) {
-  std::array<std::uint8_t, kSeedBytes> raw{};
-  if (seed.size() != kSeedText) return std::nullopt;
-  if (!read_base32(seed, raw) || !is_user_seed(raw)) {
-    wipe(raw);
-    return std::nullopt;
-  }
-  std::array<std::uint8_t, crypto_sign_PUBLICKEYBYTES> public_key{};
-  std::array<std::uint8_t, crypto_sign_SECRETKEYBYTES> private_key{};
-  crypto_sign_seed_keypair(public_key.data(), private_key.data(), raw.data() + 2);
+std::optional<Bytes> nkey_sign(std::string_view seed, ByteView nonce) {
+  NkeyPublicKey public_key{};
+  NkeyPrivateKey private_key{};
+  if (!derive_key_pair(seed, public_key, private_key)) return std::nullopt;
+  Bytes signature(crypto_sign_BYTES);
+  crypto_sign_detached(signature.data(), nullptr, nonce.data(), nonce.size(), private_key.data());
   wipe(private_key);
-  wipe(raw);
+  return signature;
+}
+
+std::optional<std::string> nkey_public(std::string_view seed) {
+  NkeyPublicKey public_key{};
+  NkeyPrivateKey private_key{};
+  if (!derive_key_pair(seed, public_key, private_key)) return std::nullopt;
+  wipe(private_key);
 
   Bytes named{kPrefixUser};
   named.insert(named.end(), public_key.begin(), public_key.end());
@@ -102,7 +116,9 @@ std::string_view find_nkey_seed(std::string_view text) {
   for (std::size_t at = text.find("SU"); at != std::string_view::npos; at = text.find("SU", at + 1)) {
     const std::string_view rest = text.substr(at);
     const std::size_t length = std::min(rest.find_first_not_of(kAlphabet), rest.size());
-    if (length == kSeedText && (at == 0 || text[at - 1] == '\n')) return rest.substr(0, length);
+    if (length != kSeedText) continue;
+    const std::size_t before = text.substr(0, at).find_last_not_of(" \t");
+    if (before == std::string_view::npos || text[before] == '\n') return rest.substr(0, length);
   }
   return {};
 }

@@ -15,6 +15,9 @@ namespace holdfast {
 // The public key ("U...") of a seed ("SU..."). Nothing: not the seed of a user, or its checksum is wrong.
 std::optional<std::string> nkey_public(std::string_view seed);
 
+// The Ed25519 signature of a server's nonce. Nothing: not a valid seed of a user.
+std::optional<Bytes> nkey_sign(std::string_view seed, ByteView nonce);
+
 // The first seed in the text of a seed file, which may have decoration around it. A view into the text; empty: none.
 std::string_view find_nkey_seed(std::string_view text);
 

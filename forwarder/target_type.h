@@ -44,6 +44,7 @@ class TargetFactory;
 // One [[target]]: the keys that every type has, and a factory that holds the rest.
 struct TargetConfig {
   std::string name;
+  std::string type;  // as registered, like "nats"
   bool required = true;
   bool allow_discard = false;  // deliver even to an upstream that would not keep the record
   Drain order = Drain::fifo;

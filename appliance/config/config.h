@@ -42,6 +42,7 @@ struct RouteConfig {
 
 struct ControlConfig {
   std::string socket = "/run/holdfast/control.sock";
+  KeyLines lines;
 };
 
 struct Config {

@@ -7,8 +7,10 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <filesystem>
 
 #include "appliance/config/config_rules.h"
+#include "appliance/config/installation.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
@@ -22,6 +24,8 @@ using namespace std::chrono_literals;
 constexpr Nanoseconds kYear = std::chrono::hours(24 * 365);
 constexpr std::size_t kMaxName = 64;         // fits a line of status
 constexpr std::size_t kMaxSocketPath = 107;  // sockaddr_un
+// What the spool needs beside its journal before it can take anything: the index, its reserve, a record.
+constexpr std::uint64_t kRoomBesideJournal = 16 * kMiB;
 
 bool is_name_character(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
@@ -38,11 +42,6 @@ const char* site_rule(std::string_view value) {
   return right ? nullptr : "must be 1 to 64 printable ASCII characters without a space or '/', like \"truck-07\"";
 }
 
-const char* socket_rule(std::string_view value) {
-  const bool right = path_rule(value) == nullptr && value.size() <= kMaxSocketPath && !value.ends_with('/');
-  return right ? nullptr : "must be an absolute path of at most 107 bytes";
-}
-
 const char* credential_rule(std::string_view value) {
   return name_rule(value) == nullptr && value != "." && value != ".."
              ? nullptr
@@ -52,8 +51,7 @@ const char* credential_rule(std::string_view value) {
 void read_appliance(ConfigTable& in, Config& config) {
   ApplianceConfig& appliance = config.appliance;
   appliance.lines = in.lines();
-  in.required_text("site", appliance.site, site_rule);
-  in.text("state_dir", appliance.state_dir, path_rule);
+  read_installation(in, appliance, site_rule);
   in.choice<LogLevel>("log_level", appliance.log_level,
                       {{"debug", LogLevel::debug},
                        {"info", LogLevel::info},
@@ -74,16 +72,17 @@ void read_spool(ConfigTable& in, Config& config) {
   if (in.has("key_file") && in.has("credential"))
     in.complain("credential", "conflicts with key_file; keep one of them", "key_file");
 
-  in.bytes("max_bytes", spool.limits.max_bytes, 32 * kMiB, 1024 * kTiB);
+  in.bytes("journal_bytes", spool.journal_bytes, 4 * kMiB, 4 * kGiB);
+  spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
+  in.bytes("max_bytes", spool.limits.max_bytes,
+           std::max<std::uint64_t>(32 * kMiB, spool.journal_bytes + kRoomBesideJournal), 1024 * kTiB,
+           "it includes journal_bytes and at least 16 MiB for records");
   in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
   in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
   in.bytes("min_free_bytes", spool.limits.min_free_bytes, 0, 1024 * kTiB);
   in.percent("min_free_inodes", spool.limits.min_free_inodes_percent);
   in.bytes("quarantine_max_bytes", spool.limits.quarantine_max_bytes, kMiB, 1024 * kTiB);
   in.duration("linger", spool.linger, 0ns, 1h);
-  in.bytes("journal_bytes", spool.journal_bytes, 4 * kMiB, 4 * kGiB);
-  if (spool.journal_bytes % (16 * kKiB) != 0)
-    in.complain("journal_bytes", "must be a multiple of 16KiB: four segments of whole 4 KiB blocks");
   in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
@@ -140,6 +139,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   target.lines = in.lines();
   in.required_text("name", target.name, name_rule);
   const TargetType& type = read_type(in, target_types());
+  target.type = type.name;
   in.flag("required", target.required);
   in.flag("allow_discard", target.allow_discard);
   in.count("window", target.window, 1, 65536);
@@ -164,20 +164,35 @@ RouteConfig read_route(ConfigTable& in) {
   if (!in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
   in.texts("targets", route.targets, name_rule, "is empty; add an entry");
   std::string word = "normal";
-  in.text("priority", word, [](std::string_view value) -> const char* {
-    if (priority_from_text(value)) return nullptr;
-    return "must be one of flash, immediate, urgent, high, normal, none, low, deferred";
-  });
+  in.choice<std::string>("priority", word,
+                         {{"flash", "flash"},
+                          {"immediate", "immediate"},
+                          {"urgent", "urgent"},
+                          {"high", "high"},
+                          {"normal", "normal"},
+                          {"none", "none"},
+                          {"low", "low"},
+                          {"deferred", "deferred"}});
   route.priority = priority_from_text(word).value_or(kNormalPriority);
   IdentityRule identity = read_identity(in, {});
   if (in.has("identity")) route.identity = std::move(identity);
   return route;
 }
 
+void read_control(ConfigTable& in, ControlConfig& control) {
+  control.lines = in.lines();
+  if (!in.text("socket", control.socket, path_rule)) return;
+  if (control.socket.ends_with('/')) in.complain("socket", "must name a file, not a directory");
+  if (control.socket.size() > kMaxSocketPath)
+    in.complain("socket", "is " + std::to_string(control.socket.size()) +
+                              " bytes long as an absolute path, but a socket's path can have at most 107 bytes; choose "
+                              "a shorter one");
+}
+
 void read_all(ConfigTable& top, Config& config) {
   top.section("appliance", true, [&](ConfigTable& in) { read_appliance(in, config); });
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
-  top.section("control", false, [&](ConfigTable& in) { in.text("socket", config.control.socket, socket_rule); });
+  top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
   top.each("source", [&](ConfigTable& in) { config.sources.push_back(read_source(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
@@ -192,11 +207,12 @@ LoadedConfig failed(int line, std::string text) {
 
 }  // namespace
 
-LoadedConfig parse_config(std::string_view text) {
+LoadedConfig parse_config(std::string_view text, const std::string& directory) {
   if (text.size() > kMaxConfigBytes) return failed(1, "exceeds the 1 MiB limit for a configuration file");
   LoadedConfig loaded;
   Findings findings;
-  const auto fault = ConfigTable::parse(text, findings, [&](ConfigTable& top) { read_all(top, loaded.config); });
+  const auto fault = ConfigTable::parse(
+      text, findings, [&](ConfigTable& top) { read_all(top, loaded.config); }, directory);
   if (fault) return failed(fault->line, fault->text);
   check_rules(loaded.config, findings);
   loaded.errors = findings.errors();
@@ -217,7 +233,11 @@ LoadedConfig load_config(const std::string& path) {
     filled += static_cast<std::size_t>(got);
   if (got < 0) return failed(1, std::string("cannot be read: ") + std::strerror(errno));
   text.resize(filled);
-  return parse_config(text);
+  // Without links, so that every way of naming the file gives the same paths.
+  std::error_code error;
+  const auto directory = std::filesystem::canonical(std::filesystem::absolute(path, error).parent_path(), error);
+  if (error) return failed(1, "its directory cannot be resolved: " + error.message());
+  return parse_config(text, directory.string());
 }
 
 }  // namespace holdfast

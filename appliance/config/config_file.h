@@ -21,7 +21,9 @@ struct LoadedConfig {
   bool ok() const { return errors.empty(); }
 };
 
-LoadedConfig parse_config(std::string_view text);
+// Relative paths start at `directory`; if it is empty, at the working directory. Variables come from the environment,
+// and an existing spool decides what an unset one means (installation.h).
+LoadedConfig parse_config(std::string_view text, const std::string& directory = {});
 
 // Reads `path`; a file that cannot be read, is no regular file, or is above kMaxConfigBytes is one error about the
 // whole file.

@@ -6,13 +6,10 @@
 #include <string>
 
 #include "appliance/config/route_reach.h"
-#include "forwarder/settings/quantity.h"
+#include "forwarder/settings/suggest.h"
 
 namespace holdfast {
 namespace {
-
-// What the spool needs beside its journal before it can take anything: the index, its reserve, a record.
-constexpr std::uint64_t kRoomBesideJournal = 16ull << 20;
 
 std::string in_quotes(std::string_view word) {
   return '"' + std::string(word) + '"';
@@ -38,7 +35,13 @@ void check_route_targets(const Config& config, const RouteConfig& route, Finding
       findings.error(route.lines, "targets", in_quotes(name) + " is listed twice; remove one");
     if (find_target(config, name) == nullptr) {
       known = false;
-      findings.error(route.lines, "targets", in_quotes(name) + " not found; correct the name or add that [[target]]");
+      std::vector<std::string_view> names;
+      for (const TargetConfig& target : config.targets) names.push_back(target.name);
+      const auto meant = closest_word(name, names);
+      findings.error(
+          route.lines, "targets",
+          in_quotes(name) + " not found; " +
+              (meant ? "did you mean " + in_quotes(*meant) + '?' : "correct the name or add that [[target]]"));
     }
     required = required || std::ranges::any_of(config.targets, [&](auto& t) { return t.name == name && t.required; });
   }
@@ -146,11 +149,6 @@ void check_omitted_payloads(const Config& config, const RouteConfig& route, Find
 
 void check_spool(const Config& config, Findings& findings) {
   const SpoolOptions& spool = config.spool;
-  if (spool.limits.max_bytes < spool.journal_bytes + kRoomBesideJournal)
-    findings.error(config.spool_lines, "max_bytes",
-                   "is too small for the journal plus records; must be at least " +
-                       bytes_text(spool.journal_bytes + kRoomBesideJournal) + " with this journal_bytes",
-                   "journal_bytes");
   if (spool.limits.quarantine_max_bytes > spool.limits.max_bytes)
     findings.warning(config.spool_lines, "quarantine_max_bytes", "is above max_bytes, which is reached first",
                      "max_bytes");

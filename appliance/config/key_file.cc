@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstdlib>
@@ -11,13 +12,16 @@
 #include <optional>
 
 #include "crypto/key_slot.h"
+#include "forwarder/net/secret_file.h"
+#include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 #include "spool/fs/path.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMaxKeyFile = 256;  // a key file has 80 bytes
+constexpr std::size_t kMaxKeyFile = 4096;  // a key file has 80 bytes, unless an editor added to it
 
 Error refuse(const std::string& path, const std::string& why) {
   return {ErrorKind::invalid, "key file " + path + ' ' + why};
@@ -44,6 +48,23 @@ std::optional<std::string> objection(const struct stat& facts, Kept kept, uid_t 
   return std::nullopt;
 }
 
+// The error's text is only the cause.
+Result<SecretKey> decode_key(std::string_view bytes) {
+  if (bytes.size() == kMaxKeyFile) return Error{ErrorKind::invalid, "is too large"};
+  auto text = decode_secret_text(bytes);
+  if (!text) return text.error();
+  std::ranges::transform(*text, text->begin(), ascii_lower);
+  const std::string_view line = trim_blanks(*text);
+  std::optional<SecretKey> key = parse_key_file(line);
+  const char* cause = line.empty()                                ? "is empty"
+                      : !line.starts_with("holdfast-key-1:")      ? "does not begin with \"holdfast-key-1:\""
+                      : line.find('\n') != std::string_view::npos ? "has more than one line"
+                                                                  : "does not have exactly 64 hexadecimal digits";
+  wipe_secret(*text);
+  if (!key) return Error{ErrorKind::invalid, cause};
+  return std::move(*key);
+}
+
 Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_owner) {
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   if (!file && errno == ELOOP) return refuse(path, "is a symbolic link; use the real path");
@@ -59,18 +80,19 @@ Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_own
 
   std::array<std::uint8_t, kMaxKeyFile> text{};
   const ssize_t got = ::read(file.get(), text.data(), text.size());
-  std::optional<SecretKey> key;
-  if (got > 0) key = parse_key_file(as_text(ByteView(text).first(static_cast<std::size_t>(got))));
-  wipe(text);
   if (got < 0) return system_error("read", path);
+  auto key = decode_key(as_text(ByteView(text).first(static_cast<std::size_t>(got))));
+  wipe(text);
   if (!key && kept == Kept::as_credential)
     return refuse(path,
                   "is invalid: the file that the unit loads (see `systemctl cat holdfast`) is missing or not a key; "
                   "restore it from backup, or run `holdfast keygen` if there is no spool yet");
   if (!key)
-    return refuse(
-        path, "is invalid; restore it from backup (a new key from `holdfast keygen` cannot open an existing spool)");
-  return std::move(*key);
+    return refuse(path,
+                  "is invalid; restore it from backup (a new key from `holdfast keygen` cannot open an existing "
+                  "spool). The file " +
+                      key.error().text);
+  return key;
 }
 
 Result<void> write_whole(const Descriptor& file, ByteView bytes, const std::string& path) {

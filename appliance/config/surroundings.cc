@@ -5,11 +5,13 @@
 
 #include <cerrno>
 #include <cstdlib>
+#include <optional>
 
 #include "appliance/config/key_file.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
+#include "spool/stored_facts.h"
 
 namespace holdfast {
 namespace {
@@ -21,12 +23,43 @@ void check_key(const Config& config, Findings& findings) {
   struct stat facts {};
   const uid_t owner = ::stat(spool.c_str(), &facts) == 0 ? facts.st_uid : ::geteuid();
   const auto key = read_key(config.key, owner);
-  if (key.ok()) return;
   const char* name = config.key.file.empty() ? "credential" : "key_file";
+  if (key.ok()) {
+    const auto files = open_posix_file_system(spool);
+    // Other failures mean that there is no spool yet, or that this user cannot read it.
+    if (!files || !stored_site(**files)) return;
+    if (const auto opens = check_spool_key(**files, *key); !opens)
+      findings.error(config.spool_lines, name, spool + ": " + opens.error().text);
+    return;
+  }
   // Another user's to read, perhaps: this one cannot tell.
   const bool hidden = !config.key.file.empty() && ::access(config.key.file.c_str(), R_OK) != 0 && errno == EACCES;
   if (hidden) return findings.warning(config.spool_lines, name, key.error().text);
   findings.error(config.spool_lines, name, key.error().text);
+}
+
+// holdfast creates a directory, but not its parents: a missing parent is often a disk that is not mounted.
+std::optional<std::string> why_not_creatable(std::string directory) {
+  while (directory.ends_with('/')) directory.pop_back();
+  const std::string parent = parent_path(directory);
+  struct stat facts {};
+  if (::stat(directory.c_str(), &facts) == 0) {
+    if (S_ISDIR(facts.st_mode)) return std::nullopt;
+    return directory + " is not a directory; choose another path";
+  }
+  if (errno == EACCES || parent.empty() || (::stat(parent.c_str(), &facts) == 0 && S_ISDIR(facts.st_mode)))
+    return std::nullopt;
+  return "cannot create " + directory + ", because the directory " + parent +
+         " does not exist; create it, or mount its disk";
+}
+
+void check_directories(const Config& config, Findings& findings) {
+  if (const auto why = why_not_creatable(config.appliance.state_dir))
+    findings.error(config.appliance.lines, "state_dir", *why);
+  const std::string directory = parent_path(config.control.socket);
+  if (parent_path(directory) == config.appliance.state_dir) return;
+  // Only a warning: systemd creates directories under /run when it starts the service.
+  if (const auto why = why_not_creatable(directory)) findings.warning(config.control.lines, "socket", *why);
 }
 
 // The directory, or the nearest above it that is there.
@@ -63,6 +96,7 @@ void check_room(const Config& config, Findings& findings) {
 
 void check_surroundings(const Config& config, Findings& findings) {
   check_key(config, findings);
+  check_directories(config, findings);
   check_room(config, findings);
   for (const SourceConfig& source : config.sources) source.factory->check_environment(source.lines, findings);
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);

@@ -4,55 +4,27 @@
 
 #include <charconv>
 
-#include "crypto/text.h"
+#include "forwarder/net/url_text.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
 
-bool take_prefix(std::string_view& text, std::string_view prefix) {
-  if (!text.starts_with(prefix)) return false;
-  text.remove_prefix(prefix.size());
-  return true;
-}
-
-// Splits "host:port", "[v6]:port" or either without a port. False: it is none of these.
-bool read_place(std::string_view text, NatsEndpoint& endpoint) {
-  std::string_view port;
-  if (take_prefix(text, "[")) {
-    const std::size_t bracket = text.find(']');
-    if (bracket == std::string_view::npos) return false;
-    endpoint.host = text.substr(0, bracket);
-    port = text.substr(bracket + 1);
-  } else {
-    const std::size_t colon = text.find(':');
-    endpoint.host = text.substr(0, colon);
-    if (colon != std::string_view::npos) port = text.substr(colon);
-  }
-  if (endpoint.host.empty() || endpoint.host.find_first_of("/?#@ \t[]") != std::string::npos) return false;
-  if (port.empty()) return true;
-  if (!take_prefix(port, ":")) return false;
-  const auto number = parse_decimal<std::uint16_t>(port);
-  if (!number || *number == 0) return false;
-  endpoint.port = *number;
-  return true;
-}
-
-std::optional<NatsEndpoint> parse_one(std::string_view url) {
+NatsEndpoint endpoint_of(const UrlParts& parts) {
   NatsEndpoint endpoint;
-  if (take_prefix(url, "tls://")) {
-    endpoint.tls = true;
-  } else if (!take_prefix(url, "nats://")) {
-    return std::nullopt;
-  }
-  const std::size_t at = url.rfind('@');
-  if (at != std::string_view::npos) {
-    endpoint.login = url.substr(0, at);
-    url.remove_prefix(at + 1);
-    if (endpoint.login.find_first_of(" \t\r\n/") != std::string::npos) return std::nullopt;
-  }
-  if (url.ends_with('/')) url.remove_suffix(1);
-  if (!read_place(url, endpoint)) return std::nullopt;
+  endpoint.tls = parts.scheme == "tls";
+  endpoint.login = parts.login;
+  endpoint.host = parts.host;
+  if (parts.port != 0) endpoint.port = parts.port;
   return endpoint;
+}
+
+Result<NatsEndpoint> parse_one(std::string_view url) {
+  const auto parts = split_url(url, UrlLogin::allowed);
+  if (!parts) return parts.error();
+  if (parts->scheme != "nats" && parts->scheme != "tls") return Error{ErrorKind::invalid, "has an unsupported scheme"};
+  if (!parts->rest.empty() && parts->rest != "/") return Error{ErrorKind::invalid, "has a path"};
+  return endpoint_of(*parts);
 }
 
 }  // namespace
@@ -69,10 +41,29 @@ std::optional<std::vector<NatsEndpoint>> parse_nats_url(std::string_view url) {
   }
 }
 
+Result<std::string> complete_nats_url(std::string_view typed, std::string default_scheme) {
+  std::string urls;
+  for (;;) {
+    const std::size_t comma = typed.find(',');
+    const std::string_view one = trim_blanks(typed.substr(0, comma));
+    // The rest of a password, which must not be sent to a host as a token.
+    if (!urls.empty() && !has_scheme(one) && one.find('@') != std::string_view::npos)
+      return Error{ErrorKind::invalid, "has a comma in its login"};
+    const std::string url = complete_url(one, default_scheme);
+    const auto endpoint = parse_one(url);
+    if (!endpoint) return endpoint.error();
+    default_scheme = endpoint->tls ? "tls" : "nats";
+    urls += url;
+    if (comma == std::string_view::npos) return urls;
+    urls += ',';
+    typed.remove_prefix(comma + 1);
+  }
+}
+
 std::optional<NatsEndpoint> parse_place(std::string_view place) {
-  NatsEndpoint endpoint;
-  if (!read_place(place, endpoint)) return std::nullopt;
-  return endpoint;
+  UrlParts parts;
+  if (!split_host_and_port(place, parts)) return std::nullopt;
+  return endpoint_of(parts);
 }
 
 std::string host_and_port(const NatsEndpoint& endpoint) {

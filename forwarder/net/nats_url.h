@@ -7,6 +7,8 @@
 #include <string_view>
 #include <vector>
 
+#include "spool/base/result.h"
+
 namespace holdfast {
 
 struct NatsEndpoint {
@@ -21,6 +23,10 @@ struct NatsEndpoint {
 // One or more URLs with commas between them: nats://host, tls://user:password@[::1]:4222. Nothing when one of them is
 // not such.
 std::optional<std::vector<NatsEndpoint>> parse_nats_url(std::string_view url);
+
+// The same list as an operator may type it, in the form that parse_nats_url() takes. A URL without a scheme gets that
+// of the URL before it, and the first one `default_scheme`. Errors are those of url_text.h.
+Result<std::string> complete_nats_url(std::string_view typed, std::string default_scheme = "nats");
 
 // "host:port", "[v6]:port", or nothing when it is not that.
 std::optional<NatsEndpoint> parse_place(std::string_view place);

@@ -32,7 +32,7 @@ std::string KeyLines::elsewhere(std::string_view key) const {
 }
 
 void Findings::error(int line, std::string key, std::string text) {
-  if (errors_.size() == kMost) {
+  if (errors_.size() + causes_.size() >= kMost) {
     ++left_out_;
     return;
   }
@@ -51,8 +51,24 @@ void Findings::warning(const KeyLines& lines, std::string_view key, const std::s
   warning(lines.of(key), path_of(lines, key), text + lines.beside(other));
 }
 
+void Findings::cause(int line, std::string key, std::string text, std::string meant) {
+  if (errors_.size() + causes_.size() >= kMost) {
+    ++left_out_;
+    if (errors_.empty()) return;
+    errors_.pop_back();
+  }
+  causes_.push_back({std::max(1, line), std::move(key), std::move(text)});
+  if (!meant.empty()) meant_.push_back(std::move(meant));
+}
+
 std::vector<Finding> Findings::errors() const {
-  return by_line(errors_);
+  std::vector<Finding> all = by_line(causes_);
+  for (Finding& error : by_line(errors_)) {
+    const auto explains = [&](const std::string& meant) { return (error.key + '.').starts_with(meant + '.'); };
+    if (!error.text.starts_with("is missing") || std::ranges::none_of(meant_, explains))
+      all.push_back(std::move(error));
+  }
+  return all;
 }
 
 std::vector<Finding> Findings::warnings() const {

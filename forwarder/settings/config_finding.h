@@ -43,11 +43,17 @@ class Findings {
   void error(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other = {});
   void warning(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other = {});
 
+  // An error that others follow from, such as a misspelled key. It is listed before them. That the key `meant`, or
+  // anything in it, is missing is then not reported at all.
+  void cause(int line, std::string key, std::string text, std::string meant = {});
+
   std::vector<Finding> errors() const;
   std::vector<Finding> warnings() const;
   std::size_t left_out() const { return left_out_; }  // errors beyond kMost
 
  private:
+  std::vector<Finding> causes_;
+  std::vector<std::string> meant_;
   std::vector<Finding> errors_;
   std::vector<Finding> warnings_;
   std::size_t left_out_ = 0;

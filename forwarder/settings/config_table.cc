@@ -7,10 +7,17 @@
 #define TOML_ASSERT(expression) static_cast<void>(0)
 #include <toml++/toml.h>
 #include <algorithm>
+#include <cmath>
+#include <filesystem>
+#include <map>
 #include <set>
+#include <utility>
 
-#include "forwarder/settings/config_ascii.h"
+#include "forwarder/settings/config_text.h"
+#include "forwarder/settings/environment.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/settings/suggest.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
@@ -41,11 +48,43 @@ const char* type_text(const toml::node& node) {
   }
 }
 
-// duration_text() would show a minimum of 100 ms as "0 s".
-std::string limit_text(Nanoseconds limit) {
-  const auto milliseconds = limit / std::chrono::milliseconds(1);
-  return milliseconds % 1000 == 0 ? duration_text(limit) : std::to_string(milliseconds) + " ms";
+std::string written_text(const toml::node& node) {
+  return node.is_string() ? restore_characters(**node.as_string()) : std::string();
 }
+
+// The entries of an array, or the value itself.
+std::vector<const toml::node*> entries_of(const toml::node& node) {
+  if (!node.is_array()) return {&node};
+  std::vector<const toml::node*> entries;
+  for (const toml::node& entry : *node.as_array()) entries.push_back(&entry);
+  return entries;
+}
+
+// The digits of an integer, or of a whole number like 1e6.
+std::optional<std::string> digits_of(const toml::node& node) {
+  constexpr double kLargestExact = 9e15;
+  if (const auto* integer = node.as_integer()) return std::to_string(**integer);
+  const auto* real = node.as_floating_point();
+  if (real == nullptr || !(std::abs(**real) <= kLargestExact) || std::trunc(**real) != **real) return std::nullopt;
+  return std::to_string(std::llround(**real));
+}
+
+bool is_valid_toml(std::string_view text) {
+  return !find_text_fault(text) && static_cast<bool>(toml::parse(shield_characters(text) + '\n'));
+}
+
+// What all tables of one file share.
+struct FileReading {
+  Findings& findings;
+  std::string directory;
+  bool keep_unset = false;
+};
+
+// A value as text. `shown` is what messages may quote.
+struct Spelling {
+  std::string text;
+  std::string shown;
+};
 
 std::string quoted_list(const std::vector<std::string_view>& words) {
   std::string list;
@@ -58,22 +97,32 @@ std::string quoted_list(const std::vector<std::string_view>& words) {
 struct ConfigTable::Inside {
   const toml::table& table;
   KeyLines lines;
-  Findings& findings;
+  FileReading& file;
   std::set<std::string> known = {};
+  // Keys that have an unset variable: the error to report in place of any other, or nothing once it was reported.
+  std::map<std::string, std::string, std::less<>> unset = {};
 
-  Inside(const toml::table& of, std::string name, int line, Findings& into)
-      : table(of), lines{std::move(name), line}, findings(into) {
-    for (const auto& [key, node] : table) lines.keys.emplace(std::string(key.str()), line_of(key.source()));
+  Inside(const toml::table& of, std::string name, int line, FileReading& reading)
+      : table(of), lines{std::move(name), line}, file(reading) {
+    for (const auto& [key, node] : table) lines.keys.emplace(restore_characters(key.str()), line_of(key.source()));
   }
 
   std::string path(std::string_view key) const {
     return lines.table.empty() ? std::string(key) : lines.table + '.' + std::string(key);
   }
-  void complain(std::string_view key, const std::string& text) { findings.error(lines.of(key), path(key), text); }
+  void complain(std::string_view key, std::string text) {
+    if (const auto found = unset.find(key); found != unset.end()) text = std::exchange(found->second, "");
+    if (!text.empty()) file.findings.error(lines.of(key), path(key), std::move(text));
+  }
+  void blame(std::string_view key, const std::string& text, std::string_view meant) {
+    if (unset.contains(key)) return complain(key, text);
+    file.findings.cause(lines.of(key), path(key), text, meant.empty() ? std::string() : path(meant));
+  }
+  void warn(std::string_view key, const std::string& text) { file.findings.warning(lines.of(key), path(key), text); }
 
   const toml::node* find(std::string_view key) {
     known.insert(std::string(key));
-    return table.get(key);
+    return table.get(shield_characters(key));
   }
 
   template <typename T>
@@ -84,31 +133,84 @@ struct ConfigTable::Inside {
     return nullptr;
   }
 
-  template <typename Parse>
-  auto quantity(std::string_view key, const char* wanted, Parse parse) -> decltype(parse(std::string_view())) {
-    const toml::node* node = find_typed<std::string>(key, wanted);
+  Spelling expand(std::string_view key, const toml::node& string) {
+    const std::string written = written_text(string);
+    Expansion expansion = expand_environment(written);
+    if (expansion.malformed)
+      warn(key, "has a \"${\" that is not expanded; write a variable as ${NAME}, or the literal text as $${");
+    for (const std::string& name : expansion.empty) warn(key, "the environment variable " + name + " is empty");
+    for (const std::string& name : expansion.unset) {
+      const std::string cause = "the environment variable " + name + " is not set; ";
+      unset[std::string(key)] = cause + "set it, or write $${" + name + "} for the literal text";
+      if (file.keep_unset) {
+        warn(key, cause + "${" + name + "} stays literal because the spool already exists");
+      } else {
+        complain(key, "");
+      }
+    }
+    return {std::move(expansion.text), '"' + written + '"'};
+  }
+
+  std::optional<Spelling> string(std::string_view key) {
+    const toml::node* node = find(key);
     if (node == nullptr) return std::nullopt;
-    const std::string& written = **node->as_string();
-    auto value = parse(written);
-    if (!value) complain(key, '"' + written + "\" is not " + wanted);
-    return value;
+    if (node->is_string()) return expand(key, *node);
+    complain(key, std::string("is ") + type_text(*node) + "; must be a string" +
+                      (node->is_value() ? ", so put it in quotes" : ""));
+    return std::nullopt;
+  }
+
+  // Applies the rule to the value in its most forgiving form.
+  const char* judge(std::string& value, TextRule rule) const {
+    if (rule == path_rule) value = resolve_path(value, file.directory);
+    const char* wanted = rule(value);
+    if (wanted == nullptr || rule(trim_blanks(value)) != nullptr) return wanted;
+    value = std::string(trim_blanks(value));
+    return nullptr;
+  }
+
+  // A string or a whole number, for a quantity's parser.
+  std::optional<Spelling> quantity(std::string_view key, const toml::node* node, const char* wanted) {
+    if (node == nullptr) return std::nullopt;
+    if (node->is_string()) return expand(key, *node);
+    if (const auto digits = digits_of(*node)) return Spelling{*digits, *digits};
+    complain(key, std::string("is ") + type_text(*node) + "; must be " + wanted);
+    return std::nullopt;
+  }
+
+  std::optional<std::uint64_t> number(std::string_view key, const toml::node* node, std::uint64_t least,
+                                      std::uint64_t most) {
+    const auto spelling = quantity(key, node, "an integer");
+    if (!spelling) return std::nullopt;
+    const auto value = parse_count(spelling->text);
+    if (value && *value >= least && *value <= most) return value;
+    const std::string range = "must be from " + count_text(least) + " to " + count_text(most);
+    complain(key, value || !node->is_string() ? range : spelling->shown + " is not a whole number; " + range);
+    return std::nullopt;
   }
 
   // Reads `table`, which stands under `key`.
   void read(const toml::table& inner, std::string_view key, int inner_line, const Read& read_it) {
-    ConfigTable in(std::unique_ptr<Inside>(new Inside(inner, path(key), inner_line, findings)));
+    ConfigTable in(std::unique_ptr<Inside>(new Inside(inner, path(key), inner_line, file)));
     read_it(in);
     in.inside_->finish();
   }
 
   // Complains about every key that nobody asked for.
   void finish() {
-    for (const auto& [key, node] : table) {
-      if (known.contains(std::string(key.str()))) continue;
-      std::string names;
-      for (const std::string& one : known) names += (names.empty() ? "" : ", ") + one;
-      complain(key.str(), "unknown key in " + (lines.table.empty() ? "this file" : '[' + lines.table + ']') +
-                              "; valid keys: " + names);
+    const std::vector<std::string_view> words(known.begin(), known.end());
+    const std::string unknown = "unknown key in " + (lines.table.empty() ? "this file" : '[' + lines.table + ']');
+    std::string names;
+    for (const std::string& one : known) names += (names.empty() ? "" : ", ") + one;
+    for (const auto& [key, line] : lines.keys) {
+      if (known.contains(key)) continue;
+      // A file full of unknown keys is not worth a search for each.
+      const auto meant = file.findings.left_out() == 0 ? closest_word(key, words) : std::nullopt;
+      if (meant) {
+        blame(key, unknown + "; did you mean `" + std::string(*meant) + "`?", *meant);
+      } else {
+        complain(key, unknown + "; valid keys: " + names);
+      }
     }
   }
 };
@@ -117,12 +219,17 @@ ConfigTable::ConfigTable(std::unique_ptr<Inside> inside) : inside_(std::move(ins
 
 ConfigTable::~ConfigTable() = default;
 
-std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findings, const Read& read) {
-  if (const auto line = line_beyond_ascii(text))
-    return Finding{*line, "", "non-ASCII characters are allowed only in comments and single-line strings"};
-  const toml::parse_result parsed = toml::parse(text);
-  if (!parsed) return Finding{line_of(parsed.error().source()), "", std::string(parsed.error().description())};
-  ConfigTable top(std::unique_ptr<Inside>(new Inside(parsed.table(), "", 1, findings)));
+std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findings, const Read& read,
+                                          const std::string& directory) {
+  if (auto fault = find_text_fault(text)) return fault;
+  const toml::parse_result parsed = toml::parse(shield_characters(text));
+  if (!parsed) {
+    const Finding error{line_of(parsed.error().source()), "", restore_characters(parsed.error().description())};
+    return explain_syntax_error(text, error, is_valid_toml);
+  }
+  std::error_code ignored;  // without a working directory, path_rule refuses relative paths
+  FileReading file{findings, directory.empty() ? std::filesystem::current_path(ignored).string() : directory};
+  ConfigTable top(std::unique_ptr<Inside>(new Inside(parsed.table(), "", 1, file)));
   read(top);
   top.inside_->finish();
   return std::nullopt;
@@ -140,11 +247,29 @@ void ConfigTable::complain(std::string_view key, const std::string& text, std::s
   inside_->complain(key, text + inside_->lines.beside(other));
 }
 
-void ConfigTable::text(std::string_view key, std::string& into, TextRule rule) {
-  const toml::node* node = inside_->find_typed<std::string>(key, "a string");
-  if (node == nullptr) return;
-  into = **node->as_string();
-  if (const char* wanted = rule(into)) complain(key, wanted);
+void ConfigTable::warn(std::string_view key, const std::string& text) {
+  inside_->warn(key, text);
+}
+
+std::string ConfigTable::written(std::string_view key, std::string_view name) {
+  const toml::node* node = inside_->find(key);
+  if (node != nullptr && !name.empty()) node = node->is_table() ? node->as_table()->get(name) : nullptr;
+  if (node == nullptr) return {};
+  std::string joined;
+  for (const toml::node* entry : entries_of(*node)) joined += (joined.empty() ? "" : ",") + written_text(*entry);
+  return joined;
+}
+
+void ConfigTable::keep_unset_variables() {
+  inside_->file.keep_unset = true;
+}
+
+bool ConfigTable::text(std::string_view key, std::string& into, TextRule rule) {
+  auto value = inside_->string(key);
+  if (!value) return false;
+  into = std::move(value->text);
+  if (const char* wanted = inside_->judge(into, rule)) complain(key, wanted);
+  return true;
 }
 
 void ConfigTable::required_text(std::string_view key, std::string& into, TextRule rule) {
@@ -153,69 +278,86 @@ void ConfigTable::required_text(std::string_view key, std::string& into, TextRul
 }
 
 void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const char* empty) {
-  const toml::node* node = inside_->find_typed<toml::array>(key, "an array of strings");
+  const toml::node* node = inside_->find(key);
   if (node == nullptr) return;
-  const toml::array& array = *node->as_array();
-  if (array.empty()) complain(key, empty);
-  if (array.size() > kMaxListed) return complain(key, "has more than 64 entries");
-  for (const toml::node& entry : array) {
-    if (!entry.is_string()) {
-      complain(key, std::string("has ") + type_text(entry) + " in it; must be an array of strings");
+  const auto entries = entries_of(*node);
+  if (entries.empty()) complain(key, empty);
+  if (entries.size() > kMaxListed) return complain(key, "has more than 64 entries");
+  for (const toml::node* entry : entries) {
+    if (!entry->is_string()) {
+      const std::string type = type_text(*entry);
+      complain(key, entry == node ? "is " + type + "; must be a string or an array of strings"
+                                  : "has " + type + " in it; must be an array of strings");
       continue;
     }
-    into.push_back(**entry.as_string());
-    if (const char* wanted = rule(into.back())) complain(key, '"' + into.back() + "\" " + wanted);
+    Spelling value = inside_->expand(key, *entry);
+    if (const char* wanted = inside_->judge(value.text, rule)) {
+      complain(key, value.shown + ' ' + wanted);
+    } else if (const std::string meant = from_mqtt_pattern(value.text); rule == pattern_rule && !meant.empty()) {
+      const char* wildcard = value.text.find('#') != std::string::npos ? "`#`" : "`+`";
+      warn(key, std::string(wildcard) + " is not a wildcard in NATS; did you mean `" + meant + "`?");
+    } else if (rule == pattern_rule && value.text.find(',') != std::string::npos) {
+      warn(key, value.shown + " is one subject that contains a comma; write several as [\"a\", \"b\"]");
+    }
+    into.push_back(std::move(value.text));
   }
 }
 
 void ConfigTable::counts(std::string_view key, std::vector<int>& into, int least, int most) {
-  const toml::node* node = inside_->find_typed<toml::array>(key, "an array of integers");
+  const toml::node* node = inside_->find(key);
   if (node == nullptr) return;
-  const toml::array& array = *node->as_array();
-  if (array.empty()) return complain(key, "is empty; add an entry or remove the key");
-  if (array.size() > kMaxListed) return complain(key, "has more than 64 entries");
+  const auto entries = entries_of(*node);
+  if (entries.empty()) return complain(key, "is empty; add an entry or remove the key");
+  if (entries.size() > kMaxListed) return complain(key, "has more than 64 entries");
   into.clear();
-  for (const toml::node& entry : array) {
-    const auto* number = entry.as_integer();
-    if (number == nullptr) {
-      complain(key, std::string("has ") + type_text(entry) + " in it; must be an array of integers");
-    } else if (**number < least || **number > most) {
-      complain(key, "must be integers from " + std::to_string(least) + " to " + std::to_string(most));
-    } else {
-      into.push_back(static_cast<int>(**number));
-    }
+  for (const toml::node* entry : entries) {
+    const auto value = inside_->number(key, entry, static_cast<std::uint64_t>(least), static_cast<std::uint64_t>(most));
+    if (value) into.push_back(static_cast<int>(*value));
   }
 }
 
 void ConfigTable::flag(std::string_view key, bool& into) {
-  if (const toml::node* node = inside_->find_typed<bool>(key, "true or false")) into = **node->as_boolean();
+  const toml::node* node = inside_->find(key);
+  if (node != nullptr && node->is_string()) {  // the only form that a variable can have
+    constexpr std::string_view kWords[] = {"false", "true"};
+    const auto index = match_word(inside_->expand(key, *node).text, kWords);
+    if (!index) return complain(key, "is a string; must be true or false");
+    into = *index == 1;
+  } else if (inside_->find_typed<bool>(key, "true or false") != nullptr) {
+    into = **node->as_boolean();
+  }
 }
 
 void ConfigTable::duration(std::string_view key, Nanoseconds& into, Nanoseconds least, Nanoseconds most) {
-  const auto value = inside_->quantity(key, "a duration like \"500ms\" (ms, s, m, h, d)", parse_duration);
-  if (!value) return;
+  const auto spelling = inside_->quantity(key, inside_->find(key), "a duration like \"500ms\"");
+  if (!spelling) return;
+  const auto value = parse_duration(spelling->text);
+  if (!value) return complain(key, spelling->shown + ' ' + duration_problem(spelling->text));
   if (*value < least || *value > most)
-    return complain(key, "must be from " + limit_text(least) + " to " + limit_text(most));
+    return complain(key, "must be from " + exact_duration_text(least) + " to " + exact_duration_text(most));
   into = *value;
 }
 
 void ConfigTable::percent(std::string_view key, double& into) {
-  const auto value = inside_->quantity(key, "a percentage like \"1%\"", parse_percent);
-  if (value) into = *value;
+  const auto spelling = inside_->quantity(key, inside_->find(key), "a percentage like \"1%\"");
+  if (!spelling) return;
+  const auto value = parse_percent(spelling->text);
+  if (!value) return complain(key, spelling->shown + " is not a percentage like \"1%\"");
+  into = *value;
 }
 
 void ConfigTable::field_path(std::string_view key, FieldPath& into) {
   if (!has(key)) return complain(key, "is missing; must name a field, like \"order.id\"");
-  const toml::node* node = inside_->find_typed<std::string>(key, "a string");
-  if (node == nullptr) return;
-  auto path = parse_field_path(**node->as_string());
+  const auto value = inside_->string(key);
+  if (!value) return;
+  auto path = parse_field_path(value->text);
   if (!path) return complain(key, path.error().text);
   into = std::move(*path);
 }
 
 std::size_t ConfigTable::required_choice(std::string_view key, const std::vector<std::string_view>& words) {
   if (!has(key)) complain(key, "is missing; must be one of " + quoted_list(words));
-  return static_cast<std::size_t>(one_of(key, words).value_or(0));
+  return static_cast<std::size_t>(one_of(key, words, /*is_cause=*/true).value_or(0));
 }
 
 void ConfigTable::section(std::string_view key, bool required, const Read& read) {
@@ -224,7 +366,8 @@ void ConfigTable::section(std::string_view key, bool required, const Read& read)
   if (node == nullptr && required) return inside_->read(kEmpty, key, 1, read);
   if (node == nullptr) return;
   if (!node->is_table())
-    return complain(key, std::string("is ") + type_text(*node) + "; must be a table, [" + std::string(key) + "]");
+    return inside_->blame(key, std::string("is ") + type_text(*node) + "; must be a table, [" + std::string(key) + "]",
+                          key);
   inside_->read(*node->as_table(), key, line_of(node->source()), read);
 }
 
@@ -232,7 +375,7 @@ void ConfigTable::each(std::string_view key, const Read& read) {
   const toml::node* node = inside_->find(key);
   if (node == nullptr) return;
   const std::string wanted = "must be written as [[" + inside_->path(key) + "]]";
-  if (!node->is_array()) return complain(key, std::string("is ") + type_text(*node) + "; " + wanted);
+  if (!node->is_array()) return inside_->blame(key, std::string("is ") + type_text(*node) + "; " + wanted, key);
   if (node->as_array()->size() > kMaxListed) return complain(key, "has more than 64 entries");
   for (const toml::node& entry : *node->as_array()) {
     if (!entry.is_table()) return complain(key, std::string("has ") + type_text(entry) + " in it; " + wanted);
@@ -254,7 +397,7 @@ void ConfigTable::pairs(std::string_view key, Pairs& into, TextRule name_rule, T
   if (table.size() > kMaxListed) return complain(key, "has more than 64 entries");
   inside_->read(table, key, inside_->lines.of(key), [&](ConfigTable& in) {
     for (const auto& [name, value] : table) {
-      const std::string word(name.str());
+      const std::string word = restore_characters(name.str());
       if (const char* wanted = name_rule(word)) in.complain(word, wanted);
       std::string text_of_it;
       in.text(word, text_of_it, value_rule);
@@ -264,29 +407,33 @@ void ConfigTable::pairs(std::string_view key, Pairs& into, TextRule name_rule, T
 }
 
 std::optional<std::uint64_t> ConfigTable::number(std::string_view key, std::uint64_t least, std::uint64_t most) {
-  const toml::node* node = inside_->find_typed<std::int64_t>(key, "an integer");
-  if (node == nullptr) return std::nullopt;
-  const std::int64_t value = **node->as_integer();
-  if (value >= 0 && static_cast<std::uint64_t>(value) >= least && static_cast<std::uint64_t>(value) <= most)
-    return static_cast<std::uint64_t>(value);
-  complain(key, "must be from " + count_text(least) + " to " + count_text(most));
+  return inside_->number(key, inside_->find(key), least, most);
+}
+
+std::optional<std::uint64_t> ConfigTable::size(std::string_view key, std::uint64_t least, std::uint64_t most,
+                                               std::string_view why) {
+  const auto spelling = inside_->quantity(key, inside_->find(key), "a size like \"64MiB\"");
+  if (!spelling) return std::nullopt;
+  const auto value = parse_bytes(spelling->text);
+  if (value && *value >= least && *value <= most) return value;
+  const std::string range = "must be from " + exact_bytes_text(least) + " to " + exact_bytes_text(most);
+  complain(key, value ? range + (why.empty() ? "" : "; ") + std::string(why)
+                      : spelling->shown + ' ' + size_problem(spelling->text));
   return std::nullopt;
 }
 
-std::optional<std::uint64_t> ConfigTable::size(std::string_view key, std::uint64_t least, std::uint64_t most) {
-  const auto value = inside_->quantity(key, "a size like \"64MiB\" (B, KiB, MiB, GiB, TiB)", parse_bytes);
+std::optional<std::ptrdiff_t> ConfigTable::one_of(std::string_view key, const std::vector<std::string_view>& words,
+                                                  bool is_cause) {
+  const auto value = inside_->string(key);
   if (!value) return std::nullopt;
-  if (*value >= least && *value <= most) return value;
-  complain(key, "must be from " + bytes_text(least) + " to " + bytes_text(most));
-  return std::nullopt;
-}
-
-std::optional<std::ptrdiff_t> ConfigTable::one_of(std::string_view key, const std::vector<std::string_view>& words) {
-  const toml::node* node = inside_->find_typed<std::string>(key, "a string");
-  if (node == nullptr) return std::nullopt;
-  const std::string& word = **node->as_string();
-  if (const auto found = std::ranges::find(words, word); found != words.end()) return found - words.begin();
-  complain(key, '"' + word + "\" is invalid; must be one of " + quoted_list(words));
+  if (const auto index = match_word(value->text, words)) return static_cast<std::ptrdiff_t>(*index);
+  std::string text = value->shown + " is invalid; must be one of " + quoted_list(words);
+  if (const auto meant = closest_word(value->text, words)) text += "; did you mean \"" + std::string(*meant) + "\"?";
+  if (is_cause) {
+    inside_->blame(key, text, {});
+  } else {
+    complain(key, text);
+  }
   return std::nullopt;
 }
 

@@ -1,6 +1,9 @@
 // One table of the configuration file, read key by key: what a key must be is said where it is read, and what is wrong
 // with it is said at its line. A key that nobody asked for is unknown, and is complained about when the table is done.
 //
+// Every string is expanded from the environment (environment.h). Messages quote it as written, because a variable may
+// hold a secret.
+//
 // A fault never stops the reading: the value keeps its default, and the findings grow. The only door to toml++.
 #pragma once
 
@@ -28,7 +31,9 @@ class ConfigTable {
   using Pairs = std::vector<std::pair<std::string, std::string>>;
 
   // Hands the whole file to `read`; with a fault of syntax that is what is wrong, and nothing is read.
-  static std::optional<Finding> parse(std::string_view text, Findings& findings, const Read& read);
+  // Relative paths start at `directory`; if it is empty, at the working directory.
+  static std::optional<Finding> parse(std::string_view text, Findings& findings, const Read& read,
+                                      const std::string& directory = {});
 
   ConfigTable(const ConfigTable&) = delete;
   ConfigTable& operator=(const ConfigTable&) = delete;
@@ -39,10 +44,19 @@ class ConfigTable {
   bool has(std::string_view key);
   // At the key's own line, or at the table's where there is no such key; `other` as Findings has it.
   void complain(std::string_view key, const std::string& text, std::string_view other = {});
+  void warn(std::string_view key, const std::string& text);
 
-  void text(std::string_view key, std::string& into, TextRule rule);
+  // The string at `key`, or at `name` in the table at `key`, before expansion. The strings of an array are joined with
+  // commas. Empty for any other value. Also makes the key a known one.
+  std::string written(std::string_view key, std::string_view name = {});
+  // From now on, in the whole file, an unset variable stays as it is written and draws only a warning.
+  void keep_unset_variables();
+
+  // Blanks around the value are removed if the rule would refuse them. With path_rule, the path is made absolute.
+  // Returns whether the key holds a string.
+  bool text(std::string_view key, std::string& into, TextRule rule);
   void required_text(std::string_view key, std::string& into, TextRule rule);
-  // `empty`: what is said of a list without entries.
+  // `empty`: what is said of a list without entries. A single string is a list of one.
   void texts(std::string_view key, Texts& into, TextRule rule, const char* empty);
   void flag(std::string_view key, bool& into);
   void duration(std::string_view key, Nanoseconds& into, Nanoseconds least, Nanoseconds most);
@@ -53,9 +67,10 @@ class ConfigTable {
   void count(std::string_view key, Count& into, std::uint64_t least, std::uint64_t most) {
     if (const auto value = number(key, least, most)) into = static_cast<Count>(*value);
   }
+  // `why`, if any, explains the range.
   template <typename Size>
-  void bytes(std::string_view key, Size& into, std::uint64_t least, std::uint64_t most) {
-    if (const auto value = size(key, least, most)) into = static_cast<Size>(*value);
+  void bytes(std::string_view key, Size& into, std::uint64_t least, std::uint64_t most, std::string_view why = {}) {
+    if (const auto value = size(key, least, most, why)) into = static_cast<Size>(*value);
   }
   // An array of them, in place of what was there.
   void counts(std::string_view key, std::vector<int>& into, int least, int most);
@@ -82,8 +97,10 @@ class ConfigTable {
   struct Inside;
   explicit ConfigTable(std::unique_ptr<Inside> inside);
   std::optional<std::uint64_t> number(std::string_view key, std::uint64_t least, std::uint64_t most);
-  std::optional<std::uint64_t> size(std::string_view key, std::uint64_t least, std::uint64_t most);
-  std::optional<std::ptrdiff_t> one_of(std::string_view key, const std::vector<std::string_view>& words);
+  std::optional<std::uint64_t> size(std::string_view key, std::uint64_t least, std::uint64_t most,
+                                    std::string_view why);
+  std::optional<std::ptrdiff_t> one_of(std::string_view key, const std::vector<std::string_view>& words,
+                                       bool is_cause = false);
 
   std::unique_ptr<Inside> inside_;
 };

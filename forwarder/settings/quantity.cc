@@ -4,10 +4,13 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
-#include <ctime>
+#include <cmath>
 #include <limits>
 #include <span>
+
+#include "crypto/text.h"
+#include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
@@ -17,57 +20,180 @@ struct Unit {
   std::uint64_t factor;
 };
 
+constexpr std::uint64_t kLargestQuantity = std::numeric_limits<std::int64_t>::max();
+constexpr std::string_view kDecimalDigits = "0123456789";
+
 constexpr std::array kByteUnits{Unit{"B", 1}, Unit{"KiB", kKiB}, Unit{"MiB", kMiB}, Unit{"GiB", kGiB},
                                 Unit{"TiB", kTiB}};
-constexpr std::uint64_t kSecond = 1'000'000'000;
-constexpr std::array kTimeUnits{
-    Unit{"ms", 1'000'000},     Unit{"s", kSecond},         Unit{"m", 60 * kSecond},
-    Unit{"h", 3600 * kSecond}, Unit{"d", 86400 * kSecond},
+constexpr std::string_view kBytePrefixes = "kmgtp";
+
+constexpr std::uint64_t kSecond = 1'000'000'000, kMinute = 60 * kSecond, kHour = 60 * kMinute, kDay = 24 * kHour;
+// The units that are printed, and other names for them. Names of more than two letters may end in a plural s.
+constexpr std::array kTimeUnits{Unit{"ns", 1},        Unit{"us", 1000}, Unit{"ms", 1'000'000}, Unit{"s", kSecond},
+                                Unit{"min", kMinute}, Unit{"h", kHour}, Unit{"d", kDay}};
+constexpr Unit kOtherTimeUnits[] = {
+    {"\xc2\xb5s", 1000}, {"\xce\xbcs", 1000}, {"msec", 1'000'000}, {"millisecond", 1'000'000},
+    {"sec", kSecond},    {"second", kSecond}, {"m", kMinute},      {"minute", kMinute},
+    {"hr", kHour},       {"hrs", kHour},      {"hour", kHour},     {"day", kDay},
+    {"w", 7 * kDay},     {"week", 7 * kDay},  {"y", 365 * kDay},   {"year", 365 * kDay},
 };
 
-// "12unit" in the smallest unit; nothing when it is not that or does not fit in int64_t.
-std::optional<std::uint64_t> parse_with_unit(std::string_view text, std::span<const Unit> units) {
-  std::uint64_t number = 0;
-  const char* end = text.data() + text.size();
-  const auto parsed = std::from_chars(text.data(), end, number);
-  if (parsed.ec != std::errc{}) return std::nullopt;
-  const std::string_view name(parsed.ptr, static_cast<std::size_t>(end - parsed.ptr));
-  const auto unit = std::ranges::find(units, name, &Unit::name);
-  if (unit == units.end() || number > std::numeric_limits<std::int64_t>::max() / unit->factor) return std::nullopt;
-  return number * unit->factor;
+struct Amount {
+  std::uint64_t whole = 0;
+  double fraction = 0;
+
+  std::optional<std::uint64_t> times(std::uint64_t factor) const {
+    const auto part = static_cast<std::uint64_t>(std::llround(fraction * static_cast<double>(factor)));
+    if (whole > (kLargestQuantity - part) / factor) return std::nullopt;
+    return whole * factor + part;
+  }
+};
+
+std::string_view take_digits(std::string_view& text) {
+  const std::string_view digits = text.substr(0, text.find_first_not_of(kDecimalDigits));
+  text.remove_prefix(digits.size());
+  return digits;
+}
+
+// Removes a number from the front. A separator must be followed by three digits, so that "1,5" is not read as 15.
+std::optional<Amount> take_amount(std::string_view& text) {
+  text = trim_blanks(text);
+  std::string digits(take_digits(text));
+  const bool may_be_grouped = !digits.empty() && digits.size() <= 3 && digits.front() != '0';
+  while (may_be_grouped && (text.starts_with(',') || text.starts_with('_'))) {
+    text.remove_prefix(1);
+    const std::string_view group = take_digits(text);
+    if (group.size() != 3) return std::nullopt;
+    digits += group;
+  }
+  Amount amount;
+  if (text.starts_with('.')) {
+    text.remove_prefix(1);
+    const std::string_view decimals = take_digits(text);
+    if (decimals.empty()) return std::nullopt;
+    for (auto digit = decimals.rbegin(); digit != decimals.rend(); ++digit)
+      amount.fraction = (amount.fraction + (*digit - '0')) / 10;
+    if (digits.empty()) digits = "0";
+  }
+  const auto whole = parse_decimal<std::uint64_t>(digits);
+  if (!whole) return std::nullopt;
+  amount.whole = *whole;
+  return amount;
+}
+
+// Removes the text up to the next number, and returns it in lower case.
+std::string take_unit(std::string_view& text) {
+  const std::string_view written = text.substr(0, text.find_first_of(kDecimalDigits));
+  text.remove_prefix(written.size());
+  std::string unit(trim_blanks(written));
+  std::ranges::transform(unit, unit.begin(), ascii_lower);
+  return unit;
+}
+
+std::optional<std::uint64_t> byte_factor(std::string_view unit) {
+  if (unit.empty() || unit == "b" || unit == "byte" || unit == "bytes") return 1;
+  const std::size_t power = kBytePrefixes.find(unit.front());
+  unit.remove_prefix(1);
+  const bool binary = unit == "i" || unit == "ib";
+  if (power == std::string_view::npos || (!binary && unit != "b")) return std::nullopt;
+  std::uint64_t factor = 1;
+  for (std::size_t step = 0; step <= power; ++step) factor *= binary ? 1024u : 1000u;
+  return factor;
+}
+
+std::optional<std::uint64_t> time_factor(std::string_view name) {
+  for (const auto units : {std::span<const Unit>(kTimeUnits), std::span<const Unit>(kOtherTimeUnits)}) {
+    for (const Unit& unit : units) {
+      const bool plural = unit.name.size() > 2 && name.ends_with('s') && name.substr(0, name.size() - 1) == unit.name;
+      if (name == unit.name || plural) return unit.factor;
+    }
+  }
+  return std::nullopt;
+}
+
+// "6M" is six months to systemd, and six minutes to others.
+bool may_mean_months(std::string_view text) {
+  return take_amount(text).has_value() && trim_blanks(text) == "M";
+}
+
+bool has_decimal_comma(std::string_view text) {
+  const std::size_t comma = text.find(',');
+  if (comma == std::string_view::npos) return false;
+  text.remove_prefix(comma + 1);
+  return !take_digits(text).empty();
+}
+
+// In the largest unit that divides it.
+std::string whole_units_text(std::uint64_t value, std::span<const Unit> units) {
+  const auto unit =
+      std::find_if(units.rbegin(), units.rend(), [&](const Unit& one) { return value % one.factor == 0; });
+  return fmt::format("{} {}", count_text(value / unit->factor), unit->name);
 }
 
 }  // namespace
 
 std::optional<std::uint64_t> parse_bytes(std::string_view text) {
-  return parse_with_unit(text, kByteUnits);
+  const auto amount = take_amount(text);
+  const auto factor = byte_factor(take_unit(text));
+  if (!amount || !factor || !text.empty() || (*factor == 1 && amount->fraction > 0)) return std::nullopt;
+  return amount->times(*factor);
 }
 
 std::optional<Nanoseconds> parse_duration(std::string_view text) {
-  const auto count = parse_with_unit(text, kTimeUnits);
-  if (!count) return std::nullopt;
-  return Nanoseconds(static_cast<std::int64_t>(*count));
+  if (trim_blanks(text) == "0") return Nanoseconds(0);
+  if (may_mean_months(text)) return std::nullopt;
+  std::uint64_t total = 0;
+  do {
+    const auto amount = take_amount(text);
+    const auto factor = time_factor(take_unit(text));
+    if (!amount || !factor) return std::nullopt;
+    const auto part = amount->times(*factor);
+    if (!part || *part > kLargestQuantity - total) return std::nullopt;
+    total += *part;
+  } while (!text.empty());
+  return Nanoseconds(static_cast<std::int64_t>(total));
 }
 
 std::optional<double> parse_percent(std::string_view text) {
-  if (text.empty() || text.back() != '%') return std::nullopt;
-  text.remove_suffix(1);
-  const std::size_t dot = text.find('.');
-  const std::string_view whole = text.substr(0, dot);
-  const std::string_view decimals = dot == std::string_view::npos ? std::string_view("0") : text.substr(dot + 1);
-  if (whole.empty() || whole.size() > 3 || decimals.empty() || decimals.size() > 3) return std::nullopt;
-  double value = 0;
-  double place = 1;
-  for (const char c : whole) {
-    if (c < '0' || c > '9') return std::nullopt;
-    value = value * 10 + (c - '0');
-  }
-  for (const char c : decimals) {
-    if (c < '0' || c > '9') return std::nullopt;
-    value += (c - '0') * (place /= 10);
-  }
+  if (trim_blanks(text) == "0") return 0.0;
+  const auto amount = take_amount(text);
+  if (!amount || trim_blanks(text) != "%") return std::nullopt;
+  const double value = static_cast<double>(amount->whole) + amount->fraction;
   if (value > 100) return std::nullopt;
   return value;
+}
+
+std::optional<std::uint64_t> parse_count(std::string_view text) {
+  const auto amount = text.find('.') == std::string_view::npos ? take_amount(text) : std::nullopt;
+  if (!amount || !text.empty()) return std::nullopt;
+  return amount->times(1);
+}
+
+std::string size_problem(std::string_view text) {
+  text = trim_blanks(text);
+  if (!text.empty() && parse_bytes(std::string(text) + 'B') && text.back() > '9') {
+    const auto prefix = static_cast<char>(ascii_lower(text.back()) - 'a' + 'A');
+    return fmt::format("is ambiguous; write {0}{1}B or {0}{1}iB", text.substr(0, text.size() - 1), prefix);
+  }
+  return std::string("is not a size like \"64MiB\" or \"1.5 GB\"") +
+         (has_decimal_comma(text) ? "; write decimals with a point" : "");
+}
+
+std::string duration_problem(std::string_view text) {
+  if (may_mean_months(text)) return "is ambiguous; write min for minutes, and months as days";
+  if (parse_count(text)) return "has no unit; add ms, s, m, h, d or w";
+  return std::string("is not a duration like \"500ms\", \"1h30m\" or \"7 days\"") +
+         (has_decimal_comma(text) ? "; write decimals with a point" : "");
+}
+
+std::string exact_bytes_text(std::uint64_t bytes) {
+  std::string text = bytes_text(bytes);
+  return parse_bytes(text) == bytes ? text : whole_units_text(bytes, kByteUnits);
+}
+
+std::string exact_duration_text(Nanoseconds duration) {
+  if (duration <= Nanoseconds(0)) return "0 s";
+  return whole_units_text(static_cast<std::uint64_t>(duration.count()), kTimeUnits);
 }
 
 std::string bytes_text(std::uint64_t bytes) {
@@ -92,11 +218,14 @@ std::string duration_text(Nanoseconds duration) {
 }
 
 std::string wall_text(std::int64_t since_1970_ns) {
-  const std::time_t seconds = static_cast<std::time_t>(since_1970_ns / static_cast<std::int64_t>(kSecond));
-  std::tm parts{};
-  if (::gmtime_r(&seconds, &parts) == nullptr) return "unknown";
-  return fmt::format("{:04}-{:02}-{:02} {:02}:{:02}:{:02}Z", parts.tm_year + 1900, parts.tm_mon + 1, parts.tm_mday,
-                     parts.tm_hour, parts.tm_min, parts.tm_sec);
+  const auto time =
+      std::chrono::floor<std::chrono::seconds>(std::chrono::sys_time<Nanoseconds>(Nanoseconds(since_1970_ns)));
+  const auto day = std::chrono::floor<std::chrono::days>(time);
+  const std::chrono::year_month_day date(day);
+  const std::int64_t second = (time - day).count();
+  return fmt::format("{:04}-{:02}-{:02} {:02}:{:02}:{:02}Z", static_cast<int>(date.year()),
+                     static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), second / 3600,
+                     second / 60 % 60, second % 60);
 }
 
 }  // namespace holdfast

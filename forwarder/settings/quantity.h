@@ -15,13 +15,25 @@ inline constexpr std::uint64_t kMiB = 1ull << 20;
 inline constexpr std::uint64_t kGiB = 1ull << 30;
 inline constexpr std::uint64_t kTiB = 1ull << 40;
 
-// A whole number and its unit, with nothing between: "10GiB". B, KiB, MiB, GiB, TiB; nothing for other words or what
-// does not fit.
+// The parsers accept whatever the functions below print. Case and spaces do not matter, and numbers may have a decimal
+// point and thousands separators. They return nothing for other text, or for a value that does not fit in int64_t.
+
+// "10GiB", "10Gi", "1.5 GB" (10^9 bytes each), or a number of bytes. "10G" is ambiguous.
 std::optional<std::uint64_t> parse_bytes(std::string_view text);
-// Likewise "500ms". ms, s, m, h, d.
+// "500ms", "1h30m", "7 days", "1w", or "0".
 std::optional<Nanoseconds> parse_duration(std::string_view text);
-// "1%" or "0.5%": 0 to 100, at most three decimals.
+// "1%" or "0.5 %", from 0 to 100, or "0".
 std::optional<double> parse_percent(std::string_view text);
+// "1000" or "1,000".
+std::optional<std::uint64_t> parse_count(std::string_view text);
+
+// Why the parser refused `text`, as the rest of a sentence: "is ambiguous; write 10GB or 10GiB".
+std::string size_problem(std::string_view text);
+std::string duration_problem(std::string_view text);
+
+// For limits, which must not be rounded: these parse back to exactly the same value.
+std::string exact_bytes_text(std::uint64_t bytes);
+std::string exact_duration_text(Nanoseconds duration);
 
 // "0 B", "17 KiB", "3.2 GiB": at most two units' worth of precision.
 std::string bytes_text(std::uint64_t bytes);

@@ -92,6 +92,23 @@ INSTANTIATE_TEST_SUITE_P(
                     Mistake{"NotToml", "[[target\n\n", "", "holdfast.toml"}),
     [](const auto& with) { return std::string(with.param.name); });
 
+TEST(UnsetVariable, StopsTheFirstStart_ButNotALaterOne) {
+  Appliance box(holdfast_binary(), {.tables = source() + hub(), .site = "${HOLDFAST_TEST_SITE}"});
+  EXPECT_EQ(box.run_to_the_end(), 2);
+  EXPECT_TRUE(box.log_has("appliance.site: the environment variable HOLDFAST_TEST_SITE is not set")) << box.log();
+  EXPECT_FALSE(fs::exists(box.spool()));
+
+  box.launch({"HOLDFAST_TEST_SITE=truck-07"});
+  ASSERT_TRUE(eventually([&] { return !box.status().is_null(); }, kPatience));
+  const ProgramAnswer status = box.command({"status"});
+  EXPECT_NE(status.out.find("truck-07"), std::string::npos) << status.out << status.err;
+  EXPECT_EQ(box.terminate(), 0);
+
+  box.start();
+  EXPECT_EQ(box.status()["site"].text(), "truck-07");
+  EXPECT_TRUE(box.log_has("keeping the spool's site")) << box.log();
+}
+
 // The one line that says why a start was refused.
 std::string refusal(Appliance& box, int code) {
   EXPECT_EQ(box.run_to_the_end(), code) << box.log();

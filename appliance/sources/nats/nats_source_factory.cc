@@ -10,6 +10,7 @@
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/nats/nats_factory.h"
+#include "spool/base/text_encoding.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -17,15 +18,14 @@ namespace {
 
 using namespace std::chrono_literals;
 
-const char* deliver_policy_rule(std::string_view value) {
-  for (const char* policy : {"all", "new", "last", "by_start_sequence", "by_start_time"}) {
-    if (value == policy) return nullptr;
-  }
-  return "must be one of \"all\", \"new\", \"last\", \"by_start_sequence\", \"by_start_time\"";
-}
-
-const char* time_rule(std::string_view value) {
-  return parse_time(value) ? nullptr : "must be a time like \"2026-01-31T12:00:00Z\"";
+// RFC 3339 allows lower case, and a space in place of the T, which is how holdfast prints times.
+void read_start_time(ConfigTable& in, std::string& time) {
+  if (!in.text("start_time", time, any_text_rule)) return;
+  time = std::string(trim_blanks(time));
+  std::ranges::replace(time, ' ', 'T');
+  std::ranges::replace(time, 't', 'T');
+  std::ranges::replace(time, 'z', 'Z');
+  if (!parse_time(time)) in.complain("start_time", "must be a time like \"2026-01-31T12:00:00Z\"");
 }
 
 const char* duration_rule(std::string_view value) {
@@ -41,9 +41,14 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
   in.text("consumer", consumer.name, nats_name_rule);
   in.choice<bool>("consumer_mode", source.bind_only, {{"create", false}, {"bind", true}});
   in.texts("subjects", consumer.subjects, pattern_rule, "is empty; add an entry or remove the key");
-  in.text("deliver_policy", consumer.deliver_policy, deliver_policy_rule);
+  in.choice<std::string>("deliver_policy", consumer.deliver_policy,
+                         {{"all", "all"},
+                          {"new", "new"},
+                          {"last", "last"},
+                          {"by_start_sequence", "by_start_sequence"},
+                          {"by_start_time", "by_start_time"}});
   in.count("start_sequence", consumer.start_sequence, 1, std::numeric_limits<std::int64_t>::max());
-  in.text("start_time", consumer.start_time, time_rule);
+  read_start_time(in, consumer.start_time);
   for (const auto& [key, policy] :
        {std::pair{"start_sequence", "by_start_sequence"}, {"start_time", "by_start_time"}}) {
     const bool given = in.has(key), wanted = consumer.deliver_policy == policy;

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "forwarder/net/url_text.h"
 #include "forwarder/settings/file_keys.h"
 
 namespace holdfast {
@@ -30,12 +31,28 @@ const char* http_url_rule(std::string_view value) {
   return nullptr;
 }
 
+void read_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule) {
+  std::string typed;
+  if (!in.text(key, typed, any_text_rule)) return;
+  into = complete_url(typed, "http");
+  if (rule != proxy_rule && !is_on_this_machine(into)) into = complete_url(typed, "https");
+  const char* wanted = rule(into);
+  if (wanted == nullptr) return;
+  const auto url = split_http_url(into);
+  in.complain(key, url ? wanted : url.error().text + "; " + wanted);
+}
+
+void read_required_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule) {
+  if (!in.has(key)) return in.complain(key, "is missing; it has no default");
+  read_http_url(in, key, into, rule);
+}
+
 void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {
   in.count("in_flight", client.window, 1, kMostInFlight);
   in.duration("timeout", client.deadline, 1s, 1h);
   in.duration("connect_timeout", client.connect_limit, 100ms, 5min);
   read_tls_files(in, client);
-  in.text("proxy", client.proxy, proxy_rule);
+  read_http_url(in, "proxy", client.proxy, proxy_rule);
   in.text("proxy_login_file", proxy_login_file, path_rule);
 }
 

@@ -14,6 +14,10 @@ namespace holdfast {
 // https to anywhere, http to this machine alone; no login, no fragment.
 const char* http_url_rule(std::string_view value);
 
+// Reads an optional URL that must pass `rule`. Without a scheme it is https, or http if the host is loopback.
+void read_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule = http_url_rule);
+void read_required_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule = http_url_rule);
+
 void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file);
 // The rules between the keys, where `url` is the value of `key`.
 void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,

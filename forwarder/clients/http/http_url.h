@@ -8,6 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include "spool/base/result.h"
+
 namespace holdfast {
 
 struct HttpUrl {
@@ -22,6 +24,8 @@ struct HttpUrl {
 
 // scheme://host:port/path?query. Nothing: it is no such, or holds a login, a fragment, or what a URL may not.
 std::optional<HttpUrl> parse_http_url(std::string_view url);
+// The same, with the cause of a refusal (url_text.h).
+Result<HttpUrl> split_http_url(std::string_view url);
 
 bool is_http_in_the_clear(std::string_view url);
 bool is_on_this_machine(std::string_view url);

@@ -7,12 +7,14 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <limits>
 #include <map>
 #include <mutex>
 
+#include "crypto/nkey.h"
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_greeting.h"
 #include "forwarder/clients/nats/nats_life.h"
@@ -22,6 +24,7 @@
 #include "forwarder/net/guarded_connect.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/net/own_socket.h"
+#include "forwarder/net/secret_file.h"
 #include "forwarder/net/tls_words.h"
 
 namespace holdfast {
@@ -172,9 +175,6 @@ class Settings {
   void set(const char* what, Call call, Arguments... arguments) {
     if (refused_ == nullptr && call(options_, arguments...) != NATS_OK) refused_ = what;
   }
-  void refuse(const char* what) {
-    if (refused_ == nullptr) refused_ = what;
-  }
   const char* refused() const { return refused_; }
 
  private:
@@ -182,28 +182,80 @@ class Settings {
   const char* refused_ = nullptr;
 };
 
-void set_identity(Settings& settings, const NatsOptions& options) {
-  if (!options.creds_file.empty()) {
-    settings.set("cannot load creds_file", natsOptions_SetUserCredentialsFromFiles, options.creds_file.c_str(),
-                 nullptr);
+// What the login files held when a connect began.
+struct FileLogin {
+  NkeyLogin nkey;
+  std::string password;
+  std::string token;
+
+  ~FileLogin() {
+    wipe_secret(password);
+    wipe_secret(token);
   }
-  if (options.nkey_file.empty()) return;
-  const auto key = public_key_of_seed_file(options.nkey_file);
-  if (!key) return settings.refuse("nkey_file contains no valid user seed");
-  settings.set("cannot load nkey_file", natsOptions_SetNKeyFromSeed, key->c_str(), options.nkey_file.c_str());
+
+  Result<void> read(const NatsOptions& options) {
+    if (!options.creds_file.empty()) HOLDFAST_TRY(read_creds_file(options.creds_file, nkey));
+    if (!options.nkey_file.empty()) HOLDFAST_TRY(read_nkey_file(options.nkey_file, nkey));
+    HOLDFAST_TRY(read_line(options.password_file, SecretKind::password, password));
+    return read_line(options.token_file, SecretKind::token, token);
+  }
+
+ private:
+  static Result<void> read_line(const std::string& path, SecretKind kind, std::string& into) {
+    auto line = SecretFile(path, kind).read_if_named();
+    if (!line.ok()) return line.error();
+    into = *line;
+    wipe_secret(*line);
+    return {};
+  }
+};
+
+// The library calls these two only while it connects, and frees what they return.
+natsStatus give_jwt(char** jwt, char** /*error*/, void* login) {
+  *jwt = ::strdup(static_cast<const NkeyLogin*>(login)->jwt.c_str());
+  return *jwt == nullptr ? NATS_NO_MEMORY : NATS_OK;
+}
+
+natsStatus sign_nonce(char** /*error*/, unsigned char** signature, int* length, const char* nonce, void* login) {
+  const auto made =
+      nkey_sign(static_cast<const NkeyLogin*>(login)->seed, as_bytes(std::string_view(nonce == nullptr ? "" : nonce)));
+  if (!made) return NATS_ERR;
+  *signature = static_cast<unsigned char*>(std::malloc(made->size()));
+  if (*signature == nullptr) return NATS_NO_MEMORY;
+  std::ranges::copy(*made, *signature);
+  if (length != nullptr) *length = static_cast<int>(made->size());
+  return NATS_OK;
+}
+
+// The library puts a login into JSON unchanged.
+std::string escaped_login(std::string_view text) {
+  std::string escaped;
+  for (const char c : text) {
+    const bool special = c == '"' || c == '\\' || static_cast<unsigned char>(c) < ' ';
+    escaped += special ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
+  }
+  return escaped;
+}
+
+// The library's own reader of these files fails on CRLF, a byte order mark or a trailing space.
+void set_identity(Settings& settings, const NatsOptions& options, FileLogin& login) {
+  void* nkey = &login.nkey;
+  if (!options.creds_file.empty())
+    settings.set("cannot use creds_file", natsOptions_SetUserCredentialsCallbacks, give_jwt, nkey, sign_nonce, nkey);
+  if (!options.nkey_file.empty())
+    settings.set("cannot use nkey_file", natsOptions_SetNKey, login.nkey.public_key.c_str(), sign_nonce, nkey);
+  if (!login.token.empty())
+    settings.set("cannot use token_file", natsOptions_SetToken, escaped_login(login.token).c_str());
+  if (!login.password.empty())
+    settings.set("cannot use user and password_file", natsOptions_SetUserInfo, escaped_login(options.user).c_str(),
+                 escaped_login(login.password).c_str());
 }
 
 // The login is kept out of the library's URL, because only some versions of the library decode it there.
 void set_login(Settings& settings, std::string_view login, bool decode) {
   if (login.empty()) return;
   const auto prepare = [&](std::string_view part) {
-    if (!decode) return std::string(part);
-    std::string escaped;  // the library puts it into JSON unchanged
-    for (const char c : decode_login(part)) {
-      const bool special = c == '"' || c == '\\' || static_cast<unsigned char>(c) < ' ';
-      escaped += special ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
-    }
-    return escaped;
+    return decode ? escaped_login(decode_login(part)) : std::string(part);
   };
   const std::size_t colon = login.find(':');
   const std::string user = prepare(login.substr(0, colon));
@@ -229,8 +281,8 @@ void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint&
 // Nothing of the library's own reconnecting: a fresh connection is bounded by us, a mended one is not. No write
 // deadline: after one the library forgets the rest of what it was sending and goes on in the middle of it (CallWatch
 // ends the connection instead).
-const char* configure(natsOptions* raw, const NatsOptions& options, const Candidate& to, Nanoseconds limit, void* life,
-                      bool decode) {
+const char* configure(natsOptions* raw, const NatsOptions& options, FileLogin& login, const Candidate& to,
+                      Nanoseconds limit, void* life, bool decode) {
   constexpr const char* kRefused = "libnats rejected an option";
   const std::string url = fmt::format("nats://{}:{}", to.literal, to.port);
   Settings settings(raw);
@@ -250,7 +302,7 @@ const char* configure(natsOptions* raw, const NatsOptions& options, const Candid
   settings.set(kRefused, natsOptions_SetErrorHandler, on_error, life);
   set_tls(settings, options, to.endpoint);
   set_login(settings, to.endpoint.login, decode);
-  set_identity(settings, options);
+  set_identity(settings, options, login);
   return settings.refused();
 }
 
@@ -265,6 +317,7 @@ struct Library {
 // What one connect leaves: a connection, or why there is none.
 struct Attempt {
   NatsOptions options;
+  FileLogin login;
   std::uintptr_t life = 0;
   std::shared_ptr<Library> client;
   HeldSocket socket;
@@ -296,7 +349,7 @@ struct Attempt {
     natsOptions* raw = nullptr;
     if (natsOptions_Create(&raw) != NATS_OK) return "out of memory";
     const std::unique_ptr<natsOptions, decltype(&natsOptions_Destroy)> owner(raw, &natsOptions_Destroy);
-    if (const char* why = configure(raw, options, to, share, reinterpret_cast<void*>(life), decode)) return why;
+    if (const char* why = configure(raw, options, login, to, share, reinterpret_cast<void*>(life), decode)) return why;
     natsConnection* connection = nullptr;
     const natsStatus status = natsConnection_Connect(&connection, raw);
     code = code_of_failure(status);
@@ -313,11 +366,10 @@ struct Attempt {
 
 // The library says of a file that it cannot use no more than that there is no connection.
 std::optional<std::string> unusable_file(const NatsOptions& options) {
-  const std::pair<const char*, const std::string&> files[] = {{"creds_file", options.creds_file},
-                                                              {"nkey_file", options.nkey_file},
-                                                              {"tls_ca", options.tls_ca},
-                                                              {"tls_cert", options.tls_cert},
-                                                              {"tls_key", options.tls_key}};
+  const std::pair<const char*, const std::string&> files[] = {
+      {"creds_file", options.creds_file}, {"nkey_file", options.nkey_file}, {"password_file", options.password_file},
+      {"token_file", options.token_file}, {"tls_ca", options.tls_ca},       {"tls_cert", options.tls_cert},
+      {"tls_key", options.tls_key}};
   for (const auto& [key, file] : files) {
     if (file.empty()) continue;
     if (::access(file.c_str(), R_OK) != 0)
@@ -325,10 +377,6 @@ std::optional<std::string> unusable_file(const NatsOptions& options) {
     std::error_code error;
     if (!std::filesystem::is_regular_file(file, error)) return fmt::format("{} ({}) is not a file", file, key);
   }
-  if (!options.creds_file.empty() && !holds_credentials(options.creds_file))
-    return options.creds_file + " lacks a user JWT or a valid seed; replace it with the user's .creds file";
-  if (!options.nkey_file.empty() && !public_key_of_seed_file(options.nkey_file))
-    return options.nkey_file + " contains no valid user seed, which starts with SU";
   return std::nullopt;
 }
 
@@ -435,8 +483,9 @@ Result<std::unique_ptr<NatsConnection>> NatsConnection::connect(const NatsOption
   auto endpoints = parse_nats_url(options.url);
   if (!endpoints) return Error{ErrorKind::invalid, "invalid URL; use nats://host:port or tls://host:port"};
   if (const auto why = unusable_file(options)) return unavailable(fmt::format("{}: {}", kFileUnusable, *why));
-  const auto life = std::make_shared<NatsLife>(std::move(events));
   const auto attempt = std::make_shared<Attempt>();
+  HOLDFAST_TRY(attempt->login.read(options));
+  const auto life = std::make_shared<NatsLife>(std::move(events));
   attempt->options = options;
   attempt->life = add_life(life);
   for (NatsEndpoint& endpoint : *endpoints) endpoint.through = options.connect_to;

@@ -35,7 +35,10 @@ struct NatsOptions {
   std::string connect_to;  // "host:port" in place of the URL's own; names are checked as the URL has them
   std::string creds_file;  // a user's JWT and seed
   std::string nkey_file;   // a user's seed
-  std::string tls_ca;      // none: the system's
+  std::string user;        // with password_file
+  std::string password_file;
+  std::string token_file;
+  std::string tls_ca;  // none: the system's
   std::string tls_cert;
   std::string tls_key;
   std::string client_name = "holdfast";
@@ -45,6 +48,12 @@ struct NatsOptions {
   bool pings_time_out = true;
   Nanoseconds stall_limit = std::chrono::seconds(8);  // for a publish or subscription during which no byte moves
 };
+
+// Whether both connect to the same server as the same user.
+inline bool same_server_and_user(const NatsOptions& a, const NatsOptions& b) {
+  return a.url == b.url && a.creds_file == b.creds_file && a.nkey_file == b.nkey_file && a.user == b.user &&
+         a.token_file == b.token_file;
+}
 
 // A message while its callback runs.
 class NatsMessage {

@@ -1,44 +1,60 @@
 #include "forwarder/clients/nats/nkey_file.h"
 
 #include <algorithm>
-#include <filesystem>
-#include <fstream>
 
 #include "crypto/nkey.h"
-#include "crypto/secret.h"
+#include "forwarder/net/secret_file.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
-
 namespace {
 
-// What `look` makes of the file's text, which is wiped then.
-template <typename Look>
-auto with_secret_text(const std::string& path, const Look& look) {
-  constexpr std::size_t kMostBytes = 64u << 10;
-  std::error_code error;
-  if (!std::filesystem::is_regular_file(path, error)) return look(std::string_view());  // a pipe may never answer
-  std::ifstream file;
-  file.rdbuf()->pubsetbuf(nullptr, 0);  // no copy of a secret that we cannot wipe
-  file.open(path, std::ios::binary);
-  std::string text(kMostBytes, '\0');
-  file.read(text.data(), static_cast<std::streamsize>(text.size()));
-  const auto size = static_cast<std::size_t>(std::max<std::streamsize>(0, file.gcount()));
-  auto seen = look(std::string_view(text).substr(0, size));
-  wipe({reinterpret_cast<std::uint8_t*>(text.data()), text.size()});
-  return seen;
+constexpr std::size_t kMostLoginBytes = 64u << 10;
+
+// Returns whether `text` has a valid seed.
+bool take_seed(std::string_view text, NkeyLogin& into) {
+  into.seed = find_nkey_seed(text);
+  into.public_key = nkey_public(into.seed).value_or("");
+  return !into.public_key.empty();
+}
+
+// The lines after the BEGIN line, up to the next line of dashes. An editor or a mail program may have wrapped the JWT.
+std::string find_jwt(std::string_view text) {
+  std::string jwt;
+  for (std::size_t end = text.find('\n', text.find("BEGIN NATS USER JWT")); end != std::string_view::npos;) {
+    const std::size_t begin = end + 1;
+    end = text.find('\n', begin);
+    const std::string_view line = trim_blanks(text.substr(begin, end - begin));
+    if (line.starts_with("---") || (line.empty() && !jwt.empty())) break;
+    jwt += line;
+  }
+  return jwt;
 }
 
 }  // namespace
 
-std::optional<std::string> public_key_of_seed_file(const std::string& path) {
-  return with_secret_text(path, [](std::string_view text) { return nkey_public(find_nkey_seed(text)); });
+NkeyLogin::~NkeyLogin() {
+  wipe_secret(seed);
 }
 
-bool holds_credentials(const std::string& path) {
-  return with_secret_text(path, [](std::string_view text) {
-    const std::size_t jwt = text.find("BEGIN NATS USER JWT");
-    return jwt != text.npos && nkey_public(find_nkey_seed(text.substr(jwt))).has_value();
-  });
+Result<void> read_nkey_file(const std::string& path, NkeyLogin& into) {
+  auto text = read_secret_text(path, kMostLoginBytes);
+  if (!text.ok()) return text.error();
+  const bool found = take_seed(*text, into);
+  wipe_secret(*text);
+  if (!found) return unusable_secret(path, "contains no valid user seed, which starts with SU");
+  return {};
+}
+
+Result<void> read_creds_file(const std::string& path, NkeyLogin& into) {
+  auto text = read_secret_text(path, kMostLoginBytes);
+  if (!text.ok()) return text.error();
+  into.jwt = find_jwt(*text);
+  const bool found = take_seed(*text, into);
+  wipe_secret(*text);
+  if (into.jwt.empty() || !found)
+    return unusable_secret(path, "lacks a user JWT or a valid seed; replace it with the user's .creds file");
+  return {};
 }
 
 }  // namespace holdfast

@@ -1,14 +1,22 @@
-// Files that a client shows who it is with: an nkey seed, or credentials (a JWT and a seed).
+// Files that a client shows who it is with: an nkey seed, or credentials (a JWT and a seed). Errors are those of
+// secret_file.h.
 #pragma once
 
-#include <optional>
 #include <string>
+
+#include "spool/base/result.h"
 
 namespace holdfast {
 
-// The public key that belongs to the seed in the file. Nothing: it cannot be read, or holds no seed of a user.
-std::optional<std::string> public_key_of_seed_file(const std::string& path);
-// Whether the file can be read and looks like a user's credentials: a JWT, and a seed behind it.
-bool holds_credentials(const std::string& path);
+struct NkeyLogin {
+  std::string jwt;  // empty for a seed file
+  std::string seed;
+  std::string public_key;
+
+  ~NkeyLogin();  // wipes the seed
+};
+
+Result<void> read_nkey_file(const std::string& path, NkeyLogin& into);
+Result<void> read_creds_file(const std::string& path, NkeyLogin& into);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@
 
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/http/http_readback.h"
 #include "spool/base/ascii.h"
@@ -133,10 +134,7 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   const bool has_login = !http.bearer_file.empty() || !http.basic_file.empty();
   constexpr const char* kTwoLogins = "sets Authorization, and so does bearer_file or basic_file; keep one of them";
   if (has_login && count(http.header_files, "Authorization") > 0) findings.error(lines, "header_files", kTwoLogins);
-  if (count(http.headers, "Authorization") > 0) {
-    if (has_login) findings.error(lines, "headers", kTwoLogins);
-    findings.warning(lines, "headers", "shows Authorization to everyone who can read this file; use header_files");
-  }
+  if (has_login && count(http.headers, "Authorization") > 0) findings.error(lines, "headers", kTwoLogins);
   for (const Header& header : http.header_files) {
     if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
         equal_ignoring_case(header.name, http.key_header))
@@ -149,7 +147,7 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
 HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& context) {
   options_.site = context.site;
   options_.client.user_agent = "holdfast-" + context.name;
-  in.required_text("url", options_.url, http_url_rule);
+  read_required_http_url(in, "url", options_.url);
   in.choice<std::string>("method", options_.method, {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}});
   in.text("key_header", options_.key_header, header_name_rule);
   in.choice<HttpBody>("body", options_.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
@@ -158,7 +156,11 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.text("content_type", options_.content_type, media_type_rule);
   ConfigTable::Pairs headers;
   if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
-  for (const auto& [name, value] : headers) options_.headers.push_back({name, value});
+  for (const auto& [name, value] : headers) {
+    options_.headers.push_back({name, value});
+    if (equal_ignoring_case(name, "Authorization") && !mentions_variable(in.written("headers", name)))
+      in.warn("headers", "shows Authorization to everyone who can read this file; use header_files");
+  }
   ConfigTable::Pairs header_files;
   in.pairs("header_files", header_files, extra_header_name_rule, path_rule);
   for (const auto& [name, path] : header_files) options_.header_files.push_back({name, path});
@@ -170,7 +172,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.bytes("response_bytes", options_.client.response_bytes, 1u << 10, 64u << 20);
   in.text("bearer_file", options_.bearer_file, path_rule);
   in.text("basic_file", options_.basic_file, path_rule);
-  in.text("verify_url", verify_url_, http_url_rule);
+  read_http_url(in, "verify_url", verify_url_);
   options_.client.https_only = !is_http_in_the_clear(options_.url);
 }
 
@@ -197,9 +199,9 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
 void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
   check_tls_files(options_.client, lines, findings);
   check_secret(options_.bearer_file, "bearer_file", lines, findings);
-  check_secret(options_.basic_file, "basic_file", lines, findings);
+  check_secret(options_.basic_file, "basic_file", lines, findings, SecretKind::password);
   for (const Header& header : options_.header_files) check_secret(header.value, "header_files", lines, findings);
-  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings);
+  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
 }
 
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {

@@ -71,8 +71,7 @@ void warn_of_circles(const NatsTargetOptions& target, const KeyLines& lines, Sou
   for (const SourceTraits* source : inputs) {
     const auto* origin = std::any_cast<SourceStream>(&source->origin);
     if (origin == nullptr) continue;
-    const NatsOptions &from = origin->nats, &to = target.nats;
-    const bool same_user = from.url == to.url && from.creds_file == to.creds_file && from.nkey_file == to.nkey_file;
+    const bool same_user = same_server_and_user(origin->nats, target.nats);
     const bool same_stream = target.to.stream.empty() || target.to.stream == source->stream;
     if (!same_user || !same_stream) continue;
     findings.warning(lines, "url",

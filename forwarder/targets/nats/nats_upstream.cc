@@ -35,8 +35,7 @@ Outcome own_stream() {
 }
 
 bool same_login(const NatsOptions& a, const NatsOptions& b) {
-  return a.url == b.url && a.connect_to == b.connect_to && a.creds_file == b.creds_file && a.nkey_file == b.nkey_file &&
-         a.tls_cert == b.tls_cert;
+  return same_server_and_user(a, b) && a.connect_to == b.connect_to && a.tls_cert == b.tls_cert;
 }
 
 bool takes(const NatsCatalog::Stream& stream, std::string_view subject) {

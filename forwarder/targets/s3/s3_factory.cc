@@ -5,6 +5,7 @@
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/file_keys.h"
+#include "forwarder/settings/suggest.h"
 #include "forwarder/targets/s3/s3_conditions.h"
 
 namespace holdfast {
@@ -88,6 +89,10 @@ void read_naming(ConfigTable& in, S3Naming& naming) {
 void read_keeping(ConfigTable& in, std::vector<Header>& headers) {
   std::string storage_class, encryption, kms_key;
   in.text("storage_class", storage_class, word_rule);
+  // Other stores have classes of their own, which are sent as written.
+  constexpr std::string_view kClasses[] = {"STANDARD", "STANDARD_IA", "ONEZONE_IA",   "INTELLIGENT_TIERING",
+                                           "GLACIER",  "GLACIER_IR",  "DEEP_ARCHIVE", "REDUCED_REDUNDANCY"};
+  if (const auto index = match_word(storage_class, kClasses)) storage_class = kClasses[*index];
   in.choice<std::string>("encryption", encryption,
                          {{"AES256", "AES256"}, {"aws:kms", "aws:kms"}, {"aws:kms:dsse", "aws:kms:dsse"}});
   in.text("kms_key", kms_key, kms_key_rule);
@@ -107,7 +112,7 @@ bool is_address(const HttpUrl& url) {
 S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) {
   options_.naming.site = context.site;
   options_.client.user_agent = "holdfast-" + context.name;
-  in.required_text("endpoint", options_.place.endpoint, endpoint_rule);
+  read_required_http_url(in, "endpoint", options_.place.endpoint, endpoint_rule);
   in.required_text("bucket", options_.place.bucket, bucket_name_rule);
   in.text("region", options_.place.region, word_rule);
   in.choice<bool>("addressing", options_.place.virtual_host, {{"path", false}, {"virtual_host", true}});
@@ -143,12 +148,10 @@ void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Fi
 
 void S3TargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
   check_tls_files(options_.client, lines, findings);
-  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings);
+  check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
   if (!check_file(options_.credentials_file, "credentials_file", lines, findings)) return;
-  if (S3CredentialsFile(options_.credentials_file, options_.profile).refresh().ok()) return;
-  findings.error(lines, "credentials_file",
-                 options_.credentials_file + " must contain aws_access_key_id and aws_secret_access_key under [" +
-                     options_.profile + "]");
+  const auto read = S3CredentialsFile(options_.credentials_file, options_.profile).refresh();
+  if (!read.ok()) findings.error(lines, "credentials_file", secret_problem(read.error()));
 }
 
 CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*/) const {

@@ -7,11 +7,14 @@
 #include "crypto/text.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/settings/suggest.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
+#include "forwarder/targets/sql/sql_session.h"
+#include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -101,11 +104,22 @@ const char* type_rule(std::string_view value) {
   return right ? nullptr : "must be a SQL type, like \"numeric(12,2)\"";
 }
 
+std::optional<ColumnSource> named_source(std::string_view text) {
+  std::array<std::string_view, kSources.size()> words;
+  std::ranges::transform(kSources, words.begin(), [](const auto& source) { return source.first; });
+  const auto index = match_word(text, words);
+  return index ? std::optional(kSources.at(*index).second) : std::nullopt;
+}
+
+bool has_prefix(std::string_view text, std::string_view prefix) {
+  return equal_ignoring_case(text.substr(0, prefix.size()), prefix);
+}
+
 const char* source_rule(std::string_view value) {
-  const bool named = std::ranges::any_of(kSources, [&](const auto& source) { return source.first == value; });
-  const bool header = value.starts_with(kHeader) && value.size() > kHeader.size() && is_printable(value);
-  const bool field = value.starts_with(kField) && parse_field_path(value.substr(kField.size())).ok();
-  if (value.starts_with(kField) && !field)
+  const bool named = named_source(value).has_value();
+  const bool header = has_prefix(value, kHeader) && value.size() > kHeader.size() && is_printable(value);
+  const bool field = has_prefix(value, kField) && parse_field_path(value.substr(kField.size())).ok();
+  if (has_prefix(value, kField) && !field)
     return "must be a dotted field path without a leading \"$.\", like \"field:order.id\"";
   return named || header || field
              ? nullptr
@@ -118,16 +132,14 @@ const char* source_rule(std::string_view value) {
 SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
   column.name = name;
-  if (text.starts_with(kHeader)) {
+  if (has_prefix(text, kHeader)) {
     column.source = ColumnSource::header;
     column.header = text.substr(kHeader.size());
-  } else if (text.starts_with(kField)) {
+  } else if (has_prefix(text, kField)) {
     column.source = ColumnSource::field;
     if (auto path = parse_field_path(text.substr(kField.size())); path.ok()) column.field = *std::move(path);
   } else {
-    for (const auto& [word, source] : kSources) {
-      if (word == text) column.source = source;
-    }
+    column.source = named_source(text).value_or(column.source);
   }
   return column;
 }
@@ -321,7 +333,14 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
 }
 
 void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
-  check_file(options_.server.password_file, "password_file", lines, findings);
+  const std::string& file = options_.server.password_file;
+  if (check_file(file, "password_file", lines, findings)) {
+    if (const auto password = SqlPassword::read(file)) {
+      warn_of_padding(password->c_str(), file, "password_file", lines, findings);
+    } else {
+      findings.error(lines, "password_file", secret_problem(password.error()));
+    }
+  }
   check_tls_files(options_.server, lines, findings);
 }
 

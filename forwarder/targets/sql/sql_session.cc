@@ -1,9 +1,7 @@
 #include "forwarder/targets/sql/sql_session.h"
 
-#include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -13,6 +11,7 @@
 #include "crypto/text.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/resolve.h"
+#include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/net/tls_words.h"
 
@@ -161,20 +160,16 @@ SqlPlace place_of(const SqlServer& server) {
 }
 
 Result<SqlPassword> SqlPassword::read(const std::string& path) {
-  constexpr std::size_t kMostBytes = 4096;
+  constexpr std::size_t kMostBytes = 64u << 10;
   if (path.empty()) return SqlPassword(std::vector<char>(1, '\0'));
-  const Error unusable{ErrorKind::unavailable, "file_unusable: `password_file` is missing, unreadable or empty"};
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);  // a pipe may never answer
-  if (fd < 0) return unusable;
-  struct stat facts {};
-  std::vector<char> text(kMostBytes + 1, '\0');
-  const bool is_file = ::fstat(fd, &facts) == 0 && S_ISREG(facts.st_mode);
-  const ssize_t got = is_file ? ::read(fd, text.data(), kMostBytes) : -1;
-  ::close(fd);
-  if (got <= 0) return unusable;
-  const auto end = std::find_if(text.begin(), text.end(), [](char c) { return c == '\n' || c == '\r' || c == '\0'; });
-  std::fill(end, text.end(), '\0');
-  return SqlPassword(std::move(text));
+  auto text = read_secret_text(path, kMostBytes);
+  if (!text.ok()) return text.error();
+  if (text->empty()) return unusable_secret(path, "is empty; it must contain the password");
+  const std::string_view line = first_filled_line(*text);
+  std::vector<char> password(line.size() + 1, '\0');
+  std::ranges::copy(line, password.begin());
+  wipe_secret(*text);
+  return SqlPassword(std::move(password));
 }
 
 SqlPassword::~SqlPassword() {

@@ -58,8 +58,8 @@ struct SqlPlace {
 SqlPlace place_of(const SqlServer& server);
 bool is_socket_path(const std::string& host);
 
-// The first line of the file, or why it cannot be used ("file_unusable: ..."); wiped when it goes. An empty path gives
-// an empty one.
+// The first line of the file that is not blank, or why it cannot be used ("file_unusable: ..."); wiped when it goes.
+// An empty path gives an empty one.
 class SqlPassword {
  public:
   static Result<SqlPassword> read(const std::string& path);

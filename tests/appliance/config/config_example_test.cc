@@ -80,6 +80,8 @@ std::string errors_of(const std::string& text) {
 // What else a line takes, in place of, or beside, the others of its section.
 const std::map<std::string, std::pair<std::string, std::string>> kTakes{
     {"key_file", {"credential = \"spool.key\"", ""}},
+    {"user", {"", "password_file = \"/p\""}},
+    {"password_file", {"", "user = \"u\""}},
     {"tls_cert", {"", "tls_key = \"/k\""}},
     {"tls_key", {"", "tls_cert = \"/k\""}},
     {"start_sequence", {"", "deliver_policy = \"by_start_sequence\""}},

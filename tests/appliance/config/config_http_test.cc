@@ -104,10 +104,21 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
               "h.toml:15: target.url: must use https:// unless the host is loopback\n")
         << url;
   }
-  for (const char* url : {"", "ingest.example", "ftp://h/", "https://", "https://user:pw@h/", "https://h/#part",
-                          "https://h:0/", "https://h:70000/", "https://h /", "https://[::1/", "https://h/\\u0001"}) {
+  const std::pair<const char*, std::string> causes[] = {
+      {"", "has no host; "},
+      {"ftp://h/", ""},
+      {"https://", "has no host; "},
+      {"https//h/", "has a malformed scheme; "},
+      {"https://user:pw@h/", "contains a login; "},
+      {"https://h/#part", "has a fragment; "},
+      {"https://h:0/", "has an invalid port; "},
+      {"https://h:70000/", "has an invalid port; "},
+      {"https://h /", "contains a space; "},
+      {"https://[::1/", "has a '[' without a ']'; "},
+      {"https://h/\\u0001", "contains a character that must be written as %XX; "}};
+  for (const auto& [url, cause] : causes) {
     EXPECT_EQ(findings_text(parse_config(kGood + kTarget + "url = \"" + url + "\"\n").errors),
-              "h.toml:15: target.url: must be like \"https://host/path\", without a login or a fragment\n")
+              "h.toml:15: target.url: " + cause + "must be like \"https://host/path\", without a login or a fragment\n")
         << url;
   }
 }
@@ -147,19 +158,20 @@ const Bad kBad[] = {
     {"batch = 5\n", "h.toml:16: target.batch: needs body = \"envelope\"; raw bodies cannot be batched\n"},
     {"batch = 0\n", "h.toml:16: target.batch: must be from 1 to 10,000\n"},
     {"in_flight = 257\n", "h.toml:16: target.in_flight: must be from 1 to 256\n"},
-    {"timeout = \"0s\"\n", "h.toml:16: target.timeout: must be from 1 s to 1 h 0 min\n"},
+    {"timeout = \"0s\"\n", "h.toml:16: target.timeout: must be from 1 s to 1 h\n"},
     {"response_bytes = \"1B\"\n", "h.toml:16: target.response_bytes: must be from 1.0 KiB to 64.0 MiB\n"},
     {"expect = { statuses = [] }\n", "h.toml:16: target.expect.statuses: is empty; add an entry or remove the key\n"},
-    {"expect = { statuses = [302] }\n", "h.toml:16: target.expect.statuses: must be integers from 200 to 299\n"},
-    {"expect = { statuses = [\"200\"] }\n",
-     "h.toml:16: target.expect.statuses: has a string in it; must be an array of integers\n"},
+    {"expect = { statuses = [302] }\n", "h.toml:16: target.expect.statuses: must be from 200 to 299\n"},
+    {"expect = { statuses = [\"OK\"] }\n",
+     "h.toml:16: target.expect.statuses: \"OK\" is not a whole number; must be from 200 to 299\n"},
     {"expect = { header = \"two words: x\" }\n",
      "h.toml:16: target.expect.header: must be like \"X-Ingest\" or \"X-Ingest: fleet-*\"\n"},
     {"expect = { body = \"\" }\n",
      "h.toml:16: target.expect.body: must be 1 to 1024 bytes; '*' stands for any bytes\n"},
     {"expect = { status = 200 }\n",
-     "h.toml:16: target.expect.status: unknown key in [target.expect]; valid keys: body, header, statuses\n"},
-    {"bearer_file = \"token\"\n", "h.toml:16: target.bearer_file: must be an absolute path\n"},
+     "h.toml:16: target.expect.status: unknown key in [target.expect]; did you mean `statuses`?\n"},
+    {"bearer_file = \"~/token\"\n",
+     "h.toml:16: target.bearer_file: begins with '~', which is not expanded; write ${HOME} or the full path\n"},
     {"bearer_file = \"/a\"\nbasic_file = \"/b\"\n",
      "h.toml:17: target.basic_file: conflicts with bearer_file; keep one of them (bearer_file: line 16)\n"},
     {"tls_cert = \"/a\"\n",
@@ -167,7 +179,8 @@ const Bad kBad[] = {
     {"tls_key = \"/a\"\n",
      "h.toml:12: target.tls_cert: is missing; set both tls_cert and tls_key (tls_key: line 16)\n"},
     {"proxy = \"http://u:p@proxy:1\"\n",
-     "h.toml:16: target.proxy: must be like \"http://proxy:3128\", \"https://proxy:3128\" or \"socks5h://proxy:1080\", "
+     "h.toml:16: target.proxy: contains a login; must be like \"http://proxy:3128\", \"https://proxy:3128\" or "
+     "\"socks5h://proxy:1080\", "
      "without a login\n"},
     {"proxy_login_file = \"/a\"\n", "h.toml:16: target.proxy_login_file: requires proxy\n"},
     {"verify_url = \"http://h/\"\n", "h.toml:16: target.verify_url: must use https:// unless the host is loopback\n"},

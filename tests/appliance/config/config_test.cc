@@ -236,11 +236,12 @@ constexpr const char* kKeyLine = "key_file = \"/etc/holdfast/spool.key\"";
 
 const BadFile kBadFiles[] = {
     {"UnknownTable", "[control]", "[controls]",
-     "h.toml:32: controls: unknown key in this file; valid keys: appliance, control, route, source, spool, target\n"},
+     "h.toml:32: controls: unknown key in this file; did you mean `control`?\n"},
     {"UnknownKey", kSiteLine, "site = \"truck-07\"\nsiet = 1",
-     "h.toml:3: appliance.siet: unknown key in [appliance]; valid keys: log_format, log_level, site, state_dir\n"},
+     "h.toml:3: appliance.siet: unknown key in [appliance]; did you mean `site`?\n"},
     {"KeyAtTheTop", "[appliance]", "verbose = true\n[appliance]",
-     "h.toml:1: verbose: unknown key in this file; valid keys: appliance, control, route, source, spool, target\n"},
+     "h.toml:1: verbose: unknown key in this file; valid keys: appliance, control, route, source, spool, target, "
+     "web\n"},
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
      "h.toml:25: target.url: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "compression, directory, format, layout, name, order, required, rotate_after, rotate_bytes, type, window, "
@@ -252,9 +253,8 @@ const BadFile kBadFiles[] = {
     {"SiteWithSpace", kSiteLine, "site = \"truck 7\"",
      "h.toml:2: appliance.site: must be 1 to 64 printable ASCII characters without a space or '/', like "
      "\"truck-07\"\n"},
-    {"SiteIsNumber", kSiteLine, "site = 7", "h.toml:2: appliance.site: is an integer; must be a string\n"},
-    {"RelativeStateDir", kSiteLine, "site = \"a\"\nstate_dir = \"var\"",
-     "h.toml:3: appliance.state_dir: must be an absolute path\n"},
+    {"SiteIsNumber", kSiteLine, "site = 7",
+     "h.toml:2: appliance.site: is an integer; must be a string, so put it in quotes\n"},
     {"LogLevel", kSiteLine, "site = \"a\"\nlog_level = \"loud\"",
      "h.toml:3: appliance.log_level: \"loud\" is invalid; must be one of \"debug\", \"info\", \"warning\", "
      "\"error\"\n"},
@@ -267,40 +267,33 @@ const BadFile kBadFiles[] = {
     {"CredentialIsDots", kKeyLine, "credential = \"..\"",
      "h.toml:5: spool.credential: must be the name of a systemd credential, like \"spool.key\", not a path\n"},
     {"SizeWithoutUnit", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"10\"",
-     "h.toml:6: spool.max_bytes: \"10\" is not a size like \"64MiB\" (B, KiB, MiB, GiB, TiB)\n"},
+     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "records\n"},
     {"SizeIsNumber", kKeyLine, "key_file = \"/k\"\nmax_bytes = 10",
-     "h.toml:6: spool.max_bytes: is an integer; must be a size like \"64MiB\" (B, KiB, MiB, GiB, TiB)\n"},
-    {"SizeInDecimalUnits", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"10GB\"",
-     "h.toml:6: spool.max_bytes: \"10GB\" is not a size like \"64MiB\" (B, KiB, MiB, GiB, TiB)\n"},
+     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "records\n"},
     {"SizeThatWraps", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"16777216TiB\"",
-     "h.toml:6: spool.max_bytes: \"16777216TiB\" is not a size like \"64MiB\" (B, KiB, MiB, GiB, TiB)\n"},
+     "h.toml:6: spool.max_bytes: \"16777216TiB\" is not a size like \"64MiB\" or \"1.5 GB\"\n"},
     {"SizeTooSmall", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"1KiB\"",
-     "h.toml:6: spool.max_bytes: must be from 32.0 MiB to 1024 TiB\n"},
+     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "records\n"},
     {"NoRoomBesideJournal", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"64MiB\"",
-     "h.toml:6: spool.max_bytes: is too small for the journal plus records; must be at least 80.0 MiB with this "
-     "journal_bytes\n"
-     "h.toml:22: target.backlog_bytes: the total for optional targets must be at most half of (spool.max_bytes - "
-     "spool.journal_bytes), or their backlog could pause intake\n"},
-    {"JournalOdd", kKeyLine, "key_file = \"/k\"\njournal_bytes = \"5000001B\"",
-     "h.toml:6: spool.journal_bytes: must be a multiple of 16KiB: four segments of whole 4 KiB blocks\n"},
+     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "records\n"},
     {"JournalTiny", kKeyLine, "key_file = \"/k\"\njournal_bytes = \"16KiB\"",
      "h.toml:6: spool.journal_bytes: must be from 4.0 MiB to 4.0 GiB\n"},
     {"NoRecords", kKeyLine, "key_file = \"/k\"\nmax_records = 0",
      "h.toml:6: spool.max_records: must be from 1 to 1,000,000,000\n"},
     {"NegativeRecords", kKeyLine, "key_file = \"/k\"\nmax_records = -1",
      "h.toml:6: spool.max_records: must be from 1 to 1,000,000,000\n"},
-    {"FloatingRecords", kKeyLine, "key_file = \"/k\"\nmax_records = 1e6",
+    {"FloatingRecords", kKeyLine, "key_file = \"/k\"\nmax_records = 1.5",
      "h.toml:6: spool.max_records: is a floating-point number; must be an integer\n"},
     {"Inodes", kKeyLine, "key_file = \"/k\"\nmin_free_inodes = \"101%\"",
      "h.toml:6: spool.min_free_inodes: \"101%\" is not a percentage like \"1%\"\n"},
     {"InodesIsNumber", kKeyLine, "key_file = \"/k\"\nmin_free_inodes = 1",
-     "h.toml:6: spool.min_free_inodes: is an integer; must be a percentage like \"1%\"\n"},
-    {"Linger", kKeyLine, "key_file = \"/k\"\nlinger = \"1 s\"",
-     "h.toml:6: spool.linger: \"1 s\" is not a duration like \"500ms\" (ms, s, m, h, d)\n"},
+     "h.toml:6: spool.min_free_inodes: 1 is not a percentage like \"1%\"\n"},
     {"LingerTooLong", kKeyLine, "key_file = \"/k\"\nlinger = \"2h\"",
-     "h.toml:6: spool.linger: must be from 0 s to 1 h 0 min\n"},
-    {"LedgerWindow", kKeyLine, "key_file = \"/k\"\nledger_window = \"1w\"",
-     "h.toml:6: spool.ledger_window: \"1w\" is not a duration like \"500ms\" (ms, s, m, h, d)\n"},
+     "h.toml:6: spool.linger: must be from 0 s to 1 h\n"},
     {"Sync", kKeyLine, "key_file = \"/k\"\nsync = \"never\"",
      "h.toml:6: spool.sync: \"never\" is invalid; must be one of \"auto\", \"files\"\n"},
     {"UnsafeIsWord", kKeyLine, "key_file = \"/k\"\nallow_unsafe_fs = \"yes\"",
@@ -313,20 +306,15 @@ const BadFile kBadFiles[] = {
      "h.toml:9: source.type: \"mqtt\" is invalid; must be one of \"nats\"\n"},
     {"NoUrl", "url = \"nats://127.0.0.1:4222\"", "", "h.toml:7: source.url: is missing; it has no default\n"},
     {"UrlScheme", "url = \"nats://127.0.0.1:4222\"", "url = \"http://127.0.0.1\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
-     "commas\n"},
+     "h.toml:10: source.url: has an unsupported scheme; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},
     {"UrlPort", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://127.0.0.1:70000\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
-     "commas\n"},
+     "h.toml:10: source.url: has an invalid port; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},
     {"UrlNoHost", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://:4222\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
-     "commas\n"},
+     "h.toml:10: source.url: has no host; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},
     {"UrlPath", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://127.0.0.1:4222/x\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
-     "commas\n"},
+     "h.toml:10: source.url: has a path; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},
     {"UrlTwoServersOneBad", "url = \"nats://127.0.0.1:4222\"", "url = \"nats://a:1,http://b:2\"",
-     "h.toml:10: source.url: must be like \"nats://host:4222\" or \"tls://host:4222\"; separate several URLs with "
-     "commas\n"},
+     "h.toml:10: source.url: has an unsupported scheme; must be like \"nats://host:4222\" or \"tls://host:4222\"\n"},
     {"NoStream", "stream = \"TELEMETRY\"", "", "h.toml:7: source.stream: is missing; it has no default\n"},
     {"StreamWithDot", "stream = \"TELEMETRY\"", "stream = \"TELE.METRY\"",
      "h.toml:11: source.stream: must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or "
@@ -334,8 +322,6 @@ const BadFile kBadFiles[] = {
     {"EmptyConsumer", "consumer = \"holdfast\"", "consumer = \"\"",
      "h.toml:12: source.consumer: must be a JetStream name: printable ASCII without spaces, '.', '*', '>', '/' or "
      "'\\'\n"},
-    {"SubjectsIsText", "subjects = [\"telemetry.>\"]\nidentity", "subjects = \"telemetry.>\"\nidentity",
-     "h.toml:13: source.subjects: is a string; must be an array of strings\n"},
     {"SubjectsEmpty", "subjects = [\"telemetry.>\"]\nidentity", "subjects = []\nidentity",
      "h.toml:13: source.subjects: is empty; add an entry or remove the key\n"},
     {"SubjectsMixed", "subjects = [\"telemetry.>\"]\nidentity", "subjects = [\"telemetry.>\", 7]\nidentity",
@@ -360,7 +346,7 @@ const BadFile kBadFiles[] = {
      "identity = { payload_field = \"a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a\" }",
      "h.toml:14: source.identity.payload_field: has more than 16 keys\n"},
     {"FieldIsNumber", "identity = \"stream_sequence\"", "identity = { payload_field = 7 }",
-     "h.toml:14: source.identity.payload_field: is an integer; must be a string\n"},
+     "h.toml:14: source.identity.payload_field: is an integer; must be a string, so put it in quotes\n"},
     {"FieldMissing", "identity = \"stream_sequence\"", "identity = {}",
      "h.toml:14: source.identity.payload_field: is missing; must name a field, like \"order.id\"\n"},
     {"FieldAndMore", "identity = \"stream_sequence\"", "identity = { payload_field = \"id\", scope = \"site\" }",
@@ -382,7 +368,7 @@ const BadFile kBadFiles[] = {
      "h.toml:14: source.message_id_scope: requires identity = \"message_id\"\n"},
     {"BatchZero", "identity = \"stream_sequence\"", "batch = 0", "h.toml:14: source.batch: must be from 1 to 4,096\n"},
     {"AckWait", "identity = \"stream_sequence\"", "ack_wait = \"10ms\"",
-     "h.toml:14: source.ack_wait: must be from 1 s to 1 h 0 min\n"},
+     "h.toml:14: source.ack_wait: must be from 1 s to 1 h\n"},
     {"DeadLetterPattern", "identity = \"stream_sequence\"", "dead_letter = \"dlq.>\"",
      "h.toml:14: source.dead_letter: must be a subject without wildcards or a leading '$', like \"dead.telemetry\"\n"},
     {"DeadLetterToTheServer", "identity = \"stream_sequence\"", "dead_letter = \"$JS.API.STREAM.DELETE.TELEMETRY\"",
@@ -390,8 +376,8 @@ const BadFile kBadFiles[] = {
     {"DeadLetterOfItsOwn", "identity = \"stream_sequence\"", "dead_letter = \"telemetry.dead\"",
      "h.toml:14: source.dead_letter: would loop; choose a subject that the source does not read (subjects: line 13)\n"},
     {"DeliverPolicy", "identity = \"stream_sequence\"", "deliver_policy = \"oldest\"",
-     "h.toml:14: source.deliver_policy: must be one of \"all\", \"new\", \"last\", \"by_start_sequence\", "
-     "\"by_start_time\"\n"},
+     "h.toml:14: source.deliver_policy: \"oldest\" is invalid; must be one of \"all\", \"new\", \"last\", "
+     "\"by_start_sequence\", \"by_start_time\"\n"},
     {"StartWithoutPolicy", "identity = \"stream_sequence\"", "start_sequence = 5",
      "h.toml:14: source.start_sequence: requires deliver_policy = \"by_start_sequence\"\n"},
     {"PolicyWithoutStart", "identity = \"stream_sequence\"", "deliver_policy = \"by_start_time\"",
@@ -429,8 +415,6 @@ const BadFile kBadFiles[] = {
      "h.toml:23: target.type: \"smtp\" is invalid; must be one of \"nats\", \"file\", \"http\", \"s3\", \"postgres\", "
      "\"mysql\"\n"},
     {"NoDirectory", "directory = \"/media/shelf\"", "", "h.toml:21: target.directory: is missing; it has no default\n"},
-    {"RelativeDirectory", "directory = \"/media/shelf\"", "directory = \"shelf\"",
-     "h.toml:24: target.directory: must be an absolute path\n"},
     {"Format", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nformat = \"xml\"",
      "h.toml:25: target.format: \"xml\" is invalid; must be one of \"json\", \"raw\", \"ndjson\"\n"},
     {"Window", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nwindow = 0",
@@ -453,11 +437,11 @@ const BadFile kBadFiles[] = {
      "h.toml:22: target.backlog_records: the total for optional targets must be at most half of spool.max_records, or "
      "their backlog could pause intake\n"},
     {"Order", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\norder = \"lifo\"",
-     "h.toml:20: target.order: \"lifo\" is invalid; must be one of \"fifo\", \"priority\"\n"},
+     "h.toml:20: target.order: \"lifo\" is invalid; must be one of \"fifo\", \"priority\"; did you mean \"fifo\"?\n"},
     {"RequiredIsNumber", "required = false", "required = 0",
      "h.toml:25: target.required: is an integer; must be true or false\n"},
     {"UnknownTarget", "targets = [\"hub\", \"shelf\"]", "targets = [\"hub\", \"self\"]",
-     "h.toml:29: route.targets: \"self\" not found; correct the name or add that [[target]]\n"},
+     "h.toml:29: route.targets: \"self\" not found; did you mean \"shelf\"?\n"},
     {"TargetTwiceInRoute", "targets = [\"hub\", \"shelf\"]", "targets = [\"hub\", \"hub\"]",
      "h.toml:29: route.targets: \"hub\" is listed twice; remove one\n"},
     {"NoRequiredTarget", "targets = [\"hub\", \"shelf\"]", "targets = [\"shelf\"]",
@@ -467,11 +451,10 @@ const BadFile kBadFiles[] = {
     {"NoRouteSubjects", "subjects = [\"telemetry.>\"]\ntargets", "targets",
      "h.toml:27: route.subjects: is missing; list the subjects to match, or \">\" for all\n"},
     {"Priority", "priority = \"normal\"", "priority = \"asap\"",
-     "h.toml:30: route.priority: must be one of flash, immediate, urgent, high, normal, none, low, deferred\n"},
+     "h.toml:30: route.priority: \"asap\" is invalid; must be one of \"flash\", \"immediate\", \"urgent\", \"high\", "
+     "\"normal\", \"none\", \"low\", \"deferred\"\n"},
     {"SingleBrackets", "[[route]]", "[route]", "h.toml:27: route: is a table; must be written as [[route]]\n"},
     {"DoubleBrackets", "[control]", "[[control]]", "h.toml:32: control: is an array; must be a table, [control]\n"},
-    {"RelativeSocket", "socket = \"/run/holdfast/control.sock\"", "socket = \"control.sock\"",
-     "h.toml:33: control.socket: must be an absolute path of at most 107 bytes\n"},
     {"Syntax", kSiteLine, "site = \"truck-07", nullptr},
     {"KeyWrittenTwice", kSiteLine, "site = \"a\"\nsite = \"b\"", nullptr},
     {"TableWrittenTwice", "[control]", "[appliance]\n[control]", nullptr},
@@ -520,11 +503,10 @@ TEST(Config, AllErrors_AreFoundInOneReading) {
   text = replaced(text, "priority = \"normal\"", "prority = \"normal\"");
   EXPECT_EQ(
       all_errors(parse_config(text)),
+      "h.toml:30: route.prority: unknown key in [route]; did you mean `priority`?\n"
       "h.toml:2: appliance.site: must be 1 to 64 printable ASCII characters without a space or '/', like \"truck-07\"\n"
-      "h.toml:11: source.stream: is an integer; must be a string\n"
-      "h.toml:25: target.required: is a string; must be true or false\n"
-      "h.toml:30: route.prority: unknown key in [route]; valid keys: identity, message_id_scope, priority, subjects, "
-      "targets\n");
+      "h.toml:11: source.stream: is an integer; must be a string, so put it in quotes\n"
+      "h.toml:25: target.required: is a string; must be true or false\n");
 }
 
 TEST(Config, AnEmptyFile_NamesEverythingThatIsMissing) {
@@ -569,9 +551,9 @@ TEST(Config, ALoginInAUrl_IsTakenAndWarnedOf) {
   const LoadedConfig loaded =
       parse_config(replaced(kGood, "nats://127.0.0.1:4222", "nats://user:secret@a:1,nats://b:2"));
   EXPECT_TRUE(loaded.ok()) << all_errors(loaded);
-  EXPECT_EQ(
-      all_warnings(loaded),
-      "h.toml:10: source.url: exposes credentials to anyone who can read this file; use creds_file or nkey_file\n");
+  EXPECT_EQ(all_warnings(loaded),
+            "h.toml:10: source.url: exposes credentials to anyone who can read this file; use user and password_file, "
+            "or token_file\n");
 }
 
 TEST(Config, WithoutASource_ThereIsAWarning) {
@@ -629,24 +611,20 @@ TEST_F(ConfigOnDisk, AHugeFile_IsRefusedWithoutReadingIt) {
   EXPECT_EQ(load_config(path.string()).errors.at(0).text, "exceeds the 1 MiB limit for a configuration file");
 }
 
-// The parser would look at it, and what it does then is undefined.
-TEST(Config, CharactersBeyondAscii_AreForStringsAndCommentsOfOneLine) {
-  const std::string beyond = "non-ASCII characters are allowed only in comments and single-line strings";
+// toml++ has undefined behaviour for some of these characters, which the sanitizers would report.
+TEST(Config, CharactersBeyondAscii_AreForStringsAndComments) {
+  const auto is_syntax_error = [](const char* text) { return parse_config(text).errors.at(0).key.empty(); };
   for (const char* text :
        {"\u01e0?", "\u01fcber = 1", "a = \u01e0", "[\u0100]", "a = 'x' \u01e0", "a = \"\\\"\" \u01e0",
-        "a = \"\"\"\nx \\\n \u01e0\"\"\"", "a = \"\"\" \"x \\\n\u01e0\"\"\"", "a = '''\u01e0'''", "a = 0\"^\ufebf\"",
-        "a\"\u01e0\" = 1", "a=9[b{\"\u01e0\"", "a = 9=\"\u01e0\"", "a = 9.\"\u01e0\"",
-        "a =\"\"\"\"]\" [ '\"\"\"\ufebf'", "a = 1979-05-27 0\"\u01e0\""}) {
-    const LoadedConfig loaded = parse_config(text);
-    ASSERT_EQ(loaded.errors.size(), 1u) << text;
-    EXPECT_EQ(loaded.errors[0].text, beyond) << text;
-  }
+        "a = 0\"^\ufebf\"", "a\"\u01e0\" = 1", "a=9[b{\"\u01e0\"", "a = 9=\"\u01e0\"", "a = 9.\"\u01e0\"",
+        "a =\"\"\"\"]\" [ '\"\"\"\ufebf'", "a = 1979-05-27 0\"\u01e0\""})
+    EXPECT_TRUE(is_syntax_error(text)) << text;
   EXPECT_EQ(parse_config("# \u01e0\na = \"\n\n\u01e0").errors.at(0).line, 4) << "a string ends with its line";
   for (const char* text :
        {"# \u01e0\n", "\ufeff# after a byte order mark\n", "a = \"\u01e0\"", "a = '\u01e0'", "a=\"\u01e0\"",
-        "a = [\"\u01e0\",'\u01e0']", "a = {'\u01e0' = 1} # \u01e0", "a ={b=\"\u01e0\",c='\u01e0'}", "a=[['\u01e0']]"}) {
-    for (const auto& error : parse_config(text).errors) EXPECT_NE(error.text, beyond) << text;
-  }
+        "a = [\"\u01e0\",'\u01e0']", "a = {'\u01e0' = 1} # \u01e0", "a ={b=\"\u01e0\",c='\u01e0'}", "a=[['\u01e0']]",
+        "a = \"\"\"\nx \\\n \u01e0\"\"\"", "a = \"\"\" \"x \\\n\u01e0\"\"\"", "a = '''\u01e0'''", "a.'\u01e0' = 1"})
+    EXPECT_FALSE(is_syntax_error(text)) << text;
 }
 
 TEST(Config, DeepNesting_IsRefused) {

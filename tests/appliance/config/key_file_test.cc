@@ -4,10 +4,12 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdlib>
 #include <fstream>
 #include <iterator>
 
+#include "tests/support/saved_forms.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -44,6 +46,24 @@ TEST_F(KeyFile, WhatKeygenMakes_IsReadBackUnderTheSameId) {
   const auto key = read(path);
   ASSERT_TRUE(key.ok()) << key.error().text;
   EXPECT_EQ(key->id(), *id);
+}
+
+TEST_F(KeyFile, AsABackupMayRestoreIt_IsTheSameKey) {
+  const auto id = make_key_file(directory_ / "k");
+  ASSERT_TRUE(id.ok());
+  const std::string line = content(directory_ / "k").substr(0, 79);
+  std::string upper = line;
+  std::ranges::transform(line, upper.begin(), [](char c) { return c >= 'a' ? static_cast<char>(c - 32) : c; });
+  for (const std::string& text : saved_forms(line, /*padded=*/true)) {
+    write(directory_ / "restored", text);
+    const auto key = read(directory_ / "restored");
+    ASSERT_TRUE(key.ok()) << key.error().text;
+    EXPECT_EQ(key->id(), *id);
+  }
+  write(directory_ / "restored", upper);
+  EXPECT_EQ(read(directory_ / "restored")->id(), *id);
+  write(directory_ / "restored", line.substr(0, 70));
+  EXPECT_TRUE(refusal(directory_ / "restored").ends_with("does not have exactly 64 hexadecimal digits"));
 }
 
 TEST_F(KeyFile, ASecondKeygen_OverwritesNothing) {

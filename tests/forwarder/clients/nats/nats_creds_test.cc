@@ -4,8 +4,10 @@
 #include <fstream>
 #include <string>
 
+#include "crypto/nkey.h"
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/code.h"
+#include "tests/support/saved_forms.h"
 #include "tests/support/servers/nats_server.h"
 #include "tests/support/temporary_directory.h"
 
@@ -77,6 +79,61 @@ TEST(NatsCreds, OfAUser_AreTaken_AndAreReadAnewForEachConnection) {
 
   std::ofstream(options.creds_file) << creds(kUser, kUserSeed);
   EXPECT_TRUE(NatsConnection::connect(options).ok());
+
+  for (const std::string& text : saved_forms(creds(kUser, kUserSeed), /*padded=*/true)) {
+    std::ofstream(options.creds_file) << text;
+    EXPECT_TRUE(NatsConnection::connect(options).ok()) << text;
+  }
+}
+
+// "connected", or the code of the failure.
+std::string login_with(const NatsOptions& options, const std::string& file, const std::string& text) {
+  std::ofstream(file) << text;
+  const auto connection = NatsConnection::connect(options);
+  return connection.ok() ? "connected" : code_of(connection.error());
+}
+
+TEST(NatsLogin, SeedFile_IsTakenHoweverItWasSaved) {
+  const NatsServer server({.jetstream = false, .nkeys = {nkey_public(kUserSeed).value_or("")}});
+  const TemporaryDirectory directory;
+  NatsOptions options;
+  options.url = server.url();
+  options.nkey_file = directory / "seed";
+  for (const std::string& text : saved_forms(kUserSeed, /*padded=*/true))
+    EXPECT_EQ(login_with(options, options.nkey_file, text), "connected") << text;
+  EXPECT_EQ(login_with(options, options.nkey_file, kStrangerSeed), "credentials_refused");
+  EXPECT_EQ(login_with(options, options.nkey_file, std::string(kUserSeed).substr(0, 50)), "file_unusable");
+}
+
+TEST(NatsLogin, Password_ComesFromAFileOrTheUrl) {
+  const std::string password = R"(p@ss/w%41"\ x)";
+  const NatsServer server({.jetstream = false,
+                           .extra = "authorization { users: [{ user: u, password: '" + password +
+                                    "' }, { user: v, password: 'p@ss/w' }] }"});
+  const TemporaryDirectory directory;
+  NatsOptions options;
+  for (const char* login : {"v:p@ss/w", "v:p%40ss%2Fw"}) {
+    options.url = "nats://" + std::string(login) + "@127.0.0.1:" + std::to_string(server.port());
+    EXPECT_TRUE(NatsConnection::connect(options).ok()) << login;
+  }
+  options.url = server.url();
+  options.user = "u";
+  options.password_file = directory / "password";
+  for (const std::string& text : saved_forms(password, /*padded=*/false))
+    EXPECT_EQ(login_with(options, options.password_file, text), "connected") << text;
+  EXPECT_EQ(login_with(options, options.password_file, password + " \n"), "credentials_refused");
+  EXPECT_EQ(login_with(options, options.password_file, "\n"), "file_unusable");
+}
+
+TEST(NatsLogin, Token_ComesFromAFile) {
+  const NatsServer server({.jetstream = false, .extra = "authorization { token: 'to:ken' }"});
+  const TemporaryDirectory directory;
+  NatsOptions options;
+  options.url = server.url();
+  options.token_file = directory / "token";
+  for (const std::string& text : saved_forms("to:ken", /*padded=*/true))
+    EXPECT_EQ(login_with(options, options.token_file, text), "connected") << text;
+  EXPECT_EQ(login_with(options, options.token_file, "other"), "credentials_refused");
 }
 
 }  // namespace

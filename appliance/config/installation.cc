@@ -1,0 +1,82 @@
+#include "appliance/config/installation.h"
+
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <optional>
+#include <string>
+
+#include "forwarder/settings/environment.h"
+#include "spool/stored_facts.h"
+
+namespace holdfast {
+namespace {
+
+// A directory that this user may not enter counts as well: it belongs to the service.
+bool holds_spool(const std::string& state_dir) {
+  struct stat facts {};
+  if (::stat(state_dir.c_str(), &facts) != 0) return false;
+  for (const char* manifest : {"/spool/manifest.0", "/spool/manifest.1"}) {
+    if (::stat((state_dir + manifest).c_str(), &facts) == 0 || errno == EACCES) return true;
+  }
+  return false;
+}
+
+std::optional<std::string> site_of_spool(const std::string& state_dir) {
+  const auto files = open_posix_file_system(state_dir + "/spool");
+  if (!files) return std::nullopt;
+  const auto site = stored_site(**files);
+  return site ? std::optional(*site) : std::nullopt;
+}
+
+void read_state_dir(ConfigTable& in, std::string& state_dir) {
+  const std::string written = in.written("state_dir");
+  if (!mentions_variable(written) || path_rule(written) != nullptr || !holds_spool(written)) {
+    in.text("state_dir", state_dir, path_rule);
+    return;
+  }
+  state_dir = written;
+  in.warn("state_dir",
+          "is used as written, without expanding variables, because that directory holds the spool; to expand them, "
+          "stop the service and rename the directory");
+}
+
+// The existing spool's site, where it must replace the expanded text.
+std::optional<std::string> site_to_keep(ConfigTable& in, const std::string& state_dir) {
+  const std::string written = in.written("site");
+  if (!mentions_variable(written)) return std::nullopt;
+  auto stored = site_of_spool(state_dir);
+  if (!stored) return std::nullopt;
+  if (*stored == written) {
+    in.warn("site", "stays \"" + written +
+                        "\", without expanding variables, because the spool was created with that name; devices that "
+                        "share a site can lose each other's messages as duplicates, so drain the spool and remove it");
+    return stored;
+  }
+  const Expansion expansion = expand_environment(written);
+  if (expansion.unset.empty()) return std::nullopt;
+  in.warn("site", "the environment variable " + expansion.unset.front() + " is not set; keeping the spool's site, \"" +
+                      *stored + '"');
+  return stored;
+}
+
+}  // namespace
+
+void read_installation(ConfigTable& in, ApplianceConfig& appliance, TextRule site_rule) {
+  read_state_dir(in, appliance.state_dir);
+  if (holds_spool(appliance.state_dir)) {
+    in.keep_unset_variables();
+    const auto site = site_to_keep(in, appliance.state_dir);
+    if (site && site_rule(*site) == nullptr) {
+      appliance.site = *site;
+      return;
+    }
+  }
+  in.required_text("site", appliance.site, site_rule);
+  const std::string written = in.written("site");
+  if (written.find('$') != std::string::npos && !mentions_variable(written))
+    in.warn("site",
+            "is used as written, so every device with this file gets the same site; write a variable as ${NAME}");
+}
+
+}  // namespace holdfast

@@ -1,0 +1,14 @@
+// Reads `site` and `state_dir` in the light of the spool that already exists. An earlier release took `${NAME}`
+// literally, and an operator's shell lacks the service's variables; neither may cost a device its spool or its name.
+#pragma once
+
+#include "appliance/config/config.h"
+#include "forwarder/settings/config_table.h"
+
+namespace holdfast {
+
+// Must be called before any other key is read: if the spool exists, unset variables in the rest of the file are only
+// warnings. Looks at the disk and changes nothing.
+void read_installation(ConfigTable& in, ApplianceConfig& appliance, TextRule site_rule);
+
+}  // namespace holdfast

@@ -1,0 +1,24 @@
+// Environment variables in configuration strings: `${NAME}`, `${NAME:-default}`, and `$${` for a literal `${`.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace holdfast {
+
+struct Expansion {
+  std::string text;                // an unset or malformed reference stays as it was written
+  std::vector<std::string> unset;  // names, as is `empty`
+  std::vector<std::string> empty;
+  bool malformed = false;  // a `${` that begins no reference
+};
+
+// The value of a variable is not expanded again.
+Expansion expand_environment(std::string_view text);
+
+inline bool mentions_variable(std::string_view text) {
+  return text.find("${") != std::string_view::npos;
+}
+
+}  // namespace holdfast
