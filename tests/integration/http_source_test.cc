@@ -81,7 +81,7 @@ TEST(HttpSource, OverTls_ServesCurlAndSend_AndPicksUpARenewedCertificate) {
   const int port = free_port();
   const std::string keys = fmt::format("tls_cert = \"{}\"\ntls_key = \"{}\"\ntoken_file = \"{}\"", pair.certificate,
                                        pair.key, files / "tokens");
-  Appliance box(holdfast_binary(), {http_source(port, keys) + file_target("out", files / "out")});
+  Appliance box(holdfast_binary(), {http_source(port, keys) + file_target("out", files.path())});
   box.start();
   const auto curl = [&](const std::string& ca) {
     return run_program({"curl", "-sS", "--noproxy", "*", "--fail", "--cacert", ca, "--oauth2-bearer", "secret", "-d",
@@ -103,7 +103,7 @@ TEST(HttpSource, OverTls_ServesCurlAndSend_AndPicksUpARenewedCertificate) {
 TEST(HttpSource, RequeuedRequest_GetsTheKeyThatARetryHas) {
   const TemporaryDirectory files;
   const int port = free_port();
-  const std::string tables = http_source(port) + file_target("out", files / "out");
+  const std::string tables = http_source(port) + file_target("out", files.path());
   Appliance box(holdfast_binary(), {tables + route({"valve.>"}, {"out"})});
   box.start();
   const std::string request = post_request("/pump/7", "21.5", "Idempotency-Key: 1\r\n");
