@@ -59,16 +59,6 @@ bool says_info(int port) {
 
 }  // namespace
 
-int free_port() {
-  const int fd = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_in address = loopback(0);
-  socklen_t size = sizeof address;
-  CHECK(::bind(fd, reinterpret_cast<const sockaddr*>(&address), size) == 0);
-  CHECK(::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0);
-  ::close(fd);
-  return ntohs(address.sin_port);
-}
-
 NatsServer::NatsServer(NatsServerOptions options) : options_(std::move(options)), port_(free_port()) {
   start();
 }

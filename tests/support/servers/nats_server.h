@@ -10,12 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "tests/support/net/free_port.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
-
-// A port of 127.0.0.1 that nobody listened on a moment ago.
-int free_port();
 
 struct NatsServerOptions {
   bool jetstream = true;
