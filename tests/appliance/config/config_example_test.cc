@@ -174,7 +174,7 @@ TEST(Example, NamesEveryKey) {
       EXPECT_TRUE(named[type].contains(key)) << type << ": " << key;
     }
   }
-  EXPECT_EQ(known.size(), 4u + 1u + 5u) << "appliance, spool, route, control; source; nats, file, http, postgres, s3";
+  EXPECT_EQ(known.size(), 5u + 2u + 5u) << "five sections; nats and http sources; nats, file, http, postgres, s3";
 }
 
 }  // namespace
