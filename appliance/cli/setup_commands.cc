@@ -1,9 +1,114 @@
 // `holdfast init` and `holdfast send`.
 
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <iostream>
+#include <memory>
+
 #include "appliance/cli/command_tree.h"
+#include "appliance/cli/console.h"
+#include "appliance/setup/init.h"
+#include "appliance/setup/send.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
+namespace {
 
-void add_setup_commands(CommandTree& /*tree*/) {}
+bool offer_on_terminal(const std::string& question) {
+  if (::isatty(STDIN_FILENO) == 0 || ::isatty(STDERR_FILENO) == 0) return false;
+  for (;;) {
+    fmt::print(stderr, "{} [Y/n] ", question);
+    std::string answer;
+    if (!std::getline(std::cin, answer)) return false;
+    std::erase(answer, ' ');
+    if (answer.empty() || equal_ignoring_case(answer, "y") || equal_ignoring_case(answer, "yes")) return true;
+    if (equal_ignoring_case(answer, "n") || equal_ignoring_case(answer, "no")) return false;
+  }
+}
+
+int run_init(const InitOptions& options) {
+  if (!guard_secrets()) return kExitTemporary;
+  const auto text = initialize(options, program_invocation_name, offer_on_terminal);
+  if (!text) return fail(text.error(), text.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
+  put(*text);
+  return kExitGood;
+}
+
+std::string send_summary(const SendOptions& options, const SendReport& report) {
+  if (options.lines)
+    return fmt::format("stored {} message{}{}\n", report.stored, report.stored == 1 ? "" : "s",
+                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates));
+  if (report.failure) return "";
+  return fmt::format("{} as {}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference);
+}
+
+int run_send(const CommonOptions& common, const SendOptions& options) {
+  if (!guard_secrets()) return kExitTemporary;
+  const auto config = good_config(common.config);
+  if (!config) return kExitUsage;
+  if (options.file.empty() && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
+  const auto report = send_messages(*config, options);
+  if (!report) return fail(report.error(), kExitUsage);
+  const Json answer =
+      Json::Fields{{"stored", report->stored}, {"duplicates", report->duplicates}, {"reference", report->reference}};
+  put(common.json ? pretty_json_text(answer) + '\n' : send_summary(options, *report));
+  const std::optional<Error>& failure = report->failure;
+  if (!failure) return kExitGood;
+  return fail(*failure, exit_code(*failure) == kExitTemporary ? kExitTemporary : kExitFailed);
+}
+
+void add_init_command(CommandTree& tree) {
+  const auto options = std::make_shared<InitOptions>();
+  CLI::App* init = tree.add(tree.root(), "init", "Create a key and a configuration in a directory",
+                            "  holdfast init box --to ./out\n"
+                            "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
+                            "  holdfast init box --from nats://127.0.0.1:4222 --stream TELEMETRY \\\n"
+                            "      --to tls://hub.example:4222 --create-stream\n\n"
+                            "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
+  init->add_option("directory", options->directory, "Directory for the key, the configuration and the spool")
+      ->required();
+  init->add_option("--to", options->to, "Where to deliver: a directory, or a nats://, tls://\nor https:// URL")
+      ->required();
+  init->add_option("--listen", options->listen,
+                   "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from)");
+  init->add_option("--from", options->from, "Pull from this NATS server; needs --stream");
+  init->add_option("--stream", options->stream, "The stream to pull from");
+  init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
+  init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
+  init->add_flag("--create-stream", options->create_stream, "Create missing NATS streams without asking");
+  init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  tree.on_run(init, [options] { return run_init(*options); });
+}
+
+void add_send_command(CommandTree& tree) {
+  const auto options = std::make_shared<SendOptions>();
+  CLI::App* send = tree.add_configured(tree.root(), "send", "Submit a message through the configured source",
+                                       "  echo 21.5 | holdfast send pump.7\n"
+                                       "  holdfast send camera.1 photo.jpg --header 'Content-Type: image/jpeg'\n"
+                                       "  holdfast send pump.7 readings.csv --lines --id readings-0142\n\n"
+                                       "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
+                                       "75 not confirmed (try again, with the same --id to avoid a duplicate).");
+  send->add_option("subject", options->subject, "Subject of the message, like pump.7")->required();
+  send->add_option("file", options->file, "File with the payload (default: standard input)");
+  send->add_flag("--lines", options->lines, "Send each line that is not empty as one message");
+  send->add_option("--id", options->id, "Idempotency key; with --lines, line N gets ID#N");
+  send->add_option("-H,--header", options->headers, "Add a header, like 'Name: value'; can be repeated")
+      ->allow_extra_args(false);
+  send->add_option("--source", options->source, "Source name, if the configuration has several");
+  tree.add_json(send);
+  tree.on_run(send, [&tree, options] { return run_send(tree.common(), *options); });
+}
+
+}  // namespace
+
+void add_setup_commands(CommandTree& tree) {
+  add_init_command(tree);
+  add_send_command(tree);
+}
 
 }  // namespace holdfast

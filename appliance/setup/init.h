@@ -1,0 +1,17 @@
+// `holdfast init`: creates a key, a configuration and, on request, the missing streams.
+//
+// It overwrites nothing. After an error, none of its files or directories remain.
+#pragma once
+
+#include <string>
+
+#include "appliance/setup/init_plan.h"
+#include "appliance/setup/init_streams.h"
+
+namespace holdfast {
+
+// Returns the text for the operator: what was created, and the commands to run next, in which `program` stands for
+// holdfast. An `invalid` error means that an option is wrong. Call init_crypto() first.
+Result<std::string> initialize(const InitOptions& options, const std::string& program, const Confirm& confirm);
+
+}  // namespace holdfast

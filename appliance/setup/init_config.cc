@@ -1,0 +1,134 @@
+#include "appliance/setup/init_config.h"
+
+#include <fmt/format.h>
+
+#include "appliance/setup/quoting.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+std::string size_value(std::uint64_t bytes) {
+  return bytes % kGiB == 0 ? fmt::format("{}GiB", bytes / kGiB) : fmt::format("{}MiB", bytes / kMiB);
+}
+
+class ConfigWriter {
+ public:
+  void line(std::string_view text) { text_.append(text).push_back('\n'); }
+  // `assignment` is valid TOML, or a commented-out example.
+  void entry(std::string_view assignment, std::string_view comment) {
+    line(comment.empty() ? std::string(assignment) : fmt::format("{:<34}  # {}", assignment, comment));
+  }
+  void set(std::string_view key, std::string_view value, std::string_view comment = {}) {
+    entry(fmt::format("{} = {}", key, config_string(value)), comment);
+  }
+  void begin(std::string_view table, std::string_view name, std::string_view type) {
+    line(table);
+    set("name", name);
+    set("type", type);
+  }
+  const std::string& text() const { return text_; }
+
+ private:
+  std::string text_;
+};
+
+void write_appliance(const InitPlan& plan, ConfigWriter& out) {
+  out.line("\n[appliance]");
+  out.line("# This device's name in idempotency keys. It must be unique in a fleet, and is fixed at the first start.");
+  out.set("site", plan.site);
+  out.set("state_dir", kInitStateDirectory, "holds the spool, the encrypted queue");
+  out.entry(R"(#log_level = "info")", "debug, info, warning, error");
+}
+
+void write_spool(const InitPlan& plan, ConfigWriter& out) {
+  out.line("\n[spool]");
+  out.set("key_file", kInitKeyFile, "back it up: queued records cannot be read without it");
+  out.line("# These limits were chosen for this disk. When the spool is full, intake pauses and nothing is dropped.");
+  out.set("max_bytes", size_value(plan.limits.max_bytes), "including the journal and the quarantine");
+  out.entry(fmt::format("max_records = {}", plan.limits.max_records), "");
+  out.set("min_free_bytes", size_value(plan.limits.min_free_bytes), "space to leave free on the file system");
+  out.set("journal_bytes", size_value(plan.journal_bytes));
+  out.set("quarantine_max_bytes", size_value(plan.limits.quarantine_max_bytes), "for records that cannot be delivered");
+  if (plan.unsafe_file_system.empty()) return;
+  out.line(fmt::format("# FOR TRIALS ONLY: this directory is on {}, where a power cut or a reboot can lose records.",
+                       plan.unsafe_file_system));
+  out.line("# Move state_dir to ext4, xfs, btrfs or f2fs, and remove this key.");
+  out.line("allow_unsafe_fs = true");
+}
+
+void write_server(const ServerUrl& url, const std::string& owner, ConfigWriter& out) {
+  out.set("url", url.address);
+  if (!url.user.empty()) out.set("user", url.user);
+  if (!url.secret.empty()) {
+    out.set(url.secret_key(), url.secret_file(owner));
+  } else if (url.protocol == ServerUrl::Protocol::nats) {
+    out.set("#creds_file", owner + ".creds", "or user and password_file, token_file, nkey_file");
+  } else {
+    out.set("#bearer_file", owner + ".token", "or basic_file, which contains user:password");
+  }
+  out.set("#tls_ca", "ca.pem", "if the server's certificate is from a private CA");
+}
+
+void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
+  out.line("\n# POST /pump/7 becomes a message with the subject pump.7. The response is sent after the sync to disk.");
+  out.begin("[[source]]", kInitHttpSource, "http");
+  out.set("listen", listen.text());
+  out.set(listen.is_loopback() ? "#token_file" : "token_file", kInitTokenFile,
+          "bearer tokens, one per line; required unless listen is loopback");
+  out.set("#split", "lines", "one message per line of the body");
+  out.set("#tls_cert", "server.pem", "with tls_key: accept HTTPS instead of HTTP");
+  out.set("#tls_key", "server.key");
+}
+
+void write_nats_source(const ServerUrl& from, const std::string& stream, ConfigWriter& out) {
+  out.line("\n# Pulls from a JetStream stream, and acknowledges each message after the sync to disk.");
+  out.begin("[[source]]", kInitNatsSource, "nats");
+  write_server(from, kInitNatsSource, out);
+  out.set("stream", stream);
+  out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
+}
+
+void write_target(const InitPlan& plan, ConfigWriter& out) {
+  const std::string name = plan.target_name();
+  if (!plan.to) {
+    out.line("\n# Writes one file per message.");
+    out.begin("[[target]]", name, "file");
+    out.set("directory", plan.out_directory.string());
+    out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
+    out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date")");
+  } else if (plan.delivers_to_nats()) {
+    out.line("\n# Publishes to JetStream. A record stays queued until a stream on this server has confirmed it.");
+    out.begin("[[target]]", name, "nats");
+    write_server(*plan.to, name, out);
+    out.set(plan.subject_prefix.empty() ? "#subject" : "subject", plan.subject_prefix + "{subject}",
+            "the subject on this server; may also use {site}");
+  } else {
+    out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
+    out.begin("[[target]]", name, "http");
+    write_server(*plan.to, name, out);
+    out.set("#body", "envelope", R"(JSON with the subject and headers; default: "raw")");
+  }
+}
+
+}  // namespace
+
+std::string initial_config(const InitPlan& plan) {
+  ConfigWriter out;
+  out.line("# holdfast configuration. `man holdfast.toml` describes every key.");
+  out.line("# Relative paths start at this file's directory. After an edit, run `holdfast check -c FILE`.");
+  write_appliance(plan, out);
+  write_spool(plan, out);
+  if (plan.listen) write_http_source(*plan.listen, out);
+  if (plan.from) write_nats_source(*plan.from, plan.stream, out);
+  write_target(plan, out);
+  out.line("\n# The read-only status page, /metrics, /live and /ready.\n[web]");
+  out.set("listen", plan.web.text());
+  out.line("\n# `holdfast status` and the other commands reach the service through this socket.\n[control]");
+  if (plan.control_socket.starts_with('/'))
+    out.line("# It is not in this directory because a socket's path is limited to 107 bytes.");
+  out.set("socket", plan.control_socket);
+  return out.text();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,205 @@
+#include "appliance/setup/init_plan.h"
+
+#include <fmt/format.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+
+#include "crypto/secret.h"
+#include "crypto/text.h"
+#include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
+#include "spool/fs/file_system.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t kSmallestSpool = 32 * kMiB;  // the lower limit of spool.max_bytes
+constexpr std::uint64_t kSmallestDisk = 40 * kMiB;   // that spool and its min_free_bytes
+
+Error bad_option(std::string_view option, std::string_view why) {
+  return {ErrorKind::invalid, fmt::format("{} {}", option, why)};
+}
+
+// Options are repeated in the configuration, which is UTF-8, and on the terminal.
+Result<void> check_text(std::string_view option, std::string_view text) {
+  const bool has_control = std::ranges::any_of(text, [](unsigned char c) { return c < 0x20 || c == 0x7f; });
+  if (has_control || !is_utf8(text)) return bad_option(option, "must be UTF-8 text without control characters");
+  return {};
+}
+
+Result<void> check_options(const InitOptions& options) {
+  HOLDFAST_TRY(check_text("the directory", options.directory));
+  HOLDFAST_TRY(check_text("--to", options.to));
+  HOLDFAST_TRY(check_text("--from", options.from));
+  HOLDFAST_TRY(check_text("--site", options.site));
+  if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
+  if (options.to.empty()) return bad_option("--to", "is empty; give a directory or a URL");
+  if (!options.from.empty() && options.stream.empty()) return bad_option("--from", "needs --stream NAME");
+  if (options.from.empty() && !options.stream.empty())
+    return bad_option("--stream", "names the stream of a NATS source; add --from nats://HOST:PORT");
+  if (const char* why = options.stream.empty() ? nullptr : nats_name_rule(options.stream))
+    return bad_option("--stream", why);
+  for (const std::string& pattern : options.subjects) {
+    HOLDFAST_TRY(check_text("--subjects", pattern));
+    if (!valid_pattern(pattern) || pattern.starts_with('>') || pattern.starts_with('*') ||
+        pattern.find_first_of("#+") != std::string::npos)
+      return bad_option("--subjects", "must be NATS subjects that begin with a fixed word, like 'telemetry.>'");
+  }
+  return {};
+}
+
+// Absolute, without symbolic links or a final slash.
+Result<fs::path> resolve_directory(std::string_view option, const std::string& typed) {
+  std::error_code error;
+  fs::path path = fs::absolute(typed, error);
+  if (!error) path = fs::weakly_canonical(path, error);
+  if (error) return bad_option(option, fmt::format("{} cannot be used: {}", typed, error.message()));
+  if (!path.has_filename()) path = path.parent_path();
+  if (fs::exists(path, error) && !fs::is_directory(path, error))
+    return bad_option(option, typed + " exists and is not a directory");
+  return path;
+}
+
+Result<ListenAddress> resolve_address(std::string_view option, const std::string& typed, const char* fallback) {
+  if (auto address = parse_listen_address(typed.empty() ? fallback : typed)) return *std::move(address);
+  return bad_option(option, listen_rule(typed));
+}
+
+// "hub:4222" is more likely a server without its scheme than a new directory.
+bool looks_like_host_and_port(const std::string& text) {
+  const std::size_t colon = text.rfind(':');
+  return colon != std::string::npos && text.find('/') == std::string::npos &&
+         parse_decimal<std::uint16_t>(text.substr(colon + 1));
+}
+
+Result<void> plan_target(const std::string& to, InitPlan& plan) {
+  if (to.find("://") != std::string::npos) {
+    auto url = parse_server_url(to);
+    if (!url) return bad_option("--to", url.error().text);
+    plan.to = *std::move(url);
+    return {};
+  }
+  if (looks_like_host_and_port(to))
+    return bad_option("--to", "needs a scheme, such as nats:// or https://; for a directory, begin with ./");
+  const auto directory = resolve_directory("--to", to);
+  if (!directory) return directory.error();
+  HOLDFAST_TRY(check_text("the full path of --to", directory->string()));
+  if ((*directory / "").string().starts_with((plan.directory / kInitStateDirectory / "").string()))
+    return bad_option("--to", "is inside the state directory, which holds the spool; choose another directory");
+  plan.out_directory = *directory;
+  return {};
+}
+
+Result<void> plan_sources(const InitOptions& options, InitPlan& plan) {
+  if (!options.from.empty()) {
+    auto url = parse_server_url(options.from);
+    if (!url) return bad_option("--from", url.error().text);
+    if (url->protocol != ServerUrl::Protocol::nats)
+      return bad_option("--from", "must be a nats:// or tls:// URL; to receive over HTTP, use --listen");
+    plan.from = *std::move(url);
+    plan.stream = options.stream;
+    if (options.listen.empty()) return {};
+  }
+  const auto listen = resolve_address("--listen", options.listen, "127.0.0.1:8080");
+  if (!listen) return listen.error();
+  if (listen->overlaps(plan.web)) return bad_option("--listen", "and --web use the same port; change one of them");
+  plan.listen = *listen;
+  return {};
+}
+
+std::string random_digits(std::size_t bytes) {
+  return to_hex(SecretKey::random().bytes().first(bytes));
+}
+
+// Devices made from one image share a host name, and two sites with one name can produce the same idempotency keys.
+std::string unique_site() {
+  constexpr std::size_t kLongestHostPart = 40;
+  std::array<char, 256> host{};
+  (void)::gethostname(host.data(), host.size() - 1);
+  std::string site;
+  for (const char* next = host.data(); *next != '\0' && *next != '.' && site.size() < kLongestHostPart; ++next) {
+    const char c = ascii_lower(*next);
+    if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c == '-' && !site.empty())) site += c;
+  }
+  return (site.empty() ? "site" : site) + '-' + random_digits(4);
+}
+
+std::string choose_control_socket(const fs::path& directory) {
+  constexpr const char* kName = "control.sock";
+  if ((directory / kName).native().size() < sizeof(sockaddr_un::sun_path)) return kName;
+  return fmt::format("/tmp/holdfast-{}/{}", random_digits(8), kName);
+}
+
+// The spool gets at most half of what is free, which leaves space for a directory target on the same disk.
+Result<void> fit_to_disk(InitPlan& plan) {
+  fs::path existing = plan.directory;
+  for (std::error_code ignored; existing.has_relative_path() && !fs::is_directory(existing, ignored);)
+    existing = existing.parent_path();
+  const auto disk = open_posix_file_system(existing);
+  if (!disk) return Error{ErrorKind::io, disk.error().text};
+  const auto space = (*disk)->space();
+  if (!space) return Error{ErrorKind::io, space.error().text};
+  if (space->free_bytes < kSmallestDisk)
+    return Error{ErrorKind::full,
+                 fmt::format("{} has {} free, but a spool needs {}; choose another disk", existing.string(),
+                             bytes_text(space->free_bytes), bytes_text(kSmallestDisk))};
+  const auto fit = [](std::uint64_t share, std::uint64_t least, std::uint64_t most) {
+    return std::clamp(share / kMiB * kMiB, least, most);
+  };
+  SpoolLimits& limits = plan.limits;
+  limits.max_bytes = fit(space->free_bytes / 2, kSmallestSpool, limits.max_bytes);
+  limits.min_free_bytes = fit(space->free_bytes / 10, kMiB, limits.min_free_bytes);
+  limits.quarantine_max_bytes = fit(limits.max_bytes / 8, kMiB, limits.quarantine_max_bytes);
+  plan.journal_bytes = fit(limits.max_bytes / 8, 4 * kMiB, SpoolOptions().journal_bytes);
+  if (space->total_inodes != 0)
+    limits.max_records = std::clamp<std::uint64_t>(space->free_inodes / 2, 1, limits.max_records);
+  if (!space->safe) plan.unsafe_file_system = space->type;
+  return {};
+}
+
+Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan) {
+  std::vector<std::string> names = {kInitConfigFile, kInitKeyFile, kInitStateDirectory};
+  if (plan.needs_token()) names.emplace_back(kInitTokenFile);
+  if (plan.from && !plan.from->secret.empty()) names.push_back(plan.from->secret_file(kInitNatsSource));
+  if (plan.to && !plan.to->secret.empty()) names.push_back(plan.to->secret_file(plan.target_name()));
+  for (const std::string& name : names) {
+    if (std::error_code ignored; fs::exists(fs::symlink_status(plan.directory / name, ignored)))
+      return Error{ErrorKind::exists, (fs::path(typed) / name).string() +
+                                          " already exists and will not be overwritten; choose another directory"};
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<InitPlan> plan_installation(const InitOptions& options) {
+  HOLDFAST_TRY(check_options(options));
+  InitPlan plan;
+  const auto directory = resolve_directory("the directory", options.directory);
+  if (!directory) return directory.error();
+  plan.directory = *directory;
+  const auto web = resolve_address("--web", options.web, "127.0.0.1:8480");
+  if (!web) return web.error();
+  plan.web = *web;
+  HOLDFAST_TRY(plan_sources(options, plan));
+  HOLDFAST_TRY(plan_target(options.to, plan));
+  if (!plan.from && !plan.delivers_to_nats() && !options.subjects.empty())
+    return bad_option("--subjects", "applies to a NATS stream, but neither --from nor --to is a NATS server");
+  // On the source's own server, unchanged subjects would return to the source stream.
+  if (plan.from && plan.to && plan.from->address == plan.to->address && plan.from->user == plan.to->user)
+    plan.subject_prefix = "forwarded.";
+  plan.site = options.site.empty() ? unique_site() : options.site;
+  plan.control_socket = choose_control_socket(plan.directory);
+  HOLDFAST_TRY(check_nothing_exists(options.directory, plan));
+  HOLDFAST_TRY(fit_to_disk(plan));
+  return plan;
+}
+
+}  // namespace holdfast

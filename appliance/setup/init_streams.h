@@ -1,0 +1,36 @@
+// Finds out which streams a new installation lacks, at its NATS source and at its NATS target. Creates nothing.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "appliance/setup/init_plan.h"
+#include "forwarder/clients/nats/nats_stream.h"
+
+namespace holdfast {
+
+// Asks the operator a yes-or-no question. Returns false if there is no terminal.
+using Confirm = std::function<bool(const std::string& question)>;
+
+struct MissingStream {
+  ServerUrl server;
+  StreamRequest request;
+  bool create = false;  // the operator wants it
+  std::string doubt;    // why the server could not be asked; the stream may exist after all
+};
+
+struct StreamSurvey {
+  std::vector<MissingStream> missing;
+  std::string subject_prefix;   // for the target
+  std::string example_subject;  // a message with this subject can pass through both streams
+  std::string target_stream;    // where that message arrives
+};
+
+// The error for a server that refuses to create a stream.
+Error stream_refused(const ServerUrl& server, const std::string& stream, const Error& cause);
+
+// Fails only if --create-stream is given and a server refuses to answer.
+Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm);
+
+}  // namespace holdfast

@@ -1,0 +1,62 @@
+#include "appliance/setup/new_files.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstring>
+
+#include "appliance/config/key_file.h"
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+namespace {
+
+Error file_error(const char* verb, const std::filesystem::path& path) {
+  return {ErrorKind::io, fmt::format("cannot {} {}: {}", verb, path.string(), std::strerror(errno))};
+}
+
+Result<void> sync_parent(const std::filesystem::path& path) {
+  const Descriptor parent(::open(path.parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!parent || ::fsync(parent.get()) != 0) return file_error("sync", path.parent_path());
+  return {};
+}
+
+}  // namespace
+
+NewFiles::~NewFiles() {
+  for (auto path = created_.rbegin(); path != created_.rend(); ++path) (void)std::remove(path->c_str());
+}
+
+Result<void> NewFiles::add_directory(const std::filesystem::path& path) {
+  std::error_code ignored;
+  if (!path.has_relative_path() || std::filesystem::is_directory(path, ignored)) return {};
+  HOLDFAST_TRY(add_directory(path.parent_path()));
+  if (::mkdir(path.c_str(), 0755) != 0) return file_error("create the directory", path);
+  created_.push_back(path);
+  return sync_parent(path);
+}
+
+Result<void> NewFiles::add_file(const std::filesystem::path& path, std::string_view content, mode_t mode) {
+  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
+  if (!file) return file_error("create", path);
+  created_.push_back(path);
+  while (!content.empty()) {
+    const ssize_t written = uninterrupted([&] { return ::write(file.get(), content.data(), content.size()); });
+    if (written <= 0) return file_error("write", path);
+    content.remove_prefix(static_cast<std::size_t>(written));
+  }
+  if (::fsync(file.get()) != 0) return file_error("sync", path);
+  return sync_parent(path);
+}
+
+Result<std::string> NewFiles::add_key(const std::filesystem::path& path) {
+  auto id = make_key_file(path);
+  if (!id) return Error{ErrorKind::io, id.error().text};
+  created_.push_back(path);
+  return id;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,34 @@
+// Creates a set of files and directories, or none of them: the destructor removes whatever was created unless keep()
+// was called. Nothing that existed before is changed. Each step is synced.
+#pragma once
+
+#include <sys/types.h>
+
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+class NewFiles {
+ public:
+  NewFiles() = default;
+  ~NewFiles();
+  NewFiles(const NewFiles&) = delete;
+  NewFiles& operator=(const NewFiles&) = delete;
+
+  // Creates an absolute path and its missing parents. An existing directory is accepted.
+  Result<void> add_directory(const std::filesystem::path& path);
+  Result<void> add_file(const std::filesystem::path& path, std::string_view content, mode_t mode);
+  // Creates a spool key and returns its id.
+  Result<std::string> add_key(const std::filesystem::path& path);
+  void keep() { created_.clear(); }
+
+ private:
+  std::vector<std::filesystem::path> created_;
+};
+
+}  // namespace holdfast

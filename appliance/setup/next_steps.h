@@ -1,0 +1,25 @@
+// What `holdfast init` prints when it has finished. Commands are indented, and can be pasted into a shell. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "appliance/setup/init_plan.h"
+#include "appliance/setup/init_streams.h"
+#include "forwarder/settings/config_finding.h"
+
+namespace holdfast {
+
+struct Installation {
+  const InitOptions& options;
+  const InitPlan& plan;
+  const StreamSurvey& streams;  // those marked `create` have been created
+  const std::string& key_id;
+  const std::vector<Finding>& warnings;  // about the new configuration
+  const std::string& program;
+};
+
+// Contains no secret.
+std::string next_steps(const Installation& made);
+
+}  // namespace holdfast

@@ -1,0 +1,37 @@
+#include "appliance/setup/quoting.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+
+std::string config_string(std::string_view text) {
+  std::string quoted = "\"";
+  for (; !text.empty(); text.remove_prefix(1)) {
+    const auto byte = static_cast<unsigned char>(text.front());
+    if (byte < 0x20 || byte == 0x7f) {
+      quoted += fmt::format("\\u{:04X}", byte);
+      continue;
+    }
+    if (byte == '"' || byte == '\\') quoted += '\\';
+    if (text.starts_with("${")) quoted += '$';
+    quoted += text.front();
+  }
+  return quoted + '"';
+}
+
+std::string shell_word(std::string_view text) {
+  const auto is_plain = [](char c) {
+    return (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') || (c >= '0' && c <= '9') ||
+           std::string_view("-_./:,@+").find(c) != std::string_view::npos;
+  };
+  if (!text.empty() && std::ranges::all_of(text, is_plain)) return std::string(text);
+  std::string quoted = "'";
+  for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);
+  return quoted + '\'';
+}
+
+}  // namespace holdfast

@@ -1,0 +1,158 @@
+#include "appliance/setup/send.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "forwarder/settings/quantity.h"
+#include "spool/fs/posix_file.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kReadSize = std::size_t{64} << 10;
+constexpr std::size_t kLongestId = 200;  // leaves space for a line number within the usual limit of 255
+
+Error bad_argument(std::string text) {
+  return {ErrorKind::invalid, std::move(text)};
+}
+
+// Splits the input into payloads of at most `limit` bytes: its lines, or all of it.
+class PayloadReader {
+ public:
+  PayloadReader(int fd, bool lines, std::uint64_t limit) : fd_(fd), lines_(lines), limit_(limit) {}
+
+  // Returns false at the end of the input.
+  Result<bool> next(Bytes& payload) {
+    std::size_t end = find_line_end(start_);
+    while (end == std::string::npos && !ended_ && buffer_.size() - start_ <= limit_ + 1) {
+      buffer_.erase(0, std::exchange(start_, 0));
+      const std::size_t searched = buffer_.size();
+      HOLDFAST_TRY(read_more());
+      end = find_line_end(searched);
+    }
+    if (start_ == buffer_.size() && (lines_ || !first_)) return false;
+    std::string_view text = std::string_view(buffer_).substr(start_, end == std::string::npos ? end : end - start_);
+    start_ = end == std::string::npos ? buffer_.size() : end + 1;
+    if (lines_ && text.ends_with('\r')) text.remove_suffix(1);
+    if (text.size() > limit_)
+      return bad_argument(fmt::format("the message is larger than spool.max_record_bytes, {}", bytes_text(limit_)));
+    if (std::exchange(first_, false) && lines_ && text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
+    payload.assign(text.begin(), text.end());
+    return true;
+  }
+
+ private:
+  std::size_t find_line_end(std::size_t from) const { return lines_ ? buffer_.find('\n', from) : std::string::npos; }
+
+  Result<void> read_more() {
+    const std::size_t filled = buffer_.size();
+    buffer_.resize(filled + kReadSize);
+    const ssize_t got = uninterrupted([&] { return ::read(fd_, buffer_.data() + filled, kReadSize); });
+    if (got < 0) return bad_argument(fmt::format("cannot read the input: {}", std::strerror(errno)));
+    buffer_.resize(filled + static_cast<std::size_t>(got));
+    ended_ = got == 0;
+    return {};
+  }
+
+  const int fd_;
+  const bool lines_;
+  const std::uint64_t limit_;
+  std::string buffer_;
+  std::size_t start_ = 0;  // of the next payload in the buffer
+  bool ended_ = false;
+  bool first_ = true;
+};
+
+Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
+  if (config.sources.empty()) return bad_argument("the configuration has no source; add a [[source]]");
+  if (name.empty() && config.sources.size() == 1) return &config.sources.front();
+  std::string names;
+  for (const SourceConfig& source : config.sources) {
+    if (source.name == name) return &source;
+    names += (names.empty() ? "" : ", ") + source.name;
+  }
+  return bad_argument("choose a source with --source; the configuration has: " + names);
+}
+
+Result<Header> parse_header_option(std::string_view text) {
+  const std::size_t colon = text.find(':');
+  const std::string_view name = text.substr(0, colon);
+  const auto is_visible = [](unsigned char c) { return c > 0x20 && c < 0x7f; };
+  const auto is_control = [](unsigned char c) { return (c < 0x20 && c != '\t') || c == 0x7f; };
+  if (colon == std::string_view::npos || name.empty() || !std::ranges::all_of(name, is_visible) ||
+      std::ranges::any_of(text, is_control))
+    return bad_argument("--header must be like 'Name: value', without control characters");
+  std::string_view value = text.substr(colon + 1);
+  value.remove_prefix(std::min(value.find_first_not_of(" \t"), value.size()));
+  return Header{std::string(name), std::string(value.substr(0, value.find_last_not_of(" \t") + 1))};
+}
+
+// Without its payload.
+Result<OutgoingMessage> message_from(const SendOptions& options) {
+  if (!valid_subject(options.subject))
+    return bad_argument("the subject must be words separated by dots, without spaces or wildcards, like pump.7");
+  const bool printable = std::ranges::all_of(options.id, [](unsigned char c) { return c >= 0x20 && c < 0x7f; });
+  if (!printable || options.id.size() > kLongestId || options.id.starts_with(' ') || options.id.ends_with(' '))
+    return bad_argument(
+        fmt::format("--id must be at most {} printable ASCII characters, with no space at either end", kLongestId));
+  OutgoingMessage message;
+  message.subject = options.subject;
+  message.id = options.id;
+  for (const std::string& text : options.headers) {
+    auto header = parse_header_option(text);
+    if (!header) return header.error();
+    message.headers.push_back(*std::move(header));
+  }
+  return message;
+}
+
+Result<Descriptor> open_input(const std::string& path) {
+  Descriptor input(path.empty() || path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  struct stat facts {};
+  if (!input || ::fstat(input.get(), &facts) != 0)
+    return bad_argument(
+        fmt::format("cannot open {}: {}; to send text, pipe it to standard input", path, std::strerror(errno)));
+  if (S_ISDIR(facts.st_mode)) return bad_argument(path + " is a directory; name a file");
+  return input;
+}
+
+}  // namespace
+
+Result<SendReport> send_messages(const Config& config, const SendOptions& options) {
+  auto message = message_from(options);
+  if (!message) return message.error();
+  const auto source = choose_source(config, options.source);
+  if (!source) return source.error();
+  const auto input = open_input(options.file);
+  if (!input) return input.error();
+
+  SendReport report;
+  const auto sender = (*source)->factory->create_sender();
+  if (!sender) {
+    if (sender.error().kind == ErrorKind::invalid) return sender.error();
+    report.failure = sender.error();
+    return report;
+  }
+  PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
+  for (std::uint64_t line = 1;; ++line) {
+    const auto more = reader.next(message->payload);
+    if (more && !*more) return report;
+    if (more && options.lines && message->payload.empty()) continue;
+    if (options.lines && !options.id.empty()) message->id = fmt::format("{}#{}", options.id, line);
+    const Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
+    if (!receipt) {
+      report.failure = options.lines ? within(fmt::format("line {}", line), receipt.error()) : receipt.error();
+      return report;
+    }
+    ++(receipt->duplicate ? report.duplicates : report.stored);
+    report.reference = receipt->reference;
+  }
+}
+
+}  // namespace holdfast

@@ -1,0 +1,33 @@
+// `holdfast send`: submits a file or standard input through a configured source, as a producer would.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "appliance/config/config.h"
+
+namespace holdfast {
+
+struct SendOptions {
+  std::string subject;
+  std::string file;    // empty or "-": standard input
+  std::string source;  // may be empty if the configuration has only one
+  std::string id;
+  std::vector<std::string> headers;  // "Name: value"
+  bool lines = false;
+};
+
+struct SendReport {
+  std::uint64_t stored = 0;
+  std::uint64_t duplicates = 0;  // not counted in `stored`
+  std::string reference;         // of the last message
+  // Sending stops at the first failure. `invalid`: the message was refused. `unavailable`: it may or may not be stored.
+  std::optional<Error> failure;
+};
+
+// An error means that an argument is wrong, and that nothing was sent. With `lines`, each line is sent as soon as it
+// has been read, so the input can be a pipe that stays open.
+Result<SendReport> send_messages(const Config& config, const SendOptions& options);
+
+}  // namespace holdfast

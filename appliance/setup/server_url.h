@@ -1,0 +1,28 @@
+// A server's URL as given to `holdfast init`, split into the address and the login. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+struct ServerUrl {
+  enum class Protocol : std::uint8_t { nats, http };
+  Protocol protocol = Protocol::nats;
+  std::string address;     // without the login, so it may be shown
+  std::string with_login;  // a secret
+  std::string user;        // percent-decoded; empty for a NATS token
+  std::string secret;      // the content of the login file; empty without a login
+
+  // The configuration key that names the login file.
+  const char* secret_key() const;
+  // That file's name, for the source or target `owner`.
+  std::string secret_file(const std::string& owner) const;
+};
+
+// The error does not repeat the URL, which may contain a password.
+Result<ServerUrl> parse_server_url(std::string_view text);
+
+}  // namespace holdfast
