@@ -1,0 +1,573 @@
+// `holdfast init` and `holdfast send`, and the commands of the README, docs/install.md and docs/sources/mqtt.md.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <net/if.h>
+#include <sched.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <future>
+#include <list>
+#include <regex>
+#include <set>
+#include <sstream>
+#include <thread>
+
+#include "appliance/config/config_file.h"
+#include "appliance/http/listen_address.h"
+#include "appliance/setup/quoting.h"
+#include "spool/fs/posix_file.h"
+#include "tests/support/document.h"
+#include "tests/support/loop_disk.h"
+#include "tests/support/program.h"
+#include "tests/support/servers/http_stub.h"
+#include "tests/support/servers/jetstream_client.h"
+#include "tests/support/servers/nats_server.h"
+
+namespace holdfast {
+namespace {
+
+namespace fs = std::filesystem;
+using Lines = std::vector<std::string>;
+using Texts = std::multiset<std::string>;
+using Replacements = std::vector<std::pair<std::string, std::string>>;
+
+constexpr Nanoseconds kLimit = std::chrono::seconds(60);
+constexpr Nanoseconds kPause = std::chrono::milliseconds(50);
+
+#define EXPECT_CONTAINS(text, part) EXPECT_NE((text).find(part), std::string::npos) << (text)
+
+std::string free_address() {
+  return fmt::format("127.0.0.1:{}", free_port());
+}
+
+std::string replaced(std::string text, const Replacements& replacements) {
+  for (const auto& [from, to] : replacements) {
+    for (std::size_t at = 0; (at = text.find(from, at)) != std::string::npos; at += to.size())
+      text.replace(at, from.size(), to);
+  }
+  return text;
+}
+
+// The lines of all ```sh blocks of a page.
+Lines page_commands(const std::string& page) {
+  std::ifstream file(source_dir() + '/' + page);
+  Lines commands;
+  bool inside = false;
+  for (std::string line; std::getline(file, line);) {
+    if (line.starts_with("```")) {
+      inside = line == "```sh";
+    } else if (inside) {
+      commands.push_back(line);
+    }
+  }
+  return commands;
+}
+
+// The commands that `init` prints, except those for the separate NATS client.
+Lines printed_commands(const std::string& output) {
+  std::istringstream text(output);
+  Lines commands;
+  for (std::string line; std::getline(text, line);) {
+    if (line.starts_with("    ") && !line.starts_with("    nats ")) commands.push_back(line.substr(4));
+  }
+  return commands;
+}
+
+Texts files_below(const fs::path& directory) {
+  Texts contents;
+  for (const auto& entry : fs::recursive_directory_iterator(directory)) {
+    if (entry.is_regular_file() && !entry.path().filename().string().starts_with('.'))
+      contents.insert(file_text(entry.path()));
+  }
+  return contents;
+}
+
+// A user's shell, in an empty directory and with holdfast on the PATH.
+class Shell {
+ public:
+  Shell() {
+    fs::create_directory(home());
+    fs::create_directory(root_ / "bin");
+    fs::create_symlink(holdfast_binary(), root_ / "bin/holdfast");
+  }
+
+  void drop_root() {
+    if (::geteuid() != 0) return;
+    constexpr uid_t kNobody = 65534;
+    // That user may not be able to enter the build directory.
+    fs::remove(root_ / "bin/holdfast");
+    std::error_code other_disk;
+    fs::create_hard_link(holdfast_binary(), root_ / "bin/holdfast", other_disk);
+    if (other_disk) fs::copy_file(holdfast_binary(), root_ / "bin/holdfast");
+    fs::permissions(root_.path(), fs::perms::others_read | fs::perms::others_exec, fs::perm_options::add);
+    ASSERT_EQ(::chown(home().c_str(), kNobody, kNobody), 0);
+    launcher_ = {"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "--pdeathsig=keep"};
+  }
+
+  std::string home() const { return root_ / "user"; }
+  std::string operator/(const std::string& name) const { return home() + '/' + name; }
+
+  ProgramAnswer run(const std::string& command) const { return run_program(arguments(command), kLimit); }
+
+  std::string ok(const std::string& command) const {
+    const ProgramAnswer answer = run(command);
+    EXPECT_EQ(answer.code, 0) << command << '\n' << answer.out << answer.err;
+    return answer.out;
+  }
+
+  // Adds addresses that no other test uses, unless `options` has its own.
+  std::string init(const std::string& options) const {
+    const bool needs_listen =
+        options.find("--from") == std::string::npos && options.find("--listen") == std::string::npos;
+    return ok(fmt::format("holdfast init --web {} {} {}", free_address(),
+                          needs_listen ? "--listen " + free_address() : "", options));
+  }
+
+  // `holdfast run ...`, until it answers.
+  void start(const std::string& command = "holdfast run -c box/holdfast.toml") {
+    const std::string log = root_ / fmt::format("service-{}.log", services_.size());
+    Program& service = services_.emplace_back();
+    service.start(arguments("exec " + command), {log, log});
+    const std::string status = replaced(command, {{"holdfast run ", "holdfast status "}});
+    const auto is_up = [&] { return !service.running() || run(status).code != 75; };
+    ASSERT_TRUE(eventually(is_up, kLimit, kPause) && service.running()) << file_text(log);
+  }
+
+  void stop() { services_.clear(); }
+
+  // Runs commands as a reader would, who waits for a service to start and for a message to arrive. Returns the output
+  // of the command that reads the message.
+  std::string follow(const Lines& commands) {
+    std::string message;
+    for (const std::string& command : commands) {
+      if (testing::Test::HasFailure()) break;
+      if (command.starts_with("holdfast run ")) {
+        start(command);
+      } else if (command.starts_with("cat ") || command.starts_with("grep ")) {
+        EXPECT_TRUE(eventually([&] { return !run(command).out.empty(); }, kLimit, kPause)) << command;
+        message = run(command).out;
+      } else {
+        ok(command);
+      }
+    }
+    return message;
+  }
+
+  void expect_clean_check(const std::string& directory = "box") const {
+    const ProgramAnswer answer = run("holdfast check -c " + shell_word(directory + "/holdfast.toml"));
+    EXPECT_EQ(answer.code, 0);
+    EXPECT_EQ(answer.err, "");
+  }
+
+  void expect_delivered(const Texts& payloads) const {
+    eventually([&] { return files_below(*this / "out").size() >= payloads.size(); }, kLimit, kPause);
+    EXPECT_EQ(files_below(*this / "out"), payloads);
+  }
+
+ private:
+  Lines arguments(const std::string& command) const {
+    Lines words = launcher_;
+    words.insert(words.end(), {"sh", "-c",
+                               fmt::format("cd {} && export PATH={}:\"$PATH\" no_proxy='*' && {}", shell_word(home()),
+                                           shell_word(root_ / "bin"), command)});
+    return words;
+  }
+
+  TemporaryDirectory root_;
+  Lines launcher_;
+  std::list<Program> services_;
+};
+
+// Moves the calling thread, and the programs that it starts, to a network with only its own loopback.
+bool enter_private_network() {
+  if (::unshare(CLONE_NEWNET) != 0) return false;
+  const Descriptor socket(::socket(AF_INET, SOCK_DGRAM, 0));
+  ifreq loopback{};
+  std::ranges::copy(std::string_view("lo"), loopback.ifr_name);
+  loopback.ifr_flags = IFF_UP;
+  EXPECT_EQ(::ioctl(socket.get(), SIOCSIFFLAGS, &loopback), 0);
+  return true;
+}
+
+std::vector<SeenMessage> arrived(const NatsServer& server, const std::string& stream, std::uint64_t count) {
+  JetStreamClient client(server.url());
+  EXPECT_TRUE(eventually([&] { return client.stream(stream).messages >= count; }, kLimit, kPause));
+  return client.read_all(stream);
+}
+
+TEST(QuickStart, ReadmeCommands_DeliverAMessageWithoutRoot) {
+  std::jthread([] {
+    if (!enter_private_network() && !(can_listen({"127.0.0.1", 8080}) && can_listen({"127.0.0.1", 8480})))
+      GTEST_SKIP() << "port 8080 or 8480 is in use, and a private network takes root";
+    Shell shell;
+    shell.drop_root();
+    ASSERT_EQ(shell.follow(page_commands("README.md")), "21.5");
+    shell.expect_clean_check();
+  }).join();
+}
+
+TEST(QuickStart, InstallPageCommands_CreateBothStreamsAndDeliver) {
+  const NatsServer edge, hub;
+  Shell shell;
+  Lines commands = page_commands("docs/install.md");
+  for (std::string& command : commands)
+    command = replaced(command, {{"nats://127.0.0.1:4222", edge.url()},
+                                 {"tls://hub.example:4222", hub.url()},
+                                 {"127.0.0.1:8481", free_address()},
+                                 {"init box", "init box --web " + free_address()}});
+  ASSERT_EQ(shell.follow(commands), "hello\n");
+  shell.expect_clean_check();
+  EXPECT_TRUE(JetStreamClient(edge.url()).stream("TELEMETRY").work_queue);
+  EXPECT_EQ(JetStreamClient(hub.url()).stream("TELEMETRY").subjects, Lines{"telemetry.>"});
+}
+
+TEST(Init, PrintedCommands_WorkWithAwkwardNames) {
+  Shell shell;
+  const std::string box = "-it's \"${HOME}\" $(touch x) \\ #ü", out = "o'ut \"${UNSET}\" $${A} `touch x` \\n é";
+  const std::string site = "a\"b\\${c}'";
+  const std::string output =
+      shell.init(fmt::format("--to {} --site {} -- {}", shell_word(out), shell_word(site), shell_word(box)));
+  shell.expect_clean_check("./" + box);
+  EXPECT_EQ(load_config(shell / box + "/holdfast.toml").config.appliance.site, site);
+  EXPECT_TRUE(shell.follow(printed_commands(output)).ends_with(":21.5\n"));
+  EXPECT_EQ(files_below(shell / out), Texts{"21.5"});
+  EXPECT_FALSE(fs::exists(shell / "x"));
+}
+
+TEST(Init, DeepDirectory_GetsAShortSocketPath) {
+  Shell shell;
+  const std::string box = std::string(120, 'd') + "/box";
+  const std::string output = shell.init(box + " --to out");
+  shell.expect_clean_check(box);
+  EXPECT_TRUE(shell.follow(printed_commands(output)).ends_with(":21.5\n"));
+  shell.stop();
+  const fs::path socket = load_config(shell / box + "/holdfast.toml").config.control.socket;
+  EXPECT_TRUE(fs::remove(socket));
+  fs::remove(socket.parent_path());
+}
+
+TEST(Init, SmallDisk_GetsLimitsThatFit_AndATinyOneIsRefused) {
+  const LoopDisk small(64), tiny(16);
+  if (!small.mounted() || !tiny.mounted()) GTEST_SKIP() << small.trouble() << tiny.trouble();
+  Shell shell;
+  const std::string output = shell.init(small.path() + "/box --to out");
+  shell.expect_clean_check(small.path() + "/box");
+  EXPECT_TRUE(shell.follow(printed_commands(output)).ends_with(":21.5\n"));
+  const ProgramAnswer refused = shell.run("holdfast init " + tiny.path() + "/box --to out");
+  EXPECT_EQ(refused.code, 1);
+  EXPECT_CONTAINS(refused.err, "a spool needs");
+}
+
+TEST(Init, Tmpfs_IsAllowedWithAWarning) {
+  Shell shell;
+  if (shell.run("unshare -m mount -t tmpfs none .").code != 0) GTEST_SKIP() << "mounting a tmpfs takes root";
+  const std::string output = shell.ok(
+      "mkdir ram && unshare -m sh -c 'mount -t tmpfs none ram && holdfast init ram/box --to out && "
+      "holdfast check -c ram/box/holdfast.toml 2>&1 && grep ^allow ram/box/holdfast.toml'");
+  EXPECT_CONTAINS(output, "Warning: this directory is on tmpfs");
+  EXPECT_CONTAINS(output, "allow_unsafe_fs = true");
+  EXPECT_EQ(output.find("(warning)"), std::string::npos) << output;
+}
+
+TEST(Init, ExistingFiles_AreNeverOverwritten) {
+  Shell shell;
+  for (const std::string name : {"holdfast.toml", "spool.key", "state", "devices.token", "api.login"}) {
+    shell.ok("rm -rf box && mkdir box && printf mine > box/" + name);
+    const ProgramAnswer answer = shell.run("holdfast init box --listen 0.0.0.0:8080 --to https://u:p@api.example/");
+    EXPECT_EQ(answer.code, 1);
+    EXPECT_CONTAINS(answer.err, "box/" + name + " already exists");
+    EXPECT_EQ(files_below(shell.home()), Texts{"mine"});
+  }
+}
+
+TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
+  Shell shell;
+  for (const auto& [options, complaint] : Replacements{
+           {"", "--to"},
+           {"--to ''", "--to is empty"},
+           {"--to s3://bucket", "--to has an unsupported scheme"},
+           {"--to hub.example:4222", "--to needs a scheme"},
+           {"--to http://u:secret@api.example/", "--to must use https://"},
+           {"--to nats://u:secret@hub.example:99999", "--to has an invalid port"},
+           {"--to /dev/null", "is not a directory"},
+           {"--to a/box/state/out", "inside the state directory"},
+           {"--to \"$(printf 'a\\033b')\"", "--to must be UTF-8"},
+           {"--to \"$(printf 'a\\377b')\"", "--to must be UTF-8"},
+           {"--to b/out --site 'truck 7'", "--site must be"},
+           {"--to out --listen nowhere", "--listen must be"},
+           {"--to out --listen 9000 --web :9000", "the same port"},
+           {"--to out --from nats://edge.example", "--from needs --stream"},
+           {"--to out --from https://edge.example --stream A", "--from must be"},
+           {"--to out --from nats://edge.example --stream a.b", "--stream must be"},
+           {"--to out --stream A", "add --from"},
+           {"--to nats://hub.example --subjects 't.#'", "--subjects must be"},
+       }) {
+    const ProgramAnswer answer = shell.run("holdfast init a/box " + options);
+    EXPECT_EQ(answer.code, 2) << options;
+    EXPECT_CONTAINS(answer.err, complaint);
+    EXPECT_EQ(answer.err.find("secret"), std::string::npos) << answer.err;
+    EXPECT_TRUE(fs::is_empty(shell.home())) << options;
+  }
+}
+
+TEST(Init, TwoInstallationsOnOneHost_GetDifferentSites) {
+  Shell shell;
+  shell.init("a --to out");
+  shell.init("b --to out");
+  EXPECT_NE(load_config(shell / "a/holdfast.toml").config.appliance.site,
+            load_config(shell / "b/holdfast.toml").config.appliance.site);
+}
+
+TEST(Init, ListenerOffLoopback_GetsAToken_AndHttpLoginMovesToAFile) {
+  std::jthread([] {
+    if (!enter_private_network()) GTEST_SKIP() << "listening on every address takes a private network, and so root";
+    std::promise<StubRequest> received;
+    const HttpStub api([&, first = true](const StubRequest& request) mutable {
+      if (request.method == "POST" && std::exchange(first, false)) received.set_value(request);
+      return StubAnswer{};
+    });
+    Shell shell;
+    const std::string output = shell.init("box --listen :8080 --to " + replaced(api.url(), {{"://", "://u:p%40ss@"}}));
+    shell.expect_clean_check();
+    for (const char* secret : {"box/devices.token", "box/api.login", "box/spool.key"})
+      EXPECT_EQ(fs::status(shell / secret).permissions(), fs::perms::owner_read | fs::perms::owner_write);
+    EXPECT_EQ((output + file_text(shell / "box/holdfast.toml")).find("ss@"), std::string::npos);
+    shell.follow(printed_commands(output));
+    auto arrival = received.get_future();
+    ASSERT_EQ(arrival.wait_for(kLimit), std::future_status::ready);
+    const StubRequest request = arrival.get();
+    EXPECT_EQ(request.body, "21.5");
+    EXPECT_EQ(request.header("authorization"), "Basic dTpwQHNz");  // u:p@ss
+    EXPECT_EQ(shell.ok("curl -s -o /dev/null -w '%{http_code}' -d 1 http://127.0.0.1:8080/a"), "401");
+    shell.ok("echo 1 | holdfast send a -c box/holdfast.toml");
+  }).join();
+}
+
+TEST(Init, NatsLogins_MoveToFiles) {
+  const NatsServer edge({.extra = "authorization { token: \"t0ken\" }"});
+  const NatsServer hub({.extra = "authorization { user: \"u\", password: \"p@ss/w\" }"});
+  const std::string hub_url = replaced(hub.url(), {{"://", "://u:p%40ss%2Fw@"}});
+  Shell shell;
+  const std::string output = shell.init(fmt::format("box --from {} --stream T --to {} --create-stream",
+                                                    replaced(edge.url(), {{"://", "://t0ken@"}}), hub_url));
+  shell.expect_clean_check();
+  EXPECT_EQ(file_text(shell / "box/hub.password"), "p@ss/w\n");
+  EXPECT_EQ(file_text(shell / "box/local.token"), "t0ken\n");
+  EXPECT_FALSE(std::regex_search(output + file_text(shell / "box/holdfast.toml"), std::regex("t0ken|p@ss|p%40")));
+  shell.follow(printed_commands(output));
+  JetStreamClient client(hub_url);
+  EXPECT_TRUE(eventually([&] { return client.stream("T").messages == 1; }, kLimit, kPause));
+}
+
+TEST(Init, MissingStream_IsCreatedOnlyWithConsent) {
+  const NatsServer hub;
+  Shell shell;
+  EXPECT_CONTAINS(shell.init("script --subjects 'a.>,b.*' --to " + hub.url()), "stream add A --subjects 'a.>,b.*'");
+  const auto on_terminal = [&](const std::string& answer, const std::string& directory) {
+    return shell.ok(fmt::format("echo {} | script -qec 'holdfast init {} --to {} --listen {} --web {}' /dev/null",
+                                answer, directory, hub.url(), free_address(), free_address()));
+  };
+  const std::string declined = on_terminal("n", "declined");
+  EXPECT_CONTAINS(declined, "Create the stream HOLDFAST for holdfast.>");
+  EXPECT_CONTAINS(declined, "stream add PUMP");
+  EXPECT_CONTAINS(on_terminal("y", "box"), "Created stream HOLDFAST");
+  EXPECT_EQ(on_terminal("y", "second").find("Create the stream"), std::string::npos);
+  EXPECT_CONTAINS(file_text(shell / "second/holdfast.toml"), "\nsubject = \"holdfast.{subject}\"");
+  EXPECT_CONTAINS(JetStreamClient(hub.url()).connection().request(stream_names_subject(), "", kLimit)->payload,
+                  "[\"HOLDFAST\"]");
+
+  shell.expect_clean_check();
+  shell.start();
+  shell.ok("echo 1 | holdfast send any.thing -c box/holdfast.toml");
+  EXPECT_EQ(arrived(hub, "HOLDFAST", 1).at(0).subject, "holdfast.any.thing");
+}
+
+TEST(Init, ExistingStreams_AreUsedAsTheyAre) {
+  const NatsServer edge, hub;
+  JetStreamClient(edge.url()).make_stream("EDGE", {"plant.*.temp", "alarm.>"});
+  JetStreamClient(hub.url()).make_stream("EDGE", {"plant.>"});
+  Shell shell;
+  shell.follow(printed_commands(shell.init("direct --to " + hub.url())));
+  EXPECT_EQ(arrived(hub, "EDGE", 1).at(0).subject, "plant.test");
+  shell.follow(printed_commands(
+      shell.init(fmt::format("box --from {} --stream EDGE --to {} --create-stream", edge.url(), hub.url()))));
+  EXPECT_EQ(arrived(hub, "EDGE", 2).at(1).subject, "plant.test.temp");
+  EXPECT_EQ(JetStreamClient(hub.url()).stream("EDGE_2").subjects, Lines{"alarm.>"});
+}
+
+TEST(Init, SourceAndTargetOnOneServer_DoNotLoop) {
+  const NatsServer server;
+  Shell shell;
+  const std::string output =
+      shell.init(fmt::format("box --from {0} --stream T --to {0} --create-stream", server.url()));
+  shell.expect_clean_check();
+  shell.follow(printed_commands(output));
+  EXPECT_EQ(arrived(server, "FORWARDED", 1).at(0).subject, "forwarded.t.test");
+}
+
+TEST(Init, UnreachableServer_IsNoFailure_ButARefusalIs) {
+  NatsServer plain({.jetstream = false});
+  const NatsServer taken;
+  JetStreamClient(taken.url()).make_stream("OTHER", {"t.>"});
+  Shell shell;
+  for (const std::string& url : {plain.url(), taken.url()}) {
+    const ProgramAnswer refused = shell.run("holdfast init box --to out --stream T --create-stream --from " + url);
+    EXPECT_EQ(refused.code, 1);
+    EXPECT_CONTAINS(refused.err, "cannot create stream T");
+    EXPECT_TRUE(fs::is_empty(shell.home()));
+  }
+  plain.stop();
+  const std::string output = shell.init("box --to out --stream T --create-stream --from " + plain.url());
+  EXPECT_CONTAINS(output, "could not be checked");
+  EXPECT_CONTAINS(output, "stream add T --subjects 't.>' --retention work");
+  shell.expect_clean_check();
+  EXPECT_EQ(shell.run("echo 1 | holdfast send t.a -c box/holdfast.toml").code, 75);
+}
+
+TEST(Send, ThroughEitherSource_StoresFilesAndLinesOnce) {
+  const NatsServer edge;
+  Shell shell;
+  shell.init(fmt::format("box --to out --from {} --stream T --create-stream --listen {}", edge.url(), free_address()));
+  const std::string binary("a\0\r\n\n\xff", 6), long_line(200'000, 'x');
+  std::ofstream(shell / "binary") << binary;
+  std::ofstream(shell / "lines") << "\xEF\xBB\xBFone\r\n\r\n" << long_line << "\none\n\nlast";
+  const std::string send = "holdfast send -c box/holdfast.toml ";
+  EXPECT_EQ(shell.run(send + "--source devices t.a binary").code, 75);
+  shell.start();
+  Texts expected;
+  for (const std::string source : {"--source devices ", "--source local "}) {
+    const std::string through = send + source;
+    EXPECT_TRUE(shell.ok(through + "t.a binary --id b").starts_with("stored as "));
+    EXPECT_TRUE(shell.ok(through + "t.a - --id b < binary").starts_with("already stored as "));
+    EXPECT_EQ(shell.ok(through + "t.a lines --lines --id l"), "stored 4 messages\n");
+    EXPECT_EQ(shell.ok(through + "t.a lines --lines --id l"), "stored 0 messages; 4 already stored\n");
+    EXPECT_EQ(shell.ok(through + "t.a --lines"), "stored 0 messages\n");
+    EXPECT_CONTAINS(shell.ok(through + "t.a --json"), "\"stored\": 1");
+    expected.insert({binary, "one", long_line, "one", "last", ""});
+  }
+  shell.expect_delivered(expected);
+
+  for (const auto& [arguments, complaint] : Replacements{{"t.a binary", "devices, local"},
+                                                         {"--source other t.a binary", "devices, local"},
+                                                         {"--source local 't.*' binary", "wildcards"},
+                                                         {"--source local t.a 21.5", "cannot open 21.5"},
+                                                         {"--source local t.a box", "is a directory"},
+                                                         {"--source local t.a binary --id é", "--id must be"},
+                                                         {"--source local t.a binary -H plain", "--header must be"}}) {
+    const ProgramAnswer answer = shell.run(send + arguments);
+    EXPECT_EQ(answer.code, 2) << arguments;
+    EXPECT_CONTAINS(answer.err, complaint);
+  }
+}
+
+TEST(Send, ToNats_SucceedsOnlyIfTheSourcesStreamStoresTheMessage) {
+  const NatsServer edge({.max_payload = 2048,
+                         .extra = "authorization { users: [{ user: u, password: p, permissions: "
+                                  "{ publish: { deny: [t.read.denied] } } }] }\nno_auth_user: u"});
+  Shell shell;
+  shell.init("box --to out --stream T --from " + edge.url());
+  shell.ok(R"(sed -i 's/^#subjects = .*/subjects = ["t.read.>"]/; s/^journal_bytes/max_record_bytes = "4KiB"\n&/' )"
+           "box/holdfast.toml");
+  const auto expect_failure = [&](const std::string& input, const std::string& arguments, int code, const char* why) {
+    const ProgramAnswer answer = shell.run(input + " | holdfast send -c box/holdfast.toml " + arguments);
+    EXPECT_EQ(answer.code, code) << arguments;
+    EXPECT_CONTAINS(answer.err, why);
+    return answer.out;
+  };
+  expect_failure("echo 1", "t.read.a", 75, "stream T not found");
+  JetStreamClient client(edge.url());
+  client.make_stream({.name = "T", .subjects = {"t.>"}, .retention = "interest"});
+  expect_failure("echo 1", "t.read.a", 75, "no consumer");
+  client.delete_stream("T");
+  client.make_stream(
+      {.name = "T", .subjects = {"t.>"}, .max_message_bytes = 512, .max_messages = 2, .discard_new = true});
+  client.make_stream("OTHER", {"other"});
+  expect_failure("echo 1", "other", 1, "matches t.>");
+  expect_failure("echo 1", "t.unread", 1, "matches t.read.>");
+  expect_failure("echo 1", "t.read.denied", 1, "may not publish");
+  expect_failure("head -c 1000 /dev/zero", "t.read.a", 1, "the stream's size limit");
+  expect_failure("head -c 3000 /dev/zero", "t.read.a", 1, "max_payload");
+  expect_failure("cat /dev/zero", "t.read.a", 1, "max_record_bytes");
+  expect_failure("cat /dev/zero", "t.read.a --lines", 1, "line 1: the message is larger");
+  EXPECT_EQ(expect_failure("seq 4", "-H 'Unit:  bar ' t.read.a --lines", 75, "line 3: stream T refused"),
+            "stored 2 messages\n");
+  const auto stored = client.read_all("T");
+  ASSERT_EQ(stored.size(), 2u);
+  EXPECT_EQ(stored[1].payload, "2");
+  EXPECT_EQ(stored[1].header("Unit"), "bar");
+  EXPECT_EQ(client.stream("OTHER").messages, 0u);
+}
+
+// A nats-server with the configuration of docs/sources/mqtt.md.
+class Mqtt : public testing::Test {
+ protected:
+  void SetUp() override {
+    if (shell_.run("command -v mosquitto_pub").code != 0) GTEST_SKIP() << "mosquitto-clients is not installed";
+  }
+
+  std::string configuration() const {
+    std::string text;
+    for (const std::string& line : document_lines(kPage, "conf")) text += line + '\n';
+    return replaced(text, {{"1883", port_}});
+  }
+
+  bool acknowledged(const std::string& topic, int qos = 1) const {
+    return shell_
+               .run(fmt::format("timeout 20 mosquitto_pub -h 127.0.0.1 -p {} -V mqttv311 -q {} -t '{}' -m 1", port_,
+                                qos, topic))
+               .code == 0;
+  }
+
+  static constexpr const char* kPage = "docs/sources/mqtt.md";
+  const std::string port_ = std::to_string(free_port());
+  const NatsServer server_{{.extra = configuration()}};
+  Shell shell_;
+};
+
+TEST_F(Mqtt, PageCommands_DeliverAMessage) {
+  Lines commands = page_commands(kPage);
+  for (std::string& command : commands)
+    command = replaced(command, {{"-p 1883", "-p " + port_},
+                                 {"nats://127.0.0.1:4222", server_.url()},
+                                 {"init box", "init box --web " + free_address()}});
+  EXPECT_EQ(shell_.follow(commands), "21.5");
+}
+
+TEST_F(Mqtt, Puback_DoesNotMeanThatAStreamHasTheMessage) {
+  JetStreamClient client(server_.url());
+  EXPECT_TRUE(acknowledged("sensors/early"));
+  client.make_stream({.name = "SENSORS", .subjects = {"sensors.>"}, .max_messages = 1, .discard_new = true});
+  EXPECT_TRUE(acknowledged("sensors/stored"));
+  EXPECT_TRUE(acknowledged("sensors/refused"));
+  const auto stored = arrived(server_, "SENSORS", 1);
+  ASSERT_EQ(stored.size(), 1u);
+  EXPECT_EQ(stored[0].subject, "sensors.stored");
+  EXPECT_EQ(client.stream("$MQTT_msgs").messages, 0u);
+}
+
+TEST_F(Mqtt, TopicsAndQosLevels_BehaveAsThePageSays) {
+  JetStreamClient(server_.url()).make_stream("ALL", {"sensors.>", "/.>"});
+  const bool recent = server_is_at_least(2, 10);
+  const std::string page = file_text(source_dir() + '/' + kPage);
+  const std::regex row(R"(\n\| `([^`]+)` \| `([^`]+)` \|)");
+  std::uint64_t count = 0;
+  for (std::sregex_iterator match(page.begin(), page.end(), row), end; match != end; ++match) {
+    const bool accepted = recent || match->str(1).find('.') == std::string::npos;
+    ASSERT_EQ(acknowledged(match->str(1)), accepted) << match->str(1);
+    if (!accepted) continue;
+    ++count;
+    EXPECT_EQ(arrived(server_, "ALL", count).at(count - 1).subject, match->str(2));
+  }
+  EXPECT_GE(count, 4u);
+  EXPECT_FALSE(acknowledged("sensors/a b"));
+  EXPECT_TRUE(acknowledged("sensors/a", 0));
+  EXPECT_EQ(arrived(server_, "ALL", count + 1).at(count).header("Nmqtt-Pub"), "0");
+  EXPECT_EQ(acknowledged("sensors/a", 2), recent);
+}
+
+}  // namespace
+}  // namespace holdfast
