@@ -2,8 +2,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <optional>
 #include <string>
+#include <variant>
 #include <vector>
 
 #include "crypto/digest.h"
@@ -33,7 +36,21 @@ struct OpenedRecord {
   RecordBody body;
   Reason reason = Reason::none;  // quarantine only
   std::string words;
+  bool readable = true;  // false: a quarantined record cannot be decrypted, and `body` is empty
 };
+
+// Why a record from a list could not be read.
+enum class ReadFailure : std::uint8_t {
+  gone,     // it was delivered, moved or deleted after it was listed
+  missing,  // it is still listed, but its file does not exist
+  damaged,  // this and the next two: as the Reason of the same name
+  unopenable,
+  undecodable,
+};
+using ReadRecord = std::variant<OpenedRecord, ReadFailure>;
+
+// Receives the number of records examined since the previous call. It may be called with locks held.
+using OnProgress = std::function<void(std::uint64_t records)>;
 
 // Where a record goes that leaves the quarantine for custody, and what names it then.
 struct NewWay {
@@ -42,9 +59,13 @@ struct NewWay {
   std::optional<Identity> identity;  // of one that was refused; nothing: it keeps its refused key
 };
 
+// Why a record stays in quarantine.
+enum class RequeueFailure : std::uint8_t { no_route, unreadable, duplicate_identity, too_large, not_writable };
+
 struct Requeued {
   std::uint64_t changed = 0;
   std::uint64_t stayed = 0;  // matched, and had to stay
+  std::map<RequeueFailure, std::uint64_t> stayed_by_cause{};
 };
 
 struct RecordFilter {
@@ -52,14 +73,18 @@ struct RecordFilter {
   std::optional<std::string> id_prefix;  // hex digits
   std::optional<std::string> subject;    // a pattern; records are opened to find out
   std::optional<Sequence> sequence;
-  std::optional<Reason> reason;  // quarantine only
-  bool everything = false;       // an empty filter matches nothing unless this says so
+  std::optional<Reason> reason;       // quarantine only
+  bool everything = false;            // an empty filter matches nothing unless this says so
+  std::optional<Sequence> through{};  // excludes records with a higher sequence
 
   bool is_narrow() const { return target || id_prefix || subject || sequence || reason; }
   // One that is not there is then a mistake, not an empty answer.
   bool names_one() const { return id_prefix || sequence; }
   // As far as it can be told without the subject, the target and the reason.
   bool may_match(Sequence of_sequence, const RecordId& id) const;
+  // Every condition but the subject.
+  bool may_match(const RecordSummary& record) const;
+  bool may_match(const QuarantinedRecord& record) const;
 };
 
 }  // namespace holdfast

@@ -92,26 +92,30 @@ class Spool {
 
   SpoolStatus status() const;
   // Proves I3 from disk: walks files, quarantine, journal and index.
-  Result<AuditReport> audit();
+  Result<AuditReport> audit(const OnProgress& progress = {});
 
   // In order of sequence, above `after`.
   Result<std::vector<RecordSummary>> list(Sequence after, std::size_t limit);
   Result<OpenedRecord> show(const std::string& id_prefix);
+  // Decrypts a record that list() or list_quarantine() returned. An error is about the spool, not about the record.
+  Result<ReadRecord> read(const RecordSummary& record);
+  Result<ReadRecord> read(const QuarantinedRecord& record);
   // Opens each record above `after`, at most `limit`, reports each bad one; returns the last sequence looked at, 0 at
   // the end.
   Result<Sequence> verify(Sequence after, std::size_t limit,
-                          const std::function<void(const RecordSummary&, Reason)>& bad);
+                          const std::function<void(const RecordSummary&, Reason)>& bad,
+                          const OnProgress& progress = {});
   // Both return how many records were changed; `dry_run` only counts.
   Result<std::uint64_t> retarget(TargetNumber from, TargetNumber to);
-  Result<std::uint64_t> discard(const RecordFilter& filter, bool dry_run);
+  Result<std::uint64_t> discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {});
 
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   Result<OpenedRecord> show_quarantined(const std::string& id_prefix);
   // Back into custody, with a new sequence and by the way that `reroute` finds for it now; nothing: it stays where it
   // is. So does one that would get an identity which another record has, or had.
   using Reroute = std::function<std::optional<NewWay>(const Envelope&)>;
-  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute);
-  Result<std::uint64_t> drop_quarantined(const RecordFilter& filter, bool dry_run);
+  Result<Requeued> requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress = {});
+  Result<std::uint64_t> drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {});
 
  private:
   explicit Spool(std::unique_ptr<Parts> parts);

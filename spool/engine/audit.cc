@@ -8,7 +8,7 @@ namespace {
 
 // Directory by directory, files against rows. None comes or goes there meanwhile: commits wait only for the newest
 // ones.
-Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
+Result<void> compare_files(Spool::Parts& parts, AuditReport& report, const OnProgress& progress) {
   // With the commit lock: no commit is still filling an older directory.
   const Sequence newest = [&] {
     const auto commit_lock = parts.storage.lock_commit();
@@ -26,20 +26,21 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report) {
     if (!compared) return compared.error();
     report.rows_without_file += compared->without_file.size();
     report.files_without_row += compared->without_row.size();
+    if (progress) progress(compared->rows.size());
     from = first + kDirectorySequences;
   }
 }
 
 }  // namespace
 
-Result<AuditReport> Spool::audit() {
+Result<AuditReport> Spool::audit(const OnProgress& progress) {
   Parts& parts = *parts_;
   if (const auto error = parts.storage.life.over()) return *error;
   // In steps, between which intake, targets and housekeeping go on: a million files take a while.
   while (!parts.catalog.reconciled())
     HOLDFAST_TRY(parts.storage.life.checked(parts.upkeep.lock()->reconciler.reconcile_step()));
   AuditReport report;
-  HOLDFAST_TRY(parts.storage.life.checked(compare_files(parts, report)));
+  HOLDFAST_TRY(parts.storage.life.checked(compare_files(parts, report, progress)));
 
   // The sums, at one moment: what is on its way out, where the disk has room to write that down, has left.
   const auto upkeep = parts.upkeep.lock();

@@ -24,6 +24,9 @@ Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_pag
     for (const Record& record : *some) {
       after = record.sequence;
       if (!record.id.hex().starts_with(id_prefix)) continue;
+      if (found && found->id == record.id)
+        return Error{ErrorKind::invalid,
+                     "several records have the id " + id_prefix + "; `export id=" + id_prefix + "` prints all of them"};
       if (found) return Error{ErrorKind::invalid, "more than one record matches " + id_prefix + "; use a longer id"};
       found = record;
     }
@@ -47,8 +50,7 @@ Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& 
 }
 
 Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& filter, const RecordSummary& summary) {
-  if (!filter.may_match(summary.sequence, summary.id)) return false;
-  if (filter.target && std::ranges::find(summary.waiting, *filter.target) == summary.waiting.end()) return false;
+  if (!filter.may_match(summary)) return false;
   if (!filter.subject) return true;
   auto frame = frame_of(storage, catalog, summary);
   if (!frame && frame.error().kind == ErrorKind::io) return frame.error();
@@ -56,6 +58,30 @@ Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& fil
   const auto opened = open_record(*frame, storage.keyring);
   const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
   return whole != nullptr && subject_matches(*filter.subject, whole->body.envelope.subject);
+}
+
+ReadFailure failure_of(Reason reason) {
+  if (reason == Reason::unopenable) return ReadFailure::unopenable;
+  return reason == Reason::undecodable ? ReadFailure::undecodable : ReadFailure::damaged;
+}
+
+Reason reason_for(ReadFailure failure) {
+  if (failure == ReadFailure::unopenable) return Reason::unopenable;
+  return failure == ReadFailure::undecodable ? Reason::undecodable : Reason::damaged;
+}
+
+// What a failed read of a listed record means. `list_again` lists from the record's sequence on.
+Result<ReadRecord> explain_failed_read(Storage& storage, const Error& error, const auto& record,
+                                       const auto& list_again) {
+  if (error.kind == ErrorKind::io) return storage.life.fail(error);
+  if (error.kind == ErrorKind::unavailable) return error;
+  if (error.kind != ErrorKind::not_found) return ReadRecord(ReadFailure::damaged);
+  // Delivered while we looked, or lost: only the latter still has a place in the list.
+  const auto still = list_again();
+  if (!still) return still.error();
+  const bool listed = std::ranges::any_of(
+      *still, [&](const auto& one) { return one.sequence == record.sequence && one.id == record.id; });
+  return ReadRecord(listed ? ReadFailure::missing : ReadFailure::gone);
 }
 
 // Counted before it goes, by one durable transaction, as any record that leaves.
@@ -157,7 +183,7 @@ Result<std::vector<RecordSummary>> Spool::list(Sequence after, std::size_t limit
 Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
   const auto page = [this](Sequence after) { return list(after, kPage); };
   const auto found = find_by_prefix<RecordSummary>(
-      id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered or quarantined");
+      id_prefix, page, "record " + id_prefix + " not found in the queue; it may have been delivered");
   if (!found) return found.error();
   auto frame = frame_of(parts_->storage, parts_->catalog, *found);
   if (!frame) return frame.error();
@@ -169,34 +195,56 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
   return OpenedRecord{*found, std::move(std::get<OpenedBody>(opened).body), Reason::none, {}};
 }
 
+Result<ReadRecord> Spool::read(const RecordSummary& record) {
+  const auto frame = frame_of(parts_->storage, parts_->catalog, record);
+  if (!frame)
+    return explain_failed_read(parts_->storage, frame.error(), record, [&] { return list(record.sequence - 1, 1); });
+  auto opened = open_record(*frame, parts_->storage.keyring);
+  if (const Reason* bad = std::get_if<Reason>(&opened)) return ReadRecord(failure_of(*bad));
+  return ReadRecord(OpenedRecord{record, std::move(std::get<OpenedBody>(opened).body), Reason::none, {}});
+}
+
+Result<ReadRecord> Spool::read(const QuarantinedRecord& record) {
+  auto opened = read_quarantined(parts_->storage, record);
+  if (!opened)
+    return explain_failed_read(parts_->storage, opened.error(), record,
+                               [&] { return list_quarantine(record.sequence - 1, 1); });
+  if (!opened->readable) return ReadRecord(failure_of(record.reason));
+  return ReadRecord(std::move(*opened));
+}
+
 Result<Sequence> Spool::verify(Sequence after, std::size_t limit,
-                               const std::function<void(const RecordSummary&, Reason)>& bad) {
+                               const std::function<void(const RecordSummary&, Reason)>& bad,
+                               const OnProgress& progress) {
   auto some = list(after, limit);
   if (!some) return some.error();
   for (const RecordSummary& summary : *some) {
-    auto frame = frame_of(parts_->storage, parts_->catalog, summary);
-    if (!frame && frame.error().kind == ErrorKind::io) return parts_->storage.life.fail(frame.error());
-    if (!frame && frame.error().kind == ErrorKind::unavailable) return frame.error();
-    if (!frame && frame.error().kind == ErrorKind::not_found) {
-      // Delivered while we looked, or lost: only the latter still has a place in the list.
-      auto still = list(summary.sequence - 1, 1);
-      if (!still) return still.error();
-      if (still->empty() || still->front().sequence != summary.sequence) continue;
-    }
-    const auto opened =
-        frame ? open_record(*frame, parts_->storage.keyring) : std::variant<OpenedBody, Reason>(Reason::damaged);
-    if (const Reason* reason = std::get_if<Reason>(&opened)) bad(summary, *reason);
+    const auto outcome = read(summary);
+    if (!outcome) return outcome.error();
+    const ReadFailure* failure = std::get_if<ReadFailure>(&*outcome);
+    if (failure != nullptr && *failure != ReadFailure::gone) bad(summary, reason_for(*failure));
+    if (progress) progress(1);
   }
   return some->size() < limit ? 0 : some->back().sequence;
 }
 
 bool RecordFilter::may_match(Sequence of_sequence, const RecordId& id) const {
+  if (through && of_sequence > *through) return false;
   if (!is_narrow()) return everything;
   if (sequence && *sequence != of_sequence) return false;
   return !id_prefix || (!id_prefix->empty() && id.hex().starts_with(*id_prefix));
 }
 
-Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
+bool RecordFilter::may_match(const RecordSummary& record) const {
+  return may_match(record.sequence, record.id) && (!target || std::ranges::count(record.waiting, *target) > 0);
+}
+
+bool RecordFilter::may_match(const QuarantinedRecord& record) const {
+  return may_match(record.sequence, record.id) && (!target || *target == record.target) &&
+         (!reason || *reason == record.reason);
+}
+
+Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
   std::uint64_t discarded = 0;
   for (Sequence after = 0;;) {
     auto some = list(after, kPage);
@@ -204,6 +252,7 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
     const auto upkeep = parts_->upkeep.lock();
     for (const RecordSummary& summary : *some) {
       after = summary.sequence;
+      if (progress) progress(1);
       auto matching = matches(parts_->storage, parts_->catalog, filter, summary);
       if (!matching) return parts_->storage.life.fail(matching.error());
       if (!*matching) continue;
@@ -211,7 +260,7 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run) {
       if (!gone) return parts_->storage.life.fail(gone.error());
       discarded += *gone ? 1u : 0u;
     }
-    if (some->size() < kPage) return discarded;
+    if (some->size() < kPage || (filter.through && after >= *filter.through)) return discarded;
   }
 }
 
@@ -258,18 +307,18 @@ Result<OpenedRecord> Spool::show_quarantined(const std::string& id_prefix) {
   return read_quarantined(parts_->storage, *found);
 }
 
-Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute) {
+Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& reroute, const OnProgress& progress) {
   if (const auto error = parts_->storage.life.over()) return *error;
-  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute);
+  auto requeued = parts_->upkeep.lock()->quarantine.requeue(filter, reroute, progress);
   if (!requeued) return parts_->storage.life.fail(requeued.error());
   parts_->catalog.notify();
   return requeued;
 }
 
-Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run) {
+Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
   if (const auto error = parts_->storage.life.over()) return *error;
   const auto upkeep = parts_->upkeep.lock();
-  const auto dropped = upkeep->quarantine.drop(filter, dry_run);
+  const auto dropped = upkeep->quarantine.drop(filter, dry_run, progress);
   if (!dropped) return parts_->storage.life.fail(dropped.error());
   return dropped->changed;
 }

@@ -102,6 +102,7 @@ Opened open_quarantined(ByteView bytes, const Keyring& keyring) {
 
 // Calls `act` for each quarantined record that the filter matches; counts how many times it said true, and false.
 Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const RecordFilter& filter,
+                                      const OnProgress& progress,
                                       const std::function<Result<bool>(const QuarantinedRecord&)>& act) {
   Requeued acted;
   for (Sequence after = 0;;) {
@@ -109,9 +110,8 @@ Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const 
     if (!some) return some.error();
     for (const QuarantinedRecord& record : *some) {
       after = record.sequence;
-      bool wanted = filter.may_match(record.sequence, record.id);
-      wanted = wanted && (!filter.target || *filter.target == record.target);
-      wanted = wanted && (!filter.reason || *filter.reason == record.reason);
+      if (progress) progress(1);
+      bool wanted = filter.may_match(record);
       if (wanted && filter.subject) {
         auto bytes = storage.files.read_quarantined(record.id, record.sequence);
         if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
@@ -302,24 +302,29 @@ Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity
 }
 
 // Sealed again under a sequence of its own, into a file that is on the medium before the quarantine loses it.
-Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute) {
+Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
+                                     std::map<RequeueFailure, std::uint64_t>& failures) {
+  const auto stays = [&](RequeueFailure cause) {
+    ++failures[cause];
+    return false;
+  };
   auto bytes = storage_.files.read_quarantined(record.id, record.sequence);
-  if (!bytes && is_no_record(bytes.error().kind)) return false;
+  if (!bytes && is_no_record(bytes.error().kind)) return stays(RequeueFailure::unreadable);
   if (!bytes) return bytes.error();
   Opened opened = open_quarantined(*bytes, storage_.keyring);
-  if (!opened.record) return false;
+  if (!opened.record) return stays(RequeueFailure::unreadable);
   RecordBody& body = opened.record->body;
   const auto way = reroute(body.envelope);
-  if (!way) return false;
+  if (!way) return stays(RequeueFailure::no_route);
   LedgerEntry identity = name_anew(storage_, record.id, way->identity, *opened.record);
-  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return false;
+  if (encoded_size(body.key, body.envelope) > kMaxFrameBody) return stays(RequeueFailure::too_large);
 
   // With the commit lock: records become due in the order of their sequences.
   const auto commit_lock = storage_.lock_commit();
   const bool renamed = identity.id != record.id;
   const auto taken = is_taken(commit_lock, identity, renamed);
   if (!taken) return taken.error();
-  if (*taken) return false;
+  if (*taken) return stays(RequeueFailure::duplicate_identity);
   FrameHeader header = storage_.sealer.header(storage_.sealer.now(), storage_.take_sequence(commit_lock), identity.id,
                                               way->route, record.priority);
   header.content = identity.content;
@@ -328,7 +333,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   encode_body(body.key, body.envelope, plain);
   storage_.sealer.seal(header, plain, frame);
   auto written = changes_.lot.write_synced(identity.id, header.sequence, frame);
-  if (!written && (written.error().kind == ErrorKind::exists || is_no_record(written.error().kind))) return false;
+  if (!written && written.error().kind == ErrorKind::exists) return stays(RequeueFailure::duplicate_identity);
+  if (!written && is_no_record(written.error().kind)) return stays(RequeueFailure::not_writable);
   HOLDFAST_TRY(written);
   const auto move = [&]() -> Result<void> {
     HOLDFAST_TRY(changes_.sync_files());
@@ -344,19 +350,25 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   return true;
 }
 
-Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Reroute& reroute) {
-  return for_each_quarantined(storage_, catalog_, filter,
-                              [&](const QuarantinedRecord& record) { return requeue_one(record, reroute); });
+Result<Requeued> Quarantine::requeue(const RecordFilter& filter, const Spool::Reroute& reroute,
+                                     const OnProgress& progress) {
+  std::map<RequeueFailure, std::uint64_t> failures;
+  auto done = for_each_quarantined(storage_, catalog_, filter, progress, [&](const QuarantinedRecord& record) {
+    return requeue_one(record, reroute, failures);
+  });
+  if (done) done->stayed_by_cause = std::move(failures);
+  return done;
 }
 
-Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run) {
-  return for_each_quarantined(storage_, catalog_, filter, [&](const QuarantinedRecord& record) -> Result<bool> {
-    if (dry_run) return true;
-    IndexChange change;
-    change.add.discarded = 1;
-    HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
-    return true;
-  });
+Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
+  return for_each_quarantined(storage_, catalog_, filter, progress,
+                              [&](const QuarantinedRecord& record) -> Result<bool> {
+                                if (dry_run) return true;
+                                IndexChange change;
+                                change.add.discarded = 1;
+                                HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
+                                return true;
+                              });
 }
 
 Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row) {
@@ -366,6 +378,7 @@ Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord&
   OpenedRecord shown;
   shown.summary = {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, {}, true};
   if (opened.record) shown.body = std::move(opened.record->body);
+  shown.readable = opened.record.has_value();
   shown.reason = row.reason;
   shown.words = std::move(opened.note.words);
   return shown;

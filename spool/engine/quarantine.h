@@ -16,8 +16,8 @@ class Quarantine {
 
   Result<void> set_aside_rejected();
   Result<void> declare_lost(Sequence sequence, const RecordId& id);
-  Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute);
-  Result<Requeued> drop(const RecordFilter& filter, bool dry_run);
+  Result<Requeued> requeue(const RecordFilter& filter, const Spool::Reroute& reroute, const OnProgress& progress);
+  Result<Requeued> drop(const RecordFilter& filter, bool dry_run, const OnProgress& progress);
 
  private:
   Result<void> remove_begun(const Rejection& rejection);
@@ -27,7 +27,8 @@ class Quarantine {
   Result<void> set_aside(Rejection& rejection);
   Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
   Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
-  Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute);
+  Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
+                           std::map<RequeueFailure, std::uint64_t>& failures);
 
   Storage& storage_;
   Catalog& catalog_;

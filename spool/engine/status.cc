@@ -15,6 +15,7 @@ void tell_of_files(const IndexLock& index, SpoolStatus& status, Counts& counts, 
   status.totals = index->totals();
   status.in_files = index->records();
   status.quarantined = index->quarantined();
+  status.quarantined_by_reason = index->quarantined_by_reason();
   status.quarantine_bytes = index->quarantine_bytes();
   status.disk_bytes = index->file_bytes() + status.quarantine_bytes + index->disk_bytes();
   for (const WaitingCount& count : index->waiting()) {

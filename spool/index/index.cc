@@ -252,6 +252,9 @@ std::uint64_t Index::quarantined() const {
 std::uint64_t Index::quarantine_bytes() const {
   return parts_->tally.quarantine_bytes;
 }
+const std::map<Reason, std::uint64_t>& Index::quarantined_by_reason() const {
+  return parts_->tally.quarantined_by_reason;
+}
 const std::vector<WaitingCount>& Index::waiting() const {
   return parts_->tally.waiting;
 }

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -86,6 +87,7 @@ class Index {
   std::uint64_t quarantined() const;
   std::uint64_t quarantine_bytes() const;  // likewise
   std::uint64_t disk_bytes() const;        // of the index itself: WAL, reserve and one that was set aside included
+  const std::map<Reason, std::uint64_t>& quarantined_by_reason() const;  // only reasons that occur
   // In the order of targets; those that nothing waits for are not named.
   const std::vector<WaitingCount>& waiting() const;
 

@@ -315,24 +315,31 @@ Result<void> IndexRows::set_aside(const QuarantinedRecord& record, Tally& tally)
   insert.bind(5, number(record.route)).bind(6, record.priority).bind(7, record.size);
   HOLDFAST_TRY(insert.bind(8, number(record.accepted_wall_ns)).run());
   ++tally.quarantined;
+  ++tally.quarantined_by_reason[record.reason];
   tally.quarantine_bytes += allocated(record.size);
   return {};
 }
 
 Result<void> IndexRows::drop_quarantined(const RecordId& id, Sequence sequence, Tally& tally) {
   std::optional<std::uint64_t> size;
+  Reason reason = Reason::none;
   find_quarantined_.bind(1, sequence).bind(2, id.bytes);
-  HOLDFAST_TRY(each_row(find_quarantined_, [&] { size = find_quarantined_.u64(0); }));
+  HOLDFAST_TRY(each_row(find_quarantined_, [&] {
+    size = find_quarantined_.u64(0);
+    reason = static_cast<Reason>(find_quarantined_.u64(1));
+  }));
   if (!size) return {};
   HOLDFAST_TRY(delete_quarantined_.bind(1, sequence).bind(2, id.bytes).run());
   HOLDFAST_TRY(subtract(tally.quarantined, 1));
+  HOLDFAST_TRY(subtract(tally.quarantined_by_reason[reason], 1));
+  if (tally.quarantined_by_reason[reason] == 0) tally.quarantined_by_reason.erase(reason);
   return subtract(tally.quarantine_bytes, allocated(*size));
 }
 
 // --- The tally
 
 Result<Tally> IndexRows::read_tally() {
-  Statement state, counts, without;
+  Statement state, counts, without, reasons;
   HOLDFAST_TRY(database_.prepare(state,
                                  "SELECT taken, delivered, discarded, expired, lost, retired_base, running_time,"
                                  " records, file_bytes, quarantined, quarantine_bytes FROM state"));
@@ -354,6 +361,11 @@ Result<Tally> IndexRows::read_tally() {
     tally->waiting.push_back({target_at(counts, 0), counts.u64(1), counts.u64(2)});
   }));
   HOLDFAST_TRY(each_row(without, [&] { tally->totals.without[target_at(without, 0)] = without.u64(1); }));
+  if (tally->quarantined > 0) {
+    // GROUP BY would sort the rows in memory.
+    HOLDFAST_TRY(database_.prepare(reasons, "SELECT reason FROM quarantine"));
+    HOLDFAST_TRY(each_row(reasons, [&] { ++tally->quarantined_by_reason[static_cast<Reason>(reasons.u64(0))]; }));
+  }
   return *std::move(tally);
 }
 
@@ -403,7 +415,7 @@ Result<void> IndexRows::prepare_questions() {
   HOLDFAST_TRY(db.prepare(to_unlink_,
                           "SELECT sequence, id FROM tombstone WHERE unlinked = 0 AND sequence > ?"
                           " ORDER BY sequence LIMIT ?"));
-  HOLDFAST_TRY(db.prepare(find_quarantined_, "SELECT size FROM quarantine WHERE sequence = ? AND id = ?"));
+  HOLDFAST_TRY(db.prepare(find_quarantined_, "SELECT size, reason FROM quarantine WHERE sequence = ? AND id = ?"));
   return db.prepare(list_quarantined_,
                     "SELECT sequence, id, reason, target, route, priority, size, accepted"
                     " FROM quarantine WHERE sequence > ? ORDER BY sequence, id");

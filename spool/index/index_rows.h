@@ -3,6 +3,7 @@
 // Threads: as Index.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -23,6 +24,8 @@ struct Tally {
   std::uint64_t quarantined = 0;
   std::uint64_t quarantine_bytes = 0;
   std::vector<WaitingCount> waiting;  // by target, none of them 0
+  // Not stored: counted from the rows when the index is opened. No count is 0.
+  std::map<Reason, std::uint64_t> quarantined_by_reason{};
 };
 
 class IndexRows {

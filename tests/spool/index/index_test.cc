@@ -332,6 +332,9 @@ class IndexModel {
     EXPECT_EQ(index_->records(), records_.size());
     EXPECT_EQ(index_->file_bytes(), bytes);
     EXPECT_EQ(index_->quarantined(), quarantine_.size());
+    std::map<Reason, std::uint64_t> reasons;
+    for (const auto& [sequence, record] : quarantine_) ++reasons[record.reason];
+    EXPECT_EQ(index_->quarantined_by_reason(), reasons);
     ASSERT_EQ(index_->waiting().size(), counts.size());
     for (const WaitingCount& count : index_->waiting()) {
       EXPECT_EQ(count.records, counts[count.target].records);
