@@ -8,10 +8,12 @@
 #include <cstdio>
 
 #include "appliance/base/exit_code.h"
+#include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/interruptible.h"
 #include "crypto/secret.h"
+#include "forwarder/certify/certification_checks.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
@@ -131,6 +133,13 @@ int remove_earlier(const CertifyOptions& options, const TargetConfig& target, co
   return removed.error().kind == ErrorKind::invalid ? kExitUsage : kExitTemporary;
 }
 
+// How often a complete certification calls `on_begin`.
+std::size_t steps_of(const CertifiedTarget& target, const CertificationOptions& options) {
+  constexpr std::size_t kAlways = 3;  // delivery, in_the_end, other_content
+  return kAlways + stored_checks().size() + fault_checks().size() + target.provocations.size() +
+         (target.conditions ? 1u : 0u) + (target.readback && !options.keep ? 1u : 0u);
+}
+
 int exit_code(Safety safety) {
   switch (safety) {
     case Safety::safe:
@@ -192,9 +201,15 @@ int run_certify(const CertifyOptions& options) {
   say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));
   std::stop_source stop;
   meant->stop = stop.get_token();
-  meant->on_begin = [](std::string_view property) { say(fmt::format("  checking: {}", property)); };
+  CertifiedTarget certified = make_certified_target(*target, meant->subject);
+  meant->on_begin = [steps = steps_of(certified, *meant), step = std::size_t{0}](std::string_view property) mutable {
+    // A failed delivery or the time limit skips steps, but removal is always the last one.
+    step = property == "removal" ? steps : step + 1;
+    const std::string bar = can_draw_progress() ? bar_text(step - 1, steps) + ' ' : "";
+    say(fmt::format("  {}checking: {} ({} of {})", bar, property, step, steps));
+  };
   CertificationReport report;
-  run_interruptible(stop, kStopping, [&] { report = certify(make_certified_target(*target, meant->subject), *meant); });
+  run_interruptible(stop, kStopping, [&] { report = certify(std::move(certified), *meant); });
   const Json answer = certification_answer(report, *meant, options.target);
   fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : report_text("certify", answer));
   std::fflush(stdout);

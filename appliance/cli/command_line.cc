@@ -5,6 +5,9 @@
 
 #include "appliance/cli/certify.h"
 #include "appliance/cli/command_tree.h"
+#include "appliance/cli/completion.h"
+#include "appliance/cli/record_output.h"
+#include "appliance/cli/status_watch.h"
 #include "appliance/cli/verbs.h"
 
 namespace holdfast {
@@ -24,6 +27,7 @@ class CommandLine : public CommandTree {
     add_spool_commands();
     add_quarantine_commands();
     add_target_commands();
+    add_help_commands(*this);
   }
 
  private:
@@ -32,26 +36,63 @@ class CommandLine : public CommandTree {
                          const std::string& examples, bool opens_spool = true) {
     CLI::App* command = add_configured(parent, name, what, examples);
     add_json(command);
-    if (opens_spool)
-      command->add_option("--key-file", common().key_file, "Key file to use if the service is not running");
+    if (opens_spool) add_key_file(command);
     const std::string full = &parent == &root() ? name : parent.get_name() + ' ' + name;
     on_run(command, [this, full] { return operate(common(), full, arguments()); });
     return command;
   }
 
-  void add_filter(CLI::App* command, const std::string& more = "") {
-    command
-        ->add_option("filter", filter_,
-                     "target=NAME, id=HEX, subject=PATTERN, sequence=N" + more +
-                         ";\na record must match every condition given.\nUse \"all\" to select every record")
-        ->required();
+  void add_key_file(CLI::App* command) {
+    command->add_option("--key-file", common().key_file, "Key file to use if the service is not running")
+        ->type_name("FILE");
   }
 
-  void add_page(CLI::App* command) {
+  CLI::Option* add_filter(const CLI::App& group, CLI::App* command) {
+    return command
+        ->add_option("filter", filter_,
+                     std::string("target=NAME, id=HEX, subject=PATTERN, sequence=N") +
+                         (group.get_name() == "quarantine" ? ",\nreason=REASON" : "") +
+                         ";\na record must match every condition given.\nUse \"all\" to select every record")
+        ->type_name(kFilterType);
+  }
+
+  void add_list(CLI::App& group, const std::string& what, const std::string& examples) {
+    CLI::App* command = add_operator(group, "list", what, examples);
+    add_filter(group, command);
     command->add_option("--after", after_, "Start after this spool sequence number");
     command->add_option("--limit", limit_, "Maximum number of records")
         ->capture_default_str()
         ->check(CLI::Range(1, 1000));
+  }
+
+  void add_show(CLI::App& group) {
+    const std::string full = group.get_name() + " show";
+    CLI::App* command =
+        add_operator(group, "show", "Decrypt and print a record (root or service user)",
+                     "  holdfast " + full + " 1f2e3d4c\n  holdfast " + full + " 1f2e3d4c --raw > payload.bin");
+    command->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")->required();
+    command->add_flag("--raw", raw_, "Print only the payload, byte for byte")->excludes("--json");
+    on_run(command, [this, full] { return (raw_ ? show_raw : operate)(common(), full, arguments()); });
+  }
+
+  void add_export(CLI::App& group, const std::string& example_filter) {
+    const std::string full = group.get_name() + " export";
+    CLI::App* command = add_configured(
+        group, "export", "Write decrypted records as NDJSON (root or service user)",
+        "  holdfast " + full + " -o records.ndjson\n  holdfast " + full + ' ' + example_filter + " | jq .subject");
+    add_filter(group, command);
+    command->add_option("-o,--output", output_, "File to create (default: standard output)")->type_name("FILE");
+    command->add_flag("--json", common().json, "No effect: each line is always a JSON object");
+    add_key_file(command);
+    on_run(command, [this, full] { return run_export(common(), full, arguments(), output_); });
+  }
+
+  // Returns the option --reason.
+  CLI::Option* add_deletion(const CLI::App& group, CLI::App* command) {
+    add_filter(group, command)->required();
+    command->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
+    command->add_flag("-y,--yes", common().yes, "Do not ask for confirmation on a terminal");
+    return command->add_option("--reason", reason_, "Note to write to the log; not a filter");
   }
 
   void add_check();
@@ -68,12 +109,14 @@ class CommandLine : public CommandTree {
   std::vector<std::string> filter_;
   std::uint64_t after_ = 0;
   std::uint64_t limit_ = 100;
-  bool dry_run_ = false;
+  std::string output_, interval_ = "1s";
+  bool dry_run_ = false, raw_ = false, watch_ = false;
 };
 
 void CommandLine::add_check() {
   CLI::App* checking = add_configured(root(), "check", "Validate the configuration",
-                                      "  holdfast check\n  holdfast check --config ./holdfast.toml --json");
+                                      "  holdfast check\n  holdfast check ./holdfast.toml --json");
+  checking->add_option("file", common().config, "Configuration file");
   add_json(checking);
   on_run(checking, [this] { return check(common()); });
 }
@@ -86,7 +129,7 @@ void CommandLine::add_certify() {
                      "Exit codes: 0 safe or safe with conditions, 1 not safe, 2 configuration error,\n"
                      "75 not proven (unreachable or timed out).");
   certify->add_option("file", common().config, "Configuration file");
-  certify->add_option("--target", certify_.target, "Target name")->required();
+  certify->add_option("--target", certify_.target, "Target name")->type_name(kTargetType)->required();
   certify->add_option("--subject", certify_.subject, "Test subject (default: from a route or source)");
   certify->add_option("--payload", certify_.payload, "File with the test payload (default: generated JSON)");
   certify->add_option("--timeout", certify_.timeout, "Time limit for the whole test")->capture_default_str();
@@ -100,64 +143,65 @@ void CommandLine::add_certify() {
 }
 
 void CommandLine::add_looking_commands() {
-  add_operator(root(), "status", "Show alerts, sources, backlog, targets and disk usage",
-               "  holdfast status\n  holdfast status --json | jq .backlog");
+  CLI::App* status =
+      add_operator(root(), "status", "Show alerts, sources, backlog, targets and disk usage",
+                   "  holdfast status\n  holdfast status --watch\n  holdfast status --json | jq .backlog");
+  CLI::Option* watch = status->add_flag("-w,--watch", watch_, "Repeat until interrupted");
+  status->add_option("--interval", interval_, "Time between updates")->capture_default_str()->needs(watch);
+  on_run(status,
+         [this] { return watch_ ? watch_status(common(), interval_) : operate(common(), "status", arguments()); });
   add_operator(root(), "audit", "Verify that every accepted record is accounted for",
                "  holdfast audit && echo balanced");
 }
 
 void CommandLine::add_spool_commands() {
-  CLI::App& spool = add_group("spool", "Inspect, retarget or delete queued records");
-  add_page(add_operator(spool, "list", "List queued records without decrypting them",
-                        "  holdfast spool list --limit 20\n  holdfast spool list --after 4711"));
-  add_operator(spool, "show", "Decrypt and print a record (root or service user)", "  holdfast spool show 1f2e3d4c")
-      ->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")
-      ->required();
+  CLI::App& spool = add_group("spool", "Inspect, export, retarget or delete queued records");
+  add_list(spool, "List queued records",
+           "  holdfast spool list --limit 20\n  holdfast spool list target=hub 'subject=pump.>' --after 4711");
+  add_show(spool);
+  add_export(spool, "'subject=pump.>'");
   add_operator(spool, "verify", "Decrypt every record and report each failure", "  holdfast spool verify");
   CLI::App* retarget = add_operator(spool, "retarget", "Move queued records from one target to another",
                                     "  holdfast spool retarget old-hub hub");
-  retarget->add_option("old", from_, "Target that the records are queued for")->required();
-  retarget->add_option("new", to_, "Configured target that should receive them")->required();
+  retarget->add_option("old", from_, "Target that the records are queued for")->type_name(kTargetType)->required();
+  retarget->add_option("new", to_, "Configured target that should receive them")->type_name(kTargetType)->required();
   CLI::App* discard =
       add_operator(spool, "discard", "Delete records permanently (counted and logged)",
                    "  holdfast spool discard target=hub 'subject=debug.>' --reason \"noise\" --dry-run\n"
                    "  holdfast spool discard all --reason \"device retired\"");
-  add_filter(discard);
-  discard->add_option("--reason", reason_, "Reason to write to the log")->required();
-  discard->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
+  add_deletion(spool, discard)->required();
 }
 
 void CommandLine::add_quarantine_commands() {
-  CLI::App& quarantine = add_group("quarantine", "Inspect, requeue or delete quarantined records");
-  add_page(
-      add_operator(quarantine, "list", "List quarantined records with their reasons", "  holdfast quarantine list"));
-  add_operator(quarantine, "show", "Decrypt and print a record (root or service user)",
-               "  holdfast quarantine show 1f2e3d4c")
-      ->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")
+  CLI::App& quarantine = add_group("quarantine", "Inspect, export, requeue or delete quarantined records");
+  add_list(quarantine, "List quarantined records with their reasons",
+           "  holdfast quarantine list\n  holdfast quarantine list reason=no_route");
+  add_show(quarantine);
+  add_export(quarantine, "reason=not_json");
+  add_filter(quarantine,
+             add_operator(quarantine, "requeue", "Queue records again, using the current routes",
+                          "  holdfast quarantine requeue 1f2e3d4c\n  holdfast quarantine requeue reason=no_route"))
       ->required();
-  const std::string by_reason = ",\nreason=REASON";
-  add_filter(add_operator(quarantine, "requeue", "Queue records again, using the current routes",
-                          "  holdfast quarantine requeue id=1f2e3d4c\n  holdfast quarantine requeue reason=no_route"),
-             by_reason);
   CLI::App* drop = add_operator(quarantine, "drop", "Delete records permanently (counted and logged)",
                                 "  holdfast quarantine drop id=1f2e3d4c\n"
                                 "  holdfast quarantine drop reason=duplicate --reason \"seen\" --dry-run");
-  add_filter(drop, by_reason);
-  drop->add_option("--reason", reason_, "Reason to write to the log");
-  drop->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
+  add_deletion(quarantine, drop);
 }
 
 void CommandLine::add_target_commands() {
-  CLI::App& target = add_group("target", "Pause, resume or retry a target; print its SQL schema");
+  CLI::App& target = add_group("target", "List, pause, resume or retry targets; print a schema");
+  on_run(add_operator(target, "list", "List the targets with their state and backlog", "  holdfast target list", false),
+         [this] { return target_list(common()); });
   for (const auto& [name, what] :
        {std::pair("hold", "Pause delivery until `target resume` or a restart"), std::pair("resume", "Resume delivery"),
         std::pair("kick", "Retry now, skipping the backoff")})
     add_operator(target, name, what, std::string("  holdfast target ") + name + " hub", false)
         ->add_option("name", target_, "Target name")
+        ->type_name(kTargetType)
         ->required();
   CLI::App* schema = add_configured(target, "schema", "Print the SQL that creates the target's tables",
                                     "  holdfast target schema ledger | psql ops");
-  schema->add_option("name", target_, "Name of a postgres or mysql target")->required();
+  schema->add_option("name", target_, "Name of a postgres or mysql target")->type_name(kTargetType)->required();
   on_run(schema, [this] { return target_schema(common(), target_); });
 }
 

@@ -1,19 +1,31 @@
 #include "appliance/cli/command_tree.h"
 
 #include <cstdio>
+#include <cstdlib>
 #include <utility>
+
+#include "appliance/cli/completion.h"
+#include "appliance/cli/console.h"
+#include "appliance/cli/usage_error.h"
 
 namespace holdfast {
 
 CommandTree::CommandTree()
     : app_("holdfast: stores messages on disk and forwards them when the uplink is available", "holdfast") {
+  if (const char* file = std::getenv("HOLDFAST_CONFIG"); file != nullptr && *file != '\0') common_.config = file;
+  add_config(app_);
   app_.get_formatter()->column_width(26);
   app_.require_subcommand(0, 1);
   app_.set_version_flag("--version", std::string("holdfast ") + HOLDFAST_VERSION);
   app_.footer(
       "Exit codes: 0 success, 1 failure (status: something is on hold or lost), 2 usage\n"
       "or configuration error, 75 temporary failure (status: not running).\n"
-      "Run `holdfast COMMAND --help` for options and examples.");
+      "HOLDFAST_CONFIG sets the default configuration file.\n"
+      "Run `holdfast help COMMAND` for options and examples.");
+}
+
+void CommandTree::add_config(CLI::App& command) {
+  command.add_option("-c,--config", common_.config, "Configuration file")->type_name("FILE")->capture_default_str();
 }
 
 CLI::App* CommandTree::add(CLI::App& parent, const std::string& name, const std::string& what,
@@ -26,7 +38,7 @@ CLI::App* CommandTree::add(CLI::App& parent, const std::string& name, const std:
 CLI::App* CommandTree::add_configured(CLI::App& parent, const std::string& name, const std::string& what,
                                       const std::string& examples) {
   CLI::App* command = add(parent, name, what, examples);
-  command->add_option("-c,--config", common_.config, "Configuration file")->capture_default_str();
+  add_config(*command);
   return command;
 }
 
@@ -45,9 +57,15 @@ void CommandTree::on_run(CLI::App* command, std::function<int()> action) {
 }
 
 int CommandTree::run(int argc, char** argv) {
+  if (argc > 1 && argv[1] == kCompleteCommand) {
+    put(complete_words(*this, std::vector<std::string>(argv + 2, argv + argc)));
+    return kExitGood;
+  }
   try {
     app_.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
+    const auto unexpected = error.get_exit_code() == 0 ? std::nullopt : unexpected_word_text(app_);
+    if (unexpected) return fail({ErrorKind::invalid, *unexpected}, kExitUsage);
     return app_.exit(error) == 0 ? kExitGood : kExitUsage;
   }
   if (chosen_) return chosen_();
@@ -55,6 +73,20 @@ int CommandTree::run(int argc, char** argv) {
   const auto named = app_.get_subcommands();
   std::fputs((named.empty() ? app_ : *named.front()).help().c_str(), stderr);
   return kExitUsage;
+}
+
+std::vector<const CLI::App*> subcommands_of(const CLI::App& parent) {
+  return parent.get_subcommands([](const CLI::App* command) { return !command->get_group().empty(); });
+}
+
+const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name) {
+  const auto found = parent.get_subcommands([&](const CLI::App* command) { return command->check_name(name); });
+  return found.empty() ? nullptr : found.front();
+}
+
+std::string command_path(const CLI::App& command) {
+  const CLI::App* parent = command.get_parent();
+  return parent == nullptr ? command.get_name() : command_path(*parent) + ' ' + command.get_name();
 }
 
 }  // namespace holdfast

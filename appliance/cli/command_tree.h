@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 #include <functional>
 #include <string>
+#include <vector>
 
 #include "appliance/cli/verbs.h"
 
@@ -29,11 +30,21 @@ class CommandTree {
   int run(int argc, char** argv);
 
  private:
+  void add_config(CLI::App& command);
+
   CLI::App app_;
   std::function<int()> chosen_;
   CommonOptions common_;
 };
 
+// The commands of `parent` that its help lists.
+std::vector<const CLI::App*> subcommands_of(const CLI::App& parent);
+// Null if there is none of that name.
+const CLI::App* find_subcommand(const CLI::App& parent, const std::string& name);
+// "holdfast spool list".
+std::string command_path(const CLI::App& command);
+
+void add_help_commands(CommandTree& tree);
 void add_setup_commands(CommandTree& tree);
 void add_demo_command(CommandTree& tree);
 void add_key_commands(CommandTree& tree);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "appliance/cli/terminal_text.h"
 #include "forwarder/code.h"
 #include "forwarder/settings/quantity.h"
 
@@ -21,10 +22,6 @@ std::string rate_text(const Json& per_second) {
   const double rate = per_second.number();
   if (rate > 0 && rate < 10) return fmt::format("{:.1f}/s", rate);
   return count_text(static_cast<std::uint64_t>(std::llround(std::max(0.0, rate)))) + "/s";
-}
-
-std::string records_text(std::uint64_t count) {
-  return count == 1 ? "1 record" : count_text(count) + " records";
 }
 
 // Breaks at spaces, and a word that is longer than a line where the line ends; every line after the first begins in
@@ -65,7 +62,11 @@ std::string headline(const Json& status) {
 std::string source_line(const Json& source) {
   std::string text =
       fmt::format("{:<14} {:<10} {}", source["name"].text(), source["state"].text(), rate_text(source["per_second"]));
-  text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
+  if (source["listen"].is_null()) {
+    text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
+  } else {
+    text += ", at " + source["listen"].text();
+  }
   if (source["in_hand"].count() > 0) text += fmt::format(", {} unacknowledged", count_text(source["in_hand"].count()));
   return text;
 }
@@ -112,6 +113,17 @@ std::string backlog_line(const Json& status) {
                      age_text(backlog, status["clock"]));
 }
 
+std::string backlog_block(const Json& status) {
+  std::vector<std::string> lines{backlog_line(status)};
+  const Json& backlog = status["backlog"];
+  if (backlog["records"].count() > 0 && !backlog["drained_in_s"].is_null())
+    lines.push_back("  time remaining: about " + seconds_text(std::max(1.0, backlog["drained_in_s"].number())));
+  if (!backlog["full_in_s"].is_null())
+    lines.push_back("  growing: the spool will be full in about " +
+                    seconds_text(std::max(1.0, backlog["full_in_s"].number())));
+  return block("backlog", lines);
+}
+
 std::string target_state(const Json& target) {
   if (!target["configured"].flag()) return "gone";
   if (target["hung"].flag()) return "hung";
@@ -129,8 +141,18 @@ std::string target_line(const Json& target) {
   return text;
 }
 
+// Whether an alert already names the target's last error.
+bool has_alert_for_last_error(const Json& target, const Json& alerts) {
+  const std::string& error = target["last_error"].text();
+  const std::size_t end = error.find(": ");
+  return end != std::string::npos && std::ranges::any_of(alerts.list(), [&](const Json& alert) {
+           return alert["about"].text() == target["name"].text() &&
+                  alert["text"].text().find('(' + error.substr(0, end) + ')') != std::string::npos;
+         });
+}
+
 // What a target did so far, when it did anything out of the ordinary.
-void add_target_details(const Json& target, std::vector<std::string>& out) {
+void add_target_details(const Json& target, const Json& alerts, std::vector<std::string>& out) {
   if (target["state"].text() == "stopped" || target["state"].text() == "gone") return;
   std::string counts = fmt::format("since startup: delivered {}", count_text(target["delivered"].count()));
   if (target["duplicates"].count() > 0)
@@ -148,7 +170,7 @@ void add_target_details(const Json& target, std::vector<std::string>& out) {
     if (risk == "not_verified") out.push_back("  not verified: " + finding["text"].text());
     if (risk == "note") out.push_back("  note: " + finding["text"].text());
   }
-  if (!target["last_error"].text().empty())
+  if (!target["last_error"].text().empty() && !has_alert_for_last_error(target, alerts))
     out.push_back(
         fmt::format("  last error, {} ago: {}", seconds_text(target["last_error_s"]), target["last_error"].text()));
 }
@@ -158,7 +180,7 @@ std::string targets_block(const Json& status) {
   for (const Json& target : status["targets"].list()) {
     if (!target["configured"].flag() && target["waiting_records"].count() == 0) continue;  // gone, and nobody misses it
     lines.push_back(target_line(target));
-    add_target_details(target, lines);
+    add_target_details(target, status["attention"], lines);
   }
   return block("targets", lines);
 }
@@ -183,7 +205,11 @@ std::string disk_line(const Json& disk) {
 
 std::string quarantine_line(const Json& quarantine) {
   const std::uint64_t records = quarantine["records"].count();
-  return records == 0 ? "empty" : fmt::format("{}, {}", records_text(records), bytes_text(quarantine["bytes"].count()));
+  if (records == 0) return "empty";
+  std::string reasons;
+  for (const auto& [reason, count] : quarantine["by_reason"].fields())
+    reasons += fmt::format("{} {} {}", reasons.empty() ? ":" : ",", count_text(count.count()), reason);
+  return fmt::format("{}, {}{}", records_text(records), bytes_text(quarantine["bytes"].count()), reasons);
 }
 
 std::string clock_line(const Json& clock) {
@@ -199,7 +225,7 @@ std::string since_line(const Json& status) {
 std::string status_report(const Json& status) {
   std::string out = headline(status);
   out += sources_block(status);
-  out += line("backlog", backlog_line(status));
+  out += backlog_block(status);
   out += targets_block(status);
   out += line("quarantine", quarantine_line(status["quarantine"]));
   out += line("disk", disk_line(status["disk"]));
@@ -272,41 +298,49 @@ std::string list_report(const Json& answer, std::string rows) {
   return rows;
 }
 
-// Control characters of a stranger's must not reach a terminal.
-std::string tame(const std::string& text) {
-  std::string out;
-  for (const char c : text) {
-    if ((c >= 0 && c < 0x20 && c != '\n' && c != '\t') || c == 0x7f) {
-      out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
-    } else {
-      out += c;
-    }
-  }
-  return out;
-}
-
 std::string opened_report(const Json& record) {
   std::string out;
   const auto add = [&](const char* label, const std::string& text) {
-    out += fmt::format("{:<16}{}\n", label, tame(text));
+    out += fmt::format("{:<16}{}\n", label, escape_line(text));
   };
-  for (const char* name : {"id", "accepted", "priority", "in", "reason", "target", "target_said", "key", "source",
-                           "stream", "stream_time", "subject"})
+  const bool has_stream = !record["stream"].text().empty();
+  for (const char* name : {"id", "accepted", "priority", "in", "reason", "explanation", "target", "target_said", "key",
+                           "source", "stream", "stream_time", "subject"}) {
+    if (!has_stream && std::string_view(name) == "stream_time") continue;
     if (!record[name].text().empty()) add(name, record[name].text());
+  }
   add("sequence",
-      fmt::format("{} (stream sequence {})", record["sequence"].count(), record["stream_sequence"].count()));
+      fmt::format("{}{}", record["sequence"].count(),
+                  has_stream ? fmt::format(" (stream sequence {})", record["stream_sequence"].count()) : ""));
   if (!record["waits_for"].list().empty()) add("waits_for", joined(record["waits_for"]));
   for (const Json& header : record["headers"].list())
     add("header", header["name"].text() + ": " + header["value"].text());
-  add("payload", bytes_text(record["payload_bytes"].count()));
+  if (record["unreadable"].flag()) {
+    add("payload", "unreadable: the record cannot be decrypted");
+    return out;
+  }
   const bool is_text = !record["payload_text"].is_null();
-  return out + '\n' + tame(is_text ? record["payload_text"].text() : record["payload_base64"].text()) + '\n';
+  add("payload", bytes_text(record["payload_bytes"].count()) +
+                     (is_text ? "" : ", not UTF-8, shown as base64 (--raw prints the bytes)"));
+  return out + '\n' + escape_text(is_text ? record["payload_text"].text() : record["payload_base64"].text()) + '\n';
 }
 
 std::string verify_report(const Json& answer) {
   std::string out;
   for (const Json& one : answer["bad"].list()) out += fmt::format("{}  {}\n", one["id"].text(), one["reason"].text());
   return out;
+}
+
+std::string_view requeue_advice(std::string_view cause) {
+  if (cause == "no_route") return "no route matches the subject. Add a [[route]], run `holdfast reload` and try again.";
+  if (cause == "unreadable") return "the stored data cannot be read or decrypted. Check the disk and try again.";
+  if (cause == "duplicate_identity")
+    return "another record has or had the same identity. Use `quarantine export` to keep a copy, then `quarantine "
+           "drop`.";
+  if (cause == "too_large")
+    return "the size limit of a record would be exceeded. Use `quarantine export` to get the data.";
+  if (cause == "not_writable") return "the record file cannot be created. Repair the file system and try again.";
+  return cause;
 }
 
 std::string changed_report(std::string_view command, const Json& answer) {
@@ -316,10 +350,25 @@ std::string changed_report(std::string_view command, const Json& answer) {
                                                        : "dropped";
   std::string out =
       records_text(answer["changed"].count()) + (answer["dry_run"].flag() ? " would be " : " ") + what + '\n';
-  if (answer["stayed"].count() > 0)
-    out += records_text(answer["stayed"].count()) +
-           " not requeued: no matching route, unreadable, or duplicate identity.\n"
-           "If a route is missing, add a [[route]], restart the service and try again.\n";
+  for (const auto& [cause, records] : answer["stayed_by_cause"].fields())
+    out += wrapped(fmt::format("{} not requeued: {}", records_text(records.count()), requeue_advice(cause)), 2) + '\n';
+  return out;
+}
+
+std::string target_list_report(const Json& answer) {
+  std::size_t width = 4;
+  for (const Json& target : answer["targets"].list()) width = std::max(width, target["name"].text().size());
+  const auto row = [&](const std::string& name, const std::string& type, const char* required, const std::string& state,
+                       const std::string& queued) {
+    return fmt::format("{:<{}}  {:<8}  {:<8}  {:<10}  {:>10}\n", name, width, type, required, state, queued);
+  };
+  std::string out = row("name", "type", "required", "state", "queued");
+  for (const Json& target : answer["targets"].list()) {
+    const Json& queued = target["waiting_records"];
+    out += row(target["name"].text(), target["type"].is_null() ? "-" : target["type"].text(),
+               target["required"].flag() ? "yes" : "no", target_state(target),
+               queued.is_null() ? "-" : count_text(queued.count()));
+  }
   return out;
 }
 
@@ -358,6 +407,10 @@ std::string certify_report(const Json& answer) {
 
 }  // namespace
 
+std::string records_text(std::uint64_t count) {
+  return count == 1 ? "1 record" : count_text(count) + " records";
+}
+
 std::string report_text(std::string_view command, const Json& answer) {
   if (command == "status") return status_report(answer);
   if (command == "audit") return audit_report(answer);
@@ -366,6 +419,7 @@ std::string report_text(std::string_view command, const Json& answer) {
   if (command == "quarantine list") return list_report(answer, quarantine_rows(answer["records"]));
   if (command == "spool show" || command == "quarantine show") return opened_report(answer);
   if (command == "spool verify") return verify_report(answer);
+  if (command == "target list") return target_list_report(answer);
   if (command.starts_with("target ")) return order_report(command, answer);
   return changed_report(command, answer);
 }

@@ -11,6 +11,9 @@ namespace holdfast {
 
 inline constexpr std::size_t kColumns = 80;
 
+// "1 record", "1,234 records".
+std::string records_text(std::uint64_t count);
+
 // Ends with a newline. `command` as in commands.h ("spool list").
 std::string report_text(std::string_view command, const Json& answer);
 

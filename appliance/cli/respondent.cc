@@ -8,7 +8,9 @@
 #include <cstring>
 #include <utility>
 
+#include "appliance/cli/console.h"
 #include "appliance/config/key_file.h"
+#include "appliance/control/command_progress.h"
 #include "appliance/control/commands.h"
 
 namespace holdfast {
@@ -32,7 +34,7 @@ Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const
   std::unique_ptr<Respondent> respondent(new Respondent(config, key_file));
   auto client = ControlClient::connect(config.control.socket);
   if (!client.ok() && client.error().kind != ErrorKind::not_found) return client.error();
-  if (client.ok()) respondent->client_ = std::move(*client);
+  respondent->running_ = client.ok();
   return respondent;
 }
 
@@ -41,11 +43,27 @@ Respondent::~Respondent() {
 }
 
 Result<Json> Respondent::ask(const std::string& command, const Json& arguments) {
-  if (client_) return client_->ask(command, arguments);
+  if (running_) return ask_service(config_.control.socket, command, arguments);
   if (command.starts_with("target ")) return no_orders("", {}).error();
-  if (!custody_) HOLDFAST_TRY(open_spool());
+  if (!custody_ && opened_) opened_ = open_spool();
+  HOLDFAST_TRY(opened_);
   const auto status = [this] { return idle_status(config_, *custody_->spool); };
   return run_command({*custody_->spool, custody_->router, config_.sources, status, no_orders}, command, arguments);
+}
+
+std::uint64_t Respondent::examined(std::uint64_t token) const {
+  if (!running_) return CommandProgress::examined(token);
+  const auto answer =
+      ask_service(config_.control.socket, "progress", Json::Fields{{"progress", token}}, std::chrono::seconds(1));
+  return answer ? (*answer)["examined"].count() : 0;
+}
+
+Result<Json> ask_service(const std::string& socket, const std::string& command, const Json& arguments,
+                         Nanoseconds limit) {
+  const auto client = ControlClient::connect(socket);
+  if (client) return (*client)->ask(command, arguments, limit);
+  if (client.error().kind != ErrorKind::not_found) return client.error();
+  return Error{ErrorKind::unavailable, "the service is not running"};
 }
 
 Result<void> Respondent::open_spool() {
@@ -53,9 +71,10 @@ Result<void> Respondent::open_spool() {
   struct stat owner {};
   if (::lstat(directory.c_str(), &owner) != 0) {
     if (errno == ENOENT)
-      return Error{ErrorKind::not_found, "spool not found at " + directory + "; the service creates it at first start"};
+      return Error{ErrorKind::not_found, "there is no spool at " + directory + " yet; start the service"};
     return Error{ErrorKind::invalid, "cannot access the spool at " + directory + ": " + std::strerror(errno)};
   }
+  say("holdfast: the service is not running; reading the spool from disk");
   const auto key = read_key(key_file_.empty() ? config_.key : KeyPlace{key_file_, ""}, owner.st_uid);
   if (!key) return key.error();
   HOLDFAST_TRY(become(owner));

@@ -27,7 +27,9 @@ class Respondent {
   // Where none runs the first question opens the spool. `not_found`: there is none yet. `unavailable`: somebody else
   // has it.
   Result<Json> ask(const std::string& command, const Json& arguments);
-  bool is_running() const { return client_ != nullptr; }
+  bool is_running() const { return running_; }
+  // How many records the command with this progress token has examined. May be called by another thread during ask().
+  std::uint64_t examined(std::uint64_t token) const;
 
  private:
   Respondent(const Config& config, std::string key_file) : config_(config), key_file_(std::move(key_file)) {}
@@ -35,8 +37,13 @@ class Respondent {
 
   const Config& config_;
   const std::string key_file_;
-  std::unique_ptr<ControlClient> client_;  // one of these two
+  bool running_ = false;
   std::optional<Custody> custody_;
+  Result<void> opened_;  // a failure to open the spool is not retried
 };
+
+// Asks the service on a new connection, because it closes idle ones. `unavailable` if it is not running.
+Result<Json> ask_service(const std::string& socket, const std::string& command, const Json& arguments,
+                         Nanoseconds limit = std::chrono::minutes(30));
 
 }  // namespace holdfast

@@ -3,16 +3,21 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <optional>
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
-#include "appliance/cli/respondent.h"
+#include "appliance/cli/session.h"
+#include "appliance/cli/terminal.h"
+#include "appliance/cli/terminal_text.h"
 #include "appliance/config/config_file.h"
 #include "appliance/config/surroundings.h"
 #include "appliance/control/commands.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
@@ -25,7 +30,7 @@ Json finding_fields(const Finding& finding) {
 }
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
-  put(options.json ? pretty_json_text(answer) + '\n' : report_text(command, answer));
+  put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
   if (command == "status" && !answer["running"].flag()) return kExitTemporary;
   if (command == "status") return answer["on_hold"].flag() ? kExitFailed : kExitGood;
   if (command == "audit") return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
@@ -47,24 +52,78 @@ void note_offline(const std::string& command, const Json& arguments, const Json&
 // found.
 int verify(Respondent& respondent, const CommonOptions& options) {
   Json all{Json::List()};
-  std::uint64_t bad = 0;
+  std::uint64_t bad = 0, examined = 0;
+  ProgressBar bar("Verifying", records_to_examine(respondent, "spool verify"));
   Json arguments;
   arguments.set("limit", 1000);
   do {
     const auto answer = respondent.ask("spool verify", arguments);
+    if (!answer || !(*answer)["bad"].list().empty()) bar.erase();
     if (!answer) return fail(answer.error(), exit_code(answer.error()));
     if (!options.json) put(report_text("spool verify", *answer));
     for (const Json& one : (*answer)["bad"].list()) {
       if (++bad <= kMostBad) all.add(one);
     }
+    examined += (*answer)["examined"].count();
+    bar.update(examined);
     arguments.set("after", (*answer)["next"].count());
   } while (arguments["after"].count() != 0);
-  const Json result = Json::Fields{{"good", bad == 0}, {"bad_records", bad}, {"bad", std::move(all)}};
+  bar.erase();
+  const Json result =
+      Json::Fields{{"good", bad == 0}, {"records", examined}, {"bad_records", bad}, {"bad", std::move(all)}};
   if (options.json) put(pretty_json_text(result) + '\n');
-  say(bad == 0   ? "all records are readable"
-      : bad == 1 ? "1 record is unreadable; check the disk and run `holdfast audit`"
-                 : fmt::format("{} records are unreadable; check the disk and run `holdfast audit`", bad));
-  return bad == 0 ? kExitGood : kExitFailed;
+  if (bad == 0) {
+    say(records_text(examined) + " verified; all are readable");
+    return kExitGood;
+  }
+  say(
+      fmt::format("{} of {} cannot be read. Check the disk, then run `holdfast audit`.\n"
+                  "When their turn for delivery comes, missing records are counted as lost and\n"
+                  "the others are quarantined.",
+                  count_text(bad), records_text(examined)));
+  return kExitFailed;
+}
+
+// Counts the records and asks. If the operator agrees, limits the deletion to the records that were counted.
+Result<bool> confirm_deletion(Respondent& respondent, const std::string& command, Json& arguments) {
+  Json trial = arguments;
+  trial.set("dry_run", true);
+  const auto counted = ask_with_progress(respondent, "Counting", command, std::move(trial));
+  if (!counted) return counted.error();
+  arguments.set("through", (*counted)["through"]);
+  const std::uint64_t records = (*counted)["changed"].count();
+  return records == 0 || confirm(fmt::format("Permanently delete {} from the {}?", records_text(records),
+                                             command == "spool discard" ? "queue" : "quarantine"));
+}
+
+Result<Json> carry_out(Respondent& respondent, const std::string& command, const Json& arguments) {
+  if (command == "audit") return ask_with_progress(respondent, "Auditing", command, arguments);
+  if (command == "quarantine requeue") return ask_with_progress(respondent, "Requeuing", command, arguments);
+  if (command == "spool discard" || command == "quarantine drop")
+    return ask_with_progress(respondent, arguments["dry_run"].flag() ? "Counting" : "Deleting", command, arguments);
+  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
+  if (command.ends_with(" list") && std::ranges::any_of(arguments["filter"].list(), is_subject))
+    return ask_with_progress(respondent, "Searching", command.substr(0, command.find(' ')) + " search", arguments);
+  return respondent.ask(command, arguments);
+}
+
+Result<Json> list_targets(Respondent& respondent, const Config& config) {
+  Json::List targets;
+  if (respondent.is_running()) {
+    const auto status = respondent.ask("status", Json());
+    if (!status) return status.error();
+    targets = (*status)["targets"].list();
+    std::erase_if(targets,
+                  [](const Json& one) { return !one["configured"].flag() && one["waiting_records"].count() == 0; });
+  } else {
+    for (const TargetConfig& target : config.targets)
+      targets.emplace_back(Json::Fields{
+          {"name", target.name}, {"configured", true}, {"required", target.required}, {"state", "stopped"}});
+  }
+  for (Json& one : targets) {
+    if (const TargetConfig* target = find_target(config, one["name"].text())) one.set("type", target->type);
+  }
+  return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", std::move(targets)}});
 }
 
 }  // namespace
@@ -109,20 +168,29 @@ int target_schema(const CommonOptions& options, const std::string& name) {
   return kExitUsage;
 }
 
+int target_list(const CommonOptions& options) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
+    const auto answer = list_targets(respondent, config);
+    return answer ? print_answer(options, "target list", *answer) : fail(answer.error(), exit_code(answer.error()));
+  });
+}
+
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  const auto config = good_config(options.config);
-  if (!config) return kExitUsage;
-  if (!guard_secrets()) return kExitTemporary;
-  const auto respondent = Respondent::find(*config, options.key_file);
-  if (!respondent) return fail(respondent.error(), exit_code(respondent.error()));
-  const bool running = (*respondent)->is_running();
-  const bool orders = command.starts_with("target ");
-  if (!running && !orders) say("holdfast: the service is not running; using the spool on disk");
-  if (command == "spool verify") return verify(**respondent, options);
-  const auto answer = (*respondent)->ask(command, arguments);
-  if (answer.ok() && !running) note_offline(command, arguments, *answer);
-  if (answer.ok()) return print_answer(options, command, *answer);
-  return fail(answer.error(), command == "status" && !running ? kExitTemporary : exit_code(answer.error()));
+  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+    if (command == "spool verify") return verify(respondent, options);
+    Json confirmed = arguments;
+    const bool deletes = (command == "spool discard" || command == "quarantine drop") && !arguments["dry_run"].flag();
+    if (deletes && !options.yes && can_confirm()) {
+      const auto agreed = confirm_deletion(respondent, command, confirmed);
+      if (!agreed) return fail(agreed.error(), exit_code(agreed.error()));
+      if (!*agreed) return fail({ErrorKind::invalid, "cancelled; nothing was deleted"}, kExitFailed);
+    }
+    const bool running = respondent.is_running();
+    const auto answer = carry_out(respondent, command, confirmed);
+    if (answer.ok() && !running) note_offline(command, arguments, *answer);
+    if (answer.ok()) return print_answer(options, command, *answer);
+    return fail(answer.error(), command == "status" && !running ? kExitTemporary : exit_code(answer.error()));
+  });
 }
 
 }  // namespace holdfast

@@ -13,11 +13,14 @@ struct CommonOptions {
   std::string config = "/etc/holdfast/holdfast.toml";
   std::string key_file;  // instead of the configuration's, where no appliance runs
   bool json = false;
+  bool yes = false;  // delete without asking
 };
 
 int check(const CommonOptions& options);
 // The tables that a target of a database needs.
 int target_schema(const CommonOptions& options, const std::string& name);
+// Does not open the spool.
+int target_list(const CommonOptions& options);
 // A command of commands.h.
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments);
 

@@ -14,6 +14,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/config/config.h"
+#include "appliance/control/record_filter.h"
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "spool/spool.h"
@@ -49,8 +50,7 @@ bool may(Right right, unsigned uid, unsigned own);
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments);
 
-// "target=hub", "id=1f2e", "subject=a.>", "sequence=17", "reason=no_route", "all". Several narrow it down.
-enum class Place : std::uint8_t { custody, quarantine };  // reasons are of the quarantine alone
-Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, Place place);
+// The rule that identifies this message now: its route's, or else its source's. Null if neither is configured.
+const IdentityRule* identity_rule_for(const Premises& premises, const Envelope& envelope);
 
 }  // namespace holdfast

@@ -171,7 +171,17 @@ Json backlog_fields(const ApplianceStatus& status) {
   json.set("in_files", status.spool.in_files);
   json.set("bytes", bytes);
   add_age(json, "oldest", oldest, status.wall);
+  if (status.drained_in) json.set("drained_in_s", seconds(*status.drained_in));
+  if (status.full_in) json.set("full_in_s", seconds(*status.full_in));
   return json;
+}
+
+Json quarantine_fields(const SpoolStatus& spool) {
+  Json reasons{Json::Fields()};
+  for (const auto& [reason, records] : spool.quarantined_by_reason)
+    reasons.set(std::string(reason_text(reason)), records);
+  return Json::Fields{
+      {"records", spool.quarantined}, {"bytes", spool.quarantine_bytes}, {"by_reason", std::move(reasons)}};
 }
 
 Json disk_fields(const SpoolStatus& spool, std::uint64_t max_bytes) {
@@ -205,15 +215,28 @@ Json clock_fields(const WallTime& wall) {
   return Json::Fields{{"now", wall_text(wall.since_1970.count())}, {"trusted", wall.trusted}};
 }
 
-Json header_fields(const Header& header) {
-  return Json::Fields{{"name", header.name}, {"value", header.value}};
+// JSON strings cannot hold invalid UTF-8, so such text also gets a field with its exact bytes.
+void add_exact_text(Json& json, const std::string& name, const std::string& text) {
+  json.set(name, text);
+  if (!is_utf8(text)) json.set(name + "_base64", to_base64(as_bytes(text)));
 }
 
-void add_payload(Json& json, const Envelope& envelope) {
+Json header_fields(const Header& header) {
+  Json json;
+  add_exact_text(json, "name", header.name);
+  add_exact_text(json, "value", header.value);
+  return json;
+}
+
+bool is_binary_control(std::uint8_t byte) {
+  return byte < 0x20 && byte != '\t' && byte != '\n' && byte != '\r';
+}
+
+void add_payload(Json& json, const Envelope& envelope, PayloadForm form) {
   json.set("payload_bytes", std::uint64_t{envelope.payload.size()});
   if (envelope.payload_omitted) json.set("payload_omitted_bytes", envelope.original_size);
   const std::string_view text = as_text(envelope.payload);
-  if (is_utf8(text)) {
+  if (is_utf8(text) && (form == PayloadForm::text || std::ranges::none_of(envelope.payload, is_binary_control))) {
     json.set("payload_text", text);
   } else {
     json.set("payload_base64", to_base64(envelope.payload));
@@ -239,7 +262,7 @@ Json status_answer(const ApplianceStatus& status) {
   const bool paused = status.spool.pressure.paused();
   json.set("sources", json_list(status.sources, [&](const auto& one) { return source_fields(one, paused); }));
   json.set("targets", json_list(status.spool.targets, [&](const auto& one) { return target_fields(one, status); }));
-  json.set("quarantine", Json::Fields{{"records", status.spool.quarantined}, {"bytes", status.spool.quarantine_bytes}});
+  json.set("quarantine", quarantine_fields(status.spool));
   json.set("disk", disk_fields(status.spool, status.max_bytes));
   json.set("verdicts", verdict_fields(status.spool.verdicts));
   json.set("accounting", accounting_fields(status.spool));
@@ -289,20 +312,22 @@ Json quarantined_answer(const QuarantinedRecord& record, const TargetNames& name
   return json;
 }
 
-Json opened_answer(const OpenedRecord& record, const TargetNames& names) {
+Json opened_answer(const OpenedRecord& record, const TargetNames& names, PayloadForm form) {
   Json json = summary_answer(record.summary, names);
   json.set("id", record.summary.id.hex());
   if (record.reason != Reason::none) json.set("reason", reason_text(record.reason));
   if (!record.words.empty()) json.set("target_said", record.words);
-  json.set("key", record.body.key);
+  if (!record.readable) json.set("unreadable", true);
+  add_exact_text(json, "key", record.body.key);
   const Envelope& envelope = record.body.envelope;
   json.set("source", envelope.source);
   json.set("stream", envelope.origin.stream);
   json.set("stream_sequence", envelope.origin.sequence);
   json.set("stream_time", wall_text(envelope.origin.timestamp_ns));
-  json.set("subject", envelope.subject);
+  json.set("stream_time_ns", envelope.origin.timestamp_ns);
+  add_exact_text(json, "subject", envelope.subject);
   json.set("headers", json_list(envelope.headers, header_fields));
-  add_payload(json, envelope);
+  add_payload(json, envelope, form);
   return json;
 }
 

@@ -4,6 +4,9 @@
 
 #include <sstream>
 
+#include "appliance/cli/progress_bar.h"
+#include "appliance/cli/session.h"
+#include "appliance/cli/terminal_text.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/code.h"
 
@@ -521,9 +524,84 @@ TEST(Report, Changes_AreCounted) {
   requeued.set("changed", 2);
   requeued.set("stayed", 0);
   EXPECT_EQ(report_text("quarantine requeue", requeued), "2 records requeued\n");
-  requeued.set("stayed", 1);
+  requeued.set("stayed", 3);
+  requeued.set("stayed_by_cause", Json::Fields{{"no_route", 1}, {"duplicate_identity", 2}});
   expect_fits(report_text("quarantine requeue", requeued));
-  EXPECT_EQ(report_text("quarantine requeue", requeued).find("2 records requeued\n1 record not requeued: "), 0u);
+  EXPECT_EQ(report_text("quarantine requeue", requeued).find("2 records requeued\n1 record not requeued: no route"),
+            0u);
+  EXPECT_NE(report_text("quarantine requeue", requeued).find("\n2 records not requeued: another record"),
+            std::string::npos);
+}
+
+TEST(Report, Status_ShowsForecastsAndQuarantineReasons) {
+  ApplianceStatus status = bad_status();
+  EXPECT_TRUE(status_answer(status)["backlog"]["drained_in_s"].is_null());
+  status.spool.quarantined_by_reason = {{Reason::no_route, 2}, {Reason::conflict, 1}};
+  status.drained_in = 303s;
+  EXPECT_EQ(status_answer(status)["backlog"]["drained_in_s"].number(), 303);
+  EXPECT_NE(status_text(status).find("  time remaining: about 5 min 3 s\n"), std::string::npos) << status_text(status);
+  EXPECT_NE(status_text(status).find("3 records, 12.1 KiB: 2 no_route, 1 conflict\n"), std::string::npos);
+  status.drained_in.reset();
+  status.full_in = 26h;
+  EXPECT_NE(status_text(status).find("will be full in about 1 d 2 h\n"), std::string::npos) << status_text(status);
+  EXPECT_EQ(status_text(status).find("remaining"), std::string::npos);
+}
+
+TEST(Report, LastError_IsNotRepeatedBelowItsAlert) {
+  ApplianceStatus status = bad_status();
+  status.targets[0].status.last_error = "no_connection: connection refused";
+  EXPECT_EQ(status_text(status).find("last error"), std::string::npos) << status_text(status);
+  status.targets[0].status.last_error = "no_stream: no stream matches the subject";
+  EXPECT_NE(status_text(status).find("last error"), std::string::npos);
+}
+
+TEST(Report, SourceThatListens_HasAnAddressAndNoStream) {
+  ApplianceStatus status = good_status();
+  status.sources[0].status.labels["listen"] = "127.0.0.1:8080";
+  EXPECT_NE(status_text(status).find("1,204/s, at 127.0.0.1:8080\n"), std::string::npos) << status_text(status);
+  OpenedRecord record;
+  record.body.envelope.payload = {0xff, 0x00, 0x01};
+  const std::string shown = report_text("spool show", opened_answer(record, target_name));
+  EXPECT_EQ(shown.find("stream"), std::string::npos) << shown;
+  EXPECT_TRUE(shown.ends_with("shown as base64 (--raw prints the bytes)\n\n/wAB\n")) << shown;
+}
+
+TEST(TerminalText, ControlsAreEscaped_AndOtherTextIsKept) {
+  // Written as bytes, because compilers warn about bidirectional controls in a literal.
+  const std::string controls =
+      "\xc2\x80\xc2\x9b\xd8\x9c\xe2\x80\x8f\xe2\x80\xae\xe2\x80\xac\xe2\x81\xa6\xe2\x81\xa9\xef\xbb\xbf";
+  EXPECT_EQ(escape_text(controls), R"(\u0080\u009b\u061c\u200f\u202e\u202c\u2066\u2069\ufeff)");
+  EXPECT_EQ(escape_text("a\x9b\x7f\r\xe2\x80"), R"(a\x9b\x7f\x0d\xe2\x80)");
+  const std::string plain = "21.5\u00a0\u00b0C\t\u05d0 \u6e29\u5ea6 \U0001f69a\n";
+  EXPECT_EQ(escape_text(plain), plain);
+  EXPECT_EQ(escape_line("a\nid"), R"(a\x0aid)");
+  const std::string text = controls + plain + "\\\x7f\x1b";
+  const std::string json = escape_json(json_text(text));
+  EXPECT_EQ(escape_line(json), json);
+  EXPECT_EQ(parse_json(json).value_or(Json()).text(), text);
+}
+
+TEST(ProgressText, ShowsShareAndTimeLeft) {
+  EXPECT_EQ(progress_text("Verifying", 250, 1000, 3s), "Verifying [#####---------------]  25%  250 of 1,000, 9 s left");
+  EXPECT_EQ(progress_text("Verifying", 0, 1000, 3s), "Verifying [--------------------]   0%  0 of 1,000");
+  EXPECT_EQ(progress_text("Verifying", 12, 10, 3s), "Verifying [####################] 100%  12 of 12");
+}
+
+TEST(ControlSocket, IsFoundInAFileWithMistakes_UnlessThatIsAGuess) {
+  const auto found = [](const std::string& text) {
+    return find_control_socket("[appliance]\nsite = truck-07\n" + text, "/srv/box/holdfast.toml").value_or("none");
+  };
+  for (const char* text :
+       {"[control]\nsocket = \"/run/a.sock\" # x = 1\n", "[control]\r\nsocket = /run/a.sock\r\n",
+        "[control\nsocket = \"/run/a.sock\n[[target]]\nname = \"b\"\n", "[Control]\nsokcet = '/run/a.sock'",
+        "control = { socket = \"/run/a.sock\" }", "[kontrol]\nsocket=\"/run/a.sock\""})
+    EXPECT_EQ(found(text), "/run/a.sock") << text;
+  EXPECT_EQ(found("[control]\nsocket = \"a.sock\""), "/srv/box/a.sock");
+  EXPECT_EQ(found("[control]\n#socket = \"/run/a.sock\""), ControlConfig().socket);
+  for (const char* text : {"[control]\nsocket \"/run/a.sock\"", "[control]\nsocket =", "[control]\nsocket = \"/run/\"",
+                           "[control]\nsocket = \"/a\"\nsocket = \"/b\""})
+    EXPECT_EQ(found(text), "none") << text;
+  EXPECT_FALSE(find_control_socket("not a configuration", "/etc/motd"));
 }
 
 }  // namespace

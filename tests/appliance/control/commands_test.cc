@@ -3,6 +3,10 @@
 #include <gtest/gtest.h>
 
 #include "appliance/cli/report.h"
+#include "appliance/control/command_progress.h"
+#include "appliance/control/record_queries.h"
+#include "crypto/text.h"
+#include "spool/files/record_files.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -57,6 +61,39 @@ class Commands : public ::testing::Test {
     ASSERT_TRUE(world_.maintain(3));
   }
 
+  void put_payload(std::uint64_t number, const std::string& payload) {
+    Arrival arrival = world_.message(number);
+    arrival.envelope.payload.assign(payload.begin(), payload.end());
+    ASSERT_TRUE(world_.spool->put_batch({&arrival, 1}).ok());
+  }
+
+  void move_to_files() {
+    ASSERT_TRUE(world_.close());
+    world_.forget();
+    ASSERT_TRUE(world_.open()) << world_.last_error;
+    ASSERT_TRUE(world_.settle_down());
+  }
+
+  // Every page of a list or an export.
+  Json::List all_pages(const std::string& command, const std::string& arguments) {
+    Json::List pages;
+    Json next = parse_json(arguments).value_or(Json());
+    do {
+      pages.push_back(good(command, json_text(next)));
+      next.set("after", pages.back()["next"]);
+      next.set("through", pages.back()["through"]);
+    } while (next["after"].count() != 0 && pages.size() < 100);
+    return pages;
+  }
+
+  std::vector<std::string> ids_of(const std::string& command, const std::string& arguments = "{}") {
+    std::vector<std::string> ids;
+    for (const Json& page : all_pages(command, arguments)) {
+      for (const Json& record : page["records"].list()) ids.push_back(record["id"].text().substr(0, 16));
+    }
+    return ids;
+  }
+
   SpoolWorld world_;
   std::optional<Router> router_;
   std::vector<SourceConfig> sources_;
@@ -64,10 +101,12 @@ class Commands : public ::testing::Test {
 };
 
 TEST_F(Commands, Rights_AreReadOrChange) {
-  for (const char* name : {"status", "audit", "spool list", "quarantine list"})
+  for (const char* name : {"status", "audit", "spool list", "quarantine list", "progress"})
     EXPECT_EQ(right_of(name), Right::read) << name;
   for (const char* name : {"spool show", "spool verify", "spool retarget", "spool discard", "quarantine show",
                            "quarantine requeue", "quarantine drop", "target hold", "target resume", "target kick"})
+    EXPECT_EQ(right_of(name), Right::change) << name;
+  for (const char* name : {"spool search", "spool export", "quarantine search", "quarantine export"})
     EXPECT_EQ(right_of(name), Right::change) << name;
   EXPECT_FALSE(right_of("spool"));
   EXPECT_FALSE(right_of(""));
@@ -116,7 +155,7 @@ TEST_F(Commands, Show_OpensOneRecord) {
   EXPECT_EQ(record["stream_sequence"].count(), 2u);
   EXPECT_EQ(record["headers"].list()[0]["value"].text(), "test");
   EXPECT_EQ(bad("spool show", R"({"id":"ffffffffffffffff"})").kind, ErrorKind::not_found);
-  for (const char* odd : {"", "abc", "ABCD", "xyz0", "../../etc"})
+  for (const char* odd : {"", "abc", "ABCG", "xyz0", "../../etc"})
     EXPECT_EQ(bad("spool show", std::string(R"({"id":")") + odd + "\"}").kind, ErrorKind::invalid) << odd;
 }
 
@@ -260,6 +299,193 @@ TEST_F(Commands, WhatNoRouteTakes_StaysInQuarantine) {
   EXPECT_EQ(answer["changed"].count(), 0u);
   EXPECT_EQ(answer["stayed"].count(), 1u);
   EXPECT_EQ(good("quarantine list")["records"].list().size(), 1u);
+}
+
+TEST_F(Commands, RecordId_IsAcceptedInUpperCaseAndWithoutItsKey) {
+  refuse(1, Reason::no_route);
+  refuse(2, Reason::no_route);
+  std::string id = ids_of("quarantine list").at(0);
+  std::ranges::transform(id, id.begin(), [](unsigned char c) { return std::toupper(c); });
+  for (const std::string& word : {id, "id=" + id}) {
+    EXPECT_EQ(good("quarantine show", R"({"id":")" + word + "\"}")["stream_sequence"].count(), 1u);
+    EXPECT_EQ(ids_of("quarantine list", R"({"filter":[")" + word + "\"]}").size(), 1u);
+  }
+  EXPECT_EQ(bad("quarantine drop", R"({"filter":["abcd","id=abcd"]})").kind, ErrorKind::invalid);
+  EXPECT_EQ(about(Json::Fields{{"filter", Json::List{id}}}), "id=" + id);
+  EXPECT_EQ(good("quarantine requeue", R"({"filter":[")" + id + "\"]}")["changed"].count(), 1u);
+  EXPECT_EQ(world_.spool->status().quarantined, 1u);
+}
+
+TEST_F(Commands, Show_OfARecordElsewhere_NamesTheRightCommand) {
+  refuse(1, Reason::no_route);
+  ASSERT_TRUE(world_.put(2, 1));
+  const std::string aside = ids_of("quarantine list").at(0), queued = ids_of("spool list").at(0);
+  const Error error = bad("spool show", R"({"id":")" + aside + "\"}");
+  EXPECT_EQ(error.kind, ErrorKind::not_found);
+  EXPECT_TRUE(error.text.ends_with("`holdfast quarantine show " + aside + "`")) << error.text;
+  EXPECT_TRUE(bad("quarantine show", R"({"id":")" + queued + "\"}").text.ends_with("spool show " + queued + "`"));
+}
+
+TEST_F(Commands, QuarantineShow_ExplainsAMissingIdentityField) {
+  Arrival arrival = world_.message(1);
+  const std::string payload = R"([{"id":"g"}])";
+  arrival.envelope.payload.assign(payload.begin(), payload.end());
+  arrival.refused = Reason::field_missing;
+  arrival.identity.key = refused_key("truck-07", arrival.envelope);
+  ASSERT_TRUE(world_.spool->put_batch({&arrival, 1}).ok());
+  ASSERT_TRUE(world_.maintain(3));
+  sources_.emplace_back().name = arrival.envelope.source;
+  sources_.front().identity = {Strategy::payload_field, {}, *parse_field_path("id")};
+  const Json shown = good("quarantine show", R"({"id":")" + ids_of("quarantine list").at(0) + "\"}");
+  EXPECT_NE(report_text("quarantine show", shown).find("explanation     the payload is an array"), std::string::npos)
+      << json_text(shown);
+}
+
+TEST_F(Commands, FilteredList_FindsEveryMatchAcrossPages) {
+  ASSERT_TRUE(world_.put(1, 1400));
+  const std::vector<std::string> all = ids_of("spool list", R"({"limit":1000})");
+  ASSERT_EQ(all.size(), 1400u);
+  std::vector<std::string> expected;
+  for (std::size_t at = 0; at < all.size(); ++at) {
+    if (world_.message(at + 1).envelope.subject.ends_with(".3")) expected.push_back(all[at]);
+  }
+  ASSERT_GT(expected.size(), 100u);
+  EXPECT_EQ(ids_of("spool search", R"({"limit":70,"filter":["subject=telemetry.*.3"]})"), expected);
+  EXPECT_EQ(ids_of("spool export", R"({"filter":["subject=telemetry.*.3","target=hub"]})"), expected);
+  EXPECT_EQ(good("spool list", R"({"filter":["id=)" + all.back() + "\"]}")["records"].list().size(), 1u);
+  ASSERT_EQ(world_.deliver(world_.hub, 10), 10);
+  ASSERT_TRUE(world_.maintain(3));
+  EXPECT_EQ(ids_of("spool list", R"({"filter":["target=hub"]})"), std::vector(all.begin() + 10, all.end()));
+  EXPECT_EQ(bad("spool list", R"({"filter":["id=ffffffffffff"]})").kind, ErrorKind::not_found);
+  EXPECT_EQ(bad("spool list", R"({"filter":"all"})").kind, ErrorKind::invalid);
+}
+
+TEST_F(Commands, ListsThatAnyReaderMayCall_RefuseASubjectFilter) {
+  for (const char* command : {"spool list", "quarantine list"})
+    EXPECT_EQ(bad(command, R"({"filter":["subject=telemetry.>"]})").kind, ErrorKind::invalid) << command;
+}
+
+TEST_F(Commands, Quarantine_IsCountedAndFilteredByReason_AlsoAfterARestart) {
+  refuse(1, Reason::no_route);
+  refuse(2, Reason::not_json);
+  refuse(3, Reason::not_json);
+  const auto counts = [&] { return json_text(good("status")["quarantine"]["by_reason"]); };
+  EXPECT_EQ(counts(), R"({"no_route":1,"not_json":2})");
+  move_to_files();
+  EXPECT_EQ(counts(), R"({"no_route":1,"not_json":2})");
+  EXPECT_EQ(ids_of("quarantine list", R"({"limit":1,"filter":["reason=not_json"]})").size(), 2u);
+  EXPECT_EQ(good("quarantine export", R"({"filter":["reason=NO_ROUTE"]})")["records"].list().at(0)["reason"].text(),
+            "no_route");
+  good("quarantine requeue", R"({"filter":["reason=no_route"]})");
+  EXPECT_EQ(counts(), R"({"not_json":2})");
+  good("quarantine drop", R"({"filter":["all"]})");
+  EXPECT_EQ(counts(), "{}");
+}
+
+TEST_F(Commands, Export_KeepsEveryByte) {
+  const std::vector<std::string> payloads = {"", "21.5 \xc2\xb0\r\n", std::string("a\0b", 3), "\xff\xfe"};
+  for (std::size_t at = 0; at < payloads.size(); ++at) put_payload(at + 1, payloads[at]);
+  Arrival odd = world_.message(9);
+  odd.envelope.headers = {{"Unit", "\xb0"}};
+  ASSERT_TRUE(world_.spool->put_batch({&odd, 1}).ok());
+  const Json page = parse_json(json_text(good("spool export"))).value_or(Json());
+  const Json::List& records = page["records"].list();
+  ASSERT_EQ(records.size(), 5u);
+  EXPECT_FALSE(records[0]["payload_text"].is_null());
+  EXPECT_EQ(records[1]["payload_text"].text(), payloads[1]);
+  EXPECT_EQ(records[2]["payload_base64"].text(), "YQBi");
+  EXPECT_EQ(records[3]["payload_base64"].text(), "//4=");
+  EXPECT_EQ(records[4]["headers"].list().at(0)["value_base64"].text(), "sA==");
+  EXPECT_EQ(world_.spool->status().in_custody, 5u);
+}
+
+TEST_F(Commands, Export_HasBoundedPages_AndLeavesOutLaterRecords) {
+  for (std::uint64_t number = 1; number <= 12; ++number) put_payload(number, std::string(kExportPageBytes / 10, 'x'));
+  const Json first = good("spool export");
+  EXPECT_EQ(first["records"].list().size(), 10u);
+  ASSERT_TRUE(world_.put(13, 5));
+  const Json second =
+      good("spool export", json_text(Json::Fields{{"after", first["next"]}, {"through", first["through"]}}));
+  EXPECT_EQ(second["records"].list().size(), 2u);
+  EXPECT_EQ(second["next"].count(), 0u);
+}
+
+TEST_F(Commands, VerifyAndExport_TellAMissingFileFromADamagedOne) {
+  ASSERT_TRUE(world_.put(1, 4));
+  move_to_files();
+  const auto records = *world_.spool->list(0, 4);
+  ASSERT_TRUE(world_.fs.remove(record_path(records[0].id, records[0].sequence)).ok());
+  world_.fs.flip(record_path(records[2].id, records[2].sequence), 180);
+  for (const char* command : {"spool verify", "spool export"}) {
+    const Json page = good(command);
+    EXPECT_EQ(page["examined"].count(), 4u) << command;
+    ASSERT_EQ(page["bad"].list().size(), 2u) << command;
+    EXPECT_EQ(page["bad"].list()[0]["reason"].text(), "missing");
+    EXPECT_EQ(page["bad"].list()[1]["reason"].text(), "damaged");
+  }
+  EXPECT_EQ(ids_of("spool export"), (std::vector{records[1].id.short_hex(), records[3].id.short_hex()}));
+}
+
+TEST_F(Commands, Drop_RefusesANoteThatLooksLikeAFilter) {
+  refuse(1, Reason::no_route);
+  refuse(2, Reason::no_route);
+  refuse(3, Reason::no_identity);
+  for (const std::string note : {"conflict", "No_Route", "reason=conflict"}) {
+    for (const std::string filter : {"all", "subject=>"})
+      EXPECT_EQ(bad("quarantine drop", R"({"filter":[")" + filter + R"("],"reason":")" + note + "\"}").kind,
+                ErrorKind::invalid);
+  }
+  EXPECT_EQ(world_.spool->status().quarantined, 3u);
+  const std::string id = ids_of("quarantine list").at(0);
+  EXPECT_EQ(good("quarantine drop", R"({"reason":"no_route","filter":[")" + id + "\"]}")["changed"].count(), 1u);
+  EXPECT_EQ(good("quarantine drop", R"({"filter":["reason=no_route"],"reason":"no_route"})")["changed"].count(), 1u);
+  EXPECT_EQ(good("quarantine drop", R"({"filter":["all"],"reason":"old conflict"})")["changed"].count(), 1u);
+}
+
+TEST_F(Commands, Discard_AfterADryRun_SparesLaterRecords) {
+  ASSERT_TRUE(world_.put(1, 3));
+  Json arguments = Json::Fields{{"filter", Json::List{"all"}}, {"reason", "x"}, {"dry_run", true}};
+  arguments.set("through", good("spool discard", json_text(arguments))["through"]);
+  arguments.set("dry_run", false);
+  ASSERT_TRUE(world_.put(4, 2));
+  EXPECT_EQ(good("spool discard", json_text(arguments))["changed"].count(), 3u);
+  EXPECT_EQ(world_.spool->status().in_custody, 2u);
+}
+
+TEST_F(Commands, Requeue_CountsEachCause) {
+  ASSERT_TRUE(world_.put(1, 1));
+  for (std::uint64_t number = 1; number <= 5; ++number) refuse(number, Reason::no_route);
+  sources_.emplace_back().name = world_.message(1).envelope.source;
+  router_.emplace(std::vector<RouteRule>{
+      {{world_.message(1).envelope.subject, world_.message(2).envelope.subject}, world_.route, kNormalPriority}});
+  const QuarantinedRecord last = world_.spool->list_quarantine(0, 5)->back();
+  world_.fs.flip(quarantine_path(last.id, last.sequence), 180);
+  EXPECT_TRUE(good("quarantine show", R"({"id":")" + last.id.hex() + "\"}")["unreadable"].flag());
+  EXPECT_EQ(good("quarantine export")["bad"].list().size(), 1u);
+  const Json answer = good("quarantine requeue", R"({"filter":["all"]})");
+  EXPECT_EQ(answer["changed"].count(), 1u);
+  EXPECT_EQ(json_text(answer["stayed_by_cause"]), R"({"no_route":2,"unreadable":1,"duplicate_identity":1})");
+}
+
+TEST_F(Commands, Progress_IsVisibleWhileItsCommandRuns) {
+  ASSERT_TRUE(world_.put(1, 30));
+  move_to_files();
+  refuse(31, Reason::no_route);
+  const auto examined = [&](int token) {
+    return good("progress", json_text(Json::Fields{{"progress", token}}))["examined"].count();
+  };
+  {
+    CommandProgress progress(Json::Fields{{"progress", 7}});
+    RecordFilter all;
+    all.everything = true;
+    ASSERT_TRUE(world_.spool->audit(progress.callback()).ok());
+    EXPECT_EQ(examined(7), 30u);
+    ASSERT_TRUE(world_.spool->discard(all, true, progress.callback()).ok());
+    ASSERT_TRUE(world_.spool->drop_quarantined(all, true, progress.callback()).ok());
+    EXPECT_EQ(examined(7), 61u);
+    EXPECT_EQ(examined(8), 0u);
+  }
+  EXPECT_EQ(examined(7), 0u);
 }
 
 TEST_F(Commands, Orders_GoToTheTarget) {

@@ -1,0 +1,110 @@
+#include "appliance/cli/session.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <future>
+#include <sstream>
+
+#include "appliance/cli/console.h"
+#include "appliance/cli/progress_bar.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+// The text of a value that may lack one or both of its quotes.
+std::string lenient_value(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t"), text.size()));
+  const bool quoted = text.starts_with('"') || text.starts_with('\'');
+  if (quoted) text.remove_prefix(1);
+  return std::string(text.substr(0, text.find_first_of(quoted ? "\"'\r" : "\"'\r \t#}")));
+}
+
+std::optional<std::string> control_socket_of(const std::string& file) {
+  std::error_code error;
+  if (!std::filesystem::is_regular_file(file, error) || std::filesystem::file_size(file, error) > kMaxConfigBytes)
+    return std::nullopt;
+  std::ifstream in(file, std::ios::binary);
+  std::ostringstream text;
+  if (!(text << in.rdbuf())) return std::nullopt;
+  return find_control_socket(text.str(), file);
+}
+
+}  // namespace
+
+std::optional<std::string> find_control_socket(std::string_view text, const std::string& file) {
+  // The default socket may belong to another instance, so the text must at least look like a configuration.
+  if (text.find("site") == std::string_view::npos) return std::nullopt;
+  std::vector<std::string> values;
+  bool in_control = false;
+  std::istringstream lines{std::string(text)};
+  for (std::string line; std::getline(lines, line);) {
+    line.erase(0, line.find_first_not_of(" \t\r"));
+    if (line.empty() || line.starts_with('#')) continue;
+    std::string lower = line.substr(0, line.find_first_of("\"'#", 1));
+    std::ranges::transform(lower, lower.begin(), ascii_lower);
+    if (line.starts_with('[')) {
+      in_control = lower.find("cont") != std::string::npos;
+    } else if (in_control || lower.find("sock") != std::string::npos) {
+      const std::size_t sign = lower.rfind('=');
+      values.push_back(sign == std::string::npos ? "" : lenient_value(std::string_view(line).substr(sign + 1)));
+    }
+  }
+  if (values.empty()) return ControlConfig().socket;
+  if (values.size() > 1 || values.front().empty()) return std::nullopt;
+  const std::string directory = std::filesystem::path(file).parent_path().string();
+  const LoadedConfig loaded = parse_config("[control]\nsocket = '" + values.front() + "'\n", directory);
+  const bool was_read =
+      loaded.config.control.socket != ControlConfig().socket || values.front() == ControlConfig().socket;
+  if (!was_read || std::ranges::count(loaded.errors, "control.socket", &Finding::key) > 0) return std::nullopt;
+  return loaded.config.control.socket;
+}
+
+std::optional<CommandConfig> config_for_command(const std::string& file) {
+  LoadedConfig loaded = load_config(file);
+  if (loaded.ok()) return CommandConfig{std::move(loaded.config), false};
+  tell_errors(file, loaded);
+  const auto socket = control_socket_of(file);
+  if (!socket || !ControlClient::connect(*socket).ok()) return std::nullopt;
+  say("holdfast: warning: " + file + " has errors; asking the running service at " + *socket);
+  Config config;
+  config.control.socket = *socket;
+  return CommandConfig{std::move(config), true};
+}
+
+int with_respondent(const CommonOptions& options, const std::function<int(Respondent&, const Config&)>& command) {
+  const auto loaded = config_for_command(options.config);
+  if (!loaded) return kExitUsage;
+  if (!guard_secrets()) return kExitTemporary;
+  const auto respondent = Respondent::find(loaded->config, options.key_file);
+  if (!respondent) return fail(respondent.error(), exit_code(respondent.error()));
+  // The service has just stopped, and a configuration with errors must not open the spool.
+  if (loaded->has_errors && !(*respondent)->is_running()) return kExitUsage;
+  return command(**respondent, loaded->config);
+}
+
+std::uint64_t records_to_examine(Respondent& respondent, std::string_view command) {
+  if (!can_draw_progress()) return 0;
+  const auto status = respondent.ask("status", Json());
+  if (!status) return 0;
+  return (*status)[command.starts_with("quarantine") ? "quarantine" : "backlog"]["records"].count();
+}
+
+Result<Json> ask_with_progress(Respondent& respondent, const std::string& label, const std::string& command,
+                               Json arguments) {
+  ProgressBar bar(label, records_to_examine(respondent, command));
+  if (!bar.visible()) return respondent.ask(command, arguments);
+  const auto token = static_cast<std::uint64_t>(::getpid());
+  arguments.set("progress", token);
+  auto answer = std::async(std::launch::async, [&] { return respondent.ask(command, arguments); });
+  for (std::uint64_t examined = 0; answer.wait_for(kRedrawInterval) != std::future_status::ready;) {
+    examined = std::max(examined, respondent.examined(token));
+    bar.update(examined);
+  }
+  return answer.get();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,39 @@
+// What every command on the spool or the service starts with: the configuration, and whoever answers.
+//
+// A configuration file with errors does not prevent a command while the service runs, because only the path of the
+// control socket is needed then.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "appliance/cli/respondent.h"
+#include "appliance/cli/verbs.h"
+
+namespace holdfast {
+
+// The control socket that a configuration names, even if the text is not valid TOML. Nothing if that is uncertain.
+// Pure, apart from the environment.
+std::optional<std::string> find_control_socket(std::string_view text, const std::string& file);
+
+struct CommandConfig {
+  Config config;
+  bool has_errors = false;  // then only `config.control` is set
+};
+// Prints the file's errors. Nothing if there are any and the service is not running.
+std::optional<CommandConfig> config_for_command(const std::string& file);
+
+// Calls `command` and returns its exit code, or prints why it cannot be called.
+int with_respondent(const CommonOptions& options, const std::function<int(Respondent&, const Config&)>& command);
+
+// The total for a progress bar: how many records the command's group has. 0 if no bar would be drawn.
+std::uint64_t records_to_examine(Respondent& respondent, std::string_view command);
+
+// Asks, with a progress bar while the answer is outstanding.
+Result<Json> ask_with_progress(Respondent& respondent, const std::string& label, const std::string& command,
+                               Json arguments);
+
+}  // namespace holdfast

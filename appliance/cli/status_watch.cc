@@ -1,0 +1,75 @@
+#include "appliance/cli/status_watch.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <csignal>
+#include <cstdio>
+#include <thread>
+
+#include "appliance/cli/console.h"
+#include "appliance/cli/report.h"
+#include "appliance/cli/session.h"
+#include "appliance/cli/terminal.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kShortestInterval = std::chrono::milliseconds(100);
+constexpr Nanoseconds kLongestInterval = std::chrono::hours(1);
+constexpr Nanoseconds kStatusLimit = std::chrono::seconds(10);  // after this the screen says that there is no response
+
+std::optional<Nanoseconds> parse_interval(const std::string& text) {
+  const bool has_unit = text.find_first_not_of("0123456789.") != std::string::npos;
+  const auto interval = parse_duration(has_unit ? text : text + 's');
+  if (!interval || *interval < kShortestInterval || *interval > kLongestInterval) return std::nullopt;
+  return interval;
+}
+
+// Overwrites the screen line by line, which does not flicker. Scrolling would move the headline out of sight.
+std::string screen_text(std::string_view report, const std::string& footer, TerminalSize size) {
+  std::string out = "\x1b[H";
+  std::size_t rows = 0;
+  while (!report.empty() && rows + 3 < size.rows) {
+    std::size_t end = std::min(report.find('\n'), size.columns);
+    while (end > 1 && end < report.size() && (static_cast<unsigned char>(report[end]) & 0xc0u) == 0x80) --end;
+    const std::string_view row = report.substr(0, end);
+    // At the last column, erasing to the end of the line would erase the last character.
+    out += fmt::format("{}{}\n", row, row.size() < size.columns ? "\x1b[K" : "");
+    report.remove_prefix(row.size());
+    if (report.starts_with('\n')) report.remove_prefix(1);
+    ++rows;
+  }
+  out += report.empty() ? "" : std::string_view("(enlarge the window to see more)").substr(0, size.columns - 1);
+  return out + "\x1b[K\n" + footer.substr(0, size.columns - 1) + "\x1b[K\n\x1b[J";
+}
+
+}  // namespace
+
+int watch_status(const CommonOptions& options, const std::string& interval) {
+  const auto pause = parse_interval(interval);
+  if (!pause) return fail({ErrorKind::invalid, "--interval must be from 100ms to 1h"}, kExitUsage);
+  const auto loaded = config_for_command(options.config);
+  if (!loaded) return kExitUsage;
+  for (const int signal : {SIGINT, SIGTERM}) (void)std::signal(signal, [](int) { ::_exit(kExitGood); });
+  const bool redraws = !options.json && can_redraw(STDOUT_FILENO);
+  std::string footer = fmt::format("Every {}. Press Ctrl-C to stop.", interval);
+  if (loaded->has_errors) footer += " The configuration file has errors.";
+  for (;; std::this_thread::sleep_for(*pause)) {
+    const auto status = ask_service(loaded->config.control.socket, "status", Json(), kStatusLimit);
+    if (!status && status.error().kind != ErrorKind::unavailable)
+      return fail(status.error(), exit_code(status.error()));
+    std::string text;
+    if (options.json) {
+      text =
+          json_text(status ? *status : Json(Json::Fields{{"running", false}, {"error", status.error().text}})) + '\n';
+    } else {
+      text = status ? report_text("status", *status) : "holdfast: " + status.error().text + "; waiting for it\n";
+      text = redraws ? screen_text(text, footer, terminal_size(STDOUT_FILENO)) : text + '\n';
+    }
+    if (std::fwrite(text.data(), 1, text.size(), stdout) != text.size() || std::fflush(stdout) != 0) return kExitFailed;
+  }
+}
+
+}  // namespace holdfast

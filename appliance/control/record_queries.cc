@@ -1,0 +1,222 @@
+#include "appliance/control/record_queries.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <limits>
+
+#include "appliance/control/command_progress.h"
+#include "appliance/status/status_answer.h"
+#include "spool/record/payload_field.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kUsuallyListed = 100;
+
+TargetNames names_of(const Spool& spool) {
+  return [&spool](TargetNumber target) { return spool.target_name(target); };
+}
+
+std::size_t limit_of(const Json& arguments) {
+  const std::uint64_t asked = arguments["limit"].count();
+  return asked == 0 ? kUsuallyListed : static_cast<std::size_t>(std::min<std::uint64_t>(asked, kMaxPage));
+}
+
+// SQLite cannot hold a higher sequence.
+Sequence after_of(const Json& arguments) {
+  return std::min<Sequence>(arguments["after"].count(), std::numeric_limits<std::int64_t>::max());
+}
+
+Result<RecordFilter> optional_filter(const Json& arguments, const Spool& spool, Place place) {
+  const Json& words = arguments["filter"];
+  const bool none = words.is_null() || (words.is_list() && words.list().empty());
+  return parse_filter(none ? Json(Json::List{"all"}) : words, spool, place);
+}
+
+Json row_answer(const RecordSummary& record, const Spool& spool) {
+  return summary_answer(record, names_of(spool));
+}
+
+Json row_answer(const QuarantinedRecord& record, const Spool& spool) {
+  return quarantined_answer(record, names_of(spool));
+}
+
+const char* read_failure_text(ReadFailure failure) {
+  switch (failure) {
+    case ReadFailure::gone:
+    case ReadFailure::missing:
+      return "missing";
+    case ReadFailure::unopenable:
+      return "unopenable";
+    case ReadFailure::undecodable:
+      return "undecodable";
+    case ReadFailure::damaged:
+      break;
+  }
+  return "damaged";
+}
+
+bool has_wanted_subject(const RecordFilter& filter, const OpenedRecord& record) {
+  return !filter.subject || subject_matches(*filter.subject, record.body.envelope.subject);
+}
+
+struct ScannedPage {
+  Sequence next = 0;
+  std::uint64_t examined = 0;
+};
+
+// Calls `visit` for the records that match the filter, apart from its subject, until `full` returns true.
+template <typename Record>
+Result<ScannedPage> scan_records(const Result<std::vector<Record>>& records, std::size_t limit,
+                                 const RecordFilter& filter, const auto& visit, const auto& full) {
+  if (!records) return records.error();
+  ScannedPage page;
+  for (const Record& record : *records) {
+    if (filter.through && record.sequence > *filter.through) return ScannedPage{0, page.examined};
+    // Quarantined records can share a sequence, and the next page would skip the rest of them.
+    if (record.sequence != page.next && full()) return page;
+    page.next = record.sequence;
+    ++page.examined;
+    if (filter.may_match(record)) HOLDFAST_TRY(visit(record));
+  }
+  if (records->size() < limit) page.next = 0;
+  return page;
+}
+
+Result<ScannedPage> scan_page(Spool& spool, Place place, Sequence after, std::size_t limit, const RecordFilter& filter,
+                              const auto& visit, const auto& full) {
+  if (place == Place::custody) return scan_records(spool.list(after, limit), limit, filter, visit, full);
+  return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
+}
+
+Result<Json> matching_rows(Spool& spool, const Json& arguments, Place place, const RecordFilter& filter) {
+  const std::size_t limit = limit_of(arguments);
+  Json::List rows;
+  const auto add = [&](const auto& record) -> Result<void> {
+    if (filter.subject) {
+      const auto read = spool.read(record);
+      if (!read) return read.error();
+      const auto* opened = std::get_if<OpenedRecord>(&*read);
+      if (opened == nullptr || !has_wanted_subject(filter, *opened)) return {};
+    }
+    rows.push_back(row_answer(record, spool));
+    return {};
+  };
+  const auto full = [&] { return rows.size() >= limit; };
+  CommandProgress progress(arguments);
+  Sequence next = after_of(arguments);
+  do {
+    const auto page = scan_page(spool, place, next, filter.everything ? limit : kMaxPage, filter, add, full);
+    if (!page) return page.error();
+    progress.add(page->examined);
+    next = page->next;
+  } while (next != 0 && !full());
+  if (after_of(arguments) == 0) HOLDFAST_TRY(check_found(filter, rows.size(), place));
+  return Json(Json::Fields{{"records", std::move(rows)}, {"next", next}});
+}
+
+Result<OpenedRecord> show_in(Spool& spool, Place place, const std::string& id) {
+  return place == Place::custody ? spool.show(id) : spool.show_quarantined(id);
+}
+
+// Why the current identity rule finds no id in the payload; empty if that is not why the record is in quarantine.
+std::string identity_explanation(const Premises& premises, const OpenedRecord& record) {
+  if (!record.readable || record.reason < Reason::not_json || record.reason > Reason::field_repeated) return "";
+  const IdentityRule* rule = identity_rule_for(premises, record.body.envelope);
+  if (rule == nullptr || rule->strategy != Strategy::payload_field) return "";
+  return explain_missing_field(rule->field, record.body.envelope.payload);
+}
+
+}  // namespace
+
+Sequence through_of(const Json& arguments, const Spool& spool) {
+  const Sequence given = arguments["through"].count();
+  return given != 0 ? given : spool.status().next_sequence - 1;
+}
+
+Result<Json> list_records(const Premises& premises, const Json& arguments, Place place) {
+  const auto filter = optional_filter(arguments, premises.spool, place);
+  if (!filter) return filter.error();
+  if (filter->subject) return Error{ErrorKind::invalid, "subject= decrypts records; use the command `search`"};
+  return matching_rows(premises.spool, arguments, place, *filter);
+}
+
+Result<Json> search_records(const Premises& premises, const Json& arguments, Place place) {
+  const auto filter = optional_filter(arguments, premises.spool, place);
+  if (!filter) return filter.error();
+  return matching_rows(premises.spool, arguments, place, *filter);
+}
+
+Result<Json> show_record(const Premises& premises, const Json& arguments, Place place) {
+  const auto id = parse_record_id(arguments["id"].text());
+  if (!id) return id.error();
+  const auto record = show_in(premises.spool, place, *id);
+  if (!record && record.error().kind == ErrorKind::not_found) {
+    const bool queued = place == Place::quarantine;
+    const auto elsewhere = show_in(premises.spool, queued ? Place::custody : Place::quarantine, *id);
+    if (!elsewhere && elsewhere.error().kind == ErrorKind::io) return elsewhere.error();
+    if (elsewhere || elsewhere.error().kind != ErrorKind::not_found)
+      return Error{ErrorKind::not_found,
+                   fmt::format("record {0} is {1}; run `holdfast {2} show {0}`", *id,
+                               queued ? "queued" : "in quarantine", queued ? "spool" : "quarantine")};
+  }
+  if (!record) return record.error();
+  Json answer = opened_answer(*record, names_of(premises.spool),
+                              arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
+  if (std::string why = identity_explanation(premises, *record); !why.empty())
+    answer.set("explanation", std::move(why));
+  return answer;
+}
+
+Result<Json> export_records(const Premises& premises, const Json& arguments, Place place) {
+  Spool& spool = premises.spool;
+  auto filter = optional_filter(arguments, spool, place);
+  if (!filter) return filter.error();
+  const Sequence through = through_of(arguments, spool);
+  filter->through = through;
+  Json::List records, bad;
+  std::uint64_t bytes = 0;
+  const auto add = [&](const auto& record) -> Result<void> {
+    const auto read = spool.read(record);
+    if (!read) return read.error();
+    if (const auto* opened = std::get_if<OpenedRecord>(&*read)) {
+      if (!has_wanted_subject(*filter, *opened)) return {};
+      records.push_back(opened_answer(*opened, names_of(spool), PayloadForm::compact));
+      bytes += record.size;
+    } else if (const ReadFailure failure = std::get<ReadFailure>(*read); failure != ReadFailure::gone) {
+      bad.emplace_back(Json::Fields{{"id", record.id.short_hex()}, {"reason", read_failure_text(failure)}});
+    }
+    return {};
+  };
+  const auto page =
+      scan_page(spool, place, after_of(arguments), kMaxPage, *filter, add, [&] { return bytes >= kExportPageBytes; });
+  if (!page) return page.error();
+  // An initializer list would copy the payloads.
+  Json answer;
+  answer.set("records", std::move(records));
+  answer.set("bad", std::move(bad));
+  answer.set("examined", page->examined);
+  answer.set("through", through);
+  answer.set("next", page->next);
+  return answer;
+}
+
+Result<Json> verify_records(const Premises& premises, const Json& arguments) {
+  Json bad{Json::List()};
+  const auto note = [&](const RecordSummary& record, Reason reason) {
+    const auto again = premises.spool.read(record);
+    const ReadFailure* failure = again ? std::get_if<ReadFailure>(&*again) : nullptr;
+    Json one = row_answer(record, premises.spool);
+    one.set("reason", failure != nullptr ? std::string_view(read_failure_text(*failure)) : reason_text(reason));
+    bad.add(std::move(one));
+  };
+  std::uint64_t examined = 0;
+  const auto next = premises.spool.verify(after_of(arguments), limit_of(arguments), note,
+                                          [&](std::uint64_t records) { examined += records; });
+  if (!next) return next.error();
+  return Json(Json::Fields{{"bad", std::move(bad)}, {"next", *next}, {"examined", examined}});
+}
+
+}  // namespace holdfast
