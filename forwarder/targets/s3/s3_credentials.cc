@@ -18,6 +18,12 @@ std::string_view take_line(std::string_view& text) {
   return trim_blanks(line);
 }
 
+// A key contains no blanks, so a '#' or ';' after one begins a comment.
+std::string_view without_comment(std::string_view line) {
+  for (const std::string_view mark : {" #", "\t#", " ;", "\t;"}) line = line.substr(0, line.find(mark));
+  return trim_blanks(line);
+}
+
 std::string* field_of(S3Credentials& credentials, std::string_view name) {
   if (equal_ignoring_case(name, "aws_access_key_id")) return &credentials.access_key;
   if (equal_ignoring_case(name, "aws_secret_access_key")) return &credentials.secret;
@@ -43,13 +49,14 @@ std::optional<S3Credentials> parse_s3_credentials(std::string_view text, std::st
     const std::string_view line = take_line(text);
     if (line.empty() || line.front() == '#' || line.front() == ';') continue;
     if (line.front() == '[') {
-      inside = line.back() == ']' && trim_blanks(line.substr(1, line.size() - 2)) == profile;
+      const std::string_view heading = without_comment(line);
+      inside = heading.back() == ']' && trim_blanks(heading.substr(1, heading.size() - 2)) == profile;
       continue;
     }
     const std::size_t equals = line.find('=');
     if (!inside || equals == std::string_view::npos) continue;
     std::string* field = field_of(found, trim_blanks(line.substr(0, equals)));
-    if (field != nullptr) *field = trim_blanks(line.substr(equals + 1));
+    if (field != nullptr) *field = without_comment(trim_blanks(line.substr(equals + 1)));
   }
   const bool usable = is_access_key(found.access_key) && !found.secret.empty() && is_printable(found.secret) &&
                       is_printable(found.token);

@@ -330,7 +330,8 @@ TEST_F(TypedInput, SecretFiles_AreReadHoweverTheyWereSaved) {
     EXPECT_EQ(*SecretFile(write("login", saved), SecretKind::password).read_if_named(), "u:pass word ") << saved;
     EXPECT_STREQ(SqlPassword::read(root_ + "/login")->c_str(), "u:pass word ") << saved;
   }
-  for (const std::string& saved : saved_forms("[default]\naws_access_key_id=A\naws_secret_access_key = B", true))
+  for (const std::string& saved :
+       saved_forms("[default] ; main\naws_access_key_id=A # id\naws_secret_access_key = #B", true))
     EXPECT_TRUE(S3CredentialsFile(write("s3", saved), "default").refresh().ok()) << saved;
   using namespace std::string_literals;
   EXPECT_EQ(*read_secret_text(write("text", "\xff\xfe\xe9\0\r\0\n\0\x3d\xd8\x9a\xde"s), 99), "\u00e9\n\U0001f69a");

@@ -540,6 +540,17 @@ TEST_F(NatsTls, ClientCertificate_IsShownWhenAsked) {
   options.tls_key = client.key;
   const auto connection = NatsConnection::connect(options);
   EXPECT_TRUE(connection.ok()) << connection.error().text;
+
+  // As Notepad saves them.
+  const TemporaryDirectory directory;
+  for (std::string* file : {&options.tls_ca, &options.tls_cert, &options.tls_key}) {
+    std::ifstream original(*file);
+    *file = directory / file->substr(file->rfind('/') + 1);
+    std::ofstream copy(*file);
+    copy << "\xef\xbb\xbf";
+    for (std::string line; std::getline(original, line);) copy << line << " \r\n";
+  }
+  EXPECT_EQ(code(options), "connected");
 }
 
 }  // namespace
