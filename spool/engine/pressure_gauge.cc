@@ -1,10 +1,17 @@
 #include "spool/engine/pressure_gauge.h"
 
+#include <algorithm>
+
 namespace holdfast {
 namespace {
 
 // Pressure is released only when this much of a limit is free again, so that the intake does not flutter.
 constexpr double kRelease = 0.95;
+
+// How much the index may still grow after the intake pauses: in general, and for each record in the journal.
+constexpr std::uint64_t kIndexGrowthBytes = 1u << 20;
+constexpr std::uint64_t kIndexBytesPerRecord = 256;
+constexpr std::uint64_t kHeadroomShare = 8;  // at most this fraction of max_bytes stays unused
 
 }  // namespace
 
@@ -42,14 +49,28 @@ void PressureGauge::read(const SpaceInfo& space, const Used& used, const Used& j
 }
 
 void PressureGauge::note_journal(const Used& journal) {
+  if (journal.records > journal_.records && journal.bytes > journal_.bytes + largest_commit_.bytes)
+    largest_commit_ = {journal.bytes - journal_.bytes, journal.records - journal_.records};
   if (!pressure_.paused()) weigh(journal, 1.0);
 }
 
+// A commit is admitted as a whole, so the intake must pause while one more still fits under max_bytes. The headroom
+// never exceeds what delivery can free, or it could keep an empty spool paused.
+std::uint64_t PressureGauge::headroom() const {
+  const std::uint64_t block = allocated(1);
+  const std::uint64_t wanted = largest_commit_.bytes + kIndexGrowthBytes + journal_.records * kIndexBytesPerRecord;
+  const std::uint64_t record_bytes =
+      largest_commit_.records == 0 ? block : largest_commit_.bytes / largest_commit_.records;
+  const std::uint64_t queued = journal_.bytes + used_.records * record_bytes;
+  return std::min({wanted, queued, limits_.max_bytes / kHeadroomShare / block * block});
+}
+
 void PressureGauge::weigh(const Used& journal, double slack) {
+  journal_ = journal;
   const auto over = [&](std::uint64_t what, std::uint64_t limit) {
     return static_cast<double>(what) >= static_cast<double>(limit) * slack;
   };
-  if (over(used_.bytes + journal.bytes, limits_.max_bytes)) pressure_.kind = PressureKind::max_bytes;
+  if (over(used_.bytes + journal.bytes + headroom(), limits_.max_bytes)) pressure_.kind = PressureKind::max_bytes;
   if (over(used_.records + journal.records, limits_.max_records)) pressure_.kind = PressureKind::max_records;
 }
 

@@ -42,12 +42,15 @@ class PressureGauge {
 
  private:
   NoRoom& no_room(RoomFor what) { return no_room_.at(static_cast<std::size_t>(what)); }
+  std::uint64_t headroom() const;
   void weigh(const Used& journal, double slack);
 
   const SpoolLimits limits_;
   Pressure pressure_;
   SpaceInfo space_;
-  Used used_;  // beside the journal's
+  Used used_;     // beside the journal's
+  Used journal_;  // as last weighed
+  Used largest_commit_;
   // By RoomFor. The journal frees itself without the disk: commits try again soon.
   std::array<NoRoom, 5> no_room_{NoRoom(std::chrono::seconds(1))};
 };

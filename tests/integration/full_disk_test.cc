@@ -56,6 +56,12 @@ TEST_P(FullDisk, PausesTheIntake_AndDrainsAndResumesWithoutARestart) {
   EXPECT_TRUE(needs_attention(box, "intake_paused"));
   EXPECT_LT(full["accounting"]["taken"].count(), filling.messages);
   EXPECT_GT(full["accounting"]["taken"].count(), filling.messages / 20);
+  if (std::string_view(filling.pressure) == "max_bytes") {
+    ASSERT_TRUE(eventually([&] { return box.status()["backlog"]["in_journal"].count() == 0; }, kPatience));
+    const Json disk_use = box.status()["disk"];
+    EXPECT_LE(disk_use["used_bytes"].count(), disk_use["max_bytes"].count());
+    EXPECT_GT(disk_use["used_bytes"].count(), disk_use["max_bytes"].count() / 4 * 3);
+  }
 
   hub.start();
   ASSERT_TRUE(delivered(box, filling.messages)) << pretty_json_text(box.status()) << box.log();

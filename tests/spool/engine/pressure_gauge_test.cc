@@ -45,6 +45,20 @@ TEST_F(PressureGaugeTest, WhatCommitsAdd_CountsBetweenReadings_AndReleasesNothin
   EXPECT_EQ(read(500, 50), PressureKind::none);
 }
 
+TEST_F(PressureGaugeTest, MaxBytes_PausesWhileAnotherCommitStillFits_ButNeverAnEmptySpool) {
+  constexpr std::uint64_t kMebibyte = 1u << 20;
+  PressureGauge gauge({.max_bytes = 40 * kMebibyte, .min_free_bytes = 0});
+  gauge.read(space_, {13 * kMebibyte, 0}, {}, kStart);
+  PressureGauge::Used journal;
+  while (!gauge.pressure().paused()) {
+    journal = {journal.bytes + 2 * kMebibyte, journal.records + 256};
+    gauge.note_journal(journal);
+  }
+  EXPECT_EQ(journal.bytes, 24 * kMebibyte);
+  gauge.read(space_, {37 * kMebibyte, 0}, {}, kStart);
+  EXPECT_FALSE(gauge.pressure().paused());
+}
+
 TEST_F(PressureGaugeTest, ADiskThatIsNearlyFull_Pauses) {
   space_.free_bytes = 9'999;
   EXPECT_EQ(read(0), PressureKind::disk_bytes);

@@ -225,7 +225,7 @@ TEST(SpoolFull, LimitOfBytes_HoldsWhenTheJournalGoesToFiles) {
   ASSERT_TRUE(world.settle_down());
   const SpoolStatus status = world.spool->status();
   EXPECT_EQ(status.in_journal, 0u);
-  EXPECT_LE(status.disk_bytes, world.options.limits.max_bytes + (256u << 10));
+  EXPECT_LE(status.disk_bytes, world.options.limits.max_bytes);
 }
 
 }  // namespace
