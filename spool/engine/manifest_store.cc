@@ -49,7 +49,7 @@ Result<void> ManifestStore::raise_floor_and_rotate(const CommitLock&) {
   Manifest changed = manifest_;
   const std::uint64_t sealed = storage_.sealer.worn(), at_most = storage_.options.data_key_bytes;
   const bool low = changed.sequence_floor - storage_.next_sequence() < kFloorStep / 2;
-  const bool worn = changed.data_key_bytes + sealed >= at_most;
+  const bool worn = changed.data_key_bytes + sealed >= at_most && !has_several_keys(changed);  // (R95)
   const bool much = sealed >= at_most / kDataKeySteps;
   if (!low && !worn && !much) return {};
   changed.data_key_bytes += sealed;

@@ -83,10 +83,8 @@ Result<void> take_lock(FileSystem& fs, RunInfo& run) {
   return {};
 }
 
-// The one that is there, or the first; with it the keys.
-Result<KeyedManifest> known_manifest(FileSystem& fs, const std::string& site, const SecretKey& recipient) {
+Result<KeyedManifest> existing_manifest(FileSystem& fs, const SecretKey& recipient) {
   auto loaded = load_manifest(fs);
-  if (!loaded && loaded.error().kind == ErrorKind::not_found) return first_manifest(fs, site, recipient);
   if (!loaded) return loaded.error();
   auto opened = Keyring::open(loaded->manifest, recipient);
   if (!opened) return opened.error();
@@ -96,7 +94,23 @@ Result<KeyedManifest> known_manifest(FileSystem& fs, const std::string& site, co
   return KeyedManifest{std::move(*loaded), std::move(*opened)};
 }
 
+// The one that is there, or the first; with it the keys.
+Result<KeyedManifest> known_manifest(FileSystem& fs, const std::string& site, const SecretKey& recipient) {
+  auto existing = existing_manifest(fs, recipient);
+  if (!existing && existing.error().kind == ErrorKind::not_found) return first_manifest(fs, site, recipient);
+  return existing;
+}
+
 }  // namespace
+
+Result<LockedManifest> lock_manifest(FileSystem& fs, const SecretKey& key) {
+  RunInfo run;
+  HOLDFAST_TRY(check_directory(fs));
+  HOLDFAST_TRY(take_lock(fs, run));
+  auto existing = existing_manifest(fs, key);
+  if (!existing) return existing.error();
+  return LockedManifest{std::move(run.lock_file), std::move(existing->loaded), std::move(existing->keyring)};
+}
 
 Result<void> with_the_reserve(FileSystem& fs, const std::function<Result<void>()>& work) {
   Result<void> done = work();
@@ -117,7 +131,8 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
   Keyring& keyring = known->keyring;
   // A life that was cut may have sealed this much without writing it down.
   next.data_key_bytes += options.data_key_bytes / kDataKeySteps;
-  if (next.data_key_bytes >= options.data_key_bytes) keyring.add_data_key(next, key);
+  const bool rotating = has_several_keys(next);  // the other key could not open a new data key (R95)
+  if (next.data_key_bytes >= options.data_key_bytes && !rotating) keyring.add_data_key(next, key);
   run.boot = ++next.boot;
   run.site = next.site;
   // Durable before the first sequence is given (R5).
@@ -148,6 +163,10 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
   storage->start_at(first_sequence);
   if (known->loaded.one_was_bad)
     storage->life.notice("one copy of the manifest was missing or corrupt; it was restored from the other");
+  if (rotating)
+    storage->life.notice(
+        "a key rotation is unfinished, so more than one key opens the spool; stop the service and finish it with "
+        "`holdfast key rotate`");
   if (catalog->lock_index()->rebuilt() && next.boot > 1)
     storage->life.notice("the index was missing or corrupt; it is being rebuilt from the record files");
   return OpenedStorage{std::move(storage), std::move(catalog), std::move(known->loaded), *unread};

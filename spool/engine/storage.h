@@ -82,6 +82,14 @@ struct OpenedStorage {
 Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const SpoolOptions& options,
                                    const SecretKey& key);
 
+struct LockedManifest {
+  std::unique_ptr<File> lock_file;
+  LoadedManifest loaded;
+  Keyring keyring;
+};
+// Locks an existing spool and opens only its manifest. `not_found` if there is no spool.
+Result<LockedManifest> lock_manifest(FileSystem& fs, const SecretKey& key);
+
 // A full disk must not keep the box from draining: this is what the reserve is for.
 Result<void> with_the_reserve(FileSystem& fs, const std::function<Result<void>()>& work);
 

@@ -62,10 +62,21 @@ void Keyring::use_current(const Manifest& manifest) {
   current_key_ = data_key(current_);
 }
 
+void Keyring::wrap_all(Manifest& manifest, const SecretKey& recipient) const {
+  manifest.slots.push_back(wrap_for_key(*naming_, WrappedKind::naming_key, 0, recipient));
+  const std::lock_guard lock(*mutex_);
+  for (const auto& [number, key] : data_keys_)
+    manifest.slots.push_back(wrap_for_key(key, WrappedKind::data_key, number, recipient));
+}
+
 const SecretKey* Keyring::data_key(std::uint32_t number) const {
   const std::lock_guard lock(*mutex_);
   const auto found = data_keys_.find(number);
   return found == data_keys_.end() ? nullptr : &found->second;
+}
+
+bool has_several_keys(const Manifest& manifest) {
+  return std::ranges::count(manifest.slots, WrappedKind::naming_key, &KeySlot::holds) > 1;
 }
 
 }  // namespace holdfast

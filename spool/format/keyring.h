@@ -25,6 +25,9 @@ class Keyring {
   void add_data_key(Manifest& manifest, const SecretKey& recipient);
   void use_current(const Manifest& manifest);
 
+  // Appends slots with the naming key and every data key for `recipient`.
+  void wrap_all(Manifest& manifest, const SecretKey& recipient) const;
+
   const Namer& namer() const { return *namer_; }
   std::uint32_t current_number() const { return current_; }
   const SecretKey& current() const { return *current_key_; }
@@ -39,5 +42,8 @@ class Keyring {
   std::uint32_t current_ = 0;
   const SecretKey* current_key_ = nullptr;  // of data_keys_, which only grow
 };
+
+// Whether more than one key opens the spool, as it does until a key rotation is finished.
+bool has_several_keys(const Manifest& manifest);
 
 }  // namespace holdfast

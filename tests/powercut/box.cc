@@ -11,6 +11,10 @@
 #include <random>
 #include <thread>
 
+#include "crypto/key_slot.h"
+#include "spool/fs/path.h"
+#include "spool/key_rotation.h"
+
 namespace holdfast {
 namespace {
 
@@ -67,6 +71,8 @@ struct Box::Parts {
     return true;
   }
 
+  Result<void> read_and_rotate_key();
+
   using Waiting = std::array<std::vector<bool>, 2>;
   std::vector<bool> look_at_due(Upstream upstream);
   void expect_here_or_there(const Waiting& waiting);
@@ -82,11 +88,28 @@ Box::Box(const std::string& directory, Outside& outside, std::function<void(cons
     : parts_(std::make_unique<Parts>(directory, outside, std::move(wrong))) {}
 Box::~Box() = default;
 
+// The key file lies beside the spool, from the first rotation on. About half of the starts rotate it.
+Result<void> Box::Parts::read_and_rotate_key() {
+  const auto keys = open_posix_file_system(parent_path(directory));
+  if (!keys) return keys.error();
+  if (const auto text = read_file(**keys, "spool.key", 256)) {
+    auto installed = parse_key_file(as_text(*text));
+    if (!installed) return Error{ErrorKind::corrupt, "the key file is damaged"};
+    key = std::move(*installed);
+  }
+  SecretKey next = SecretKey::random();
+  if (next.bytes()[0] % 2 == 0) return {};
+  const auto rotated = rotate_key(*fs, key, next, [&] { return replace_key_file(**keys, "spool.key", next); });
+  if (rotated) key = std::move(next);
+  return unless_missing(rotated);
+}
+
 bool Box::open() {
   Parts& parts = *parts_;
   auto fs = open_posix_file_system(parts.directory);
   if (!fs) return parts.wrong("the directory: " + fs.error().text), false;
   parts.fs = std::move(*fs);
+  if (const auto key = parts.read_and_rotate_key(); !key) return parts.wrong("the key: " + key.error().text), false;
   auto opened = Spool::open(*parts.fs, system_clock(), small_options(), parts.key);
   if (!opened) return parts.wrong("open: " + opened.error().text), false;
   parts.spool = std::move(*opened);

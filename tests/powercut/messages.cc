@@ -4,6 +4,8 @@
 
 #include <random>
 
+#include "crypto/text.h"
+
 namespace holdfast {
 namespace {
 
@@ -35,6 +37,9 @@ Arrival message(std::uint64_t number, RouteNumber route) {
   if (is_refused(number)) {
     arrival.refused = Reason::no_route;
     arrival.identity.key = refused_key(kSite, envelope);
+  } else if (number % 5 == 0) {  // as from the HTTP source, which has no stream
+    envelope.origin = {};
+    arrival.identity = {fmt::format("req:{}", number), Strategy::request};
   } else {
     arrival.identity = std::get<Identity>(identify({Strategy::stream_sequence, {}}, kSite, envelope));
   }
@@ -44,8 +49,10 @@ Arrival message(std::uint64_t number, RouteNumber route) {
 }
 
 std::uint64_t number_of(const std::string& key, const Envelope& envelope) {
-  const Arrival sent = message(envelope.origin.sequence, RouteNumber{});
-  return key == sent.identity.key && envelope == sent.envelope ? envelope.origin.sequence : 0;
+  if (envelope.headers.empty()) return 0;
+  const std::uint64_t number = parse_decimal<std::uint64_t>(envelope.headers.front().value).value_or(0);
+  const Arrival sent = message(number, RouteNumber{});
+  return key == sent.identity.key && envelope == sent.envelope ? number : 0;
 }
 
 }  // namespace holdfast
