@@ -210,7 +210,10 @@ void Forwarder::note_outcome(const Outcome& outcome) {
   if (!local) reached_ = true;
   if (*outcome.state == '\0') return;
   details_[outcome.state] = outcome.detail;
-  if (!outcome.detail.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + outcome.detail)});
+  // A held lane is news even without a detail: the last error must not remain an earlier connection failure.
+  const bool by_code = outcome.detail.empty() && outcome.kind == OutcomeKind::hold_lane;
+  const std::string text = by_code ? std::string(code_text(outcome.state)) : outcome.detail;
+  if (!text.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + text)});
 }
 
 ForwarderState Forwarder::state_of(const WindowStatus& window) const {

@@ -323,6 +323,7 @@ TEST(Forwarder, ALaneOnHold_WaitsOutside_AndComesBackWhole) {
   EXPECT_EQ(status.window.lane_records, 20U);
   EXPECT_EQ(status.state, ForwarderState::holding);
   EXPECT_STREQ(status.window.code, "no_stream");
+  EXPECT_TRUE(status.last_error.starts_with("no_stream: no stream matches")) << status.last_error;
   ASSERT_TRUE(status.next_attempt);
   EXPECT_LE(*status.next_attempt - box.world.clock.monotonic(), minutes(1));
   box.upstream.script(nullptr);
