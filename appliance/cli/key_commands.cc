@@ -6,6 +6,7 @@
 
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/key_rotate.h"
 #include "appliance/config/key_file.h"
 
 namespace holdfast {
@@ -25,6 +26,32 @@ int keygen(const std::string& path, bool json) {
   return kExitGood;
 }
 
+void add_key_rotate(CommandTree& tree) {
+  const auto options = std::make_shared<KeyRotateOptions>();
+  CLI::App* rotate =
+      tree.add_configured(tree.add_group("key", "Replace the spool encryption key"), "rotate",
+                          "Replace the key and keep the queued records (stop the service first)",
+                          "  holdfast key rotate\n  holdfast key rotate --new-key-file new.key\n\n"
+                          "For a key that holdfast cannot replace itself, such as a TPM-sealed credential:\n"
+                          "  holdfast key rotate --prepare --key-file old.key --new-key-file new.key\n"
+                          "  (install new.key)\n"
+                          "  holdfast key rotate --finish --key-file new.key\n\n"
+                          "If it is interrupted, the service still starts; run the same command again.\n"
+                          "Back up the new key afterwards: the old one no longer opens the spool.");
+  CLI::Option* current = rotate->add_option("--key-file", tree.common().key_file,
+                                            "Key that opens the spool (default: the configured one)");
+  CLI::Option* next = rotate->add_option("--new-key-file", options->new_key_file,
+                                         "New key from `holdfast keygen` (default: generated)");
+  CLI::Option* prepare =
+      rotate->add_flag("--prepare", options->prepare, "Only let the new key open the spool too")->needs(next);
+  rotate->add_flag("--finish", options->finish, "Only remove every key except --key-file from the spool")
+      ->needs(current)
+      ->excludes(prepare)
+      ->excludes(next);
+  tree.add_json(rotate);
+  tree.on_run(rotate, [&tree, options] { return run_key_rotate(tree.common(), *options); });
+}
+
 }  // namespace
 
 void add_key_commands(CommandTree& tree) {
@@ -34,6 +61,7 @@ void add_key_commands(CommandTree& tree) {
   key->add_option("path", *path, "Key file to create; it must not exist")->required();
   tree.add_json(key);
   tree.on_run(key, [&tree, path] { return keygen(*path, tree.common().json); });
+  add_key_rotate(tree);
 }
 
 }  // namespace holdfast
