@@ -91,8 +91,9 @@ void look_at_target(const TargetView& target, std::uint64_t queued, Nanoseconds 
     add("target_on_hold", refusal + next_try(status, now) + (caused_by_lanes ? "" : cause()));
   }
   if (window.lanes_held > 0)
-    add("lane_on_hold", fmt::format("refuses {} (see `holdfast spool show ID`), with {} queued{}",
-                                    counted(window.lanes_held, "subject"), records_text(window.lane_records), cause()));
+    add("lane_on_hold",
+        fmt::format("refuses {} (see `holdfast spool list target={}`, then `spool show ID`), with {} queued{}",
+                    counted(window.lanes_held, "subject"), status.target, records_text(window.lane_records), cause()));
   // What is rejected before anything was accepted may be the target's fault: it waits, and somebody should know.
   const bool rejects = std::string_view(window.code) == kRejectedUnproven;
   if (rejects && window.apart > 0 && status.state != ForwarderState::flowing)
@@ -192,6 +193,10 @@ std::vector<Attention> attentions(const ApplianceStatus& status) {
     look_at_upstream(target.status, known && stored->optional, out);
   }
   look_at_records(status.spool, out);
+  if (status.config_changed)
+    out.push_back({"config_changed", "",
+                   "the configuration file differs from the running configuration; run `holdfast reload` to apply it",
+                   false});
   return out;
 }
 

@@ -1,6 +1,29 @@
 #include "appliance/status/watch.h"
 
+#include <algorithm>
+#include <initializer_list>
+#include <string_view>
+
 namespace holdfast {
+namespace {
+
+bool has_code(const Attention& alert, std::initializer_list<std::string_view> codes) {
+  return std::ranges::find(codes, alert.code) != codes.end();
+}
+
+// Whether `other` prevents holdfast from seeing that `alert` is resolved: without a connection, for example, nobody
+// knows whether the stream is still missing.
+bool hides(const Attention& other, const Attention& alert) {
+  if (other.about != alert.about) return false;
+  if (has_code(other, {"source_not_connected", "source_no_stream", "source_on_hold", "source_hung"}))
+    return std::string_view(alert.code).starts_with("source_") &&
+           !has_code(alert, {"source_not_connected", "source_hung"});
+  return has_code(other, {"target_on_hold", "target_held", "target_hung"}) &&
+         has_code(alert,
+                  {"target_on_hold", "target_not_reached", "target_rejects_all", "target_at_risk", "lane_on_hold"});
+}
+
+}  // namespace
 
 Watch::Changes Watch::look(Nanoseconds now, const std::vector<Attention>& attentions) {
   Changes changes;
@@ -15,8 +38,12 @@ Watch::Changes Watch::look(Nanoseconds now, const std::vector<Attention>& attent
     known.told = true;
     changes.began.push_back(one);
   }
-  for (const auto& [name, known] : known_) {
-    if (known.told && !known.still) changes.ended.push_back(known.attention);
+  for (auto& entry : known_) {
+    Known& known = entry.second;
+    if (!known.told || known.still) continue;
+    known.still =
+        std::ranges::any_of(attentions, [&](const Attention& other) { return hides(other, known.attention); });
+    if (!known.still) changes.ended.push_back(known.attention);
   }
   std::erase_if(known_, [](const auto& entry) { return !entry.second.still; });
   return changes;

@@ -53,6 +53,22 @@ TEST(Watch, TwoTargets_AreTwoThings) {
   EXPECT_EQ(watch.look(6s, {kShelf}).ended.at(0).about, "hub");
 }
 
+TEST(Watch, AlertThatCannotBeChecked_IsNotResolved) {
+  const Attention no_stream{"source_no_stream", "edge", "", true}, offline{"source_not_connected", "edge", "", true};
+  const Attention lane{"lane_on_hold", "hub", "", true}, held{"target_held", "hub", "", true};
+  Watch watch;
+  (void)watch.look(0s, {no_stream, lane});
+  EXPECT_EQ(watch.look(3s, {no_stream, lane}).began.size(), 2u);
+  EXPECT_TRUE(watch.look(4s, {offline, held}).ended.empty());
+  EXPECT_EQ(watch.look(8s, {offline, held}).began.size(), 2u);
+  const auto back = watch.look(9s, {no_stream, lane});
+  EXPECT_TRUE(back.began.empty());
+  ASSERT_EQ(back.ended.size(), 2u);
+  EXPECT_STREQ(back.ended[0].code, offline.code);
+  EXPECT_STREQ(back.ended[1].code, held.code);
+  EXPECT_EQ(watch.look(10s, {}).ended.size(), 2u);
+}
+
 TEST(RateMeter, IsTheGrowthOfTheLastTenSeconds) {
   RateMeter meter;
   EXPECT_EQ(meter.note(0s, 0), 0);

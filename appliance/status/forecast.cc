@@ -1,0 +1,66 @@
+#include "appliance/status/forecast.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+using FractionalSeconds = std::chrono::duration<double>;
+
+constexpr Nanoseconds kDrainPeriod = std::chrono::minutes(1);  // short, so that a new outage soon ends the estimate
+constexpr Nanoseconds kFillPeriod = std::chrono::minutes(5);   // long enough for a device that reports once a minute
+constexpr std::size_t kFewestReadings = 3;                     // one interval in each half
+constexpr Nanoseconds kForecastHorizon = std::chrono::hours(24 * 3650);
+
+}  // namespace
+
+Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) const {
+  const auto difference = [](auto from, auto minus) { return static_cast<double>(from) - static_cast<double>(minus); };
+  Reading reading{now, spool.totals.taken};
+  reading.values[kBacklog] = static_cast<double>(spool.in_custody);
+  reading.values[kRecordsLeft] = difference(limits_.max_records, spool.in_custody);
+  reading.values[kBytesLeft] = difference(limits_.max_bytes, spool.disk_bytes);
+  reading.values[kDiskBytesLeft] = difference(spool.free_bytes, limits_.min_free_bytes);
+  if (total_inodes_ != 0)
+    reading.values[kInodesLeft] =
+        difference(spool.free_inodes, limits_.min_free_inodes_percent / 100 * static_cast<double>(total_inodes_));
+  return reading;
+}
+
+std::optional<Nanoseconds> Forecaster::time_to_zero(const History& history, Quantity quantity) {
+  if (history.size() < kFewestReadings) return std::nullopt;
+  const auto fall_per_second = [&](const Reading& from, const Reading& to) {
+    return (from.values[quantity] - to.values[quantity]) / FractionalSeconds(to.at - from.at).count();
+  };
+  const Reading& middle = history[history.size() / 2];
+  const double rate = std::min(fall_per_second(history.front(), middle), fall_per_second(middle, history.back()));
+  if (rate <= 0) return std::nullopt;
+  const FractionalSeconds left(std::max(history.back().values[quantity], 0.0) / rate);
+  if (left > kForecastHorizon) return std::nullopt;
+  return std::chrono::round<Nanoseconds>(left);
+}
+
+Forecast Forecaster::note(Nanoseconds now, const SpoolStatus& spool) {
+  const Reading reading = read(now, spool);
+  // While the targets keep up, the backlog consists of the latest arrivals, and its ups and downs mean nothing.
+  const bool keeping_up = rising_.empty() || spool.in_custody + rising_.back().taken <= reading.taken;
+  const auto extend = [&](History& history, Nanoseconds period, double direction) {
+    if (keeping_up || now <= history.back().at ||
+        (reading.values[kBacklog] - history.front().values[kBacklog]) * direction <= 0)
+      history.clear();
+    history.push_back(reading);
+    while (now - history.front().at > period) history.pop_front();
+  };
+  extend(falling_, kDrainPeriod, -1);
+  extend(rising_, kFillPeriod, 1);
+
+  Forecast forecast{time_to_zero(falling_, kBacklog), std::nullopt};
+  if (forecast.drained_in || spool.pressure.paused()) rising_ = {reading};
+  for (const Quantity quantity : {kRecordsLeft, kBytesLeft, kDiskBytesLeft, kInodesLeft}) {
+    const auto time = time_to_zero(rising_, quantity);
+    if (time && (!forecast.full_in || *time < *forecast.full_in)) forecast.full_in = time;
+  }
+  return forecast;
+}
+
+}  // namespace holdfast

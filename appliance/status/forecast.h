@@ -1,0 +1,48 @@
+// Estimates when the backlog will be drained or the spool will be full, from recent net rates. Pure. Threads: one.
+//
+// A trend counts only if it shows in both halves of the measured period. A single burst, or the allocation of a journal
+// segment, therefore gives no estimate.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <deque>
+#include <optional>
+
+#include "spool/spool_options.h"
+#include "spool/spool_status.h"
+
+namespace holdfast {
+
+// At most one is set.
+struct Forecast {
+  std::optional<Nanoseconds> drained_in;
+  std::optional<Nanoseconds> full_in;  // until the first limit pauses the intake; empty while it is paused
+};
+
+class Forecaster {
+ public:
+  // `total_inodes` is 0 for a file system that creates them on demand.
+  Forecaster(const SpoolLimits& limits, std::uint64_t total_inodes) : limits_(limits), total_inodes_(total_inodes) {}
+
+  // Call about once a second.
+  Forecast note(Nanoseconds now, const SpoolStatus& spool);
+
+ private:
+  enum Quantity : std::uint8_t { kBacklog, kRecordsLeft, kBytesLeft, kDiskBytesLeft, kInodesLeft, kQuantities };
+  struct Reading {
+    Nanoseconds at{0};
+    std::uint64_t taken = 0;
+    std::array<double, kQuantities> values{};
+  };
+  using History = std::deque<Reading>;
+
+  Reading read(Nanoseconds now, const SpoolStatus& spool) const;
+  static std::optional<Nanoseconds> time_to_zero(const History& history, Quantity quantity);
+
+  const SpoolLimits limits_;
+  const std::uint64_t total_inodes_;
+  History falling_, rising_;  // since the backlog began to fall, and to rise
+};
+
+}  // namespace holdfast

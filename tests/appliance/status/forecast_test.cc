@@ -1,0 +1,97 @@
+#include "appliance/status/forecast.h"
+
+#include <gtest/gtest.h>
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+// A spool in which every record takes 4 KiB and one inode, with every limit far away.
+struct SimulatedBacklog {
+  SimulatedBacklog() {
+    spool.free_bytes = 1ULL << 50;
+    spool.free_inodes = 1ULL << 40;
+  }
+
+  Forecast run(int seconds, std::uint64_t taken_per_second, std::uint64_t delivered_per_second) {
+    if (!forecaster) forecaster.emplace(limits, total_inodes);
+    Forecast forecast;
+    for (int second = 0; second < seconds; ++second) {
+      const std::uint64_t growth = taken_per_second - delivered_per_second;  // modulo 2^64
+      spool.totals.taken += taken_per_second;
+      spool.in_custody += growth;
+      spool.disk_bytes += growth * 4096;
+      spool.free_bytes -= growth * 4096;
+      spool.free_inodes -= growth;
+      now += 1s;
+      forecast = forecaster->note(now, spool);
+    }
+    return forecast;
+  }
+
+  SpoolLimits limits{.max_bytes = 1ULL << 50, .max_records = 1ULL << 40, .min_free_bytes = 0};
+  std::uint64_t total_inodes = 0;
+  SpoolStatus spool;
+  Nanoseconds now = 1h;
+  std::optional<Forecaster> forecaster;
+};
+
+TEST(Forecast, Outage_IsFullWhenTheNearestLimitIsReached) {
+  SimulatedBacklog records, bytes, disk, inodes;
+  records.limits.max_records = 1000;
+  bytes.limits.max_bytes = 2000ULL * 4096;
+  bytes.limits.max_records = 5000;
+  disk.spool.free_bytes = 4000ULL * 4096;
+  disk.limits.min_free_bytes = 1000ULL * 4096;
+  inodes.total_inodes = 100'000;  // 1 % stays free
+  inodes.spool.free_inodes = 5000;
+  EXPECT_EQ(records.run(10, 10, 0).full_in, 90s);
+  EXPECT_EQ(bytes.run(10, 10, 0).full_in, 190s);
+  EXPECT_EQ(disk.run(10, 10, 0).full_in, 290s);
+  EXPECT_EQ(inodes.run(10, 10, 0).full_in, 390s);
+  EXPECT_FALSE(records.run(1, 10, 0).drained_in);
+  records.spool.pressure.kind = PressureKind::max_records;
+  EXPECT_FALSE(records.run(1, 0, 0).full_in);
+}
+
+TEST(Forecast, ChangeOfDirection_ShowsWithinSeconds_WithTheNetRate) {
+  SimulatedBacklog backlog;
+  backlog.limits.max_records = 100'000;
+  EXPECT_FALSE(backlog.run(600, 10, 10).full_in);
+  EXPECT_EQ(backlog.run(3, 10, 0).full_in, 9997s);
+  backlog.run(997, 10, 0);
+  const Forecast draining = backlog.run(3, 10, 110);
+  EXPECT_EQ(draining.drained_in, 97s);
+  EXPECT_FALSE(draining.full_in);
+  const Forecast filling = backlog.run(30, 10, 0);
+  EXPECT_FALSE(filling.drained_in);
+  EXPECT_TRUE(filling.full_in);
+}
+
+TEST(Forecast, BurstsAndRecordsInFlight_AreNoTrend) {
+  SimulatedBacklog backlog;
+  backlog.limits.max_records = 100'000;
+  for (int second = 0; second < 20; ++second) EXPECT_FALSE(backlog.run(1, 1000, 990).full_in);
+  backlog.run(1, 5000, 0);
+  const Forecast after_burst = backlog.run(5, 0, 0);
+  EXPECT_FALSE(after_burst.full_in || after_burst.drained_in);
+}
+
+TEST(Forecast, OneRecordAMinute_GivesAnEstimate_UnlessItIsDecadesAway) {
+  SimulatedBacklog near, far;
+  near.limits.max_records = 1010;
+  for (int minute = 0; minute < 10; ++minute) {
+    for (SimulatedBacklog* backlog : {&near, &far}) {
+      backlog->run(1, 1, 0);
+      backlog->run(59, 0, 0);
+    }
+  }
+  const Nanoseconds full_in = near.run(1, 0, 0).full_in.value_or(0s);
+  EXPECT_GT(full_in, 750min);
+  EXPECT_LT(full_in, 1300min);
+  EXPECT_FALSE(far.run(1, 0, 0).full_in);
+}
+
+}  // namespace
+}  // namespace holdfast
