@@ -1,5 +1,6 @@
 // Commands that start and control the service process.
 
+#include <fmt/format.h>
 #include <sched.h>
 #include <unistd.h>
 
@@ -9,8 +10,11 @@
 #include "appliance/base/systemd.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/session.h"
 #include "appliance/config/key_file.h"
-#include "appliance/service/service.h"
+#include "appliance/control/control_client.h"
+#include "appliance/service/socket_note.h"
+#include "appliance/service/supervisor.h"
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -52,7 +56,9 @@ void be_patient() {
 }
 
 int run(const CommonOptions& options) {
-  LoadedConfig loaded = load_config(options.config);
+  defer_reload_signal();
+  ServiceConfig service = load_service_config(options.config, options.key_file);
+  const LoadedConfig& loaded = service.loaded;
   if (!loaded.ok()) return refuse_to_run(options.config, loaded);
   const Config& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
@@ -64,14 +70,53 @@ int run(const CommonOptions& options) {
     log.error("cannot start", {{"error", error}});
     return start_code(error);
   };
-  const auto key = read_key(options.key_file.empty() ? config.key : KeyPlace{options.key_file, ""}, ::geteuid());
+  const auto key = read_key(config.key, ::geteuid());
   if (!key) return refuse(key.error());
   notify_status("opening the spool");
   auto custody = open_custody(config, *key);
   if (!custody) return refuse(custody.error());
   // Not earlier: on a busy machine, every sync during recovery would also wait for a time slice.
   be_patient();
-  return run_service(config, std::move(*custody), log);
+  return run_service(std::move(service), *key, std::move(*custody), log);
+}
+
+// If the file names a new socket, the state directory leads to the current one. In a file with errors, the default
+// directory is not trusted, because it may belong to another instance.
+Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& service) {
+  const Config& config = service.config();
+  const bool valid = service.loaded.ok();
+  const auto socket = valid ? std::optional(config.control.socket) : find_control_socket(service.text, service.file);
+  if (!socket) return Error{ErrorKind::not_found, "the control socket is unknown"};
+  auto client = ControlClient::connect(*socket);
+  if (client || (!valid && config.appliance.state_dir == ApplianceConfig().state_dir)) return client;
+  const std::string previous = read_socket_note(config.appliance.state_dir);
+  return previous.empty() ? std::move(client) : ControlClient::connect(previous);
+}
+
+// The service validates the file, with its own environment, key and permissions. Here it only leads to the socket.
+int reload(const CommonOptions& options) {
+  const ServiceConfig service = load_service_config(options.config, "");
+  const LoadedConfig& loaded = service.loaded;
+  const auto client = connect_for_reload(service);
+  if (!client) {
+    tell_errors(options.config, loaded);
+    if (!loaded.ok()) return fail({ErrorKind::invalid, "nothing was reloaded"}, kExitUsage);
+    if (client.error().kind != ErrorKind::not_found) return fail(client.error(), exit_code(client.error()));
+    say(fmt::format("holdfast: the service is not running (no answer at {}); start it to apply the configuration",
+                    loaded.config.control.socket));
+    return kExitTemporary;
+  }
+  const auto answer = (*client)->ask("reload", Json());
+  if (!answer && answer.error().text == "unknown command")
+    return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
+  if (!answer) return fail(answer.error(), exit_code(answer.error()));
+  if (options.json) {
+    put(pretty_json_text(*answer) + '\n');
+    return kExitGood;
+  }
+  for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
+  put(fmt::format("{}: reloaded\n", (*answer)["config"].text()));
+  return kExitGood;
 }
 
 }  // namespace
@@ -81,6 +126,14 @@ void add_service_commands(CommandTree& tree) {
                                           "  holdfast run\n  holdfast run --config ./holdfast.toml");
   service->add_option("--key-file", tree.common().key_file, "Key file to use instead of the configured key");
   tree.on_run(service, [&tree] { return run(tree.common()); });
+
+  CLI::App* reloading =
+      tree.add_configured(tree.root(), "reload", "Apply the configuration file to the running service",
+                          "  holdfast reload\n  holdfast reload --config ./holdfast.toml\n\n"
+                          "Returns when the new configuration is running. An invalid file changes nothing.\n"
+                          "Exit codes: 0 reloaded, 2 invalid configuration, 75 not running or busy.");
+  tree.add_json(reloading);
+  tree.on_run(reloading, [&tree] { return reload(tree.common()); });
 }
 
 }  // namespace holdfast

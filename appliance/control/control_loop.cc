@@ -2,6 +2,7 @@
 
 #include <boost/asio/executor_work_guard.hpp>
 #include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
 #include <boost/asio/signal_set.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <csignal>
@@ -55,6 +56,10 @@ void ControlLoop::on_signal(std::function<void(int)> heard) {
 
 void ControlLoop::every(Nanoseconds interval, std::function<void()> work) {
   std::make_shared<Ticker>(parts_->context, interval, std::move(work))->wait();
+}
+
+void ControlLoop::post(std::function<void()> work) {
+  boost::asio::post(parts_->context, std::move(work));
 }
 
 void ControlLoop::run() {

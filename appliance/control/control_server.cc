@@ -117,7 +117,7 @@ struct ControlServer::Parts : std::enable_shared_from_this<Parts> {
     acceptor.async_accept([self = shared_from_this()](beast::error_code failed, Local::socket socket) {
       self->accepting = false;
       if (!failed) self->welcome(std::move(socket));
-      if (failed != asio::error::operation_aborted) self->accept();
+      self->accept();
     });
   }
 
@@ -162,6 +162,13 @@ ControlServer::ControlServer(ControlLoop& loop, int listening, CallHandler handl
 }
 
 ControlServer::~ControlServer() = default;
+
+void ControlServer::move_to(int listening) {
+  beast::error_code ignored;
+  parts_->acceptor.close(ignored);
+  parts_->acceptor.assign(Local(), listening);
+  parts_->accept();
+}
 
 bool ControlServer::stop(Nanoseconds deadline) {
   parts_->stopping = true;

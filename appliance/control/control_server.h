@@ -8,7 +8,7 @@
 // handler runs on threads of the server's own, so that a long command (an audit of a million records) holds up nothing
 // else.
 //
-// Threads: construction, stop and destruction in the loop's thread or while the loop does not run.
+// Threads: construction, move_to, stop and destruction in the loop's thread or while the loop does not run.
 #pragma once
 
 #include <functional>
@@ -36,6 +36,9 @@ class ControlServer {
   // `patience`.
   ControlServer(ControlLoop& loop, int listening, CallHandler handler, Nanoseconds patience = std::chrono::seconds(10));
   ~ControlServer();
+
+  // Closes the listening socket and takes over another. Open connections are still served.
+  void move_to(int listening);
 
   // Accepts nothing more and waits for the commands under way, at most until `deadline` (steady clock). False: one is
   // not over; then neither this nor anything that it touches may be destroyed.

@@ -64,11 +64,10 @@ Result<int> listen_at(const std::string& path) {
   HOLDFAST_TRY(clear_away(path));
   Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (!fd) return failure(ErrorKind::unavailable, "create", path);
-  // So that there is no moment at which others could connect.
-  const mode_t before = ::umask(0117);
-  const bool bound = ::bind(fd.get(), generic(*address), sizeof *address) == 0;
-  ::umask(before);
-  if (bound && ::listen(fd.get(), kWaiting) == 0) return fd.release();
+  // Nobody can connect before listen(), so the mode is set in time.
+  if (::bind(fd.get(), generic(*address), sizeof *address) == 0 && ::chmod(path.c_str(), 0660) == 0 &&
+      ::listen(fd.get(), kWaiting) == 0)
+    return fd.release();
   return failure(ErrorKind::invalid, "bind", path);
 }
 

@@ -8,8 +8,7 @@
 namespace holdfast {
 
 // A listening Unix socket at `path`, mode 0660; its directory is made, 0750, when only that is missing. What an earlier
-// life left behind is replaced; `exists` when somebody listens there, or the name is no socket. Call it while the
-// process has one thread: the file mode mask is changed for a moment.
+// life left behind is replaced; `exists` when somebody listens there, or the name is no socket.
 Result<int> listen_at(const std::string& path);
 
 // Connected, or `not_found`: nobody listens there; `invalid`: it may not be reached.

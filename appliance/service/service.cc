@@ -1,23 +1,13 @@
 #include "appliance/service/service.h"
 
-#include <malloc.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include <atomic>
-#include <csignal>
-#include <map>
-#include <thread>
+#include <algorithm>
+#include <utility>
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
-#include "appliance/control/control_server.h"
-#include "appliance/service/source_loop.h"
-#include "appliance/service/target_loop.h"
-#include "appliance/service/watchdog.h"
-#include "appliance/status/watch.h"
-#include "appliance/web/web_service.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -25,22 +15,56 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Fixed kVersion{HOLDFAST_VERSION};
 constexpr Nanoseconds kTick = 1s;
 constexpr Nanoseconds kUpkeepRest = 1min;  // at most
 constexpr Nanoseconds kIntakeIdle = 10s;   // when leaving for a hung target disturbs nobody
 
-// The stop, in seconds from its beginning; TimeoutStopSec of the unit is 30 s.
-constexpr Nanoseconds kFinishFlights = 6s;  // what is in flight may be settled until then
-constexpr Nanoseconds kEndLoops = 9s;
-constexpr Nanoseconds kEndUpkeep = 12s;
-constexpr Nanoseconds kEndFlush = 18s;
-constexpr Nanoseconds kEndStop = 20s;
+std::uint64_t total_inodes(FileSystem& files) {
+  const auto space = files.space();
+  return space ? space->total_inodes : 0;
+}
 
-// One entry for each source type in use; it may be null.
-using OwnOutputs = std::map<const SourceType*, std::unique_ptr<OwnOutput>>;
+Fixed hang_text(LoopKind kind) {
+  switch (kind) {
+    case LoopKind::upkeep:
+      return "spool maintenance is hung";
+    case LoopKind::watch:
+      return "the status monitor is hung";
+    case LoopKind::source:
+      return "a source is hung";
+    case LoopKind::target:
+      return "a target is hung and intake is idle";
+  }
+  return "a worker is hung";
+}
 
-OwnOutputs make_own_outputs(const Config& config) {
+}  // namespace
+
+// From any thread, past everything that may hang: what was acknowledged is on the disk.
+void exit_for_restart(Log& log, Fixed why, LogFields fields) {
+  static std::atomic<bool> left = false;
+  if (!left.exchange(true)) {
+    log.error(why, fields);
+    notify_status(std::string("exiting: ") + why.text);
+    ::_exit(kExitTemporary);
+  }
+  for (;;) ::pause();
+}
+
+Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused,
+                 Log& log)
+    : service_config_(std::move(config)),
+      config_(service_config_->config()),
+      custody_(std::move(custody)),
+      spool_(*custody_.spool),
+      log_(log),
+      forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
+  start_loops(paused);
+  const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
+  web_ = start_web_service(config_, {[this] { return view(); }, live}, log_);
+}
+
+Service::OwnOutputs Service::make_own_outputs(const Config& config) {
   OwnOutputs outputs;
   for (const SourceConfig& source : config.sources) {
     auto& output = outputs[source.type];
@@ -50,88 +74,11 @@ OwnOutputs make_own_outputs(const Config& config) {
   return outputs;
 }
 
-class Service {
- public:
-  Service(const Config& config, Custody& custody, Log& log)
-      : config_(config), spool_(*custody.spool), router_(custody.router), numbers_(custody.targets), log_(log) {}
-
-  int run() {
-    open_control();
-    start_loops();
-    web_ = start_web_service(config_, {[this] { return view(); }, [this] { return !stopping_; }}, log_);
-    loop_.on_signal([this](int signal) { heard(signal); });
-    loop_.every(kTick, [this] { tick(); });
-    notify_ready();
-    log_.info("ready", {{"site", ConfigName{config_.appliance.site}},
-                        {"version", kVersion},
-                        {"life", spool_.status().boot},
-                        {"in_custody", spool_.status().in_custody},
-                        {"start", Progress::now() - began_}});
-    loop_.run();
-    return stop();
-  }
-
- private:
-  // Starting.
-  void open_control();
-  void start_loops();
-  void start_upkeep();
-  void start_watching();
-
-  // While it runs.
-  void heard(int signal);
-  void tick();
-  std::vector<LoopSeen> loops_seen(Nanoseconds now) const;
-  void watch();
-  void tell_notices(const SpoolStatus& spool);
-  void tell_changes(const SourceView& told, const SourceView& now);
-  void tell_verdicts(ConfigName source, Strategy strategy, const VerdictTally& told, const VerdictTally& now);
-  ApplianceStatus view() const;
-  CallAnswer answer(const CommandCall& call, const Peer& peer);
-  void note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result);
-  Result<void> order(const std::string& target, TargetOrder order);
-
-  // Leaving.
-  int stop();
-  bool end_loops(Nanoseconds began);
-  void end_of_life(const Error& error);
-  [[noreturn]] void leave(Fixed why, LogFields fields);
-
-  const Config& config_;
-  Spool& spool_;
-  const Router& router_;
-  const std::vector<TargetNumber>& numbers_;
-  Log& log_;
-  const Nanoseconds began_ = Progress::now();
-  std::atomic<bool> stopping_ = false;
-
-  const OwnOutputs own_outputs_ = make_own_outputs(config_);
-  ControlLoop loop_;
-  std::unique_ptr<ControlServer> control_;
-  std::vector<std::unique_ptr<SourceLoop>> sources_;
-  std::vector<std::unique_ptr<TargetLoop>> targets_;
-  Progress upkeep_progress_, watch_progress_;
-  std::unique_ptr<Worker> upkeep_;
-  std::unique_ptr<Worker> watcher_;
-  std::unique_ptr<WebService> web_;
-  Watch watch_;
-  std::size_t notices_told_ = 0;
-  std::vector<SourceView> sources_told_;  // as of the previous watch()
-};
-
-// Without it the appliance does its work, so it is no reason not to start.
-void Service::open_control() {
-  const auto listening = listen_at(config_.control.socket);
-  if (!listening) return log_.error("cannot open the control socket", {{"error", listening.error()}});
-  control_ = std::make_unique<ControlServer>(
-      loop_, *listening, [this](const CommandCall& call, const Peer& peer) { return answer(call, peer); });
-}
-
-void Service::start_loops() {
+void Service::start_loops(const std::set<std::string>& paused) {
   const EndOfLife end = [this](const Error& error) { end_of_life(error); };
   for (std::size_t place = 0; place < config_.targets.size(); ++place) {
     const TargetConfig& target = config_.targets[place];
-    ForwarderOptions options{numbers_[place], target.name, {}};
+    ForwarderOptions options{custody_.targets[place], target.name, {}};
     options.contact_at_start = true;
     if (target.factory->may_loop_back())
       options.on_read = [this](const DueRecord& record) {
@@ -142,7 +89,9 @@ void Service::start_loops() {
     options.window.records = target.window;
     options.window.bytes = target.window_bytes;
     options.window.drain = target.order;
-    targets_.push_back(std::make_unique<TargetLoop>(make_target(target), spool_, std::move(options), end));
+    const bool held = paused.contains(target.name);
+    if (held) paused_.insert(target.name);
+    targets_.push_back(std::make_unique<TargetLoop>(make_target(target), spool_, std::move(options), held, end));
   }
   spool_.on_due([this] {
     for (const auto& target : targets_) target->wake();
@@ -150,7 +99,7 @@ void Service::start_loops() {
   for (const SourceConfig& source : config_.sources)
     sources_.push_back(std::make_unique<SourceLoop>(
         source.factory->create(source, spool_), source.factory->create_dead_letters(config_.appliance.site), spool_,
-        router_,
+        custody_.router,
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
                     config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get()},
         end));
@@ -179,33 +128,11 @@ void Service::start_watching() {
   });
 }
 
-void Service::heard(int signal) {
-  if (signal == SIGHUP) return log_.info("SIGHUP ignored; restart to apply configuration changes");
-  log_.info("shutting down", {{"signal", signal}});
-  loop_.stop();
-}
-
-Fixed hang_text(LoopKind kind) {
-  switch (kind) {
-    case LoopKind::upkeep:
-      return "spool maintenance is hung";
-    case LoopKind::watch:
-      return "the status monitor is hung";
-    case LoopKind::source:
-      return "a source is hung";
-    case LoopKind::target:
-      return "a target is hung and intake is idle";
-  }
-  return "a worker is hung";
-}
-
-// Leaves for a loop that hangs, if it is one to leave for (watchdog.h). For this very one the service manager does.
-void Service::tick() {
+void Service::exit_if_hung() {
   const Nanoseconds now = Progress::now();
   const std::vector<LoopSeen> loops = loops_seen(now);
   if (const LoopSeen* hung = leave_for(loops, now - began_))
-    leave(hang_text(hung->kind), {{"about", ConfigName{hung->name}}});
-  notify_watchdog();
+    exit_for_restart(log_, hang_text(hung->kind), {{"about", ConfigName{hung->name}}});
 }
 
 std::vector<LoopSeen> Service::loops_seen(Nanoseconds now) const {
@@ -225,6 +152,10 @@ void Service::watch() {
   for (const auto& source : sources_) source->look(now);
   for (const auto& target : targets_) target->look(now);
   const ApplianceStatus status = view();
+  {
+    const std::lock_guard lock(mutex_);
+    forecast_ = forecaster_.note(now, status.spool);
+  }
   tell_notices(status.spool);
   sources_told_.resize(status.sources.size());
   for (std::size_t place = 0; place < status.sources.size(); ++place)
@@ -270,7 +201,11 @@ void Service::tell_verdicts(ConfigName source, Strategy strategy, const VerdictT
   };
   tell("duplicates detected", told.counts.duplicates(), now.counts.duplicates(), now.last_duplicate);
   tell("conflicting messages stored", told.counts.conflicts, now.counts.conflicts, now.last_conflict);
-  tell("messages rejected", told.counts.refused, now.counts.refused, now.last_refused, reason_text(now.last_reason));
+  for (const auto& [reason, count] : now.refused_by_reason) {
+    const auto before = told.refused_by_reason.find(reason);
+    tell("messages rejected", before == told.refused_by_reason.end() ? 0 : before->second, count,
+         reason == now.last_reason ? now.last_refused : RecordId(), reason_text(reason));
+  }
 }
 
 ApplianceStatus Service::view() const {
@@ -279,22 +214,20 @@ ApplianceStatus Service::view() const {
   status.uptime = Progress::now() - began_;
   for (const auto& source : sources_) status.sources.push_back(source->view());
   for (const auto& target : targets_) status.targets.push_back(target->view());
+  status.config_changed = service_config_->file_has_changed();
+  const std::lock_guard lock(mutex_);
+  if (status.spool.in_custody > 0) status.drained_in = forecast_.drained_in;
+  if (!status.spool.pressure.paused()) status.full_in = forecast_.full_in;
   return status;
 }
 
-CallAnswer Service::answer(const CommandCall& call, const Peer& peer) {
-  const auto right = right_of(call.command);
-  if (!right) return {Error{ErrorKind::not_found, "unknown command"}};
-  if (!may(*right, peer.uid, ::geteuid())) {
-    log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
-    return {Error{ErrorKind::invalid, "permission denied; run as root or as the service's user"}, 403};
-  }
-  const Premises premises{spool_, router_, config_.sources, [this] { return view(); },
+Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
+  const Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
                           [this](const std::string& name, TargetOrder what) { return order(name, what); }};
-  CallAnswer answer{run_command(premises, call.command, call.arguments)};
-  if (*right == Right::change) note_command(call, peer, answer.result);
-  if (!answer.result.ok() && answer.result.error().kind == ErrorKind::io) end_of_life(answer.result.error());
-  return answer;
+  Result<Json> result = run_command(premises, call.command, call.arguments);
+  if (right_of(call.command) == Right::change) note_command(call, peer, result);
+  if (!result.ok() && result.error().kind == ErrorKind::io) end_of_life(result.error());
+  return result;
 }
 
 void Service::note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result) {
@@ -311,85 +244,50 @@ void Service::note_command(const CommandCall& call, const Peer& peer, const Resu
 Result<void> Service::order(const std::string& name, TargetOrder what) {
   for (const auto& target : targets_) {
     if (target->name() != name) continue;
-    const bool held = target->view().status.state == ForwarderState::held_by_operator;
-    if (what == TargetOrder::kick && held)
+    const std::lock_guard lock(mutex_);
+    if (what == TargetOrder::kick && paused_.contains(name))
       return Error{ErrorKind::unavailable, "target " + name + " is paused; run `holdfast target resume` first"};
+    if (what == TargetOrder::hold) paused_.insert(name);
+    if (what == TargetOrder::resume) paused_.erase(name);
     target->order(what);
     return {};
   }
   return Error{ErrorKind::not_found, "target not found in the running configuration; see `holdfast status`"};
 }
 
-// Nothing that is in flight is cut short before its time, and nothing that hangs keeps the process.
-int Service::stop() {
-  const Nanoseconds began = Progress::now();
-  stopping_ = true;
-  notify_stopping();
-  notify_extend_timeout(kEndStop);
-  std::thread([] {
-    std::this_thread::sleep_for(kEndStop);
-    ::_exit(0);
-  }).detach();
-
-  bool ended = end_loops(began);
-  if (control_) {
-    ended = control_->stop(began + kEndLoops) && ended;
-    ::unlink(config_.control.socket.c_str());
-  }
-  web_.reset();
-  watcher_->stop();
-  upkeep_->stop();
-  ended = watcher_->ended_by(began + kEndUpkeep) && ended;
-  const bool quiet = upkeep_->ended_by(began + kEndUpkeep);
-  int code = 0;
-  if (quiet) {
-    const Nanoseconds left = began + kEndFlush - Progress::now();
-    const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
-    if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});
-    code = closed.ok() ? 0 : kExitTemporary;
-  }
-  log_.info("stopped", {{"took", Progress::now() - began}, {"everything_ended", ended && quiet}});
-  if (!ended || !quiet) ::_exit(code);
-  spool_.on_due({});
-  return code;
+std::set<std::string> Service::paused_targets() const {
+  const std::lock_guard lock(mutex_);
+  return paused_;
 }
 
-bool Service::end_loops(Nanoseconds began) {
+bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
+  stopping_ = true;
   for (const auto& source : sources_) source->stop();
   for (const auto& target : targets_) target->stop();
   bool ended = true;
-  for (const auto& source : sources_) ended = source->ended_by(began + kEndLoops) && ended;
+  for (const auto& source : sources_) ended = source->ended_by(began + limits.loops) && ended;
   for (const auto& target : targets_) {
-    if (!target->ended_by(began + kFinishFlights)) target->interrupt();
+    if (!target->ended_by(began + limits.flights)) target->interrupt();
   }
-  for (const auto& target : targets_) ended = target->ended_by(began + kEndLoops) && ended;
+  for (const auto& target : targets_) ended = target->ended_by(began + limits.loops) && ended;
   return ended;
 }
 
+Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
+  web_.reset();
+  watcher_->stop();
+  upkeep_->stop();
+  const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
+  if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  const Nanoseconds left = began + limits.flush - Progress::now();
+  const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
+  if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});
+  if (watcher_ended) spool_.on_due({});
+  return {.upkeep_ended = watcher_ended, .spool_failed = !closed.ok()};
+}
+
 void Service::end_of_life(const Error& error) {
-  if (!stopping_) leave("fatal spool error", {{"error", error}});
-}
-
-// From any thread, past everything that may hang: what was acknowledged is on the disk.
-void Service::leave(Fixed why, LogFields fields) {
-  static std::atomic<bool> left = false;
-  if (!left.exchange(true)) {
-    log_.error(why, fields);
-    notify_status(std::string("exiting: ") + why.text);
-    ::_exit(kExitTemporary);
-  }
-  for (;;) ::pause();
-}
-
-}  // namespace
-
-int run_service(const Config& config, Custody custody, Log& log) {
-  ::umask(077);
-  ::signal(SIGPIPE, SIG_IGN);
-  // glibc sweeps its fast bins at every allocation of 1 KiB and more, and those are what a payload is (mallopt(3)).
-  ::mallopt(M_MXFAST, 0);
-  Service service(config, custody, log);
-  return service.run();
+  if (!stopping_) exit_for_restart(log_, "fatal spool error", {{"error", error}});
 }
 
 }  // namespace holdfast

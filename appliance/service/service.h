@@ -1,16 +1,106 @@
-// The appliance at work: one thread per source and per target, one for the spool's upkeep, one that watches; signals,
-// the control socket and the watchdog in the calling thread.
+// One configuration at work: a thread per source and per target, one for the spool's maintenance, one that monitors
+// the status, and the web service. The Supervisor (supervisor.h) replaces it at a reload.
 //
-// Returns when it was told to stop (0), in at most 20 seconds; leaves the process, without return, when the spool's
-// life is over or a loop hangs (75; watchdog.h says which): restart and recovery is the best-tested path.
+// Threads: answer() and exit_if_hung() from any; the rest from one thread at a time.
 #pragma once
 
+#include <atomic>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <vector>
+
 #include "appliance/base/log.h"
-#include "appliance/config/config.h"
+#include "appliance/control/control_socket.h"
+#include "appliance/control/control_wire.h"
 #include "appliance/service/custody.h"
+#include "appliance/service/reload.h"
+#include "appliance/service/source_loop.h"
+#include "appliance/service/target_loop.h"
+#include "appliance/service/watchdog.h"
+#include "appliance/status/forecast.h"
+#include "appliance/status/watch.h"
+#include "appliance/web/web_service.h"
 
 namespace holdfast {
 
-int run_service(const Config& config, Custody custody, Log& log);
+// Logs the cause and exits with 75, from any thread: restart and recovery is the best-tested path.
+[[noreturn]] void exit_for_restart(Log& log, Fixed why, LogFields fields = {});
+
+// When each phase of a stop must be over, counted from its beginning.
+struct StopLimits {
+  Nanoseconds flights;  // deliveries are interrupted after this
+  Nanoseconds loops;
+  Nanoseconds upkeep;
+  Nanoseconds flush;  // the rest stays in the journal
+};
+
+class Service {
+ public:
+  // Starts the threads. The targets named in `paused` start paused.
+  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log);
+
+  // Runs a command of commands.h. The caller has checked the peer's rights.
+  Result<Json> answer(const CommandCall& call, const Peer& peer);
+  // Exits if a loop hangs (watchdog.h says which). Never waits.
+  void exit_if_hung();
+  std::set<std::string> paused_targets() const;
+
+  // A stop has two steps, and commands may run until the second. If either reports a thread that has not ended, the
+  // Service must not be destroyed.
+  bool stop_loops(Nanoseconds began, const StopLimits& limits);
+  struct Closed {
+    bool upkeep_ended = true;
+    bool spool_failed = false;
+  };
+  Closed close(Nanoseconds began, const StopLimits& limits);
+
+ private:
+  // One entry for each source type in use; it may be null.
+  using OwnOutputs = std::map<const SourceType*, std::unique_ptr<OwnOutput>>;
+  static OwnOutputs make_own_outputs(const Config& config);
+
+  // Starting.
+  void start_loops(const std::set<std::string>& paused);
+  void start_upkeep();
+  void start_watching();
+
+  // While it runs.
+  std::vector<LoopSeen> loops_seen(Nanoseconds now) const;
+  void watch();
+  void tell_notices(const SpoolStatus& spool);
+  void tell_changes(const SourceView& told, const SourceView& now);
+  void tell_verdicts(ConfigName source, Strategy strategy, const VerdictTally& told, const VerdictTally& now);
+  ApplianceStatus view() const;
+  void note_command(const CommandCall& call, const Peer& peer, const Result<Json>& result);
+  Result<void> order(const std::string& target, TargetOrder order);
+  void end_of_life(const Error& error);
+
+  const std::shared_ptr<const ServiceConfig> service_config_;
+  const Config& config_;
+  const Custody custody_;
+  Spool& spool_;
+  Log& log_;
+  const Nanoseconds began_ = Progress::now();
+  std::atomic<bool> stopping_ = false;
+
+  mutable std::mutex mutex_;  // guards the next two members
+  std::set<std::string> paused_;
+  Forecast forecast_;
+
+  const OwnOutputs own_outputs_ = make_own_outputs(config_);
+  std::vector<std::unique_ptr<SourceLoop>> sources_;
+  std::vector<std::unique_ptr<TargetLoop>> targets_;
+  Progress upkeep_progress_, watch_progress_;
+  std::unique_ptr<Worker> upkeep_;
+  std::unique_ptr<Worker> watcher_;
+  std::unique_ptr<WebService> web_;
+  Forecaster forecaster_;
+  Watch watch_;
+  std::size_t notices_told_ = 0;
+  std::vector<SourceView> sources_told_;  // as of the previous watch()
+};
 
 }  // namespace holdfast

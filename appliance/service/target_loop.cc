@@ -22,11 +22,12 @@ bool hangs(const ForwarderStatus& status, Nanoseconds now) {
   return now - moved > kSyncBound + time_on_slowest_link(status.window.bytes);
 }
 
-TargetLoop::TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, EndOfLife end)
+TargetLoop::TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end)
     : name_(options.name),
       target_(std::move(target)),
       forwarder_(spool, *target_, system_clock(), std::move(options), any_seed()),
       end_(std::move(end)) {
+  if (held) forwarder_.hold();
   forwarder_.on_wake([this] { worker_->wake(); });
   worker_ = std::make_unique<Worker>("to-" + name_, [this] { return step(); });
 }

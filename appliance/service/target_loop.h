@@ -22,8 +22,8 @@ bool hangs(const ForwarderStatus& status, Nanoseconds now);
 
 class TargetLoop {
  public:
-  // The spool outlives it.
-  TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, EndOfLife end);
+  // The spool outlives it. With `held`, it delivers nothing until it is resumed.
+  TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end);
 
   const std::string& name() const { return name_; }
   void wake() { worker_->wake(); }

@@ -13,4 +13,8 @@ const LoopSeen* leave_for(std::span<const LoopSeen> loops, Nanoseconds uptime) {
   return hung == loops.end() ? nullptr : &*hung;
 }
 
+bool loops_run(std::span<const LoopSeen> loops) {
+  return std::ranges::none_of(loops, [](const LoopSeen& loop) { return loop.hangs && loop.kind != LoopKind::target; });
+}
+
 }  // namespace holdfast

@@ -27,4 +27,7 @@ inline constexpr Nanoseconds kLeaveForTarget = std::chrono::minutes(15);
 // None: the watchdog is fed.
 const LoopSeen* leave_for(std::span<const LoopSeen> loops, Nanoseconds uptime);
 
+// For the liveness probe. Targets do not count, so no state of an uplink can fail it.
+bool loops_run(std::span<const LoopSeen> loops);
+
 }  // namespace holdfast

@@ -14,6 +14,8 @@ for line in Type=notify Restart=always RestartPreventExitStatus=2 StartLimitInte
   User=holdfast Group=holdfast LoadCredential=spool.key:/etc/holdfast/spool.key SetCredential=spool.key:none; do
   grep -qx "$line" "$unit" || fail "holdfast.service lost the line $line"
 done
+[ "$(sed -n 's/^ExecReload=\(.*\) reload /\1 run /p' "$unit")" = "$(sed -n 's/^ExecStart=//p' "$unit")" ] ||
+  fail "ExecReload must use the program and configuration of ExecStart"
 grep -q '^WatchdogSec=' "$unit" || fail "holdfast.service has no watchdog"
 
 # A target's directory that the sandbox shows as read-only takes nothing, whoever owns it.
@@ -32,7 +34,7 @@ command -v systemd-analyze >/dev/null || skip "systemd-analyze is not installed 
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 # Checked with a program that exists and without the manual, which a build does not install.
-sed -e "s,^ExecStart=/usr/bin/holdfast,ExecStart=$program," -e '/^Documentation=/d' "$unit" >"$scratch/holdfast.service"
+sed -e "s,^\(Exec[A-Za-z]*\)=/usr/bin/holdfast,\1=$program," -e '/^Documentation=/d' "$unit" >"$scratch/holdfast.service"
 complaints=$(systemd-analyze verify "$scratch/holdfast.service" 2>&1) || fail "systemd-analyze verify: $complaints"
 [ -z "$complaints" ] || fail "systemd-analyze verify: $complaints"
 

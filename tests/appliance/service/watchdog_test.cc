@@ -46,5 +46,12 @@ TEST(Watchdog, LeavesForWhatHangs_ForATargetOnlyWhenThatDisturbsNobody) {
   for (const Case& one : cases) EXPECT_EQ(text(leave_for(one.loops, one.uptime)), one.leaves_for) << one.what;
 }
 
+TEST(Liveness, FailsForEveryHungLoopExceptATarget) {
+  for (const LoopKind kind : {LoopKind::upkeep, LoopKind::watch, LoopKind::source, LoopKind::target}) {
+    EXPECT_TRUE(loops_run(std::vector<LoopSeen>{{kind, "", false}}));
+    EXPECT_EQ(loops_run(std::vector<LoopSeen>{{kind, "", true}}), kind == LoopKind::target);
+  }
+}
+
 }  // namespace
 }  // namespace holdfast

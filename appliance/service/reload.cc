@@ -1,0 +1,133 @@
+#include "appliance/service/reload.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+
+#include "appliance/config/key_file.h"
+#include "appliance/config/surroundings.h"
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+namespace {
+
+// Empty if the file cannot be read.
+std::string config_file_text(const std::string& path) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+  struct stat facts {};
+  if (!file || ::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
+  std::string text(static_cast<std::size_t>(std::min<off_t>(facts.st_size, kMaxConfigBytes + 1)), '\0');
+  const ssize_t got = ::read(file.get(), text.data(), text.size());
+  text.resize(static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
+  return text;
+}
+
+struct Listener {
+  ListenAddress address;
+  const KeyLines* lines;
+};
+
+std::vector<Listener> listeners_of(const Config& config) {
+  std::vector<Listener> listeners;
+  for (const SourceConfig& source : config.sources) {
+    if (const auto address = source.factory->listen_address()) listeners.push_back({*address, &source.lines});
+  }
+  if (const auto& address = config.web.listen) listeners.push_back({*address, &config.web.lines});
+  return listeners;
+}
+
+void check_new_listeners(const Config& running, const Config& next, Findings& findings) {
+  const std::vector<Listener> own = listeners_of(running);
+  for (const Listener& listener : listeners_of(next)) {
+    // A port that this process holds will be free, so only the host can be tested.
+    const bool held =
+        std::ranges::any_of(own, [&](const Listener& one) { return one.address.overlaps(listener.address); });
+    const auto same = [&](const Listener& one) { return one.address == listener.address; };
+    if (std::ranges::any_of(own, same)) continue;
+    const auto possible = can_listen(held ? ListenAddress{listener.address.host, 0} : listener.address);
+    if (!possible) findings.error(*listener.lines, "listen", possible.error().text);
+  }
+}
+
+void check_same_key(const Config& next, const SecretKey& key, Findings& findings) {
+  const char* name = next.key.credential.empty() ? "key_file" : "credential";
+  const auto found = read_key(next.key, ::geteuid());
+  if (!found) return findings.error(next.spool_lines, name, found.error().text);
+  if (found->id() == key.id()) return;
+  findings.error(next.spool_lines, name,
+                 fmt::format("holds key {}, but the spool was opened with key {}; restore that key, and use `holdfast "
+                             "key rotate` to change it",
+                             found->id(), key.id()));
+}
+
+// Spool::open() would refuse such a directory for the previous configuration too, which would end the service.
+Result<void> check_spool_directory(const Config& next) {
+  const std::string directory = spool_directory(next);
+  const auto files = open_posix_file_system(directory);
+  if (!files) return files.error();
+  const auto root = (*files)->inspect("");
+  if (!root) return root.error();
+  if (root->ours && (root->mode & 077U) == 0) return {};
+  return Error{ErrorKind::invalid, directory + " must belong to the service's user and have mode 0700"};
+}
+
+void check_same_spool(const Config& running, const Config& next, Findings& findings) {
+  if (!is_same_path(running.appliance.state_dir, next.appliance.state_dir))
+    return findings.error(next.appliance.lines, "state_dir",
+                          fmt::format("cannot change in a reload, because queued records would stay behind in {}; stop "
+                                      "the service, move the directory and start it again",
+                                      running.appliance.state_dir));
+  if (const auto usable = check_spool_directory(next); !usable)
+    findings.error(next.appliance.lines, "state_dir", usable.error().text);
+}
+
+}  // namespace
+
+bool is_same_path(const std::string& first, const std::string& second) {
+  struct stat one {};
+  struct stat other {};
+  return first == second || (::stat(first.c_str(), &one) == 0 && ::stat(second.c_str(), &other) == 0 &&
+                             one.st_dev == other.st_dev && one.st_ino == other.st_ino);
+}
+
+bool ServiceConfig::file_has_changed() const {
+  return config_file_text(file) != text;
+}
+
+ServiceConfig load_service_config(const std::string& file, const std::string& key_file) {
+  std::error_code failed;
+  const std::string absolute = std::filesystem::absolute(file, failed);
+  // The text is read first: an edit in between then raises an alert instead of going unnoticed.
+  ServiceConfig service{failed ? file : absolute, key_file, config_file_text(file), load_config(file)};
+  if (!key_file.empty()) service.loaded.config.key = {key_file, ""};
+  return service;
+}
+
+ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& key) {
+  ReloadCandidate candidate{load_service_config(running.file, running.key_file), {}, {}};
+  const auto add = [&](const std::vector<Finding>& findings, std::vector<std::string>& lines) {
+    for (const Finding& finding : findings) lines.push_back(finding_text(running.file, finding));
+  };
+  const LoadedConfig& loaded = candidate.next.loaded;
+  add(loaded.errors, candidate.errors);
+  if (loaded.errors_left_out > 0)
+    candidate.errors.push_back(fmt::format("{}: and {} more", running.file, loaded.errors_left_out));
+  if (!loaded.ok()) return candidate;
+
+  Findings findings;
+  check_same_spool(running.config(), loaded.config, findings);
+  check_same_key(loaded.config, key, findings);
+  // It reads the key too, and would repeat the error.
+  if (findings.errors().empty()) check_surroundings(loaded.config, findings);
+  check_new_listeners(running.config(), loaded.config, findings);
+  add(findings.errors(), candidate.errors);
+  add(loaded.warnings, candidate.warnings);
+  add(findings.warnings(), candidate.warnings);
+  return candidate;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,36 @@
+// The configuration that the service runs with, and the check that a new one can take its place.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "appliance/config/config_file.h"
+#include "crypto/secret.h"
+
+namespace holdfast {
+
+struct ServiceConfig {
+  std::string file;      // absolute
+  std::string key_file;  // from --key-file; if set, loaded.config.key names it
+  std::string text;      // of the file, when it was loaded
+  LoadedConfig loaded;
+
+  const Config& config() const { return loaded.config; }
+  bool file_has_changed() const;
+};
+
+ServiceConfig load_service_config(const std::string& file, const std::string& key_file);
+
+struct ReloadCandidate {
+  ServiceConfig next;
+  std::vector<std::string> errors, warnings;  // one line each, for the operator
+};
+
+// Loads the file of `running` again, and checks the key, the spool directory, the files that it names and the listen
+// addresses that are new. Changes nothing. `key` is the one that opened the spool.
+ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& key);
+
+// Also true for two names of one existing file.
+bool is_same_path(const std::string& first, const std::string& second);
+
+}  // namespace holdfast

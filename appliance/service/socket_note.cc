@@ -1,0 +1,37 @@
+#include "appliance/service/socket_note.h"
+
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kSocketNote = "control.path";
+constexpr std::size_t kMaxSocketNoteBytes = 256;
+
+// The state directory itself may be a symbolic link.
+Result<std::unique_ptr<FileSystem>> open_state_directory(const std::string& state_dir) {
+  return open_posix_file_system(state_dir + "/.");
+}
+
+}  // namespace
+
+void write_socket_note(const std::string& state_dir, const std::string& socket) {
+  const auto directory = open_state_directory(state_dir);
+  if (!directory) return;
+  (void)(*directory)->remove(kSocketNote);
+  if (const auto file = (*directory)->open(kSocketNote, OpenMode::create_new))
+    (void)(*file)->write_at(0, as_bytes(socket));
+}
+
+void remove_socket_note(const std::string& state_dir) {
+  if (const auto directory = open_state_directory(state_dir)) (void)(*directory)->remove(kSocketNote);
+}
+
+std::string read_socket_note(const std::string& state_dir) {
+  const auto directory = open_state_directory(state_dir);
+  if (!directory) return "";
+  const auto bytes = read_file(**directory, kSocketNote, kMaxSocketNoteBytes);
+  return bytes ? std::string(as_text(*bytes)) : "";
+}
+
+}  // namespace holdfast
