@@ -14,6 +14,8 @@ namespace {
 
 constexpr std::size_t kMinIdDigits = 4;
 constexpr std::size_t kMaxIdDigits = 64;
+// A shorter number may be meant as a sequence, and in a large backlog some other record's id would start with it.
+constexpr std::size_t kMinBareDecimalId = 8;
 
 Error invalid_filter(const std::string& why) {
   return {ErrorKind::invalid, "invalid filter: " + why};
@@ -69,6 +71,8 @@ Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, Place p
   RecordFilter filter;
   std::set<std::string> names;
   for (const Json& word : words.list()) {
+    if (word.text().size() < kMinBareDecimalId && parse_decimal<Sequence>(word.text()))
+      return invalid_filter(fmt::format("write id={0} or sequence={0}", word.text()));
     const std::string condition = as_condition(word.text());
     if (!names.insert(condition.substr(0, condition.find('='))).second)
       return invalid_filter("each condition may appear only once");

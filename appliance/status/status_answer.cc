@@ -322,7 +322,8 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
   const Envelope& envelope = record.body.envelope;
   json.set("source", envelope.source);
   json.set("stream", envelope.origin.stream);
-  json.set("stream_sequence", envelope.origin.sequence);
+  // Without a stream, the sequence is only a random number that keeps keys unique.
+  json.set("stream_sequence", envelope.origin.stream.empty() ? std::uint64_t{0} : envelope.origin.sequence);
   json.set("stream_time", wall_text(envelope.origin.timestamp_ns));
   json.set("stream_time_ns", envelope.origin.timestamp_ns);
   add_exact_text(json, "subject", envelope.subject);

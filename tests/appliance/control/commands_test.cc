@@ -311,6 +311,8 @@ TEST_F(Commands, RecordId_IsAcceptedInUpperCaseAndWithoutItsKey) {
     EXPECT_EQ(ids_of("quarantine list", R"({"filter":[")" + word + "\"]}").size(), 1u);
   }
   EXPECT_EQ(bad("quarantine drop", R"({"filter":["abcd","id=abcd"]})").kind, ErrorKind::invalid);
+  EXPECT_EQ(bad("quarantine drop", R"({"filter":["4711"]})").text, "invalid filter: write id=4711 or sequence=4711");
+  EXPECT_EQ(bad("quarantine drop", R"({"filter":["47110815"]})").kind, ErrorKind::not_found);
   EXPECT_EQ(about(Json::Fields{{"filter", Json::List{id}}}), "id=" + id);
   EXPECT_EQ(good("quarantine requeue", R"({"filter":[")" + id + "\"]}")["changed"].count(), 1u);
   EXPECT_EQ(world_.spool->status().quarantined, 1u);
