@@ -1,12 +1,31 @@
 #include "appliance/config/web_config.h"
 
+#include <algorithm>
+
+#include "spool/base/ascii.h"
+
 namespace holdfast {
+namespace {
+
+constexpr std::size_t kMaxWebHostName = 253;  // RFC 1035
+
+const char* web_host_rule(std::string_view name) {
+  const auto allowed = [](char c) {
+    const char lower = ascii_lower(c);
+    return (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
+  };
+  if (!name.empty() && name.size() <= kMaxWebHostName && std::ranges::all_of(name, allowed)) return nullptr;
+  return "must be a host name like \"pump-7.plant.example\", without a scheme, port or wildcard";
+}
+
+}  // namespace
 
 void read_web(ConfigTable& in, WebConfig& web) {
   web.lines = in.lines();
   std::string listen;
   in.required_text("listen", listen, listen_rule);
   web.listen = parse_listen_address(listen);
+  in.texts("hosts", web.hosts, web_host_rule, "must name at least one host; otherwise remove the key");
 }
 
 }  // namespace holdfast

@@ -2,6 +2,8 @@
 #pragma once
 
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "appliance/http/listen_address.h"
 #include "forwarder/settings/config_table.h"
@@ -11,6 +13,7 @@ namespace holdfast {
 struct WebConfig {
   std::optional<ListenAddress> listen;  // none: nothing is served
   KeyLines lines;
+  std::vector<std::string> hosts;  // further DNS names that a request may use for this device
 };
 
 void read_web(ConfigTable& in, WebConfig& web);

@@ -1,0 +1,143 @@
+#include "appliance/web/metrics.h"
+
+#include <prometheus/client_metric.h>
+#include <prometheus/metric_family.h>
+#include <prometheus/text_serializer.h>
+
+#include <algorithm>
+#include <set>
+#include <sstream>
+#include <utility>
+#include <vector>
+
+namespace holdfast {
+namespace {
+
+using MetricLabels = std::vector<prometheus::ClientMetric::Label>;
+
+// Collects samples in any order and groups them into families. A name that ends in "_total" is a counter.
+class MetricSet {
+ public:
+  void add(std::string_view name, const char* help, double value, const MetricLabels& labels = {}) {
+    const std::string full_name = "holdfast_" + std::string(name);
+    auto family = std::ranges::find(families_, full_name, &prometheus::MetricFamily::name);
+    if (family == families_.end()) {
+      const auto type = name.ends_with("_total") ? prometheus::MetricType::Counter : prometheus::MetricType::Gauge;
+      family = families_.insert(family, prometheus::MetricFamily{full_name, help, type, {}});
+    }
+    prometheus::ClientMetric& metric = family->metric.emplace_back();
+    metric.label = labels;
+    metric.counter.value = metric.gauge.value = value;
+  }
+  void add(std::string_view name, const char* help, std::uint64_t value, const MetricLabels& labels = {}) {
+    add(name, help, static_cast<double>(value), labels);
+  }
+  void add(std::string_view name, const char* help, bool value, const MetricLabels& labels = {}) {
+    add(name, help, value ? 1.0 : 0.0, labels);
+  }
+  // An unknown duration has no sample.
+  void add(std::string_view name, const char* help, std::optional<Nanoseconds> value, const MetricLabels& labels = {}) {
+    if (value) add(name, help, std::chrono::duration<double>(*value).count(), labels);
+  }
+
+  std::string text() const {
+    std::ostringstream out;
+    prometheus::TextSerializer().Serialize(out, families_);
+    return out.str();
+  }
+
+ private:
+  std::vector<prometheus::MetricFamily> families_;
+};
+
+void add_device_metrics(MetricSet& out, const ApplianceStatus& status, const HealthReport& report) {
+  out.add("info", "Version and site name; always 1.", true, {{"site", status.site}, {"version", status.version}});
+  for (const Health health : {Health::ok, Health::waiting, Health::attention})
+    out.add("health", "1 for the state that the status page shows.", health == report.health,
+            {{"state", std::string(health_name(health))}});
+  std::set<std::pair<std::string_view, std::string_view>> listed;
+  for (const HealthIssue& issue : report.issues) {
+    if (!listed.emplace(issue.code, issue.about).second) continue;
+    out.add("alert", "An active alert; always 1.", true,
+            {{"about", issue.about}, {"code", issue.code}, {"state", std::string(health_name(issue.health))}});
+  }
+  out.add("ready", "Whether every source accepts messages.", report.not_ready.empty());
+  out.add("uptime_seconds", "Time since the service started.", status.uptime);
+  out.add("starts_total", "Times that the spool was opened.", std::uint64_t{status.spool.boot});
+  out.add("clock_synchronized", "Whether the kernel reports a synchronized clock.", status.wall.trusted);
+  out.add("status_age_seconds", "Age of these values; grows while the spool does not respond.", report.status_age);
+}
+
+void add_backlog_metrics(MetricSet& out, const ApplianceStatus& status, const HealthReport& report) {
+  out.add("backlog_records", "Records waiting for delivery.", status.spool.in_custody);
+  out.add("backlog_bytes", "Size of the largest backlog of any target.", report.backlog_bytes);
+  out.add("backlog_oldest_age_seconds", "Age of the oldest waiting record.", report.oldest_age);
+  out.add("backlog_time_to_drain_seconds", "Forecast time until the backlog is delivered.", status.drained_in);
+}
+
+void add_spool_metrics(MetricSet& out, const ApplianceStatus& status, const HealthReport& report) {
+  const SpoolStatus& spool = status.spool;
+  out.add("spool_used_bytes", "Disk space that the spool occupies.", spool.disk_bytes);
+  out.add("spool_max_bytes", "The configured spool.max_bytes.", status.max_bytes);
+  out.add("spool_max_records", "The configured spool.max_records.", status.max_records);
+  out.add("spool_fill_ratio", "Use of the limit that is nearest to pausing the intake.", report.fill);
+  out.add("spool_time_to_full_seconds", "Forecast time until the intake pauses.", status.full_in);
+  out.add("intake_paused", "Whether a full spool or disk has paused the intake.", spool.pressure.paused());
+  out.add("disk_free_bytes", "Free space on the spool's file system.", spool.free_bytes);
+  out.add("disk_free_inodes", "Free inodes on the spool's file system.", spool.free_inodes);
+  out.add("disk_slow", "Whether a sync took over a second in the last minute.", spool.slow_disk);
+}
+
+void add_record_metrics(MetricSet& out, const SpoolStatus& spool) {
+  out.add("records_accepted_total", "Records stored in the spool.", spool.totals.taken);
+  out.add("records_delivered_total", "Records delivered and removed from the spool.", spool.totals.delivered);
+  out.add("records_discarded_total", "Records deleted by an operator.", spool.totals.discarded);
+  out.add("records_lost_total", "Acknowledged records that are missing or corrupt.", spool.totals.lost);
+  out.add("quarantine_records", "Records in quarantine.", spool.quarantined);
+  out.add("quarantine_bytes", "Size of the quarantine.", spool.quarantine_bytes);
+  for (const auto& [reason, records] : spool.quarantined_by_reason)
+    out.add("quarantine_reason_records", "Records in quarantine, by reason.", records,
+            {{"reason", std::string(reason_text(reason))}});
+}
+
+void add_source_metrics(MetricSet& out, const SourceHealthEntry& source) {
+  const MetricLabels name{{"source", source.view.status.name}};
+  const VerdictCounts& verdicts = source.verdicts;
+  out.add("source_up", "Whether the source accepts messages.", source.accepting, name);
+  out.add("source_pending_messages", "Messages waiting at the source.", source.view.status.pending, name);
+  out.add("source_accepted_total", "Messages accepted from the source.", verdicts.accepted, name);
+  out.add("source_duplicates_total", "Messages recognized as duplicates.", verdicts.duplicates(), name);
+  out.add("source_conflicts_total", "Messages with a known identity and other content.", verdicts.conflicts, name);
+  out.add("source_rejected_total", "Messages that cannot be identified, routed or stored.", verdicts.refused, name);
+}
+
+void add_target_metrics(MetricSet& out, const TargetHealthEntry& target) {
+  const TargetStatus& queue = target.queue;
+  const MetricLabels name{{"target", queue.name}};
+  out.add("target_up", "Whether delivery to the target works.", target.health == Health::ok, name);
+  out.add("target_blocked", "Whether delivery needs an operator.", target.health == Health::attention, name);
+  out.add("target_backlog_records", "Records waiting for the target.", queue.waiting_records, name);
+  out.add("target_backlog_bytes", "Size of the records waiting for the target.", queue.waiting_bytes, name);
+  out.add("target_oldest_age_seconds", "Age of the oldest record waiting for the target.", target.oldest_age, name);
+  out.add("target_delivered_total", "Records that the target confirmed.", queue.delivered, name);
+  out.add("target_duplicates_total", "Records that the target already had.", queue.duplicates, name);
+  out.add("target_unexpected_duplicates_total", "New records that the target discarded as duplicates.",
+          queue.duplicates_unexpected, name);
+  out.add("target_rejected_total", "Records that the target rejected.", queue.rejected, name);
+  out.add("target_skipped_total", "Records that skipped an optional target.", queue.left_without_now, name);
+}
+
+}  // namespace
+
+std::string render_metrics(const ApplianceStatus& status, const HealthReport& report) {
+  MetricSet out;
+  add_device_metrics(out, status, report);
+  add_backlog_metrics(out, status, report);
+  add_spool_metrics(out, status, report);
+  add_record_metrics(out, status.spool);
+  for (const SourceHealthEntry& source : report.sources) add_source_metrics(out, source);
+  for (const TargetHealthEntry& target : report.targets) add_target_metrics(out, target);
+  return out.text();
+}
+
+}  // namespace holdfast

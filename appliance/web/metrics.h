@@ -1,0 +1,13 @@
+// The status in the Prometheus text format. Labels hold only configured names and fixed codes. docs/monitoring.md lists
+// every metric. Pure.
+#pragma once
+
+#include <string>
+
+#include "appliance/web/health.h"
+
+namespace holdfast {
+
+std::string render_metrics(const ApplianceStatus& status, const HealthReport& report);
+
+}  // namespace holdfast

@@ -1,0 +1,304 @@
+#include "appliance/web/status_page.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <functional>
+#include <vector>
+
+#include "appliance/web/backlog_chart.h"
+#include "appliance/web/html.h"
+#include "appliance/web/page_style.h"
+#include "forwarder/code.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+// Of each list on the page. Together with the rest, which is about 12 KiB, they keep the page below 50 KiB.
+constexpr std::size_t kListBytes = std::size_t{8} << 10;
+constexpr const char* kRefreshSeconds = "5";
+constexpr double kFillWarning = 0.9;
+constexpr std::size_t kHeadlineName = 28;  // characters; a longer name would push the action off a phone's screen
+constexpr Nanoseconds kRecentDelivery = std::chrono::seconds(10);  // is evident from the rate
+
+struct PageInput {
+  const ApplianceStatus& status;
+  const HealthReport& report;
+  const BacklogHistory& history;
+  std::string_view range;  // as requested; may be empty
+  bool refresh;
+};
+
+std::string_view query_value(std::string_view query, std::string_view name_and_equals) {
+  while (!query.empty()) {
+    const std::string_view field = query.substr(0, query.find('&'));
+    if (field.starts_with(name_and_equals)) return field.substr(name_and_equals.size());
+    query.remove_prefix(std::min(field.size() + 1, query.size()));
+  }
+  return {};
+}
+
+// Relative, so that the page also works under a reverse proxy's prefix.
+std::string page_link(std::string_view range, bool refresh) {
+  return fmt::format("?range={}{}", range, refresh ? "" : "&refresh=off");
+}
+
+std::string records_phrase(std::uint64_t count) {
+  return count_text(count) + (count == 1 ? " record" : " records");
+}
+
+std::string rate_phrase(double per_second) {
+  if (per_second > 0 && per_second < 9.95) return fmt::format("{:.1f}/s", per_second);
+  return count_text(static_cast<std::uint64_t>(std::llround(std::max(per_second, 0.0)))) + "/s";
+}
+
+// Appends "12 queued" to a line of details, unless the count is zero.
+void append_count(std::string& details, std::uint64_t count, std::string_view what) {
+  if (count > 0) details += fmt::format(" · {} {}", count_text(count), what);
+}
+
+Html bounded_list(const std::vector<Html>& items) {
+  Html list;
+  std::size_t omitted = 0;
+  for (const Html& item : items) {
+    const Html entry = Html::markup("<li>{}</li>", {item});
+    if (list.source().size() + entry.source().size() <= kListBytes) {
+      list += entry;
+    } else {
+      ++omitted;
+    }
+  }
+  if (omitted > 0)
+    list += Html::markup("<li>{} more not shown. Run <code>holdfast status</code>.</li>", {count_text(omitted)});
+  return Html::markup("<ul>{}</ul>", {list});
+}
+
+struct PageRow {
+  std::string name;
+  Health health = Health::ok;
+  std::string badge;
+  std::string details{};
+  Html note{};
+};
+
+// A card with a row for each source, target or the like, worst first. Nothing if there are no rows.
+Html rows_section(const char* id, const char* title, std::vector<PageRow> rows) {
+  if (rows.empty()) return {};
+  std::ranges::stable_sort(rows, std::greater(), &PageRow::health);
+  std::vector<Html> items;
+  for (const PageRow& row : rows) {
+    Html item = Html::markup("<div class=\"head\"><b>{}</b><span class=\"badge {}\">{}</span></div>",
+                             {row.name, health_name(row.health), row.badge});
+    for (const Html& line : {Html(row.details), row.note}) {
+      if (!line.source().empty()) item += Html::markup("<small>{}</small>", {line});
+    }
+    items.push_back(std::move(item));
+  }
+  return Html::markup("<section id=\"{}\" class=\"rows\"><h2>{}</h2>{}</section>", {id, title, bounded_list(items)});
+}
+
+std::string page_headline(const HealthReport& report) {
+  if (report.issues.empty()) return "All is well";
+  if (report.health == Health::attention) return "Needs attention";
+  const std::string& first = report.issues.front().about;
+  const bool several = std::ranges::any_of(report.issues, [&](const HealthIssue& one) { return one.about != first; });
+  const std::string name = first.size() <= kHeadlineName ? first : first.substr(0, kHeadlineName) + "…";
+  return fmt::format("Waiting for {}{}", name.empty() ? "the disk" : name, several ? " and others" : "");
+}
+
+// The three states differ in shape as well as in colour.
+Html health_icon(Health health) {
+  if (health == Health::ok) return Html::markup(R"(<circle cx="12" cy="12" r="12"/><path d="M7 12.5l3.5 3.5 6.5-7"/>)");
+  if (health == Health::waiting) return Html::markup(R"(<circle cx="12" cy="12" r="12"/><path d="M12 6v6.5l4 2.5"/>)");
+  return Html::markup(R"(<rect width="24" height="24" rx="5"/><path d="M12 6v7M12 17.5v.1"/>)");
+}
+
+Html summary_entry(std::string_view problem, std::string_view action) {
+  return Html::markup("<p>{}</p><p class=\"action\"><b>What to do:</b> {}</p>",
+                      {html_sentence(problem), html_sentence(action)});
+}
+
+Html summary_section(const PageInput& page) {
+  std::vector<Html> entries;
+  const HealthIssue* previous = nullptr;
+  for (const HealthIssue& issue : page.report.issues) {
+    // One outage can raise several alerts.
+    if (previous == nullptr || previous->problem != issue.problem)
+      entries.push_back(summary_entry(issue.problem, issue.action));
+    previous = &issue;
+  }
+  if (entries.empty()) {
+    const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
+                                                         : "holdfast accepts messages and is delivering them";
+    entries.push_back(summary_entry(text, "nothing"));
+  }
+  return Html::markup(
+      "<section id=\"summary\" class=\"{}\"><h1><svg viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{}</h1>{}"
+      "</section>",
+      {health_name(page.report.health), health_icon(page.report.health), page_headline(page.report),
+       bounded_list(entries)});
+}
+
+Html key_figure(const char* label, const std::string& value, const std::string& note, const Html& bar = {}) {
+  return Html::markup("<div><dt>{}</dt><dd><b>{}</b>{}<small>{}</small></dd></div>", {label, value, bar, note});
+}
+
+Html oldest_figure(const PageInput& page) {
+  const char* label = "Oldest record";
+  const std::optional<Nanoseconds>& age = page.report.oldest_age;
+  if (page.status.spool.in_custody == 0) return key_figure(label, "None", "nothing is queued");
+  if (!age) return key_figure(label, "Unknown", "the clock was changed");
+  return key_figure(label, duration_text(*age),
+                    page.status.wall.trusted ? "since it arrived" : "by the device's clock");
+}
+
+Html forecast_figure(const ApplianceStatus& status) {
+  if (status.spool.pressure.paused()) return key_figure("Intake", "Paused", "the spool is full");
+  if (status.drained_in) return key_figure("Drained in", duration_text(*status.drained_in), "at the current rate");
+  if (status.full_in) return key_figure("Full in", duration_text(*status.full_in), "at the current rate");
+  return key_figure("Forecast", "None", "no clear trend");
+}
+
+Html figures_section(const PageInput& page) {
+  const SpoolStatus& spool = page.status.spool;
+  const std::string percent = fmt::format("{:.0f}%", std::floor(page.report.fill * 100));
+  const Html bar = Html::markup("<div class=\"bar {}\"><i style=\"width:{}\"></i></div>",
+                                {page.report.fill >= kFillWarning ? "attention" : "ok", percent});
+  const char* unit = spool.in_custody == 1 ? "record" : "records";
+  return Html::markup("<section id=\"figures\"><dl>{}{}{}{}</dl></section>",
+                      {key_figure("Backlog", count_text(spool.in_custody),
+                                  fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes))),
+                       oldest_figure(page), forecast_figure(page.status),
+                       key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar)});
+}
+
+Html history_section(const PageInput& page) {
+  const std::size_t shown = choose_range(page.history, page.range);
+  const std::size_t offered = useful_ranges(page.history);
+  Html links;
+  for (std::size_t range = 0; range < offered && offered > 1; ++range)
+    links += Html::markup("<a href=\"{}\"{}>{}</a>", {page_link(kHistoryRanges[range].id, page.refresh),
+                                                      range == shown ? Html::markup(" aria-current=\"true\"") : Html(),
+                                                      kHistoryRanges[range].label});
+  return Html::markup(
+      "<section id=\"history\"><div class=\"head\"><h2>Backlog over time</h2>"
+      "<nav aria-label=\"Time range\">{}</nav></div>{}</section>",
+      {links, render_chart(page.history, shown, page.status.spool.in_custody)});
+}
+
+Html sources_section(const PageInput& page) {
+  std::vector<PageRow> rows;
+  for (const SourceHealthEntry& source : page.report.sources) {
+    std::string details = rate_phrase(source.view.per_second);
+    append_count(details, source.verdicts.accepted, "accepted");
+    append_count(details, source.verdicts.duplicates(), "repeated");
+    append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
+    append_count(details, source.view.status.pending, "waiting at the source");
+    rows.push_back({source.view.status.name, source.health, std::string(source.state), std::move(details)});
+  }
+  return rows_section("sources", "Sources", std::move(rows));
+}
+
+Html target_note(const TargetHealthEntry& entry, Nanoseconds now) {
+  if (!entry.view) return {};
+  const ForwarderStatus& target = entry.view->status;
+  Html note;
+  const auto add = [&](std::string_view sentence) { note += Html::markup("{} ", {html_sentence(sentence)}); };
+  if (!entry.failure.empty()) {
+    const std::string_view cause = target.detail.empty() ? code_text(entry.failure) : target.detail;
+    add(cause.empty() ? entry.failure : cause.substr(0, cause.rfind("; ")));  // the summary has the remedy
+  }
+  if (target.next_attempt && *target.next_attempt - now >= std::chrono::seconds(1))
+    add("next attempt in " + duration_text(*target.next_attempt - now));
+  if (target.last_settled && now - *target.last_settled >= kRecentDelivery)
+    add("last delivery " + duration_text(now - *target.last_settled) + " ago");
+  return note;
+}
+
+Html targets_section(const PageInput& page) {
+  std::vector<PageRow> rows;
+  for (const TargetHealthEntry& target : page.report.targets) {
+    std::string details = rate_phrase(target.view ? target.view->per_second : 0);
+    append_count(details, target.queue.waiting_records, "queued");
+    append_count(details, target.queue.delivered, "delivered");
+    append_count(details, target.queue.rejected, "rejected");
+    append_count(details, target.queue.left_without_now, "skipped");
+    if (target.queue.optional) details += " · optional";
+    rows.push_back({target.queue.name, target.health, std::string(target.state), std::move(details),
+                    target_note(target, page.status.monotonic)});
+  }
+  return rows_section("targets", "Targets", std::move(rows));
+}
+
+const char* quarantine_meaning(Reason reason) {
+  switch (reason) {
+    case Reason::no_route:
+      return "No route matches the subject.";
+    case Reason::too_large:
+    case Reason::oversize:
+      return "Too large for the spool or a target.";
+    case Reason::not_json:
+      return "The payload is not JSON, so its id cannot be read.";
+    case Reason::no_identity:
+    case Reason::field_missing:
+    case Reason::field_null:
+    case Reason::field_empty:
+      return "The message has no id.";
+    case Reason::conflict:
+    case Reason::exists_otherwise:
+      return "Another message has the same id and different content.";
+    case Reason::damaged:
+      return "Corrupted on the disk.";
+    case Reason::rejected:
+      return "A target rejected the content.";
+    default:
+      return "";  // rare; the manual page explains every code
+  }
+}
+
+Html quarantine_section(const PageInput& page) {
+  std::vector<PageRow> rows;
+  for (const auto& [reason, records] : page.status.spool.quarantined_by_reason)
+    rows.push_back(
+        {std::string(reason_text(reason)), Health::attention, records_phrase(records), quarantine_meaning(reason)});
+  return rows_section("quarantine", "Quarantine", std::move(rows));
+}
+
+// In the order in which they appear.
+constexpr std::array kPageSections{summary_section, figures_section, history_section,
+                                   sources_section, targets_section, quarantine_section};
+
+Html page_footer(const PageInput& page) {
+  const ApplianceStatus& status = page.status;
+  const std::string_view range = page.range.empty() ? "" : kHistoryRanges[choose_range(page.history, page.range)].id;
+  return Html::markup(
+      "<footer><p>Running for {}. Source and target counts are since this start.</p><p>Device clock: {}{}.</p>"
+      "<p><a href=\"{}\">{}</a> · <a href=\"metrics\">Metrics</a></p></footer>",
+      {duration_text(status.uptime), wall_text(status.wall.since_1970.count()),
+       status.wall.trusted ? "" : ", not synchronized", page_link(range, !page.refresh),
+       page.refresh ? "Stop refreshing" : "Refresh automatically"});
+}
+
+}  // namespace
+
+std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
+                               std::string_view query) {
+  const PageInput page{status, report, history, query_value(query, "range="), query_value(query, "refresh=") != "off"};
+  const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
+  Html sections;
+  for (const auto& section : kPageSections) sections += section(page);
+  const Html refresh = Html::markup("<meta http-equiv=\"refresh\" content=\"{}\">", {kRefreshSeconds});
+  return Html::markup(
+             "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">"
+             "<meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">{}"
+             "<link rel=\"icon\" href=\"data:,\"><title>{} · {} · holdfast</title><style>{}</style></head>\n"
+             "<body><header><b>{}</b><span>holdfast {}</span></header><main>{}</main>{}</body></html>\n",
+             {page.refresh ? refresh : Html(), page_headline(report), site, Html::markup(kPageStyle), site,
+              status.version, sections, page_footer(page)})
+      .source();
+}
+
+}  // namespace holdfast

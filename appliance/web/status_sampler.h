@@ -1,0 +1,61 @@
+// Reads the appliance's status on a thread of its own, so that a request never waits for the spool's locks or the disk.
+// It also records the backlog's history and saves it.
+//
+// Threads: latest() may be called from any.
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+
+#include "appliance/base/log.h"
+#include "appliance/status/appliance_status.h"
+#include "appliance/web/backlog_history.h"
+
+namespace holdfast {
+
+struct StatusSample {
+  ApplianceStatus status;
+  BacklogHistory history;
+  Nanoseconds taken_at{0};  // by Progress::now()
+};
+
+class StatusSampler {
+ public:
+  // Takes the first sample before it returns. `read` may block.
+  StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log);
+  // Waits for a sample in progress, and saves the history.
+  ~StatusSampler();
+
+  // A new sample if one can be taken within a few milliseconds, otherwise the previous one.
+  std::shared_ptr<const StatusSample> latest();
+
+ private:
+  void run();
+  std::shared_ptr<const StatusSample> sample();
+  void save();
+
+  const std::function<ApplianceStatus()> read_;
+  const std::string history_path_;
+  Log& log_;
+
+  // Used by the sampling thread.
+  const Nanoseconds started_at_;
+  BacklogHistory history_;
+  Nanoseconds recorded_at_, save_at_;
+  bool save_failed_ = false;
+
+  std::mutex mutex_;  // guards the following
+  std::condition_variable changed_;
+  std::shared_ptr<const StatusSample> latest_;
+  std::optional<Nanoseconds> busy_since_;
+  bool wanted_ = false, stopping_ = false;
+
+  std::thread thread_;
+};
+
+}  // namespace holdfast

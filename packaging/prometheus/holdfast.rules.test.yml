@@ -1,0 +1,164 @@
+# Run with: promtool test rules packaging/prometheus/holdfast.rules.test.yml
+# Each check lists every alert that fires at that time.
+rule_files:
+  - holdfast.rules.yml
+evaluation_interval: 1m
+tests:
+  - name: an outage of hours raises nothing
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_target_up{instance="pump-7", target="hub"}', values: '0x240'}
+      - {series: 'holdfast_target_blocked{instance="pump-7", target="hub"}', values: '0x240'}
+      - {series: 'holdfast_target_oldest_age_seconds{instance="pump-7", target="hub"}', values: '0+60x240'}
+      - {series: 'holdfast_target_unexpected_duplicates_total{instance="pump-7", target="hub"}', values: '0x240'}
+      - {series: 'holdfast_source_up{instance="pump-7", source="devices"}', values: '1x240'}
+      - {series: 'holdfast_intake_paused{instance="pump-7"}', values: '0x240'}
+      - {series: 'holdfast_spool_fill_ratio{instance="pump-7"}', values: '0.1+0.001x240'}
+      - {series: 'holdfast_spool_time_to_full_seconds{instance="pump-7"}', values: '600000-60x240'}
+      - {series: 'holdfast_records_lost_total{instance="pump-7"}', values: '0x240'}
+      - {series: 'holdfast_quarantine_records{instance="pump-7"}', values: '0x240'}
+      - {series: 'holdfast_disk_slow{instance="pump-7"}', values: '0x240'}
+      - {series: 'holdfast_status_age_seconds{instance="pump-7"}', values: '0.001x240'}
+      - {series: 'holdfast_starts_total{instance="pump-7"}', values: '7x220 8x19'}
+      - {series: 'up{instance="pump-7", job="holdfast"}', values: '1x240'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4h
+        exp_samples: []
+
+  - name: possible data loss alerts at once
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_records_lost_total{instance="pump-7"}', values: '0 0 1'}
+      - {series: 'holdfast_target_unexpected_duplicates_total{instance="pump-7", target="hub"}', values: '0 0 2'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRecordsLost", severity="critical"}', value: 1}
+          - {labels: '{alertname="HoldfastUnexpectedDuplicates", severity="critical", target="hub"}', value: 1}
+
+  - name: a full spool raises one alert, not one per source
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_intake_paused{instance="pump-7"}', values: '1x30'}
+      - {series: 'holdfast_spool_fill_ratio{instance="pump-7"}', values: '1x30'}
+      - {series: 'holdfast_source_up{instance="pump-7", source="devices"}', values: '0x30'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HoldfastIntakePaused", severity="critical"}', value: 1}
+
+  - name: a source stays down
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_intake_paused{instance="pump-7"}', values: '0x10'}
+      - {series: 'holdfast_source_up{instance="pump-7", source="edge"}', values: '0x10'}
+      - {series: 'holdfast_source_up{instance="pump-7", source="devices"}', values: '0 0 1x8'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="HoldfastSourceDown", severity="critical", source="edge"}', value: 1}
+
+  - name: the spool is filling
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_intake_paused{instance="pump-7"}', values: '0x30'}
+      - {series: 'holdfast_spool_fill_ratio{instance="pump-7"}', values: '0.85x30'}
+      - {series: 'holdfast_spool_time_to_full_seconds{instance="pump-7"}', values: '40000-60x30'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="HoldfastSpoolNearlyFull", severity="warning"}', value: 1}
+          - {labels: '{alertname="HoldfastSpoolFullSoon", severity="warning"}', value: 1}
+    alert_rule_test:
+      - alertname: HoldfastSpoolNearlyFull
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {instance: pump-7, severity: warning}
+            exp_annotations:
+              summary: The spool on pump-7 is 85% full
+              description: Restore delivery, free disk space or raise the spool's limits.
+
+  - name: records wait for an operator
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_target_blocked{instance="pump-7", target="hub"}', values: '1x15'}
+      - {series: 'holdfast_target_oldest_age_seconds{instance="pump-7", target="hub"}', values: '90000+60x15'}
+      - {series: 'holdfast_quarantine_records{instance="pump-7"}', values: '3x15'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastTargetBlocked", severity="warning", target="hub"}', value: 1}
+          - {labels: '{alertname="HoldfastBacklogOld", severity="warning", target="hub"}', value: 1}
+          - {labels: '{alertname="HoldfastQuarantineNotEmpty", severity="warning"}', value: 1}
+
+  - name: syncs are slow
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_slow{instance="pump-7"}', values: '1x15'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastDiskSlow", severity="warning"}', value: 1}
+
+  - name: the spool does not respond
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_slow{instance="pump-7"}', values: '0x15'}
+      - {series: 'holdfast_status_age_seconds{instance="pump-7"}', values: '20+60x15'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastDiskSlow", severity="warning"}', value: 1}
+
+  - name: the service keeps restarting
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_starts_total{instance="pump-7"}', values: '1+1x4'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRestarting", severity="warning"}', value: 1}
+
+  - name: only holdfast's job is watched
+    interval: 1m
+    input_series:
+      - {series: 'up{instance="pump-7", job="holdfast"}', values: '0x15'}
+      - {series: 'up{instance="pump-7", job="node"}', values: '0x15'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastNotScraped", severity="warning", job="holdfast"}', value: 1}

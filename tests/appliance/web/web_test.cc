@@ -1,0 +1,474 @@
+// The status page, the metrics and the health checks, for statuses that the test supplies.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+#include <mutex>
+#include <regex>
+#include <set>
+
+#include "appliance/config/config_file.h"
+#include "appliance/demo/child_process.h"
+#include "appliance/web/backlog_chart.h"
+#include "appliance/web/history_file.h"
+#include "appliance/web/host_check.h"
+#include "appliance/web/metrics.h"
+#include "appliance/web/status_page.h"
+#include "appliance/web/web_service.h"
+#include "forwarder/settings/quantity.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/paths.h"
+#include "tests/support/patience.h"
+#include "tests/support/program.h"
+#include "tests/support/temporary_directory.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr Nanoseconds kNow = 1'800'000'000s;
+
+bool has(const std::string& text, const std::string& part) {
+  return text.find(part) != std::string::npos;
+}
+
+void add_source(ApplianceStatus& status, const std::string& name) {
+  SourceView& source = status.sources.emplace_back();
+  source.status.name = name;
+  source.status.state = SourceState::flowing;
+}
+
+void add_target(ApplianceStatus& status, const std::string& name) {
+  status.targets.emplace_back().status.target = name;
+  TargetStatus& queue = status.spool.targets.emplace_back();
+  queue.name = name;
+  queue.active = true;
+}
+
+ApplianceStatus healthy() {
+  ApplianceStatus status;
+  status.running = true;
+  status.version = "1.2.3";
+  status.site = status.configured_site = "pump-7";
+  status.wall = {kNow, true};
+  status.monotonic = status.uptime = 5h;
+  status.max_bytes = 10 * kGiB;
+  status.max_records = 10'000'000;
+  status.spool.disk_bytes = kGiB;
+  status.spool.free_bytes = 100 * kGiB;
+  add_source(status, "devices");
+  add_target(status, "hub");
+  return status;
+}
+
+// The target has been failing for two hours.
+ApplianceStatus failing(const char* code) {
+  ApplianceStatus status = healthy();
+  ForwarderStatus& target = status.targets[0].status;
+  target.state = ForwarderState::holding;
+  target.since = status.monotonic - 2h;
+  target.window.standing = StandingKind::cut_off;
+  target.window.code = code;
+  status.spool.in_custody = status.spool.targets[0].waiting_records = 1'234'567;
+  status.spool.targets[0].oldest_accepted_wall_ns = (kNow - 2h).count();
+  status.full_in = 18h;
+  return status;
+}
+
+HealthReport assessed(const ApplianceStatus& status) {
+  return assess_health(status, 0s, 0);
+}
+
+std::string page_of(const ApplianceStatus& status, const BacklogHistory& history = {}, const std::string& query = "") {
+  return render_status_page(status, assessed(status), history, query);
+}
+
+std::string metrics_of(const ApplianceStatus& status) {
+  return render_metrics(status, assessed(status));
+}
+
+// The backlog grows by one record every second.
+BacklogHistory ramp(std::chrono::seconds length, std::chrono::seconds step = 1s) {
+  BacklogHistory history;
+  history.add(0s, 0);
+  for (auto at = step; at <= length; at += step) history.add(step, at.count());
+  return history;
+}
+
+TEST(Health, Outage_IsWaitingAndStillReady) {
+  for (const char* code : {"unreachable", "no_answer", "throttled", "server_error"}) {
+    const HealthReport report = assessed(failing(code));
+    EXPECT_EQ(report.health, Health::waiting) << code;
+    EXPECT_EQ(report.targets.at(0).state, "waiting") << code;
+    EXPECT_TRUE(report.not_ready.empty()) << code;
+  }
+}
+
+TEST(Health, FaultOfATarget_NeedsAttentionAndNamesTheRemedy) {
+  const HealthReport report = assessed(failing("credentials_refused"));
+  EXPECT_EQ(report.health, Health::attention);
+  EXPECT_EQ(report.issues.at(0).action, "check the credentials");
+  EXPECT_EQ(report.targets.at(0).state, "blocked");
+  EXPECT_TRUE(report.not_ready.empty());
+}
+
+TEST(Health, TargetThatWasNeverReached_IsNotWell) {
+  ApplianceStatus status = healthy();
+  status.targets[0].status.reached = false;
+  EXPECT_EQ(assessed(status).health, Health::waiting);
+  status.targets[0].status.contact_code = "unreachable";
+  EXPECT_TRUE(has(assessed(status).issues.at(0).problem, "unreachable since holdfast started"));
+  status.targets[0].status.contact_code = "certificate_refused";
+  EXPECT_EQ(assessed(status).health, Health::attention);
+}
+
+TEST(Health, FaultDuringAnOutage_ComesFirst) {
+  ApplianceStatus status = failing("unreachable");
+  status.spool.totals.lost = 1;
+  const HealthReport report = assessed(status);
+  EXPECT_EQ(report.health, Health::attention);
+  EXPECT_EQ(report.issues.at(0).code, "lost");
+  EXPECT_EQ(report.issues.at(1).health, Health::waiting);
+}
+
+TEST(Health, OutageThatWillSoonFillTheSpool_NeedsAttention) {
+  ApplianceStatus status = failing("unreachable");
+  status.spool.free_bytes = kGiB + kGiB / 9;
+  EXPECT_EQ(assess_health(status, 0s, 0).health, Health::waiting);
+  const HealthReport report = assess_health(status, 0s, kGiB);
+  EXPECT_NEAR(report.fill, 0.9, 0.001);
+  EXPECT_EQ(report.issues.at(0).code, "spool_nearly_full");
+}
+
+TEST(Health, IntakeThatDoesNotAccept_IsNotReady) {
+  const std::vector<std::function<void(ApplianceStatus&)>> faults{
+      [](auto& status) { status.spool.pressure.kind = PressureKind::disk_full; },
+      [](auto& status) { status.sources[0].status.state = SourceState::connecting; },
+      [](auto& status) { status.sources[0].status.state = SourceState::no_stream; },
+      [](auto& status) {
+        status.sources[0].status.alerts.push_back({"source_stalled", "stalled", true});
+      },
+      [](auto& status) { status.sources[0].held_by_quarantine = true; },
+      [](auto& status) { status.sources[0].hung = true; }};
+  for (std::size_t index = 0; index < faults.size(); ++index) {
+    ApplianceStatus status = healthy();
+    faults[index](status);
+    EXPECT_FALSE(assessed(status).not_ready.empty()) << index;
+  }
+  const HealthReport stale = assess_health(healthy(), 1min, 0);
+  EXPECT_FALSE(stale.not_ready.empty());
+  EXPECT_EQ(stale.issues.at(0).code, "status_stale");
+}
+
+TEST(Health, AgeOfTheOldestRecord_IsOmittedOnlyIfImplausible) {
+  ApplianceStatus status = failing("unreachable");
+  status.wall.trusted = false;  // as on any device after hours without NTP
+  EXPECT_EQ(assessed(status).oldest_age, Nanoseconds(2h));
+  status.wall.since_1970 = 1h;
+  EXPECT_EQ(assessed(status).oldest_age, std::nullopt);
+  status.spool.targets[0].oldest_accepted_wall_ns = Nanoseconds(10min).count();
+  EXPECT_EQ(assessed(status).oldest_age, Nanoseconds(50min));
+  status.wall = {kNow, true};
+  EXPECT_EQ(assessed(status).oldest_age, std::nullopt);
+  EXPECT_FALSE(has(metrics_of(status), "oldest_age"));
+}
+
+TEST(HostCheck, AcceptsOnlyAddressesAndOwnNames) {
+  const std::vector<std::string> configured{"Status.Example"};
+  for (const char* host : {"127.0.0.1:8480", "192.0.2.7", "[::1]:8480", "[fe80::1%25eth0]", "localhost:9000", "PUMP-7",
+                           "pump-7.plant.example.:8480", "pump-7.local:8480", "pump-7.home.arpa", "status.example:443"})
+    EXPECT_TRUE(is_own_host(host, "pump-7.plant.example", configured)) << host;
+  for (const char* host : {"", ".", ":80", "[", "[]", "[other.example]", "other.example", "other.local", "pump-77",
+                           "pump-7.other.example", "127.0.0.1.other.example", "localhost.other.example:8480",
+                           "pump-7.local.example", "a.status.example", "127.0.0.1:80@other.example", "localhost:x"})
+    EXPECT_FALSE(is_own_host(host, "pump-7.plant.example", configured)) << host;
+}
+
+TEST(WebSection, Hosts_MustBeNames) {
+  const auto parse = [](const std::string& hosts) {
+    return parse_config("[web]\nlisten = \":8480\"\nhosts = " + hosts);
+  };
+  const auto faults = [&](const std::string& hosts) {
+    return std::ranges::count_if(parse(hosts).errors, [](const Finding& one) { return has(one.text, "host name"); });
+  };
+  EXPECT_EQ(parse(R"(["a.example", "b"])").config.web.hosts, (std::vector<std::string>{"a.example", "b"}));
+  EXPECT_EQ(faults(R"(["a.example", "b"])"), 0);
+  for (const char* hosts : {R"(["*"])", R"(["a.example:80"])", R"(["http://a.example"])", R"([""])"})
+    EXPECT_EQ(faults(hosts), 1) << hosts;
+}
+
+TEST(HtmlText, CannotBecomeMarkup) {
+  EXPECT_EQ(Html::markup("<a title=\"{}\">{}</a>", {"\"'{}", "<b>&é"}).source(),
+            "<a title=\"&quot;&#39;{}\">&lt;b&gt;&amp;é</a>");
+  const std::string right_to_left{'\xe2', '\x80', '\xae'};
+  EXPECT_EQ(Html("\x1b\xff\xc2\x9b" + right_to_left).source(), "\uFFFD\uFFFD\uFFFD\uFFFD");
+  EXPECT_EQ(html_sentence("run `a <b>` or ` c").source(), "Run <code>a &lt;b&gt;</code> or ` c.");
+  EXPECT_EQ(html_sentence("3 subjects for 2 h 5 min").source(), "3 subjects for 2\u00a0h 5\u00a0min.");
+  EXPECT_EQ(html_sentence("spool.max_bytes is reached").source(), "spool.max_bytes is reached.");
+}
+
+TEST(History, KeepsThePeakOfEachStep_AndOnlyTheLatestSteps) {
+  BacklogHistory history = ramp(1000s);
+  EXPECT_EQ(history.points(0).size(), kHistoryPoints);
+  EXPECT_EQ(history.points(0).front().records, 881u);
+  EXPECT_EQ(history.points(1).size(), 101u);
+  EXPECT_EQ(history.points(1).front().records, 9u);
+  history.add(1s, 0);
+  EXPECT_EQ(history.points(0).back().records, 0u);
+  EXPECT_EQ(history.points(1).back().records, 1000u);
+  history.add(24h * 365, std::uint64_t{1} << 40);
+  for (std::size_t range = 0; range < kHistoryRanges.size(); ++range)
+    EXPECT_EQ(history.points(range), std::vector(kHistoryPoints, HistoryPoint{UINT32_MAX, false}));
+}
+
+TEST(History, File_IsOneBlock_AndDamageOnlyEmptiesIt) {
+  const TemporaryDirectory directory;
+  const std::string path = directory / "history";
+  EXPECT_TRUE(load_history(path).points(0).empty());
+  BacklogHistory history = ramp(300s);
+  history.mark_restart();
+  ASSERT_TRUE(save_history(path, history).ok());
+  EXPECT_LE(std::filesystem::file_size(path), 4096u);
+  EXPECT_EQ(load_history(path).points(1), history.points(1));
+
+  const Bytes bytes = history.encode();
+  for (std::size_t at = 0; at < bytes.size(); at += 7) {
+    Bytes damaged = bytes;
+    damaged[at] ^= 0x80;
+    EXPECT_FALSE(BacklogHistory::decode(damaged)) << at;
+    EXPECT_FALSE(BacklogHistory::decode(ByteView(bytes).first(at))) << at;
+  }
+  std::ofstream(path) << std::string(10'000, 'x');
+  EXPECT_TRUE(load_history(path).points(0).empty());
+  ASSERT_TRUE(save_history(path, history).ok());
+  EXPECT_EQ(load_history(path).points(0), history.points(0));
+  EXPECT_FALSE(save_history(directory / "missing/history", history).ok());
+}
+
+TEST(Chart, IsScaledToThePeak_AndEndsAtTheCurrentBacklog) {
+  BacklogHistory history;
+  history.add(0s, 0);
+  history.add(1s, 100);
+  history.mark_restart();
+  history.add(1s, 50);
+  const std::string chart = render_chart(history, 0, 25).source();
+  EXPECT_TRUE(has(chart, "<polyline points=\"0,300 400,0 800,150 1200,225\"")) << chart;
+  EXPECT_TRUE(has(chart, "class=\"restart\" d=\"M400,0V300\"")) << chart;
+  EXPECT_TRUE(has(chart, "3 s ago")) << chart;
+}
+
+TEST(Chart, ShowsTheWholeHistoryUpToADay_UnlessAskedOtherwise) {
+  const auto chosen = [](const BacklogHistory& history, const char* id) {
+    return kHistoryRanges.at(choose_range(history, id)).id;
+  };
+  EXPECT_EQ(chosen(ramp(30s), "60d"), "2m");
+  EXPECT_EQ(chosen(ramp(1h, 1min), ""), "4h");
+  const BacklogHistory months = ramp(24h * 90, 1h);
+  EXPECT_EQ(chosen(months, "<b>"), "24h");
+  EXPECT_TRUE(has(page_of(healthy(), months, "x=1&range=7d"), "7 d ago"));
+}
+
+TEST(Page, LeadsWithOneState_AndShowsTheFigures) {
+  ApplianceStatus draining = healthy();
+  draining.spool.in_custody = 10;
+  draining.drained_in = 90s;
+  ApplianceStatus quarantined = failing("unreachable");
+  quarantined.spool.quarantined = quarantined.spool.quarantined_by_reason[Reason::no_route] = 3;
+  const std::vector<std::pair<ApplianceStatus, std::vector<std::string>>> cases{
+      {draining, {"All is well</h1>", "Drained in", "1 min 30 s", "devices", "hub"}},
+      {failing("unreachable"), {"Waiting for hub</h1>", "1,234,567", "<b>2 h", "Full in", "<b>18 h", "<b>12%"}},
+      {quarantined, {"Needs attention</h1>", "<code>holdfast quarantine list</code>", "no_route", "3 records"}}};
+  for (const auto& [status, parts] : cases) {
+    const std::string page = page_of(status);
+    for (const std::string& part : parts) EXPECT_TRUE(has(page, part)) << part;
+    EXPECT_EQ(has(page, "All is well") + has(page, "Waiting for") + has(page, "Needs attention"), 1);
+    EXPECT_TRUE(has(page, "What to do"));
+  }
+  EXPECT_TRUE(has(page_of(draining), "http-equiv=\"refresh\""));
+  EXPECT_FALSE(has(page_of(draining, {}, "refresh=off"), "http-equiv=\"refresh\""));
+}
+
+TEST(Page, WithHundredsOfFailingSourcesAndTargets_StaysBelow50KiB) {
+  ApplianceStatus status = failing("credentials_refused");
+  status.configured_site = std::string(64, '"');
+  for (int index = 0; index < 300; ++index) {
+    add_source(status, fmt::format("{:s>64}", index));
+    status.sources.back().status.state = SourceState::held;
+    status.sources.back().status.why = std::string(index, '<');
+    add_target(status, fmt::format("{:t>64}", index));
+    status.spool.quarantined_by_reason[static_cast<Reason>(index)] = 1;
+  }
+  status.targets.back().hung = true;
+  BacklogHistory history;
+  for (int hour = 0; hour < 2000; ++hour) {
+    history.add(1h, hour);
+    history.mark_restart();
+  }
+  const std::string page = page_of(status, history, "range=60d");
+  EXPECT_LT(page.size(), 50 * kKiB);
+  EXPECT_TRUE(has(page, "more not shown"));
+  EXPECT_TRUE(has(page, ">hung<")) << "the worst rows are kept";
+}
+
+// With every optional metric, and with characters that a label must escape.
+ApplianceStatus eventful() {
+  ApplianceStatus status = failing("unreachable");
+  status.site = "a\"b\\c";
+  status.drained_in = 1h;
+  status.spool.quarantined = status.spool.quarantined_by_reason[Reason::conflict] = 2;
+  status.sources[0].verdicts[0].counts.accepted = 5;
+  status.sources[0].verdicts[1].counts.accepted = 6;
+  status.sources[0].status.alerts.assign(2, {"source_loop", "loops", false});
+  add_target(status, "archive");
+  return status;
+}
+
+TEST(Metrics, HoldTheStatus) {
+  const std::string metrics = metrics_of(eventful());
+  const std::vector<std::pair<std::string, double>> expected{
+      {R"(holdfast_info{site="a\"b\\c",version="1.2.3"})", 1},
+      {R"(holdfast_health{state="attention"})", 1},
+      {R"(holdfast_health{state="ok"})", 0},
+      {R"(holdfast_alert{about="hub",code="target_on_hold",state="waiting"})", 1},
+      {"holdfast_backlog_records", 1'234'567},
+      {"holdfast_backlog_oldest_age_seconds", 7200},
+      {"holdfast_spool_max_bytes", 10.0 * kGiB},
+      {"holdfast_spool_time_to_full_seconds", 18 * 3600},
+      {R"(holdfast_quarantine_reason_records{reason="conflict"})", 2},
+      {R"(holdfast_source_accepted_total{source="devices"})", 11},
+      {R"(holdfast_target_up{target="hub"})", 0},
+      {R"(holdfast_target_blocked{target="hub"})", 0},
+      {R"(holdfast_target_up{target="archive"})", 1}};
+  for (const auto& [series, value] : expected) EXPECT_EQ(metric_value(metrics, series), value) << series;
+  EXPECT_EQ(metrics.find("source_loop"), metrics.rfind("source_loop")) << "Prometheus refuses a repeated series";
+}
+
+std::set<std::string> metric_names(const std::string& text) {
+  const std::regex name("holdfast_[a-z_]+");
+  return {std::sregex_token_iterator(text.begin(), text.end(), name), std::sregex_token_iterator()};
+}
+
+TEST(Metrics, AreThoseOfTheManualAndTheAlertRules) {
+  const std::set<std::string> served = metric_names(metrics_of(eventful()));
+  EXPECT_EQ(served, metric_names(file_text(source_dir() + "/docs/monitoring.md")));
+  const auto used = metric_names(file_text(source_dir() + "/packaging/prometheus/holdfast.rules.yml"));
+  EXPECT_FALSE(used.empty());
+  for (const std::string& name : used) EXPECT_TRUE(served.contains(name)) << name;
+}
+
+TEST(Metrics, AndAlertRules_PassPromtool) {
+  if (find_program("promtool").empty()) GTEST_SKIP() << "promtool is not installed";
+  const TemporaryDirectory directory;
+  std::ofstream(directory / "metrics") << metrics_of(eventful());
+  const std::string rules = source_dir() + "/packaging/prometheus/holdfast.rules";
+  for (const auto& command :
+       std::vector<std::vector<std::string>>{{"sh", "-c", "promtool check metrics < \"$0\"", directory / "metrics"},
+                                             {"promtool", "check", "rules", rules + ".yml"},
+                                             {"promtool", "test", "rules", rules + ".test.yml"}}) {
+    const ProgramAnswer answer = run_program(command);
+    EXPECT_EQ(answer.code, 0) << answer.out << answer.err;
+  }
+}
+
+class StatusServerTest : public testing::Test {
+ protected:
+  void SetUp() override {
+    config_.appliance.state_dir = directory_.path();
+    config_.web.listen = ListenAddress{"127.0.0.1", static_cast<std::uint16_t>(port_)};
+    config_.web.hosts = {"status.example"};
+    restart();
+  }
+
+  void restart() {
+    service_.reset();
+    const auto read = [this] {
+      ++reads_;
+      const std::lock_guard lock(spool_lock_);
+      return status_;
+    };
+    service_ = start_web_service(config_, {read, [this] { return live_.load(); }}, log_);
+    ASSERT_NE(service_, nullptr);
+  }
+
+  void set(const ApplianceStatus& status) {
+    const std::lock_guard lock(spool_lock_);
+    status_ = status;
+  }
+
+  HttpResponse get(const std::string& path) const { return web_request(port_, path); }
+  bool shows(const std::string& text) const {
+    return eventually([&] { return has(get("/").body, text); });
+  }
+
+  const TemporaryDirectory directory_;
+  const int port_ = free_port();
+  Config config_;
+  Log log_{LogLevel::error, LogFormat::text};
+  std::mutex spool_lock_;
+  ApplianceStatus status_ = healthy();
+  std::atomic<bool> live_ = true;
+  std::atomic<int> reads_ = 0;
+  std::unique_ptr<WebService> service_;
+};
+
+TEST_F(StatusServerTest, ServesFourPaths_ReadOnly_AndOnlyUnderItsOwnNames) {
+  for (const char* path : {"/", "/?range=2m", "/metrics", "/live", "/ready"}) {
+    EXPECT_EQ(get(path).status, 200) << path;
+    EXPECT_EQ(get(path).header("Cache-Control"), "no-store") << path;
+    EXPECT_EQ(web_request(port_, path, {{"Host", "status.example"}}).status, 200) << path;
+    const HttpResponse refused = web_request(port_, path, {{"Host", "other.example"}});
+    EXPECT_EQ(refused.status, 403) << path;
+    EXPECT_FALSE(has(refused.body, "pump-7")) << path;
+    EXPECT_EQ(web_request(port_, path, {}, "POST").status, 405) << path;
+  }
+  EXPECT_EQ(get("/v1/status").status, 404);
+  EXPECT_EQ(get("/metrics").header("Content-Type"), "text/plain; version=0.0.4; charset=utf-8");
+  EXPECT_TRUE(get("/").header("Content-Security-Policy").value_or("").starts_with("default-src 'none'"));
+}
+
+TEST_F(StatusServerTest, FullSpool_FailsOnlyReady_AndStoppedLoopsFailBoth) {
+  ApplianceStatus status = failing("unreachable");
+  status.spool.pressure.kind = PressureKind::max_bytes;
+  set(status);
+  ASSERT_TRUE(eventually([&] { return get("/ready").status == 503; }));
+  EXPECT_TRUE(has(get("/ready").body, "spool.max_bytes"));
+  EXPECT_EQ(get("/live").status, 200);
+  set(healthy());
+  ASSERT_TRUE(eventually([&] { return get("/ready").status == 200; }));
+  live_ = false;
+  EXPECT_EQ(get("/live").status, 503);
+  EXPECT_EQ(get("/ready").status, 503);
+}
+
+TEST_F(StatusServerTest, WhileTheSpoolIsLocked_AnswersFromTheLastSample) {
+  const std::lock_guard lock(spool_lock_);
+  status_ = failing("unreachable");
+  EXPECT_TRUE(has(get("/").body, "All is well"));
+  ASSERT_TRUE(eventually([&] { return reads_ > 1; }));
+  EXPECT_EQ(metric_value(get("/metrics").body, "holdfast_backlog_records"), 0);
+  EXPECT_EQ(get("/live").status, 200);
+}
+
+TEST_F(StatusServerTest, Chart_SurvivesARestartWithTheClockReset) {
+  set(failing("unreachable"));
+  ASSERT_TRUE(shows("peak 1,234,567"));
+  ApplianceStatus rebooted = healthy();
+  rebooted.wall = {1s, false};
+  rebooted.monotonic = 1s;
+  set(rebooted);
+  restart();
+  EXPECT_TRUE(has(get("/").body, "peak 1,234,567, now 0"));
+  EXPECT_TRUE(has(get("/").body, "class=\"key\">Restart"));
+}
+
+TEST_F(StatusServerTest, AddressInUse_IsNotFatal) {
+  EXPECT_EQ(start_web_service(config_, {healthy, [] { return true; }}, log_), nullptr);
+  EXPECT_EQ(get("/live").status, 200);
+}
+
+}  // namespace
+}  // namespace holdfast
