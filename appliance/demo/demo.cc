@@ -17,6 +17,7 @@
 #include "appliance/control/interruptible.h"
 #include "appliance/demo/child_process.h"
 #include "appliance/demo/demo_stream.h"
+#include "appliance/demo/web_demo.h"
 #include "crypto/secret.h"
 
 namespace holdfast {
@@ -380,12 +381,18 @@ int refuse(const char* why) {
 
 int run_demo(const DemoOptions& options) {
   const std::string nats_server = find_program("nats-server");
-  if (nats_server.empty()) return refuse("nats-server not found; install the nats-server package");
+  if (nats_server.empty() && !options.web)
+    return refuse("nats-server not found; install the nats-server package");
+  if (const Result<void> usable = check_web_demo_address(options); !usable) return refuse(usable.error().text.c_str());
   const std::string directory = make_directory();
   if (!init_crypto() || directory.empty()) return refuse("cannot create a directory in /var/tmp");
   bool good = false;
   std::stop_source stop;
   run_interruptible(stop, "\nholdfast demo: interrupted; cleaning up", [&] {
+    if (options.web) {
+      good = run_web_demo(options, directory, stop.get_token());
+      return;
+    }
     Demo demo(options, nats_server, directory, stop.get_token());
     good = play(demo, options);
   });

@@ -3,6 +3,8 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
+#include <string>
 
 namespace holdfast {
 
@@ -10,6 +12,8 @@ struct DemoOptions {
   std::uint64_t messages = 20'000;
   bool json = false;  // the final figures as JSON on stdout; the talk stays on stderr
   bool keep = false;  // leave the directory behind
+  // Run web_demo.h's demo instead, with the status page at this address; empty: at a free port on loopback.
+  std::optional<std::string> web;
 };
 
 // 0 only when every claim held. Everything it starts has ended when it returns, and lies in a directory of its own,

@@ -1,0 +1,172 @@
+#include "appliance/demo/web_demo.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <fstream>
+#include <functional>
+#include <thread>
+#include <utility>
+
+#include "appliance/base/json.h"
+#include "appliance/config/config_file.h"
+#include "appliance/control/control_client.h"
+#include "appliance/demo/child_process.h"
+#include "appliance/demo/demo_stream.h"
+#include "appliance/demo/slow_hub.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kReadingInterval = std::chrono::milliseconds(20);
+constexpr std::size_t kConfirmedPerReading = 3;  // so a backlog drains in half the time in which it grew
+constexpr std::uint64_t kCaughtUp = 5;           // records that are in flight in normal operation
+constexpr std::uint64_t kMaxCalmReadings = 500;  // between outages
+constexpr Nanoseconds kWebDemoLimit = std::chrono::seconds(30);  // for holdfast to start or respond
+constexpr std::uint16_t kUsualWebPort = 8480;
+
+ListenAddress free_loopback_address() {
+  return {"127.0.0.1", static_cast<std::uint16_t>(free_loopback_port())};
+}
+
+std::optional<ListenAddress> requested_page_address(const DemoOptions& options) {
+  return parse_listen_address(options.web.value_or(""));
+}
+
+ListenAddress default_page_address() {
+  const ListenAddress usual{"127.0.0.1", kUsualWebPort};
+  return can_listen(usual) ? usual : free_loopback_address();
+}
+
+class WebDemo {
+ public:
+  WebDemo(const DemoOptions& options, std::string directory, std::stop_token stop)
+      : options_(options), directory_(std::move(directory)), stop_(std::move(stop)) {}
+
+  // Ends only with a stop request or an error.
+  Result<void> run() {
+    const ListenAddress page = requested_page_address(options_).value_or(default_page_address());
+    HOLDFAST_TRY(hub_.start());
+    HOLDFAST_TRY(start_holdfast(page));
+    std::fprintf(options_.json ? stderr : stdout, "Status page: http://%s/\nPress Ctrl-C to stop.\n\n",
+                 page.local_text().c_str());
+    std::fflush(stdout);
+    while (!stop_.stop_requested()) HOLDFAST_TRY(play_outage());
+    return {};
+  }
+
+  void print_summary() const {
+    const Json figures = Json::Fields{{"sent", sent_}, {"delivered", hub_.received()}, {"outages", outages_}};
+    const std::string text = fmt::format("Sent {} readings: {} reached the hub, and {} were still queued.",
+                                         count_text(sent_), count_text(hub_.received()), count_text(queued()));
+    std::printf("%s\n", (options_.json ? json_text(figures) : text).c_str());
+  }
+
+ private:
+  std::string config_path() const { return directory_ + "/holdfast.toml"; }
+  std::string socket_path() const { return directory_ + "/control.sock"; }
+  std::uint64_t queued() const { return sent_ - hub_.received(); }
+
+  void announce(const std::string& text) const {
+    const std::chrono::duration<double> elapsed = std::chrono::steady_clock::now() - began_;
+    if (!stop_.stop_requested()) std::fprintf(stderr, "%6.1f s  %s\n", elapsed.count(), text.c_str());
+  }
+
+  // The demo's data is disposable, so any file system will do.
+  void write_config(const ListenAddress& page) const {
+    std::ofstream(config_path()) << fmt::format(
+        "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
+        "[spool]\nkey_file = \"{0}/spool.key\"\nmax_bytes = \"1GiB\"\nmin_free_bytes = \"1MiB\"\n"
+        "min_free_inodes = \"0%\"\nallow_unsafe_fs = true\n\n"
+        "[[source]]\nname = \"sensors\"\ntype = \"http\"\nlisten = \"{1}\"\n\n"
+        "[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"http://127.0.0.1:{2}/records\"\n\n"
+        "[web]\nlisten = \"{3}\"\n\n[control]\nsocket = \"{4}\"\n",
+        directory_, free_loopback_address().text(), hub_.port(), page.text(), socket_path());
+  }
+
+  Result<Json> ask(const std::string& command, const Json& arguments) const {
+    const auto client = ControlClient::connect(socket_path());
+    if (!client) return client.error();
+    return (*client)->ask(command, arguments, kWebDemoLimit);
+  }
+
+  Result<void> start_holdfast(const ListenAddress& page) {
+    const std::string log = directory_ + "/holdfast.log";
+    write_config(page);
+    ChildProcess keygen;
+    HOLDFAST_TRY(keygen.start({"/proc/self/exe", "keygen", directory_ + "/spool.key"}, log));
+    (void)wait_until([&] { return !keygen.running(); }, kWebDemoLimit);
+    HOLDFAST_TRY(holdfast_.start({"/proc/self/exe", "run", "--config", config_path()}, log));
+    const bool ended = wait_until([&] { return !holdfast_.running() || ask("status", {}).ok(); }, kWebDemoLimit);
+    const LoadedConfig loaded = load_config(config_path());
+    if (!ended || !holdfast_.running() || !loaded.ok())
+      return Error{ErrorKind::unavailable, "holdfast did not start; see " + log};
+    auto sender = loaded.config.sources.front().factory->create_sender();
+    if (!sender) return sender.error();
+    sensor_ = *std::move(sender);
+    return {};
+  }
+
+  Result<void> send_while(const std::function<bool()>& condition) {
+    while (condition() && !stop_.stop_requested()) {
+      const auto next = std::chrono::steady_clock::now() + kReadingInterval;
+      const std::string number = std::to_string(sent_);
+      HOLDFAST_TRY(sensor_->send({"pump.7", number, {}, Bytes(number.begin(), number.end())}));
+      ++sent_;
+      hub_.confirm(kConfirmedPerReading, sent_);
+      std::this_thread::sleep_until(next);
+    }
+    return {};
+  }
+
+  Result<void> send_readings(std::uint64_t count) {
+    return send_while([this, last = sent_ + count] { return sent_ < last; });
+  }
+
+  Result<void> play_outage() {
+    announce("uplink up: readings go straight to the hub");
+    HOLDFAST_TRY(send_readings(std::min(options_.messages / 3, kMaxCalmReadings)));
+    if (stop_.stop_requested()) return {};
+    hub_.stop();
+    ++outages_;
+    announce(fmt::format("uplink down: storing the next {} readings", count_text(options_.messages)));
+    HOLDFAST_TRY(send_readings(options_.messages));
+    if (stop_.stop_requested()) return {};
+    HOLDFAST_TRY(hub_.start());
+    HOLDFAST_TRY(ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
+    announce(fmt::format("uplink restored: delivering a backlog of {}", count_text(queued())));
+    return send_while([this] { return queued() > kCaughtUp; });
+  }
+
+  const DemoOptions& options_;
+  const std::string directory_;
+  const std::stop_token stop_;
+  const std::chrono::steady_clock::time_point began_ = std::chrono::steady_clock::now();
+  SlowHub hub_;
+  ChildProcess holdfast_;
+  std::unique_ptr<Sender> sensor_;
+  std::uint64_t sent_ = 0, outages_ = 0;
+};
+
+}  // namespace
+
+Result<void> check_web_demo_address(const DemoOptions& options) {
+  const auto address = requested_page_address(options);
+  return address ? can_listen(*address) : Result<void>();
+}
+
+bool run_web_demo(const DemoOptions& options, const std::string& directory, const std::stop_token& stop) {
+  WebDemo demo(options, directory, stop);
+  const Result<void> ran = demo.run();
+  // Ctrl-C also stops the child process, and a request to it may fail before the signal is seen here.
+  if (!ran && !wait_until([&] { return stop.stop_requested(); }, std::chrono::milliseconds(500))) {
+    std::fprintf(stderr, "holdfast demo: %s\n", ran.error().text.c_str());
+    return false;
+  }
+  demo.print_summary();
+  return true;
+}
+
+}  // namespace holdfast
