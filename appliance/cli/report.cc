@@ -135,9 +135,9 @@ std::string target_line(const Json& target) {
   std::string text = fmt::format("{:<14} {:<10} ", target["name"].text(), target_state(target));
   if (!target["per_second"].is_null()) text += rate_text(target["per_second"]) + ", ";
   text += count_text(target["waiting_records"].count()) + " queued";
-  if (!target["next_attempt_s"].is_null())
-    text += target["next_attempt_s"].number() < 1 ? ", retrying now"
-                                                  : ", retry in " + seconds_text(target["next_attempt_s"]);
+  const Json& next = target["next_attempt_s"];
+  if (next.number() >= 1) return text + ", retry in " + seconds_text(next);
+  if (!next.is_null() && target["state"].text() != "flowing") text += ", retrying now";
   return text;
 }
 

@@ -547,6 +547,14 @@ TEST(Report, Status_ShowsForecastsAndQuarantineReasons) {
   EXPECT_EQ(status_text(status).find("remaining"), std::string::npos);
 }
 
+TEST(Report, FlowingTarget_IsNotSaidToBeRetrying) {
+  ApplianceStatus status = good_status();
+  status.targets[0].status.next_attempt = status.monotonic;
+  EXPECT_EQ(status_text(status), status_text(good_status()));
+  status.targets[0].status.state = ForwarderState::retrying;
+  EXPECT_NE(status_text(status).find(", retrying now\n"), std::string::npos);
+}
+
 TEST(Report, LastError_IsNotRepeatedBelowItsAlert) {
   ApplianceStatus status = bad_status();
   status.targets[0].status.last_error = "no_connection: connection refused";
