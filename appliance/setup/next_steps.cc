@@ -70,8 +70,8 @@ std::string stream_step(const MissingStream& stream) {
   const std::string purpose =
       stream.doubt.empty()
           ? fmt::format("{} has no stream for {}. Create one with the NATS client", stream.server.address, subjects)
-          : fmt::format("The streams on {} could not be checked ({}).\nIf necessary, create one with the NATS client",
-                        stream.server.address, stream.doubt);
+          : fmt::format("Stream {} could not be checked: {}.\nIf it is missing, create it with the NATS client",
+                        request.name, stream.doubt);
   return step(purpose, fmt::format("nats --server {} stream add {} --subjects {} {} --defaults",
                                    shell_word(stream.server.address), shell_word(request.name), shell_word(subjects),
                                    request.retention == "workqueue" ? "--retention work" : "--dupe-window 24h"));

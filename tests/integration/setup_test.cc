@@ -207,6 +207,12 @@ TEST(QuickStart, ReadmeCommands_DeliverAMessageWithoutRoot) {
     shell.drop_root();
     ASSERT_EQ(shell.follow(page_commands("README.md")), "21.5");
     shell.expect_clean_check();
+    // A directory on tmpfs has warnings, so the page's state depends on the machine.
+    const std::string site = load_config(shell / "box/holdfast.toml").config.appliance.site;
+    const auto page_is_up = [&] {
+      return shell.run("curl -fs http://127.0.0.1:8480/").out.find(site) != std::string::npos;
+    };
+    EXPECT_TRUE(eventually(page_is_up, kLimit, kPause));
   }).join();
 }
 
