@@ -43,7 +43,7 @@ void append_rest(std::string& out, const Envelope& envelope) {
   }
   out.append("],");
   append_text(out, "stream", envelope.origin.stream);
-  out.append(",\"sequence\":").append(std::to_string(envelope.origin.sequence));
+  out.append(",\"sequence\":").append(envelope.origin.stream.empty() ? "0" : std::to_string(envelope.origin.sequence));
   out.append(",\"timestamp_ns\":").append(std::to_string(envelope.origin.timestamp_ns));
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
