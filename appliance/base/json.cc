@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <boost/json.hpp>
 #include <cmath>
 #include <concepts>
@@ -73,7 +74,17 @@ struct JsonText {
   void operator()(std::monostate) { out += "null"; }
   void operator()(std::integral auto value) { out += fmt::format("{}", value); }
   void operator()(double value) { out += std::isfinite(value) ? fmt::format("{}", value) : "null"; }
-  void operator()(const std::string& value) { out += in_quotes(value); }
+  void operator()(const std::string& value) {
+    // Most text, and base64 in particular, needs no escaping. in_quotes() would copy a large payload three times.
+    const auto plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
+    if (!std::ranges::all_of(value, plain)) {
+      out += in_quotes(value);
+      return;
+    }
+    constexpr std::size_t kSlack = 64;  // for the quotes and what closes the document
+    out.reserve(out.size() + value.size() + kSlack);
+    out.append(1, '"').append(value).append(1, '"');
+  }
   void operator()(const Json::List& list) { write_all('[', list, ']'); }
   void operator()(const Json::Fields& fields) { write_all('{', fields, '}'); }
 
