@@ -1,6 +1,5 @@
 // holdfast_bench [--quick] DIRECTORY [NAME...]: measures on the file system of DIRECTORY, and prints a line of JSON for
-// each figure. NAME: commits, device, servers, http, s3, databases, far, identities, backlog; without one, all of them,
-// but with --quick only commits, device, servers and backlog.
+// each figure. tests/bench/run.sh lists the names.
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
@@ -32,11 +31,10 @@ int main(int argc, char** argv) {
                               {"far", measure_far, false},
                               {"identities", measure_identities, false},
                               {"backlog", measure_backlog},
+                              {"web", measure_web, false},
                               {"device", measure_device_writes}};
   if (words.empty()) {
-    std::fputs(
-        "holdfast_bench [--quick] DIRECTORY [commits|servers|http|s3|databases|far|identities|backlog|device]...\n",
-        stderr);
+    std::fputs("holdfast_bench [--quick] DIRECTORY [NAME]...; see tests/bench/run.sh --help\n", stderr);
     return 2;
   }
   scale.directory = words[0] + "/holdfast-bench";

@@ -4,8 +4,8 @@
 #
 #     tests/bench/run.sh [--quick] [--no-install] [--dir DIRECTORY] [NAME]...
 #
-# NAME: commits, servers, http, s3, databases, far (100 ms away), identities, backlog, device. Without one all of them, but
-# with --quick only commits, servers, backlog and device.
+# NAME: commits, servers, intake_http, http, s3, databases, far (100 ms away), identities, backlog, web, device. Without
+# one all of them, but with --quick only commits, servers, intake_http, backlog and device.
 #
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
 # on. --quick: smaller counts, within 50 s. What each name means, and what it must reach: docs/performance.md.
@@ -22,7 +22,7 @@ while [ $# -gt 0 ]; do
       [ $# -ge 2 ] || die "--dir needs a directory"
       directory=$2
       shift ;;
-    commits | servers | http | s3 | databases | far | identities | backlog | device) names+=("$1") ;;
+    commits | servers | intake_http | http | s3 | databases | far | identities | backlog | web | device) names+=("$1") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$1'; see tests/bench/run.sh --help" ;;
   esac
