@@ -85,7 +85,9 @@ int run(const CommonOptions& options) {
 Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& service) {
   const Config& config = service.config();
   const bool valid = service.loaded.ok();
-  const auto socket = valid ? std::optional(config.control.socket) : find_control_socket(service.text, service.file);
+  auto socket = valid ? std::optional(config.control.socket) : find_control_socket(service.text, service.file);
+  // The default socket goes with the default file, however broken that is.
+  if (!socket && service.file == CommonOptions().config) socket = config.control.socket;
   if (!socket) return Error{ErrorKind::not_found, "the control socket is unknown"};
   auto client = ControlClient::connect(*socket);
   if (client || (!valid && config.appliance.state_dir == ApplianceConfig().state_dir)) return client;
