@@ -193,6 +193,8 @@ TEST(Reload, ConfigurationThatOnlyTheSpoolRefuses_RestoresThePreviousOne) {
 
 TEST(Reload, ChangedSocketAndLogFormat_TakeEffect_AndNothingLeaks) {
   Appliance box(holdfast_binary(), without_servers());
+  const int port = free_port();
+  append(box, fmt::format("[web]\nlisten = \"127.0.0.1:{}\"\n", port));
   box.start();
   ASSERT_TRUE(eventually([&] { return box.has_whole_journal(); }));
   const auto descriptors = entries(box, "fd"), threads = entries(box, "task");
@@ -201,6 +203,8 @@ TEST(Reload, ChangedSocketAndLogFormat_TakeEffect_AndNothingLeaks) {
   edit(box, "log_format = \"text\"", "log_format = \"json\"");
   for (int round = 0; round < 10; ++round) ASSERT_EQ(box.command({"reload"}).code, 0);
   EXPECT_TRUE(ControlClient::connect(moved).ok());
+  const std::string live = fmt::format("GET /live HTTP/1.1\r\nHost: 127.0.0.1:{}\r\n\r\n", port);
+  EXPECT_EQ(HttpConnection(port).exchange(live).status, 200) << "although no server can be reached";
   EXPECT_FALSE(fs::exists(box.socket()));
   EXPECT_TRUE(box.log_has("\"reloaded\""));
   EXPECT_TRUE(eventually([&] { return entries(box, "fd") <= descriptors && entries(box, "task") <= threads; }));
