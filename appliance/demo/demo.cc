@@ -381,8 +381,7 @@ int refuse(const char* why) {
 
 int run_demo(const DemoOptions& options) {
   const std::string nats_server = find_program("nats-server");
-  if (nats_server.empty() && !options.web)
-    return refuse("nats-server not found; install the nats-server package");
+  if (nats_server.empty() && !options.web) return refuse("nats-server not found; install the nats-server package");
   if (const Result<void> usable = check_web_demo_address(options); !usable) return refuse(usable.error().text.c_str());
   const std::string directory = make_directory();
   if (!init_crypto() || directory.empty()) return refuse("cannot create a directory in /var/tmp");
