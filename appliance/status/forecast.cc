@@ -12,6 +12,18 @@ constexpr Nanoseconds kFillPeriod = std::chrono::minutes(5);   // long enough fo
 constexpr std::size_t kFewestReadings = 3;                     // one interval in each half
 constexpr Nanoseconds kForecastHorizon = std::chrono::hours(24 * 3650);
 
+// What the records take on the disk, or will take once they leave the journal.
+double record_bytes_of(const SpoolStatus& spool) {
+  constexpr double kSmallestFile = 4096;
+  double bytes = 0, records = 0;
+  for (const TargetStatus& target : spool.targets) {
+    bytes += static_cast<double>(target.waiting_bytes);
+    records += static_cast<double>(target.waiting_records);
+  }
+  const double average = std::max(bytes / std::max(records, 1.0), kSmallestFile);
+  return average * static_cast<double>(spool.in_custody) + static_cast<double>(spool.quarantine_bytes);
+}
+
 }  // namespace
 
 Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) const {
@@ -24,13 +36,16 @@ Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) 
   if (total_inodes_ != 0)
     reading.values[kInodesLeft] =
         difference(spool.free_inodes, limits_.min_free_inodes_percent / 100 * static_cast<double>(total_inodes_));
+  reading.overhead_bytes = difference(spool.disk_bytes, record_bytes_of(spool));
   return reading;
 }
 
 std::optional<Nanoseconds> Forecaster::time_to_zero(const History& history, Quantity quantity) {
   if (history.size() < kFewestReadings) return std::nullopt;
   const auto fall_per_second = [&](const Reading& from, const Reading& to) {
-    return (from.values[quantity] - to.values[quantity]) / FractionalSeconds(to.at - from.at).count();
+    const bool in_bytes = quantity == kBytesLeft || quantity == kDiskBytesLeft;
+    const double overhead = in_bytes ? to.overhead_bytes - from.overhead_bytes : 0;
+    return (from.values[quantity] - to.values[quantity] - overhead) / FractionalSeconds(to.at - from.at).count();
   };
   const Reading& middle = history[history.size() / 2];
   const double rate = std::min(fall_per_second(history.front(), middle), fall_per_second(middle, history.back()));

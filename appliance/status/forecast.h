@@ -1,7 +1,6 @@
 // Estimates when the backlog will be drained or the spool will be full, from recent net rates. Pure. Threads: one.
 //
-// A trend counts only if it shows in both halves of the measured period. A single burst, or the allocation of a journal
-// segment, therefore gives no estimate.
+// A trend counts only if it shows in both halves of the measured period. A single burst therefore gives no estimate.
 #pragma once
 
 #include <array>
@@ -34,6 +33,7 @@ class Forecaster {
     Nanoseconds at{0};
     std::uint64_t taken = 0;
     std::array<double, kQuantities> values{};
+    double overhead_bytes = 0;  // journal and index: their early growth stops, so it is left out of the rates
   };
   using History = std::deque<Reading>;
 

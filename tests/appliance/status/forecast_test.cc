@@ -55,6 +55,20 @@ TEST(Forecast, Outage_IsFullWhenTheNearestLimitIsReached) {
   EXPECT_FALSE(records.run(1, 0, 0).full_in);
 }
 
+TEST(Forecast, GrowingJournal_TakesSpace_ButIsNotExtrapolated) {
+  constexpr std::uint64_t kSegment = 16ULL << 20;
+  SimulatedBacklog backlog;
+  backlog.limits.max_bytes = 4 * kSegment + 1004ULL * 4096;
+  backlog.spool.free_bytes = 10 * kSegment;
+  Forecast forecast;
+  for (int segment = 0; segment < 4; ++segment) {
+    backlog.spool.disk_bytes += kSegment;
+    backlog.spool.free_bytes -= kSegment;
+    forecast = backlog.run(1, 1, 0);
+  }
+  EXPECT_EQ(forecast.full_in, 1000s);
+}
+
 TEST(Forecast, ChangeOfDirection_ShowsWithinSeconds_WithTheNetRate) {
   SimulatedBacklog backlog;
   backlog.limits.max_records = 100'000;
