@@ -309,7 +309,7 @@ Result<void> Demo::prove() {
   const auto counts = hub_->count_by_content(options_.messages);
   if (!counts) return counts.error();
   foreign_ = (*counts)[0];
-  for (std::uint64_t number = 1; number <= options_.messages; ++number) {
+  for (std::size_t number = 1; number <= options_.messages; ++number) {
     missing_ += (*counts)[number] == 0 ? 1u : 0u;
     twice_ += (*counts)[number] > 1 ? 1u : 0u;
   }

@@ -124,13 +124,13 @@ Result<std::vector<std::uint32_t>> DemoStream::count_by_content(std::uint64_t mo
     std::uint64_t seen = 0;
   };
   const auto pile = std::make_shared<Pile>();
-  pile->counts.resize(most + 1);
+  pile->counts.resize(static_cast<std::size_t>(most + 1));
   const std::string inbox = connection_->new_inbox();
   HOLDFAST_TRY(connection_->subscribe(inbox, [pile, most](const NatsMessage& message) {
     if (!parse_ack_subject(message.reply())) return;
     const std::string_view text = as_text(message.payload());
     const std::size_t at = text.find(' ');
-    std::uint64_t number = 0;
+    std::size_t number = 0;
     if (at != text.npos) std::from_chars(text.data() + at + 1, text.data() + text.size(), number);
     const std::lock_guard lock(pile->mutex);
     ++pile->counts[number <= most ? number : 0];

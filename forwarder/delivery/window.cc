@@ -165,7 +165,7 @@ const WindowRecord* Window::scout(Nanoseconds now) {
   const std::size_t fresh = entries_.size() - refused_;
   const bool helpless = refused_ >= kScouts;
   if (fresh == 0 || (helpless && refused != nullptr && flights_ % 2 == 0)) return refused;
-  std::size_t before = helpless ? random_() % fresh : 0;
+  std::size_t before = helpless ? static_cast<std::size_t>(random_() % fresh) : 0;
   for (const auto& [place, entry] : entries_) {
     if (!entry.refused && before-- == 0) return &entry;
   }

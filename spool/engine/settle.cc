@@ -38,7 +38,8 @@ class RowsInOrder {
   Result<const IndexedRecord*> find(Sequence sequence, Sequence last) {
     while (next_ < rows_.size() && rows_[next_].sequence < sequence) ++next_;
     if (next_ == rows_.size()) {
-      auto some = catalog_.lock_index()->list(std::max<Sequence>(sequence, 1) - 1, last - sequence + 1);
+      const auto count = static_cast<std::size_t>(last - sequence + 1);
+      auto some = catalog_.lock_index()->list(std::max<Sequence>(sequence, 1) - 1, count);
       if (!some) return some.error();
       rows_ = std::move(*some);
       next_ = 0;

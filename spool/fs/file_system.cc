@@ -46,7 +46,7 @@ Result<void> read_from_medium(FileSystem& fs, const std::string& path, std::size
   if (!file.ok()) return file.error();
   const auto size = size_within(**file, path, limit);
   if (!size.ok()) return size.error();
-  const std::size_t room = allocated(*size + 1);
+  const auto room = static_cast<std::size_t>(allocated(*size + 1));
   const std::unique_ptr<void, void (*)(void*)> memory(std::aligned_alloc(kDirectAlignment, room), &std::free);
   CHECK(memory != nullptr);
   const std::span out(static_cast<std::uint8_t*>(memory.get()), room);

@@ -147,7 +147,7 @@ Result<void> Journal::Parts::find_segments() {
 }
 
 Result<SegmentImage> Journal::Parts::read_image(Open& segment, std::uint64_t limit, bool& from_medium) {
-  const std::size_t size = std::min(segment.size, limit) / kBlock * kBlock;
+  const auto size = static_cast<std::size_t>(std::min(segment.size, limit) / kBlock * kBlock);
   SegmentImage image(std::max(size, kBlock));
   image.bytes = image.bytes.first(size);
   auto direct = fs.open(segment_path(segment.number), OpenMode::read_direct);
@@ -323,7 +323,7 @@ bool Journal::fits(std::size_t frame_bytes) const {
 }
 
 std::size_t Journal::largest_frame() const {
-  return parts_->options.segment_bytes / 4;
+  return static_cast<std::size_t>(parts_->options.segment_bytes / 4);
 }
 
 std::uint32_t Journal::free_segments() const {

@@ -14,8 +14,10 @@ constexpr std::size_t kZeroChunk = 256u << 10;
 // Written zeros, not fallocate: unwritten extents would make the first commit into each block change metadata.
 Result<void> write_zeros(File& file, std::uint64_t bytes) {
   const Bytes zeros(kZeroChunk);
-  for (std::uint64_t at = 0; at < bytes; at += zeros.size())
-    HOLDFAST_TRY(file.write_at(at, ByteView(zeros).first(std::min<std::uint64_t>(zeros.size(), bytes - at))));
+  for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {
+    const auto count = static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), bytes - at));
+    HOLDFAST_TRY(file.write_at(at, ByteView(zeros).first(count)));
+  }
   return {};
 }
 

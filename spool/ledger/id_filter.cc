@@ -18,7 +18,8 @@ std::uint64_t little_endian(const std::uint8_t* bytes, std::size_t count) {
 
 }  // namespace
 
-IdFilter::IdFilter(std::size_t keys) : blocks_(1 + keys * kFilterBits / kBlockBits) {}
+IdFilter::IdFilter(std::size_t keys)
+    : blocks_(static_cast<std::size_t>(1 + std::uint64_t{keys} * kFilterBits / kBlockBits)) {}
 
 std::optional<IdFilter> IdFilter::from_bytes(ByteView bytes) {
   if (bytes.empty() || bytes.size() % sizeof(Block) != 0) return std::nullopt;

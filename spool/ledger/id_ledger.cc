@@ -74,7 +74,8 @@ class IdLedger::Writer {
  public:
   Writer(IdLedger& ledger, Nanoseconds newest, std::uint64_t expected)
       : ledger_(ledger),
-        run_(std::make_shared<Run>(Run{ledger.next_number_++, newest, 0, 0, {}, IdFilter(expected)})) {}
+        run_(std::make_shared<Run>(
+            Run{ledger.next_number_++, newest, 0, 0, {}, IdFilter(static_cast<std::size_t>(expected))})) {}
 
   Result<void> add(const IdEntry& entry) {
     if (entry.prefix == last_ && run_->ids > 0) return {};  // an earlier record of it

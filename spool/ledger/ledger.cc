@@ -126,7 +126,8 @@ Result<bool> Ledger::prune_positions(std::uint64_t stream_tag, const PositionFlo
       return positions.forget_below(stream_tag, below, kPrunedRows);
     }
     const std::uint64_t rows = (known - limits.max_positions) / kPositionsInRow + 1;
-    return positions.forget_below(stream_tag, floor.acknowledged, std::min<std::uint64_t>(rows, kPrunedRows));
+    const auto most = static_cast<std::size_t>(std::min<std::uint64_t>(rows, kPrunedRows));
+    return positions.forget_below(stream_tag, floor.acknowledged, most);
   });
 }
 

@@ -473,7 +473,7 @@ void NatsSource::told(const NatsMessage& message, std::uint64_t binding) {
 
 bool NatsSource::wants_more(Moment now) const {
   if (!connection_ || paused_ || rebind_ || now < ask_again_at_) return false;
-  const std::size_t open = credit_.open();
+  const std::uint64_t open = credit_.open();
   const bool one_at_a_time = known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting;
   return open <= (one_at_a_time ? 0 : request_.batch) && open + queue_.size() <= 2 * options_.batch;
 }

@@ -81,7 +81,7 @@ Result<std::optional<ArchiveDigest>> find_archive_key(FileSystem& fs, const std:
   Bytes block(kBlock * kEntry);
   while (low < high) {
     const std::uint64_t begin = std::clamp(next < kBlock / 2 ? 0 : next - kBlock / 2, low, high - 1);
-    const std::uint64_t count = std::min(kBlock, high - begin);
+    const auto count = static_cast<std::size_t>(std::min(kBlock, high - begin));
     const auto got = (*file)->read_at(kHeader + begin * kEntry, std::span(block).first(count * kEntry));
     if (!got.ok()) return got.error();
     if (*got != count * kEntry) return corrupt();

@@ -86,7 +86,7 @@ Result<void> Archive::recover_one(std::uint64_t number, bool last, ArchiveState&
   for (const ArchiveMark& mark : content->marks) open.marks.emplace(mark.key, mark);
   const auto file = fs_.open(segment(number), OpenMode::read);
   if (!file.ok()) return file.error();
-  open.last.resize(std::min<std::size_t>(kLastBytes, open.size));
+  open.last.resize(static_cast<std::size_t>(std::min<std::uint64_t>(kLastBytes, open.size)));
   const auto got = (*file)->read_at(open.size - open.last.size(), open.last);
   if (!got.ok()) return got.error();
   state.open = std::move(open);
