@@ -13,6 +13,12 @@ set(HOLDFAST_SANITIZE "" CACHE STRING "Value of -fsanitize= for every target, em
 add_compile_options(-Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion
                     $<$<COMPILE_LANGUAGE:CXX>:-Wnon-virtual-dtor$<SEMICOLON>-Woverloaded-virtual> -Werror=unused-result
                     -fstack-protector-strong -fno-strict-aliasing -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
+if(CMAKE_SIZEOF_VOID_P EQUAL 4)
+  # Files over 2 GiB and 64-bit inode numbers. _TIME_BITS keeps the distribution's default, because libcurl and other
+  # libraries have time_t in their interfaces. -Wno-psabi silences notes about compatibility with GCC 6.
+  add_compile_definitions(_FILE_OFFSET_BITS=64)
+  add_compile_options(-Wno-psabi)
+endif()
 if(HOLDFAST_SANITIZE)
   add_compile_options(-fsanitize=${HOLDFAST_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
   add_link_options(-fsanitize=${HOLDFAST_SANITIZE})
@@ -78,6 +84,8 @@ install(TARGETS holdfast RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
 if(HOLDFAST_TESTS)
   enable_testing()
   add_subdirectory(tests)
+elseif(HOLDFAST_ARCH)
+  add_subdirectory(tests/interop EXCLUDE_FROM_ALL)
 endif()
 if(EXISTS ${CMAKE_SOURCE_DIR}/packaging/CMakeLists.txt)
   add_subdirectory(packaging)

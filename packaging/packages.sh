@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # What holdfast needs from Debian, by purpose, and how it gets there. Sourced by try.sh, build_deb.sh and tests/run.sh.
 #
-#     install_packages PURPOSE...    purposes: build, demo, test, lint, powercut, deb, fuzz
+#     install_packages PURPOSE...    purposes: build, demo, test, lint, powercut, deb, fuzz, cross-ARCH, emulate
 #
 # Says what is missing before it installs it, asks nothing, removes nothing, and does nothing when nothing is missing.
 # A service that a package brings along is neither started nor left enabled; what was there before is not touched.
@@ -22,7 +22,7 @@ as_root() {
 # Compilers that run at once: one a core, and no more than memory carries (a gigabyte and a half each).
 build_jobs() {
   local cores memory
-  cores=$(nproc)
+  cores=${CMAKE_BUILD_PARALLEL_LEVEL:-$(nproc)}
   memory=$(awk '/^MemAvailable:/ { print int($2 / 1572864) }' /proc/meminfo)
   [ "$memory" -ge 1 ] || memory=1
   if [ "$cores" -lt "$memory" ]; then echo "$cores"; else echo "$memory"; fi
@@ -48,14 +48,24 @@ promtool_package() {
   if is_installed promtool || apt-cache show promtool 2>/dev/null | grep -q '^Package:'; then echo promtool; else echo prometheus; fi
 }
 
+# The GNU name of an architecture that holdfast can be cross-built for. Fails for any other.
+cross_triplet() {
+  case "$1" in
+    arm64) echo aarch64-linux-gnu ;;
+    armhf) echo arm-linux-gnueabihf ;;
+    *) return 1 ;;
+  esac
+}
+
 packages_for() {
   local purpose boost
   for purpose in "$@"; do
     case "$purpose" in
-      build)
+      build) echo g++ cmake ninja-build pkg-config "$(packages_for libraries)" ;;
+      cross-arm64 | cross-armhf) echo "g++-$(cross_triplet "${purpose#cross-}")" cmake ninja-build pkg-config ;;
+      libraries)
         boost=$(boost_version)
-        echo g++ cmake ninja-build pkg-config \
-          "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
+        echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
           zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
           prometheus-cpp-dev libssl-dev ;;
@@ -69,6 +79,7 @@ packages_for() {
       deb) echo dpkg-dev fakeroot lintian ;;
       lint) echo clang-format clang-tidy shellcheck mypy ;;
       fuzz) echo clang llvm ;;
+      emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
       *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;
     esac
@@ -161,7 +172,8 @@ install_packages() {
   deny_service_starts
   apt_get install --no-install-recommends --no-remove -o Dpkg::Options::=--force-confold "${missing[@]}" ||
     die "apt-get install failed; see its error above. If it needs to remove libboost packages," \
-      "a conflicting version of libboost*-dev is installed: remove that version, or build in a container."
+      "a conflicting version of libboost*-dev is installed: remove that version, or build in a container." \
+      "Likewise, Debian's cross compilers conflict with gcc-multilib."
   mapfile -t new < <(comm -13 <(echo "$packages_before") <(installed_packages))
   withdraw_services "$enabled_before" "${new[@]}"
   allow_service_starts

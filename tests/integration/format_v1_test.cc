@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <map>
 
@@ -17,7 +18,9 @@ using PayloadsByKey = std::map<std::string, std::string>;
 class FormatV1 : public testing::Test {
  protected:
   void SetUp() override {
-    const std::string fixture = source_dir() + "/tests/fixtures/format-v1.tar.xz";
+    // tests/interop names a fixture with the same contents that was written on another architecture.
+    const char* other = std::getenv("HOLDFAST_FIXTURE");
+    const std::string fixture = other != nullptr ? other : source_dir() + "/tests/fixtures/format-v1.tar.xz";
     ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
     edge.stop();
     fs::remove_all(edge.store());

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Tests holdfast against servers that this Debian release does not package, on loopback, and prints a table.
+# Tests holdfast against servers that this Debian release does not package, and on other architectures. Prints a table.
 #
-#     tests/interop/run.sh [--no-install] [SERVER]...
+#     tests/interop/run.sh [--no-install] [NAME]...
 #
-# SERVER is nats-2.10, nats-newest, mysql or minio; the default is all of them. nats-server comes from Debian 13 and
-# unstable. Oracle MySQL and MinIO come from conda-forge, which needs micromamba, mamba or conda on PATH. The servers are
-# unpacked into a cache; delete its directory to get newer versions. --no-install leaves system packages alone.
-# The exit status is 0 only if every server could be tested and no test failed.
+# NAME is nats-2.10, nats-newest, mysql, minio, arm64 or armhf; the default is all of them. nats-server comes from Debian
+# 13 and unstable. Oracle MySQL and MinIO come from conda-forge, which needs micromamba, mamba or conda on PATH. The
+# servers are unpacked into a cache; delete its directory to get newer versions. arm64 and armhf cross-build the package
+# and test it under qemu-user. --no-install leaves system packages alone. HOLDFAST_CMAKE_ARGS holds further arguments for
+# CMake. The exit status is 0 only if every name could be tested and no test failed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh
@@ -17,16 +18,21 @@ servers=()
 for argument in "$@"; do
   case "$argument" in
     --no-install) install=no ;;
-    nats-2.10 | nats-newest | mysql | minio) servers+=("$argument") ;;
+    nats-2.10 | nats-newest | mysql | minio | arm64 | armhf) servers+=("$argument") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$argument'; see tests/interop/run.sh --help" ;;
   esac
 done
-[ ${#servers[@]} -gt 0 ] || servers=(nats-2.10 nats-newest mysql minio)
-[ "$install" = no ] || install_packages build test
+[ ${#servers[@]} -gt 0 ] || servers=(nats-2.10 nats-newest mysql minio arm64 armhf)
+purposes=()
+for server in "${servers[@]}"; do
+  if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
+done
+[ "$install" = no ] || install_packages build test "${purposes[@]}"
 export PATH="$PATH:/usr/sbin"
 
 # Downloads a server. Sets `version`, the test `programs`, and the `environment` that points them at the server.
+# For an architecture, builds the `package` instead.
 prepare() {
   local directory suite=sid
   case "$1" in
@@ -36,7 +42,7 @@ prepare() {
       version=$("$directory/usr/sbin/nats-server" --version | sed 's/.* v//') || return
       environment=("HOLDFAST_NATS_SERVER=$directory/usr/sbin/nats-server")
       programs=(forwarder_nats_{upstream,target,bucket,connection}_test appliance_{nats_source,source_history}_test
-        integration_{nats_source,certify,fleet,format_v1}_test) ;;
+        integration_{nats_source,certify,fleet,format_v1,setup}_test) ;;
     mysql)
       directory=$(install_from_conda_forge mysql-server mysql-client) || return
       version=$("$directory/bin/mysqld" --version | sed -E 's/.* Ver ([^ ]+).*/\1/') || return
@@ -47,6 +53,21 @@ prepare() {
       version=$(basename "$directory"/conda-meta/minio-server-*.json | cut -d- -f3 | cut -d. -f1-3)
       environment=("HOLDFAST_MINIO=$directory/bin/minio" 'GTEST_FILTER=Minio.*')
       programs=(integration_http_endpoints_test) ;;
+    arm*)
+      [ "$1" != "$(dpkg --print-architecture)" ] || { say "cannot emulate $1 on $1; use tests/run.sh"; return 1; }
+      package=$(packaging/build_deb.sh --no-install --arch "$1") || return
+      cmake --build "build/deb-$1" -j "$(build_jobs)" --target portability_tests || return
+      version=$(dpkg-deb -f "$package" Version)
+      programs=(integration_format_v1_test) ;;
+  esac
+}
+
+run_tests() {
+  case "$1" in
+    arm*) tests/interop/emulate.sh "$package" "build/deb-$1" build/dev ;;
+    *)
+      env "${environment[@]}" ctest --test-dir build/dev --verbose --no-tests=error -j "$((4 * $(nproc)))" \
+        -R "^($(IFS='|' && echo "${programs[*]}"))" ;;
   esac
 }
 
@@ -54,13 +75,14 @@ row() { printf '%-13s %-12s %6s %6s %7s  %s\n' "$@"; }
 # count RESULT LOG: the test cases that ended with this result.
 count() { grep -cE "\[ +$1 +\] .* \([0-9]+ ms\)\$" "$2" || true; }
 
-cmake --preset dev >/dev/null
+read -ra options <<<"${HOLDFAST_CMAKE_ARGS:-}"
+cmake --preset dev "${options[@]}" >/dev/null
 mkdir -p build/interop
 status=0
-table=("$(row server version passed failed skipped result)")
+table=("$(row name version passed failed skipped result)")
 for server in "${servers[@]}"; do
   if ! prepare "$server"; then
-    table+=("$(row "$server" - - - - 'NOT RUN: it could not be installed (see above)')")
+    table+=("$(row "$server" - - - - 'NOT RUN: it could not be installed or built (see above)')")
     status=1
     continue
   fi
@@ -68,8 +90,7 @@ for server in "${servers[@]}"; do
   say "testing against $server $version"
   log=build/interop/$server.log
   result=ok
-  if ! env "${environment[@]}" ctest --test-dir build/dev --verbose --no-tests=error -j "$((4 * $(nproc)))" \
-    -R "^($(IFS='|' && echo "${programs[*]}"))" >"$log" 2>&1 || [ "$(count OK "$log")" -eq 0 ]; then
+  if ! run_tests "$server" >"$log" 2>&1 || [ "$(count OK "$log")" -eq 0 ]; then
     result="FAILED: see $log"
     status=1
   fi

@@ -46,7 +46,13 @@ complete() {
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/copyright
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/targets/nats.md
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/changelog.gz
+-rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/images/status-page.png
+-rw-r--r-- root/root .* ./usr/share/doc/holdfast/packaging/prometheus/holdfast.rules.yml
+-rw-r--r-- root/root .* ./usr/share/bash-completion/completions/holdfast
+-rw-r--r-- root/root .* ./usr/share/zsh/vendor-completions/_holdfast
 LINES
+  dpkg-deb -x "$deb" "$scratch/files"
+  diff -r --exclude='.*' --exclude='*~' "$tree/docs" "$scratch/files/usr/share/doc/holdfast/docs" || fail "the packaged manual differs from docs/"
   if grep -vE ' \./(usr|etc)/' "$scratch/contents" | grep .; then fail "the package has something outside /usr and /etc"; fi
   [ "$(dpkg-deb --ctrl-tarfile "$deb" | tar -xO ./conffiles)" = /etc/holdfast/holdfast.toml ] || fail "the configuration is no conffile"
   local depends
@@ -59,9 +65,43 @@ LINES
   echo "complete; depends on $depends"
 }
 
+program_matches_architecture() {
+  local arch expected description
+  arch=$(dpkg-deb -f "$deb" Architecture)
+  case "$arch" in
+    amd64) expected='64-bit*x86-64' ;;
+    arm64) expected='64-bit*aarch64' ;;
+    armhf) expected='32-bit*ld-linux-armhf' ;;
+    *) expected=ELF ;;
+  esac
+  description=$(file -b "$scratch/files/usr/bin/holdfast")
+  # shellcheck disable=SC2053  # a pattern
+  [[ $description == *$expected*', stripped' ]] || fail "the program is not a stripped $arch program: $description"
+  if readelf -d "$scratch/files/usr/bin/holdfast" | grep -E 'RPATH|RUNPATH'; then fail "the program has a library search path"; fi
+  echo "the program is for $arch, and stripped"
+}
+
+# Each shell loads the packaged file as it does at the first Tab, and completes `holdfast quar`.
+# shellcheck disable=SC2016  # the inner shells expand the variables
+completion_works() {
+  [ "$(dpkg-deb -f "$deb" Architecture)" = "$(dpkg --print-architecture)" ] || return 0
+  local usr=$scratch/files/usr offered
+  offered=$(PATH="$usr/bin:$PATH" bash -c '. "$1"; read -r _ _ handler _ < <(complete -p holdfast)
+    COMP_WORDS=(holdfast quar) COMP_CWORD=1; "$handler" holdfast quar holdfast; echo "${COMPREPLY[*]}"' \
+    bash "$usr/share/bash-completion/completions/holdfast") || fail "the bash completion did not load"
+  [ "$offered" = quarantine ] || fail "bash completes 'quar' to '$offered'"
+  if ! command -v zsh >/dev/null; then echo "SKIP: deb: zsh is not installed"; return; fi
+  # _describe works only inside the line editor, so it is replaced by a function that prints the candidates.
+  offered=$(PATH="$usr/bin:$PATH" zsh -fc 'fpath=($1 $fpath); autoload compinit; compinit -uD
+    _describe() { print -r -- ${(P)2} }; words=(holdfast quar) CURRENT=2; $_comps[holdfast]' \
+    zsh "$usr/share/zsh/vendor-completions") || fail "the zsh completion did not load"
+  [[ $offered == quarantine:* ]] || fail "zsh completes 'quar' to '$offered'"
+  echo "bash and zsh complete commands"
+}
+
 # The scripts respect DPKG_ROOT, so the whole life of the package can pass in a directory.
 as_dpkg() {
-  "${root[@]}" dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends "$@" \
+  "${root[@]}" dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends,architecture "$@" \
     >>"$scratch/dpkg.log" 2>&1 || fail "dpkg $*: $(cat "$scratch/dpkg.log")"
 }
 
@@ -111,4 +151,6 @@ left_alone() {
 equal_twice
 clean_by_lintian
 complete
+program_matches_architecture
+completion_works
 lives_and_goes
