@@ -17,11 +17,6 @@ ServerResponse not_accepting(std::string_view why) {
   return error_response(503, "not_accepting", std::string(why) + "; try again later");
 }
 
-ServerResponse unauthorized() {
-  return with_header(error_response(401, "unauthorized", "send a valid token as `Authorization: Bearer TOKEN`"),
-                     {"WWW-Authenticate", "Bearer"});
-}
-
 // The listener serves no page, so comparing with Host would only admit a page that rebinds its own name.
 bool is_foreign(std::string_view origin, const ServerOptions& server) {
   return origin != (server.tls_cert.empty() ? "http://" : "https://") + server.listen.local_text();
@@ -71,23 +66,30 @@ std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request) {
   if (request.method != "POST" && request.method != "PUT")
     return with_header(error_response(405, "method_not_allowed", "submit a message with POST, like POST /pump/7"),
                        {"Allow", "POST, PUT"});
+  // HTTP takes such a request to have no body, so a body that follows it would be acknowledged and lost.
+  if (!request.header("Content-Length") && !request.header("Transfer-Encoding"))
+    return error_response(411, "length_required", "send a Content-Length header, with 0 for an empty message");
+  std::string client;
+  if (auto refusal = authenticate(request, client)) return refusal;
   const std::lock_guard lock(mutex_);
-  if (!options_.token_file.empty()) {
-    refresh_tokens();
-    if (!token_error_.empty()) return not_accepting("holdfast cannot read its token file");
-    if (!tokens_.name_of(request.header("Authorization").value_or(""))) return unauthorized();
-  }
   return refusal_.empty() ? std::nullopt : std::optional(not_accepting(refusal_));
+}
+
+std::optional<ServerResponse> HttpSource::authenticate(const ServerRequest& request, std::string& client) {
+  if (options_.token_file.empty()) return std::nullopt;
+  const std::lock_guard lock(mutex_);
+  refresh_tokens();
+  if (!token_error_.empty()) return not_accepting("holdfast cannot read its token file");
+  client = tokens_.name_of(request.header("Authorization").value_or("")).value_or("");
+  if (!client.empty()) return std::nullopt;
+  return with_header(error_response(401, "unauthorized", "send a valid token as `Authorization: Bearer TOKEN`"),
+                     {"WWW-Authenticate", "Bearer"});
 }
 
 void HttpSource::submit(ServerRequest request, Respond respond) {
   std::string client;
-  if (!options_.token_file.empty()) {
-    const std::lock_guard lock(mutex_);
-    // The token may have been revoked while the body was read.
-    client = tokens_.name_of(request.header("Authorization").value_or("")).value_or("");
-    if (client.empty()) return respond(unauthorized());
-  }
+  // Again, because the token may have been revoked while the body was read.
+  if (auto refusal = authenticate(request, client)) return respond(std::move(*refusal));
   auto parsed = Submission::parse(options_, std::move(request), client);
   auto* submission = std::get_if<Submission>(&parsed);
   if (submission == nullptr) return respond(std::get<ServerResponse>(std::move(parsed)));

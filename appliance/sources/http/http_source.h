@@ -39,6 +39,8 @@ class HttpSource final : public Source {
   using Started = std::map<std::string, Request>;  // by receipt
 
   std::optional<ServerResponse> screen(const ServerRequest& request);
+  // Sets `client` to the name of the request's token, or returns the refusal.
+  std::optional<ServerResponse> authenticate(const ServerRequest& request, std::string& client);
   void submit(ServerRequest request, Respond respond);
   // Moves the next request from arrivals_ to started_.
   bool start_next_request(Nanoseconds wait);

@@ -68,11 +68,8 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     }
     if (!is_dropped(header.name)) common.headers.push_back(std::move(header));
   }
-  const std::string_view path = request.path();
   if (!client.empty()) common.headers.push_back({std::string(kClientHeader), client});
-  if (keyed) common.headers.push_back({std::string(kPathHeader), std::string(path)});
-  if (request.target.size() > path.size() + 1)
-    common.headers.push_back({"Holdfast-Query", request.target.substr(path.size() + 1)});
+  if (keyed || request.target != request.path()) common.headers.push_back({std::string(kPathHeader), request.target});
   if (options.split_lines) {
     if (auto refusal = submission.split_lines()) return std::move(*refusal);
   }

@@ -107,6 +107,7 @@ TEST_F(HttpSourceTest, KnownKey_Is200OrAConflict_AndIsScopedByPath) {
   for (int attempt = 0; attempt < 2; ++attempt) EXPECT_EQ(post("/pump/7", "b", kKeyOne).status, 409);
   EXPECT_EQ(stored().size(), 2U);
   EXPECT_EQ(world_.spool->status().quarantined, 1U);
+  for (const char* target : {"/pump/7?device=a", "/pump/7?device=b"}) EXPECT_EQ(post(target, "a", kKeyOne).status, 201);
   EXPECT_EQ(post("/pump/7", "a", "Idempotency-Key: 1\r\nIdempotency-Key: 2\r\n").status, 400);
 }
 
@@ -168,6 +169,7 @@ TEST_F(HttpSourceTest, UnsafePathsMethodsAndOrigins_StoreNothing) {
     EXPECT_EQ(post(path, "a").status, 400) << path;
   EXPECT_EQ(post("/pump/" + std::string(1024, 'a'), "a").status, 400);
   EXPECT_EQ(exchange("GET /pump/7 HTTP/1.1\r\n\r\n").status, 405);
+  EXPECT_EQ(exchange("POST /pump/7 HTTP/1.0\r\n\r\n21.5").status, 411);
   for (const char* origin : {"https://page.example", "null", "http://localhost"})
     EXPECT_EQ(post("/pump/7", "a", std::string("Origin: ") + origin + "\r\n").status, 403) << origin;
   EXPECT_EQ(world_.spool->status().totals.taken, 0U);
@@ -187,11 +189,8 @@ TEST_F(HttpSourceTest, Tokens_ScopeKeys_AreNeverStored_AndCanBeRevoked) {
   EXPECT_EQ(as("secret-x").status, 401);
   EXPECT_EQ(as("secret-a", "Cookie: c=1\r\nProxy-Authorization: p\r\nHoldfast-Client: other\r\nX-Unit: C\r\n").status,
             201);
-  const std::vector<Header> expected{{"Idempotency-Key", "1"},
-                                     {"X-Unit", "C"},
-                                     {"Holdfast-Client", "pump-a"},
-                                     {"Holdfast-Path", "/pump/7"},
-                                     {"Holdfast-Query", "unit=C"}};
+  const std::vector<Header> expected{
+      {"Idempotency-Key", "1"}, {"X-Unit", "C"}, {"Holdfast-Client", "pump-a"}, {"Holdfast-Path", "/pump/7?unit=C"}};
   EXPECT_EQ(stored().back().envelope.headers, expected);
   EXPECT_EQ(as("secret-b").status, 201);
   EXPECT_EQ(as("secret-c").status, 201);
