@@ -79,8 +79,7 @@ bool is_present(const std::string& path) {
 
 // The file from which the service gets its key. The packaged unit loads a credential from beside the configuration.
 Result<std::string> installed_key_file(const Config& config, const CommonOptions& common) {
-  if (config.key.credential.empty())
-    return common.key_file.empty() || is_present(config.key.file) ? config.key.file : common.key_file;
+  if (config.key.credential.empty()) return config.key.file;
   const std::string plain = std::filesystem::path(common.config).replace_filename(config.key.credential);
   if (is_present(plain + ".cred"))
     return Error{ErrorKind::invalid, fmt::format("the key is sealed in {}.cred, which holdfast cannot replace; {}",
@@ -159,7 +158,9 @@ Result<RotatedKey> finish_rotation(const SpoolToRotate& spool, const Config& con
   const auto key = spool.read_key_file(common.key_file);
   if (!key) return key.error();
   if (const auto path = installed_key_file(config, common)) {
-    if (const auto installed = spool.read_key_file(*path); installed && installed->id() != key->id())
+    const auto installed = spool.read_key_file(*path);
+    if (!installed) return within("cannot verify that the new key is installed", installed.error());
+    if (installed->id() != key->id())
       return Error{ErrorKind::invalid, fmt::format("{} holds key {}, which would no longer open the spool; install key "
                                                    "{} first",
                                                    *path, installed->id(), key->id())};

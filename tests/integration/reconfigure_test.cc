@@ -347,6 +347,17 @@ TEST_F(KeyRotate, SealedCredential_TakesTwoSteps) {
   expect_everything_is_delivered();
 }
 
+TEST_F(KeyRotate, UnreadableInstalledKey_ChangesNothing) {
+  const std::string key = file_text(old_key_);
+  ASSERT_EQ(run_program({box_.program(), "keygen", new_key_}).code, 0);
+  ASSERT_EQ(box_.command({"key", "rotate", "--prepare", "--new-key-file", new_key_}).code, 0);
+  fs::remove(box_.key_file());
+  EXPECT_NE(box_.command({"key", "rotate", "--key-file", old_key_}).code, 0);
+  EXPECT_EQ(file_text(old_key_), key) << "a copy is never replaced";
+  EXPECT_NE(box_.command({"key", "rotate", "--finish", "--key-file", new_key_}).code, 0);
+  EXPECT_TRUE(opens(old_key_));
+}
+
 TEST_F(KeyRotate, AsRoot_LeavesEveryFileWithItsOwner) {
   if (::geteuid() != 0) GTEST_SKIP() << "changing owners needs root";
   constexpr uid_t kService = 65534;
