@@ -53,6 +53,15 @@ void check_new_listeners(const Config& running, const Config& next, Findings& fi
   }
 }
 
+// An unreadable file is only a warning in `check`, which may run as another user. Here it would stop the intake.
+void check_listener_files(const Config& next, Findings& findings) {
+  Findings files;
+  for (const SourceConfig& source : next.sources) {
+    if (source.factory->listen_address()) source.factory->check_environment(source.lines, files);
+  }
+  for (const Finding& finding : files.warnings()) findings.error(finding.line, finding.key, finding.text);
+}
+
 void check_same_key(const Config& next, const SecretKey& key, Findings& findings) {
   const char* name = next.key.credential.empty() ? "key_file" : "credential";
   const auto found = read_key(next.key, ::geteuid());
@@ -121,7 +130,8 @@ ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& ke
   Findings findings;
   check_same_spool(running.config(), loaded.config, findings);
   check_same_key(loaded.config, key, findings);
-  // It reads the key too, and would repeat the error.
+  check_listener_files(loaded.config, findings);
+  // It reads the key and those files too, and would repeat the errors.
   if (findings.errors().empty()) check_surroundings(loaded.config, findings);
   check_new_listeners(running.config(), loaded.config, findings);
   add(findings.errors(), candidate.errors);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <malloc.h>
 #include <pthread.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -341,6 +342,11 @@ void defer_reload_signal() {
 int run_service(ServiceConfig config, const SecretKey& key, Custody custody, Log& log) {
   ::umask(077);
   ::signal(SIGPIPE, SIG_IGN);
+  // HTTP clients must not take the descriptors that the spool needs, and the usual soft limit is only 1,024.
+  if (rlimit files{}; ::getrlimit(RLIMIT_NOFILE, &files) == 0) {
+    files.rlim_cur = files.rlim_max;
+    (void)::setrlimit(RLIMIT_NOFILE, &files);
+  }
   // glibc sweeps its fast bins at every allocation of 1 KiB and more, and those are what a payload is (mallopt(3)).
   ::mallopt(M_MXFAST, 0);
   return Supervisor(std::move(config), key, log).run(std::move(custody));

@@ -155,6 +155,10 @@ TEST(Reload, UnusableConfiguration_ChangesNothing_AndSaysWhy) {
       {box.state(), box.state() + "2", "cannot change in a reload"},
       {"[control]", "creds_file = \"" + other_key + "\"\n[control]", "target.creds_file"},
       {"[control]", "[web]\nlisten = \"" + address.text() + "\"\n[control]", "cannot listen on " + address.text()},
+      {"[control]",
+       "[[source]]\nname = \"devices\"\ntype = \"http\"\ntoken_file = \"typo\"\nlisten = \"" +
+           std::to_string(free_port()) + "\"\n[control]",
+       "source.token_file"},
       {box.socket(), box.key_file(), "is not a socket"}};
   for (const auto& mistake : mistakes) {
     const std::string& cause = mistake[2];
