@@ -76,6 +76,8 @@ struct RecordFilter {
   std::optional<Reason> reason;       // quarantine only
   bool everything = false;            // an empty filter matches nothing unless this says so
   std::optional<Sequence> through{};  // excludes records with a higher sequence
+  // Only for drop_quarantined(): if more records match, nothing is deleted and the result is `unavailable`.
+  std::optional<std::uint64_t> at_most{};
 
   bool is_narrow() const { return target || id_prefix || subject || sequence || reason; }
   // One that is not there is then a mistake, not an empty answer.

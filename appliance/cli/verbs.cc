@@ -92,6 +92,7 @@ Result<bool> confirm_deletion(Respondent& respondent, const std::string& command
   if (!counted) return counted.error();
   arguments.set("through", (*counted)["through"]);
   const std::uint64_t records = (*counted)["changed"].count();
+  arguments.set("at_most", records);
   return records == 0 || confirm(fmt::format("Permanently delete {} from the {}?", records_text(records),
                                              command == "spool discard" ? "queue" : "quarantine"));
 }

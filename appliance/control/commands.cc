@@ -76,6 +76,7 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
   const bool dry_run = arguments["dry_run"].flag();
   const Sequence through = through_of(arguments, spool);
   filter->through = through;
+  if (!arguments["at_most"].is_null()) filter->at_most = arguments["at_most"].count();
   CommandProgress progress(arguments);
   const auto count = place == Place::custody ? spool.discard(*filter, dry_run, progress.callback())
                                              : spool.drop_quarantined(*filter, dry_run, progress.callback());

@@ -318,6 +318,14 @@ Result<Requeued> Spool::requeue(const RecordFilter& filter, const Reroute& rerou
 Result<std::uint64_t> Spool::drop_quarantined(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
   if (const auto error = parts_->storage.life.over()) return *error;
   const auto upkeep = parts_->upkeep.lock();
+  if (filter.at_most && !dry_run) {
+    // A rejected record keeps its sequence, so `through` does not exclude it.
+    const auto matching = upkeep->quarantine.drop(filter, true, progress);
+    if (!matching) return parts_->storage.life.fail(matching.error());
+    if (matching->changed > *filter.at_most)
+      return Error{ErrorKind::unavailable,
+                   "nothing was deleted, because more records were quarantined after the count; run the command again"};
+  }
   const auto dropped = upkeep->quarantine.drop(filter, dry_run, progress);
   if (!dropped) return parts_->storage.life.fail(dropped.error());
   return dropped->changed;

@@ -454,6 +454,14 @@ TEST_F(Commands, Discard_AfterADryRun_SparesLaterRecords) {
   EXPECT_EQ(world_.spool->status().in_custody, 2u);
 }
 
+TEST_F(Commands, Drop_OfMoreThanWasConfirmed_DeletesNothing) {
+  ASSERT_TRUE(world_.put(1, 2));
+  ASSERT_EQ(world_.deliver(world_.hub, 2, Fate::rejected), 2);
+  ASSERT_TRUE(world_.settle_down());
+  EXPECT_EQ(bad("quarantine drop", R"({"filter":["all"],"at_most":1})"), ErrorKind::unavailable);
+  EXPECT_EQ(good("quarantine drop", R"({"filter":["all"],"at_most":2})")["changed"].count(), 2u);
+}
+
 TEST_F(Commands, Requeue_CountsEachCause) {
   ASSERT_TRUE(world_.put(1, 1));
   for (std::uint64_t number = 1; number <= 5; ++number) refuse(number, Reason::no_route);
