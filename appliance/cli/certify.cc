@@ -10,6 +10,7 @@
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
+#include "appliance/cli/console.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/interruptible.h"
 #include "crypto/secret.h"
@@ -26,10 +27,6 @@ constexpr std::size_t kMostPayload = 1u << 20;  // a target is tried with small 
 constexpr Nanoseconds kShortest = std::chrono::seconds(1);
 constexpr Nanoseconds kLongest = std::chrono::hours(1);
 constexpr const char* kStopping = "holdfast: stopping and removing the test records; interrupt again to leave them";
-
-void say(const std::string& text) {
-  fmt::print(stderr, "{}\n", text);
-}
 
 int refuse(const std::string& text) {
   say("holdfast: " + text);
@@ -185,7 +182,8 @@ Json certification_answer(const CertificationReport& report, const Certification
 
 int run_certify(const CertifyOptions& options) {
   const LoadedConfig loaded = load_config(options.config);
-  for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
+  tell_errors(options.config, loaded);
+  tell_unset_variables(options.config, loaded.warnings);
   if (!loaded.ok()) return kExitUsage;
   const TargetConfig* target = find_target(loaded.config, options.target);
   if (target == nullptr)

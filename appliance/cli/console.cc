@@ -50,8 +50,15 @@ void tell_errors(const std::string& file, const LoadedConfig& loaded) {
   if (loaded.errors_left_out > 0) say(fmt::format("{}: and {} more", file, loaded.errors_left_out));
 }
 
+void tell_unset_variables(const std::string& file, const std::vector<Finding>& warnings) {
+  for (const Finding& finding : warnings) {
+    if (finding.unset_variable) say(finding_text(file, finding) + " (warning)");
+  }
+}
+
 std::optional<Config> good_config(const std::string& file) {
   LoadedConfig loaded = load_config(file);
+  tell_unset_variables(file, loaded.warnings);
   if (loaded.ok()) return std::move(loaded.config);
   tell_errors(file, loaded);
   return std::nullopt;

@@ -3,6 +3,7 @@
 
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "appliance/config/config_file.h"
 
@@ -21,7 +22,8 @@ int exit_code(const Error& error);
 bool guard_secrets();
 
 void tell_errors(const std::string& file, const LoadedConfig& loaded);
-// If the configuration has errors, prints them and returns nothing.
+void tell_unset_variables(const std::string& file, const std::vector<Finding>& warnings);
+// Prints the configuration's errors and unset variables. Returns nothing if it has errors.
 std::optional<Config> good_config(const std::string& file);
 
 }  // namespace holdfast

@@ -38,7 +38,7 @@ std::optional<std::string> control_socket_of(const std::string& file) {
 std::optional<std::string> find_control_socket(std::string_view text, const std::string& file) {
   // The default socket may belong to another instance, so the text must at least look like a configuration.
   if (text.find("site") == std::string_view::npos) return std::nullopt;
-  std::vector<std::string> values;
+  std::vector<std::string> values, named;  // under [control] or with "sock" in the key; only the latter
   bool in_control = false;
   std::istringstream lines{std::string(text)};
   for (std::string line; std::getline(lines, line);) {
@@ -51,8 +51,10 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
     } else if (in_control || lower.find("sock") != std::string::npos) {
       const std::size_t sign = lower.rfind('=');
       values.push_back(sign == std::string::npos ? "" : lenient_value(std::string_view(line).substr(sign + 1)));
+      if (lower.find("sock") != std::string::npos) named.push_back(values.back());
     }
   }
+  if (!named.empty()) values = named;
   if (values.empty()) return ControlConfig().socket;
   if (values.size() > 1 || values.front().empty()) return std::nullopt;
   const std::string directory = std::filesystem::path(file).parent_path().string();
@@ -65,7 +67,7 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
 
 std::optional<CommandConfig> config_for_command(const std::string& file) {
   LoadedConfig loaded = load_config(file);
-  if (loaded.ok()) return CommandConfig{std::move(loaded.config), false};
+  if (loaded.ok()) return CommandConfig{std::move(loaded.config), false, std::move(loaded.warnings)};
   tell_errors(file, loaded);
   const auto socket = control_socket_of(file);
   if (!socket || !ControlClient::connect(*socket).ok()) return std::nullopt;
@@ -83,6 +85,8 @@ int with_respondent(const CommonOptions& options, const std::function<int(Respon
   if (!respondent) return fail(respondent.error(), exit_code(respondent.error()));
   // The service has just stopped, and a configuration with errors must not open the spool.
   if (loaded->has_errors && !(*respondent)->is_running()) return kExitUsage;
+  // A running service uses its own environment.
+  if (!(*respondent)->is_running()) tell_unset_variables(options.config, loaded->warnings);
   return command(**respondent, loaded->config);
 }
 

@@ -22,6 +22,7 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
 struct CommandConfig {
   Config config;
   bool has_errors = false;  // then only `config.control` is set
+  std::vector<Finding> warnings{};
 };
 // Prints the file's errors. Nothing if there are any and the service is not running.
 std::optional<CommandConfig> config_for_command(const std::string& file);

@@ -51,6 +51,10 @@ void Findings::warning(const KeyLines& lines, std::string_view key, const std::s
   warning(lines.of(key), path_of(lines, key), text + lines.beside(other));
 }
 
+void Findings::warn_of_unset_variable(int line, std::string key, std::string text) {
+  if (warnings_.size() < kMost) warnings_.push_back({std::max(1, line), std::move(key), std::move(text), true});
+}
+
 void Findings::cause(int line, std::string key, std::string text, std::string meant) {
   if (errors_.size() + causes_.size() >= kMost) {
     ++left_out_;

@@ -12,6 +12,7 @@ struct Finding {
   int line = 1;
   std::string key;  // "source.batch"; empty: the file as a whole
   std::string text;
+  bool unset_variable = false;  // a warning that the value still contains ${NAME}
   bool operator==(const Finding&) const = default;
 };
 
@@ -42,6 +43,8 @@ class Findings {
   // At the line of the key. `other`: a key of the same table that it disagrees with, which is named with its line.
   void error(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other = {});
   void warning(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other = {});
+
+  void warn_of_unset_variable(int line, std::string key, std::string text);
 
   // An error that others follow from, such as a misspelled key. It is listed before them. That the key `meant`, or
   // anything in it, is missing is then not reported at all.

@@ -143,7 +143,8 @@ struct ConfigTable::Inside {
       const std::string cause = "the environment variable " + name + " is not set; ";
       unset[std::string(key)] = cause + "set it, or write $${" + name + "} for the literal text";
       if (file.keep_unset) {
-        warn(key, cause + "${" + name + "} stays literal because the spool already exists");
+        file.findings.warn_of_unset_variable(lines.of(key), path(key),
+                                             cause + "${" + name + "} stays literal because the spool already exists");
       } else {
         complain(key, "");
       }

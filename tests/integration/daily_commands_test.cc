@@ -203,8 +203,18 @@ TEST_F(Backlog, MistakeInTheConfiguration_StopsCommandsOnlyWithoutTheService) {
     EXPECT_TRUE(has(status.err, box.config_file() + ":1"));
     EXPECT_EQ(box.command({"spool", "verify"}).code, 0);
   }
+  std::ofstream(box.config_file()) << good << "\nlog_level = \"debug\"\n";
+  EXPECT_EQ(box.command({"status"}).code, 1) << "a key appended to [control]";
   ASSERT_EQ(box.terminate(), 0);
   EXPECT_EQ(box.command({"status"}).code, 2);
+}
+
+TEST_F(Backlog, UnsetVariable_IsReportedWhenACommandOpensTheSpoolItself) {
+  const std::string target = file_target("shelf", "/media/${HOLDFAST_TEST_UNSET}", "required = false");
+  std::ofstream(box.config_file(), std::ios::app) << '\n' << target;
+  EXPECT_FALSE(has(box.command({"spool", "list"}).err, "is not set"));
+  ASSERT_EQ(box.terminate(), 0);
+  EXPECT_TRUE(has(box.command({"spool", "list"}).err, "HOLDFAST_TEST_UNSET is not set"));
 }
 
 TEST(CommandLine, Configuration_IsNamedByOptionArgumentOrEnvironment) {
