@@ -172,8 +172,7 @@ class Completer {
       std::istringstream choices(type.substr(open + 1, type.find('}') - open - 1));
       for (std::string choice; std::getline(choices, choice, ',');) offer(choice);
     } else {
-      std::string about = option.get_description();
-      std::ranges::transform(about, about.begin(), ascii_lower);
+      const std::string about = in_lower_case(option.get_description());
       files_ = about.find("file") != std::string::npos || about.find("directory") != std::string::npos;
     }
   }

@@ -44,8 +44,7 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
   for (std::string line; std::getline(lines, line);) {
     line.erase(0, line.find_first_not_of(" \t\r"));
     if (line.empty() || line.starts_with('#')) continue;
-    std::string lower = line.substr(0, line.find_first_of("\"'#", 1));
-    std::ranges::transform(lower, lower.begin(), ascii_lower);
+    const std::string lower = in_lower_case(line.substr(0, line.find_first_of("\"'#", 1)));
     if (line.starts_with('[')) {
       in_control = lower.find("cont") != std::string::npos;
     } else if (in_control || lower.find("sock") != std::string::npos) {

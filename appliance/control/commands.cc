@@ -58,9 +58,7 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
 Result<void> check_note_is_no_filter(std::string_view note, const RecordFilter& filter) {
   if (filter.reason || filter.names_one()) return {};
   if (note.starts_with("reason=")) note.remove_prefix(note.find('=') + 1);
-  std::string code(note);
-  std::ranges::transform(code, code.begin(), ascii_lower);
-  if (reason_from_text(code).value_or(Reason::none) == Reason::none) return {};
+  if (reason_from_text(in_lower_case(note)).value_or(Reason::none) == Reason::none) return {};
   return invalid(
       "nothing was deleted: --reason is a note for the log, not a filter. To select by reason, use the filter reason=" +
       code + "; otherwise reword the note");

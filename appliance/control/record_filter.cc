@@ -25,12 +25,6 @@ bool is_hexadecimal(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
 }
 
-std::string in_lower_case(std::string_view text) {
-  std::string lower(text);
-  std::ranges::transform(lower, lower.begin(), ascii_lower);
-  return lower;
-}
-
 Result<void> add_condition(RecordFilter& filter, const std::string& word, const Spool& spool, Place place) {
   if (word == "all") {
     filter.everything = true;

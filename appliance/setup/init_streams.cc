@@ -63,18 +63,7 @@ class Surveyor {
   Result<void> survey_source(const ServerUrl& server) {
     const auto found = find_stream(server, plan_.stream);
     if (subjects_.empty()) {
-      std::string prefix = plan_.stream;
-      std::ranges::transform(prefix, prefix.begin(), ascii_lower);
-      subjects_ = {prefix + ".>"};
-    }
-    StreamRequest request;
-    request.name = plan_.stream;
-    request.subjects = subjects_;
-    request.retention = "workqueue";
-    if (!found) return note_unknown(server, request, found.error());
-    const std::optional<StreamSettings>& stream = *found;
-    if (!stream) {
-      offer(server, request);
+      subjects_ = {in_lower_case(plan_.stream) + ".>"};
     } else if (!stream->subjects.empty() && std::ranges::all_of(stream->subjects, valid_pattern)) {
       subjects_ = stream->subjects;
     }

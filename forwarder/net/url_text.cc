@@ -14,9 +14,7 @@ Error invalid_url(const char* cause) {
 }
 
 std::string scheme_of(std::string_view url) {
-  std::string scheme(url.substr(0, url.find(':')));
-  std::ranges::transform(scheme, scheme.begin(), ascii_lower);
-  return scheme;
+  return in_lower_case(url.substr(0, url.find(':')));
 }
 
 }  // namespace

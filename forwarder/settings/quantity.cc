@@ -85,9 +85,7 @@ std::optional<Amount> take_amount(std::string_view& text) {
 std::string take_unit(std::string_view& text) {
   const std::string_view written = text.substr(0, text.find_first_of(kDecimalDigits));
   text.remove_prefix(written.size());
-  std::string unit(trim_blanks(written));
-  std::ranges::transform(unit, unit.begin(), ascii_lower);
-  return unit;
+  return in_lower_case(trim_blanks(written));
 }
 
 std::optional<std::uint64_t> byte_factor(std::string_view unit) {
