@@ -233,7 +233,7 @@ LoadedConfig load_config(const std::string& path) {
     filled += static_cast<std::size_t>(got);
   if (got < 0) return failed(1, std::string("cannot be read: ") + std::strerror(errno));
   text.resize(filled);
-  // Without links, so that every way of naming the file gives the same paths.
+  // Every way of naming the directory gives the same paths. A link to the file itself is not followed.
   std::error_code error;
   const auto directory = std::filesystem::canonical(std::filesystem::absolute(path, error).parent_path(), error);
   if (error) return failed(1, "its directory cannot be resolved: " + error.message());

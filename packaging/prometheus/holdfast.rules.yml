@@ -96,7 +96,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "holdfast keeps restarting on {{ $labels.instance }}"
+          summary: "holdfast keeps restarting or reloading on {{ $labels.instance }}"
           description: "Read `journalctl -u holdfast`."
 
       - alert: HoldfastNotScraped
