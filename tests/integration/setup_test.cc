@@ -127,13 +127,12 @@ class Shell {
                           needs_listen ? "--listen " + free_address() : "", options));
   }
 
-  // `holdfast run ...`, until it answers.
+  // `holdfast run ...`, until it is ready. Polling with `status` would compete with it for the spool's lock.
   void start(const std::string& command = "holdfast run -c box/holdfast.toml") {
     const std::string log = root_ / fmt::format("service-{}.log", services_.size());
     Program& service = services_.emplace_back();
     service.start(arguments("exec " + command), {log, log});
-    const std::string status = replaced(command, {{"holdfast run ", "holdfast status "}});
-    const auto is_up = [&] { return !service.running() || run(status).code != 75; };
+    const auto is_up = [&] { return !service.running() || file_text(log).find(" ready site=") != std::string::npos; };
     ASSERT_TRUE(eventually(is_up, kLimit, kPause) && service.running()) << file_text(log);
   }
 
