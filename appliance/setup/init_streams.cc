@@ -64,6 +64,15 @@ class Surveyor {
     const auto found = find_stream(server, plan_.stream);
     if (subjects_.empty()) {
       subjects_ = {in_lower_case(plan_.stream) + ".>"};
+    }
+    StreamRequest request;
+    request.name = plan_.stream;
+    request.subjects = subjects_;
+    request.retention = "workqueue";
+    if (!found) return note_unknown(server, request, found.error());
+    const std::optional<StreamSettings>& stream = *found;
+    if (!stream) {
+      offer(server, request);
     } else if (!stream->subjects.empty() && std::ranges::all_of(stream->subjects, valid_pattern)) {
       subjects_ = stream->subjects;
     }
