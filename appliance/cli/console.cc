@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 
 #include <cstdio>
+#include <filesystem>
 
 #include "appliance/base/exit_code.h"
 #include "crypto/secret.h"
@@ -48,6 +49,8 @@ bool guard_secrets() {
 void tell_errors(const std::string& file, const LoadedConfig& loaded) {
   for (const Finding& finding : loaded.errors) say(finding_text(file, finding));
   if (loaded.errors_left_out > 0) say(fmt::format("{}: and {} more", file, loaded.errors_left_out));
+  if (std::error_code ignored; !std::filesystem::is_regular_file(file, ignored))
+    say("Name the configuration file with -c FILE or HOLDFAST_CONFIG, or create one with `holdfast init`.");
 }
 
 void tell_unset_variables(const std::string& file, const std::vector<Finding>& warnings) {

@@ -56,7 +56,8 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
   if (!named.empty()) values = named;
   if (values.empty()) return ControlConfig().socket;
   if (values.size() > 1 || values.front().empty()) return std::nullopt;
-  const std::string directory = std::filesystem::path(file).parent_path().string();
+  std::error_code failed;
+  const std::string directory = std::filesystem::absolute(file, failed).parent_path().string();
   const LoadedConfig loaded = parse_config("[control]\nsocket = '" + values.front() + "'\n", directory);
   const bool was_read =
       loaded.config.control.socket != ControlConfig().socket || values.front() == ControlConfig().socket;

@@ -103,6 +103,12 @@ void Service::start_loops(const std::set<std::string>& paused) {
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
                     config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get()},
         end));
+  // Alerts are logged only after some seconds, but an operator who sees "ready" would start sending at once.
+  for (const auto& source : sources_) {
+    const SourceStatus status = source->view().status;
+    if (status.state == SourceState::held)
+      log_.error("source cannot accept messages", {{"source", ConfigName{status.name}}, {"why", OwnWords{status.why}}});
+  }
   start_upkeep();
   start_watching();
 }

@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include <sstream>
 
 #include "appliance/cli/progress_bar.h"
@@ -609,6 +611,8 @@ TEST(ControlSocket, IsFoundInAFileWithMistakes_UnlessThatIsAGuess) {
   for (const char* text : {"[control]\nsocket \"/run/a.sock\"", "[control]\nsocket =", "[control]\nsocket = \"/run/\"",
                            "[control]\nsocket = \"/a\"\nsocket = \"/b\""})
     EXPECT_EQ(found(text), "none") << text;
+  EXPECT_EQ(find_control_socket("site = a\n[control]\nsocket = \"c.sock\"", "box/holdfast.toml"),
+            std::filesystem::absolute("box/c.sock").string());
   EXPECT_FALSE(find_control_socket("not a configuration", "/etc/motd"));
 }
 
