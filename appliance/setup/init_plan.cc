@@ -57,6 +57,7 @@ Result<void> check_options(const InitOptions& options) {
 
 // Absolute, without symbolic links or a final slash.
 Result<fs::path> resolve_directory(std::string_view option, const std::string& typed) {
+  if (typed.starts_with('~')) return bad_option(option, "begins with ~, which the shell did not expand; write $HOME");
   std::error_code error;
   fs::path path = fs::absolute(typed, error);
   if (!error) path = fs::weakly_canonical(path, error);
@@ -72,11 +73,11 @@ Result<ListenAddress> resolve_address(std::string_view option, const std::string
   return bad_option(option, listen_rule(typed));
 }
 
-// "hub:4222" is more likely a server without its scheme than a new directory.
-bool looks_like_host_and_port(const std::string& text) {
+// "hub:4222" is more likely a server without its scheme than a new directory, and "nats:/hub" a mistyped URL.
+bool looks_like_server(const std::string& text) {
+  if (const std::size_t slash = text.find('/'); slash != std::string::npos) return slash > 0 && text[slash - 1] == ':';
   const std::size_t colon = text.rfind(':');
-  return colon != std::string::npos && text.find('/') == std::string::npos &&
-         parse_decimal<std::uint16_t>(text.substr(colon + 1));
+  return colon != std::string::npos && parse_decimal<std::uint16_t>(text.substr(colon + 1));
 }
 
 Result<void> plan_target(const std::string& to, InitPlan& plan) {
@@ -86,13 +87,15 @@ Result<void> plan_target(const std::string& to, InitPlan& plan) {
     plan.to = *std::move(url);
     return {};
   }
-  if (looks_like_host_and_port(to))
+  if (looks_like_server(to))
     return bad_option("--to", "needs a scheme, such as nats:// or https://; for a directory, begin with ./");
   const auto directory = resolve_directory("--to", to);
   if (!directory) return directory.error();
   HOLDFAST_TRY(check_text("the full path of --to", directory->string()));
   if ((*directory / "").string().starts_with((plan.directory / kInitStateDirectory / "").string()))
     return bad_option("--to", "is inside the state directory, which holds the spool; choose another directory");
+  if ((plan.directory / "").string().starts_with((*directory / "").string()))
+    return bad_option("--to", "contains the key and the spool; choose a separate directory, such as ./out");
   plan.out_directory = *directory;
   return {};
 }

@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "appliance/control/control_client.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/posix_file.h"
 #include "spool/record/subject.h"
@@ -122,6 +123,23 @@ Result<Descriptor> open_input(const std::string& path) {
   return input;
 }
 
+// If this configuration's service is not the one that listens, another instance on the port would take the messages.
+Result<void> check_own_listener(const Config& config, const SourceConfig& source) {
+  if (!source.factory->listen_address()) return {};
+  const auto control = ControlClient::connect(config.control.socket);
+  if (!control && control.error().kind == ErrorKind::not_found)
+    return Error{ErrorKind::unavailable, "the service is not running; start it with `holdfast run`"};
+  // A producer need not have access to the control socket.
+  if (!control) return {};
+  const auto status = (*control)->ask("status", Json());
+  if (!status) return status.error();
+  for (const Json& one : (*status)["sources"].list()) {
+    if (one["name"].text() == source.name && one["state"].text() == "held")
+      return Error{ErrorKind::unavailable, "source " + source.name + " is on hold: " + one["why"].text()};
+  }
+  return {};
+}
+
 }  // namespace
 
 Result<SendReport> send_messages(const Config& config, const SendOptions& options) {
@@ -133,6 +151,10 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   if (!input) return input.error();
 
   SendReport report;
+  if (const auto own = check_own_listener(config, **source); !own) {
+    report.failure = own.error();
+    return report;
+  }
   const auto sender = (*source)->factory->create_sender();
   if (!sender) {
     if (sender.error().kind == ErrorKind::invalid) return sender.error();
