@@ -81,16 +81,15 @@ class Completer {
       typed_ = words.back();
     }
     const std::size_t sign = typed_.find('=');
+    const bool is_option = typed_.starts_with('-');
     if (awaits_value_ != nullptr) {
       offer_values(*awaits_value_);
     } else if (typed_.starts_with("--") && sign != std::string::npos) {
       prefix_ = typed_.substr(0, sign + 1);
       if (const CLI::Option* option = command_->get_option_no_throw(typed_.substr(0, sign))) offer_values(*option);
-    } else if (typed_.starts_with('-')) {
-      offer_options();
-    } else if (!subcommands_of(*command_).empty()) {
+    } else if (!is_option && !subcommands_of(*command_).empty()) {
       offer_commands(*command_);
-    } else if (const CLI::Option* option = next_positional()) {
+    } else if (const CLI::Option* option = is_option ? nullptr : next_positional()) {
       offer_values(*option);
     } else {
       offer_options();

@@ -66,7 +66,11 @@ int watch_status(const CommonOptions& options, const std::string& interval) {
           json_text(status ? *status : Json(Json::Fields{{"running", false}, {"error", status.error().text}})) + '\n';
     } else {
       text = status ? report_text("status", *status) : "holdfast: " + status.error().text + "; waiting for it\n";
-      text = redraws ? screen_text(text, footer, terminal_size(STDOUT_FILENO)) : text + '\n';
+      if (redraws) {
+        text = screen_text(text, footer, terminal_size(STDOUT_FILENO));
+      } else {
+        text += '\n';
+      }
     }
     if (std::fwrite(text.data(), 1, text.size(), stdout) != text.size() || std::fflush(stdout) != 0) return kExitFailed;
   }

@@ -451,6 +451,7 @@ Result<std::unique_ptr<HttpServer>> HttpServer::start(const ServerOptions& optio
 
 HttpServer::HttpServer(std::shared_ptr<State> state) : state_(std::move(state)) {}
 
+// NOLINTNEXTLINE(bugprone-exception-escape): only a failed allocation can throw here, which ends the process anyway.
 HttpServer::~HttpServer() {
   state_->stop();
 }

@@ -46,7 +46,7 @@ class HttpServer {
   // `unavailable`: the address or the TLS files cannot be used.
   static Result<std::unique_ptr<HttpServer>> start(const ServerOptions& options, ServerHandlers handlers);
   // Stops listening, allows up to a second for responses in progress, and closes every connection.
-  ~HttpServer();
+  ~HttpServer();  // NOLINT(bugprone-exception-escape)
 
   // The port that it listens on, which the kernel chooses if the options name port 0.
   std::uint16_t port() const;

@@ -278,7 +278,7 @@ Html page_footer(const PageInput& page) {
       "<footer><p>Running for {}. Source and target counts are since this start.</p><p>Device clock: {}{}.</p>"
       "<p><a href=\"{}\">{}</a> · <a href=\"metrics\">Metrics</a></p></footer>",
       {duration_text(status.uptime), wall_text(status.wall.since_1970.count()),
-       status.wall.trusted ? "" : ", not synchronized", page_link(range, !page.refresh),
+       status.wall.trusted ? "" : ", not synchronised", page_link(range, !page.refresh),
        page.refresh ? "Stop refreshing" : "Refresh automatically"});
 }
 
