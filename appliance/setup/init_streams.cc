@@ -82,20 +82,17 @@ class Surveyor {
   Result<void> survey_target(const ServerUrl& server) {
     const auto listed = list_streams(server);
     const std::vector<StreamSettings> streams = listed ? *listed : std::vector<StreamSettings>();
-    if (subjects_.empty()) {
+    if (subjects_.empty() && !has_subject(streams, ">")) {
       const auto existing = std::ranges::find_if(streams, is_message_stream);
-      if (has_subject(streams, ">")) {
-        subjects_ = {kExamplePattern};
-      } else if (options_.create_stream || has_subject(streams, kCatchAllPattern)) {
+      if (options_.create_stream || has_subject(streams, kCatchAllPattern)) {
         survey_.subject_prefix = kCatchAllPrefix;
       } else if (existing != streams.end()) {
         subjects_ = existing->subjects;
       } else if (listed && offer_catch_all(server, streams)) {
         return {};
-      } else {
-        subjects_ = {kExamplePattern};
       }
     }
+    if (subjects_.empty() && survey_.subject_prefix.empty()) subjects_ = {kExamplePattern};
     const StreamRequest request = uncovered(subjects_.empty() ? std::vector<std::string>{">"} : subjects_, streams);
     if (!listed) return note_unknown(server, request, listed.error());
     if (request.subjects.empty()) return {};

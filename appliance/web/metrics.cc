@@ -64,7 +64,7 @@ void add_device_metrics(MetricSet& out, const ApplianceStatus& status, const Hea
   out.add("ready", "Whether every source accepts messages.", report.not_ready.empty());
   out.add("uptime_seconds", "Time since the service started.", status.uptime);
   out.add("starts_total", "Times that the spool was opened.", std::uint64_t{status.spool.boot});
-  out.add("clock_synchronised", "Whether the kernel reports a synchronised clock.", status.wall.trusted);
+  out.add("clock_synchronized", "Whether the kernel reports a synchronised clock.", status.wall.trusted);
   out.add("status_age_seconds", "Age of these values; grows while the spool does not respond.", report.status_age);
 }
 

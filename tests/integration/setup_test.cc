@@ -298,6 +298,10 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to hub.example:4222", "--to needs a scheme"},
            {"--to http://u:secret@api.example/", "--to must use https://"},
            {"--to nats://u:secret@hub.example:99999", "--to has an invalid port"},
+           {"--to nats:/hub.example", "--to needs a scheme"},
+           {"--to '~/out'", "write $HOME"},
+           {"--to a", "contains the key"},
+           {"--to a/box", "contains the key"},
            {"--to /dev/null", "is not a directory"},
            {"--to a/box/state/out", "inside the state directory"},
            {"--to \"$(printf 'a\\033b')\"", "--to must be UTF-8"},
@@ -467,6 +471,20 @@ TEST(Send, ThroughEitherSource_StoresFilesAndLinesOnce) {
     EXPECT_EQ(answer.code, 2) << arguments;
     EXPECT_CONTAINS(answer.err, complaint);
   }
+}
+
+TEST(Send, NeverReachesAnotherInstanceOnTheSamePort) {
+  const std::string listen = " --listen " + free_address();
+  Shell shell, other;
+  shell.init("box --to out" + listen);
+  other.init("box --to out" + listen);
+  other.start();
+  const std::string send = "echo 1 | holdfast send -c box/holdfast.toml t.a";
+  EXPECT_CONTAINS(shell.run(send).err, "not running");
+  shell.start();
+  const ProgramAnswer answer = shell.run(send);
+  EXPECT_EQ(answer.code, 75);
+  EXPECT_CONTAINS(answer.err, "cannot listen");
 }
 
 TEST(Send, ToNats_SucceedsOnlyIfTheSourcesStreamStoresTheMessage) {
