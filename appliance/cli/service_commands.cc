@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <thread>
 
 #include "appliance/base/log.h"
 #include "appliance/base/systemd.h"
@@ -55,6 +56,16 @@ void be_patient() {
   }
 }
 
+// A command such as `status` locks the spool briefly while the service is not running. That must not fail a start.
+Result<Custody> open_custody_patiently(const Config& config, const SecretKey& key) {
+  constexpr int kAttempts = 30;
+  for (int attempt = 1;; ++attempt) {
+    auto custody = open_custody(config, key);
+    if (custody || custody.error().kind != ErrorKind::unavailable || attempt == kAttempts) return custody;
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+  }
+}
+
 int run(const CommonOptions& options) {
   defer_reload_signal();
   ServiceConfig service = load_service_config(options.config, options.key_file);
@@ -73,7 +84,7 @@ int run(const CommonOptions& options) {
   const auto key = read_key(config.key, ::geteuid());
   if (!key) return refuse(key.error());
   notify_status("opening the spool");
-  auto custody = open_custody(config, *key);
+  auto custody = open_custody_patiently(config, *key);
   if (!custody) return refuse(custody.error());
   // Not earlier: on a busy machine, every sync during recovery would also wait for a time slice.
   be_patient();

@@ -1,6 +1,8 @@
 // Changing an installation that is in use: `holdfast reload`, SIGHUP and `holdfast key rotate`.
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -253,6 +255,19 @@ TEST(Reload, WhileTheHubHangs_SwitchesToAnotherHub) {
   ASSERT_TRUE(delivered(scene.box, 100));
   EXPECT_EQ(arrivals(other, kHubStream, 100), kEachOnce);
   scene.hub.thaw();
+}
+
+TEST(Start, WaitsForACommandThatHasLockedTheSpool) {
+  Appliance box(holdfast_binary(), without_servers());
+  box.start();
+  ASSERT_EQ(box.terminate(), 0);
+  {
+    const Descriptor lock(::open((box.spool() + "/LOCK").c_str(), O_RDWR | O_CLOEXEC));
+    ASSERT_EQ(::flock(lock.get(), LOCK_EX), 0);
+    box.launch();
+    EXPECT_TRUE(stays([&] { return box.running() && !box.log_has("ready"); }, std::chrono::milliseconds(300)));
+  }
+  EXPECT_TRUE(eventually([&] { return box.log_has("ready"); })) << box.log();
 }
 
 TEST(Status, DuringAnOutage_EstimatesWhenTheSpoolIsFull) {
