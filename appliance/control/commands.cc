@@ -58,7 +58,8 @@ Result<Json> spool_retarget(const Premises& premises, const Json& arguments) {
 Result<void> check_note_is_no_filter(std::string_view note, const RecordFilter& filter) {
   if (filter.reason || filter.names_one()) return {};
   if (note.starts_with("reason=")) note.remove_prefix(note.find('=') + 1);
-  if (reason_from_text(in_lower_case(note)).value_or(Reason::none) == Reason::none) return {};
+  const std::string code = in_lower_case(note);
+  if (reason_from_text(code).value_or(Reason::none) == Reason::none) return {};
   return invalid(
       "nothing was deleted: --reason is a note for the log, not a filter. To select by reason, use the filter reason=" +
       code + "; otherwise reword the note");
