@@ -32,6 +32,11 @@ is_installed() {
   [ "$(dpkg-query -W -f '${db:Status-Status}' "$1" 2>/dev/null)" = installed ]
 }
 
+# No pipe into grep -q: it would end apt-cache with SIGPIPE, which counts as a failure under pipefail.
+is_available() {
+  [[ $(apt-cache show "$1" 2>/dev/null) == Package:* ]]
+}
+
 # Boost by its version: Debian 12's unversioned packages are 1.74, which has no JSON, and exclude the 1.81 beside them.
 boost_version() {
   local version
@@ -39,13 +44,13 @@ boost_version() {
     if is_installed "libboost$version-dev"; then echo "$version"; return; fi
   done
   for version in 1.81 1.83 1.88 1.90; do
-    if apt-cache show "libboost-json$version-dev" 2>/dev/null | grep -q '^Package:'; then echo "$version"; return; fi
+    if is_available "libboost-json$version-dev"; then echo "$version"; return; fi
   done
 }
 
 # Debian 12 ships promtool in the package of the Prometheus server; later releases have a package for it.
 promtool_package() {
-  if is_installed promtool || apt-cache show promtool 2>/dev/null | grep -q '^Package:'; then echo promtool; else echo prometheus; fi
+  if is_installed promtool || is_available promtool; then echo promtool; else echo prometheus; fi
 }
 
 # The GNU name of an architecture that holdfast can be cross-built for. Fails for any other.
