@@ -457,6 +457,7 @@ TEST_F(Commands, Discard_AfterADryRun_SparesLaterRecords) {
 TEST_F(Commands, Drop_OfMoreThanWasConfirmed_DeletesNothing) {
   ASSERT_TRUE(world_.put(1, 2));
   ASSERT_EQ(world_.deliver(world_.hub, 2, Fate::rejected), 2);
+  ASSERT_EQ(world_.deliver(world_.shore, 2), 2);
   ASSERT_TRUE(world_.settle_down());
   EXPECT_EQ(bad("quarantine drop", R"({"filter":["all"],"at_most":1})").kind, ErrorKind::unavailable);
   EXPECT_EQ(good("quarantine drop", R"({"filter":["all"],"at_most":2})")["changed"].count(), 2u);
