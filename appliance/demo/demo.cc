@@ -242,7 +242,7 @@ Result<void> Demo::cut_off() {
   hub_server_.stop();
   say(fmt::format("uplink down (hub stopped): publishing {} more messages", backlog_));
   std::atomic<std::uint64_t> published{0};
-  std::atomic<bool> killed{false};
+  std::atomic<bool> killed{false}, failed{false};
   const auto publish = [&](std::uint64_t first, std::uint64_t count) {
     return edge_->publish(first + 1, count, kMessageBytes, marker_, [&](std::uint64_t n) {
       published = first - first_part_ + n;
@@ -252,12 +252,13 @@ Result<void> Demo::cut_off() {
   Result<void> publishing;
   std::thread publisher([&] {
     publishing = publish(first_part_, backlog_ - third);
+    failed = !publishing;
     killed.wait(false);
     if (publishing) publishing = publish(options_.messages - third, third);
   });
   const auto in_the_middle = wait_for("a third of the backlog to be stored", [&] {
     progress(fmt::format("{} published, {} stored", published.load(), taken()));
-    return taken() >= first_part_ + third;
+    return failed || taken() >= first_part_ + third;
   });
   appliance_.kill();
   say(fmt::format("kill -9 during intake, {} published so far", published.load()));
