@@ -119,6 +119,14 @@ void bound_sending(int fd, std::chrono::milliseconds unacknowledged) {
   (void)::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsent, sizeof kUnsent);
 }
 
+void ignore_inherited_sockets() {
+  const std::lock_guard lock(held().mutex);
+  for (const int fd : open_descriptors()) {
+    struct stat about {};
+    if (::fstat(fd, &about) == 0 && S_ISSOCK(about.st_mode)) held().inodes.insert(about.st_ino);
+  }
+}
+
 HeldSocket hold_socket_to(const PeerAddress& peer) {
   std::vector<int> descriptors = open_descriptors();
   std::optional<ino_t> newest;

@@ -53,6 +53,10 @@ class HeldSocket {
 // every deadline for an answer would be that of the wait.
 void bound_sending(int fd, std::chrono::milliseconds unacknowledged);
 
+// Call at startup. An inherited socket may be connected to the same server as a library's; shutting it down would cut
+// off the parent process.
+void ignore_inherited_sockets();
+
 // The socket connected to `peer` that nobody holds yet; the newest when there are several. Empty: there is none.
 HeldSocket hold_socket_to(const PeerAddress& peer);
 // The one behind a descriptor: a library's, which stays the library's to close; or one of our own, from before its
