@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.25)
 project(holdfast VERSION 0.1.0 LANGUAGES C CXX
-        DESCRIPTION "Edge store-and-forward appliance for NATS JetStream")
+        DESCRIPTION "Edge store-and-forward appliance for HTTP and NATS JetStream")
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)

@@ -48,11 +48,11 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION net)
 set(CPACK_DEBIAN_PACKAGE_PRIORITY optional)
-set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "edge store-and-forward appliance for NATS JetStream")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "edge store-and-forward appliance for HTTP and NATS JetStream")
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "\
-holdfast pulls messages from a local NATS JetStream stream, stores each one
-encrypted on the local disk before acknowledging it, and forwards them to
-upstream targets whenever the uplink is available.
+holdfast accepts messages over HTTP or from a local NATS JetStream stream,
+stores each one encrypted on the local disk before acknowledging it, and
+forwards them to upstream targets whenever the uplink is available.
 .
 An acknowledged message survives a power cut, reaches every required target at
 least once under one stable key, and is never dropped silently.")
