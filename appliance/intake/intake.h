@@ -6,6 +6,7 @@
 // route, unreadable) is committed too, as one to set aside, and acknowledged like the rest: it blocks nothing (I6).
 // Where the source has a dead-letter subject, it is published there instead, and acknowledged once that is stored.
 // The appliance's own output is acknowledged and not committed (own_output.h).
+// A source whose producers are waiting takes refused messages back instead of having them kept (Source::decline).
 //
 // Threads: one calls step; status may be asked by any.
 #pragma once
