@@ -59,6 +59,18 @@ struct FromBoost {
 
 }  // namespace
 
+void append_json_string(std::string& out, std::string_view text) {
+  // Most text, and base64 in particular, needs no escaping. in_quotes() would copy a large payload three times.
+  const auto plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
+  if (!std::ranges::all_of(text, plain)) {
+    out += in_quotes(text);
+    return;
+  }
+  constexpr std::size_t kSlack = 64;  // for the quotes and what closes the document
+  out.reserve(out.size() + text.size() + kSlack);
+  out.append(1, '"').append(text).append(1, '"');
+}
+
 // Boost's serializer cannot indent and writes 0.5 as 5E-1, so it is used only for strings.
 struct JsonText {
   const bool pretty;
@@ -67,24 +79,15 @@ struct JsonText {
 
   void write(const Json& json) { std::visit(*this, json.value_); }
   void write(const Json::Fields::value_type& field) {
-    out += in_quotes(field.first) + (pretty ? ": " : ":");
+    (*this)(field.first);
+    out += pretty ? ": " : ":";
     write(field.second);
   }
 
   void operator()(std::monostate) { out += "null"; }
   void operator()(std::integral auto value) { out += fmt::format("{}", value); }
   void operator()(double value) { out += std::isfinite(value) ? fmt::format("{}", value) : "null"; }
-  void operator()(const std::string& value) {
-    // Most text, and base64 in particular, needs no escaping. in_quotes() would copy a large payload three times.
-    const auto plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
-    if (!std::ranges::all_of(value, plain)) {
-      out += in_quotes(value);
-      return;
-    }
-    constexpr std::size_t kSlack = 64;  // for the quotes and what closes the document
-    out.reserve(out.size() + value.size() + kSlack);
-    out.append(1, '"').append(value).append(1, '"');
-  }
+  void operator()(const std::string& value) { append_json_string(out, value); }
   void operator()(const Json::List& list) { write_all('[', list, ']'); }
   void operator()(const Json::Fields& fields) { write_all('{', fields, '}'); }
 

@@ -64,6 +64,8 @@ Json json_list(const auto& items, Convert convert = {}) {
 
 // On one line. Bytes that are not UTF-8 become U+FFFD.
 std::string json_text(const Json& value);
+// Appends `text` as a JSON string, with its quotes.
+void append_json_string(std::string& out, std::string_view text);
 // Indented, for a human.
 std::string pretty_json_text(const Json& value);
 // Nothing when it is not JSON, or nested deeper than 32.

@@ -16,6 +16,7 @@
 #include <boost/beast/http/status.hpp>
 #include <boost/beast/http/vector_body.hpp>
 #include <deque>
+#include <mutex>
 #include <set>
 #include <thread>
 #include <utility>
@@ -44,12 +45,15 @@ constexpr std::size_t kMaxSurplus = 64;
 constexpr Nanoseconds kDrainTime = std::chrono::seconds(2);
 constexpr Nanoseconds kStopTime = std::chrono::seconds(1);
 constexpr Nanoseconds kSweepInterval = std::chrono::milliseconds(250);
+// Responses that are written before the sockets are read again. A commit releases many responses at once; writing
+// them all first would leave the committing thread idle, and then this one while the next large batch is synced.
+constexpr std::size_t kResponsesPerTurn = 16;
 
 class Connection;
 
 }  // namespace
 
-// Everything but `context` belongs to the server's thread.
+// Everything but `context` and send() belongs to the server's thread.
 class HttpServer::State : public std::enable_shared_from_this<State> {
  public:
   State(ServerOptions options_in, ServerHandlers handlers_in)
@@ -64,6 +68,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void reserve(const std::shared_ptr<Connection>& connection, std::size_t bytes);
   void release(std::size_t bytes);
   void remove(const std::shared_ptr<Connection>& connection);
+  void send(std::weak_ptr<Connection> connection, ServerResponse response);
 
   const ServerOptions options;
   const ServerHandlers handlers;
@@ -74,6 +79,12 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void accept();
   void admit(Tcp::socket socket);
   void schedule_sweep();
+  void write_responses();
+
+  using Outgoing = std::pair<std::weak_ptr<Connection>, ServerResponse>;
+  std::mutex outbox_mutex_;
+  std::deque<Outgoing> outbox_;  // at most one per connection; write_responses() is posted while it is not empty
+  std::vector<Outgoing> turn_;
 
   Tcp::acceptor acceptor_{context};
   asio::steady_timer sweep_timer_{context};
@@ -125,6 +136,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
     enter(Phase::timed_out, kDrainTime);
     NetError ignored;
     socket_.shutdown(Tcp::socket::shutdown_receive, ignored);
+  }
+
+  void send(const ServerResponse& response) {
+    if (phase_ == Phase::handling) respond(response);
   }
 
   void stop() {
@@ -211,6 +226,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     const auto& message = parser_->get();
     request_.method = std::string(message.method_string());
     request_.target = std::string(message.target());
+    request_.headers.reserve(static_cast<std::size_t>(std::distance(message.begin(), message.end())));
     for (const auto& field : message)
       request_.headers.push_back({std::string(field.name_string()), std::string(field.value())});
     head_only_ = request_.method == "HEAD";
@@ -264,12 +280,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     if (reserved_ > 0) input_.shrink_to_fit();
     server_.handlers.handle(std::move(request_),
                             [server = server_.weak_from_this(), weak = weak_from_this()](ServerResponse response) {
-                              const auto running = server.lock();
-                              if (!running) return;
-                              asio::post(running->context, [weak, response = std::move(response)] {
-                                if (const auto self = weak.lock(); self && self->phase_ == Phase::handling)
-                                  self->respond(response);
-                              });
+                              if (const auto running = server.lock()) running->send(weak, std::move(response));
                             });
   }
 
@@ -288,8 +299,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
     server_.release(std::exchange(reserved_, 0));
     if (server_.handlers.responded) server_.handlers.responded(response.status);
     const auto reason = http::obsolete_reason(http::int_to_status(static_cast<unsigned>(response.status)));
-    output_ = fmt::format("HTTP/1.1 {} {}\r\nContent-Type: {}\r\nContent-Length: {}\r\n", response.status,
-                          std::string_view(reason.data(), reason.size()), response.content_type, response.body.size());
+    output_.assign("HTTP/1.1 ")
+        .append(std::to_string(response.status))
+        .append(" ")
+        .append(reason.data(), reason.size());
+    output_.append("\r\nContent-Type: ").append(response.content_type);
+    output_.append("\r\nContent-Length: ").append(std::to_string(response.body.size())).append("\r\n");
     if (!keep_alive_ || old_protocol_) output_ += keep_alive_ ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
     for (const Header& header : response.headers) output_ += fmt::format("{}: {}\r\n", header.name, header.value);
     output_ += "\r\n";
@@ -304,7 +319,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   void on_written(const NetError& failed) {
-    std::string().swap(output_);
+    if (output_.capacity() > kReadBytes) std::string().swap(output_);
     if (phase_ == Phase::body && !failed) return parse();  // after 100 Continue
     if (failed || phase_ != Phase::writing || server_.stopping()) return close();
     if (keep_alive_) return await_request(options_.idle_timeout);
@@ -410,6 +425,27 @@ void HttpServer::State::remove(const std::shared_ptr<Connection>& connection) {
   connections_.erase(connection);
   if (stopping_ && connections_.empty()) context.stop();
   accept();
+}
+
+void HttpServer::State::send(std::weak_ptr<Connection> connection, ServerResponse response) {
+  std::unique_lock lock(outbox_mutex_);
+  outbox_.emplace_back(std::move(connection), std::move(response));
+  if (outbox_.size() > 1) return;
+  lock.unlock();
+  asio::post(context, [this] { write_responses(); });
+}
+
+void HttpServer::State::write_responses() {
+  std::unique_lock lock(outbox_mutex_);
+  for (; !outbox_.empty() && turn_.size() < kResponsesPerTurn; outbox_.pop_front())
+    turn_.push_back(std::move(outbox_.front()));
+  const bool more = !outbox_.empty();
+  lock.unlock();
+  for (const auto& [weak, response] : turn_) {
+    if (const auto connection = weak.lock()) connection->send(response);
+  }
+  turn_.clear();
+  if (more) asio::post(context, [this] { write_responses(); });
 }
 
 // One timer for all deadlines is cheaper than setting one for each read. It runs only while there are connections.

@@ -94,7 +94,7 @@ void Service::start_loops(const std::set<std::string>& paused) {
     targets_.push_back(std::make_unique<TargetLoop>(make_target(target), spool_, std::move(options), held, end));
   }
   spool_.on_due([this] {
-    for (const auto& target : targets_) target->wake();
+    for (const auto& target : targets_) target->records_are_due();
   });
   for (const SourceConfig& source : config_.sources)
     sources_.push_back(std::make_unique<SourceLoop>(

@@ -26,7 +26,9 @@ class TargetLoop {
   TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end);
 
   const std::string& name() const { return name_; }
-  void wake() { worker_->wake(); }
+  void records_are_due() {
+    if (forwarder_.wants_records()) worker_->wake();
+  }
   void order(TargetOrder order);
 
   void stop() { worker_->stop(); }              // a delivery under way is finished

@@ -52,6 +52,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
 }
 
 Result<Nanoseconds> Forwarder::step() {
+  window_full_ = false;
   obey();
   settled_ = false;
   Nanoseconds sleep = kLongestSleep;
@@ -77,6 +78,7 @@ Result<Nanoseconds> Forwarder::step() {
     if (!delivered.ok()) sleep = std::max(sleep, pause(delivered.error()));
   }
   publish();
+  window_full_ = window_.room().records == 0;
   const std::lock_guard lock(mutex_);
   status_.step_entered.reset();
   return std::min(sleep, kLongestSleep);

@@ -11,6 +11,7 @@
 // Ownership: spool, target and clock outlive it.
 #pragma once
 
+#include <atomic>
 #include <functional>
 #include <mutex>
 
@@ -42,6 +43,8 @@ class Forwarder {
   void kick();    // try now, whatever was to be waited for
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
+  // False between steps while the window is full: a new record is then no reason to wake up. Any thread.
+  bool wants_records() const { return !window_full_; }
   // A delivery in progress returns soon.
   void interrupt() { target_.interrupt(); }
 
@@ -72,6 +75,7 @@ class Forwarder {
   bool settled_ = false;                      // something, in this step
   std::optional<Nanoseconds> trouble_began_;  // since something was settled
   std::function<void()> wake_;
+  std::atomic<bool> window_full_ = false;
   bool reached_;
   Wait contact_;  // for the next attempt at a first contact
   std::mt19937_64 random_;

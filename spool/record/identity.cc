@@ -72,12 +72,25 @@ std::string_view message_id(const Envelope& envelope) {
   return envelope.origin.stream.empty() ? find_header(envelope, kIdempotencyKeyHeader).value_or("") : "";
 }
 
+// `gen:{site}:{timestamp_ns}{sequence}`, each number as 16 hexadecimal digits.
+std::string generated_key(std::string_view site, const Origin& origin) {
+  std::array<char, 32> digits;
+  char* next = digits.data();
+  for (const std::uint64_t number : {static_cast<std::uint64_t>(origin.timestamp_ns), origin.sequence}) {
+    for (int shift = 60; shift >= 0; shift -= 4) *next++ = "0123456789abcdef"[(number >> shift) & 0xf];
+  }
+  std::string key;
+  key.reserve(site.size() + sizeof "gen:" + digits.size());
+  key = "gen:";
+  append_escaped(key, site);
+  key.append(":").append(digits.data(), digits.size());
+  return key;
+}
+
 std::string request_key(std::string_view site, const Envelope& envelope) {
   const auto header = [&](std::string_view name) { return escape_component(find_header(envelope, name).value_or("")); };
   const std::string id = header(kIdempotencyKeyHeader);
-  if (id.empty())
-    return fmt::format("gen:{}:{:016x}{:016x}", escape_component(site),
-                       static_cast<std::uint64_t>(envelope.origin.timestamp_ns), envelope.origin.sequence);
+  if (id.empty()) return generated_key(site, envelope.origin);
   return fmt::format("req:{}:{}:{}:{}:{}", escape_component(site), escape_component(envelope.source),
                      header(kClientHeader), header(kPathHeader), id);
 }

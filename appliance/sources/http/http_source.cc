@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "crypto/text.h"
+
 namespace holdfast {
 namespace {
 
@@ -30,6 +32,7 @@ HttpSource::HttpSource(HttpSourceOptions options) : options_(std::move(options))
 
 HttpSource::~HttpSource() {
   interrupt();
+  decline_rest(kStopping);
 }
 
 void HttpSource::keep_alive() {
@@ -100,64 +103,79 @@ void HttpSource::submit(ServerRequest request, Respond respond) {
   arrived_.notify_one();
 }
 
-bool HttpSource::start_next_request(Nanoseconds wait) {
+bool HttpSource::start_requests(Nanoseconds wait) {
   std::unique_lock lock(mutex_);
   if (wait.count() > 0) arrived_.wait_for(lock, wait, [this] { return interrupted_ || !arrivals_.empty(); });
-  if (arrivals_.empty()) return false;
-  unfinished_ = std::to_string(++next_receipt_);
-  started_.emplace(unfinished_, std::move(arrivals_.front()));
-  arrivals_.pop_front();
-  return true;
+  starting_.swap(arrivals_);
+  lock.unlock();
+  const bool any = !starting_.empty();
+  for (Request& request : starting_) started_.push_back(std::move(request));
+  starting_.clear();
+  return any;
 }
 
 Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait) {
   std::vector<Incoming> batch;
   while (batch.size() < max) {
-    const auto current = started_.find(unfinished_);
-    if (current != started_.end() && current->second.submission.messages_left() > 0) {
-      Incoming& one = batch.emplace_back();
-      one.envelope = current->second.submission.next_message();
-      one.receipt = unfinished_;
-    } else if (!start_next_request(batch.empty() ? wait : Nanoseconds(0))) {
-      break;
+    if (unfinished_ == first_started_ + started_.size()) {
+      if (!start_requests(batch.empty() ? wait : Nanoseconds(0))) break;
+      if (batch.empty()) batch.reserve(std::min(max, 2 * started_.size()));
     }
+    Submission& submission = started_[static_cast<std::size_t>(unfinished_ - first_started_)].submission;
+    batch.push_back({.envelope = submission.next_message(), .receipt = std::to_string(unfinished_)});
+    if (submission.messages_left() == 0) ++unfinished_;
   }
   pulled_ += batch.size();
   return batch;
 }
 
+HttpSource::Request& HttpSource::request_of(const Incoming& message) {
+  const std::uint64_t index = parse_decimal<std::uint64_t>(message.receipt).value_or(UINT64_MAX) - first_started_;
+  CHECK(index < started_.size());
+  return started_[static_cast<std::size_t>(index)];
+}
+
 Result<void> HttpSource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
   for (const Incoming& one : committed) {
-    const auto request = started_.find(one.receipt);
-    CHECK(request != started_.end());
-    request->second.submission.note_verdict(one);
-    finish_if_complete(request);
+    Request& request = request_of(one);
+    request.submission.note_verdict(one);
+    respond_if_complete(request);
   }
+  forget_answered();
   return {};
 }
 
 bool HttpSource::decline(std::span<const Incoming> messages, std::string_view why) {
   for (const Incoming& one : messages) {
-    const auto request = started_.find(one.receipt);
-    CHECK(request != started_.end());
-    request->second.submission.decline(not_accepting(why), 1);
-    finish_if_complete(request);
+    Request& request = request_of(one);
+    if (request.submission.messages_left() > 0) ++unfinished_;
+    request.submission.decline(not_accepting(why), 1);
+    respond_if_complete(request);
   }
+  forget_answered();
   return true;
 }
 
-void HttpSource::finish_if_complete(Started::iterator request) {
-  if (!request->second.submission.is_complete()) return;
-  request->second.respond(request->second.submission.response());
-  started_.erase(request);
+void HttpSource::respond_if_complete(Request& request) {
+  if (request.submission.is_complete()) std::exchange(request.respond, {})(request.submission.take_response());
+}
+
+void HttpSource::forget_answered() {
+  for (; !started_.empty() && !started_.front().respond; ++first_started_) started_.pop_front();
+}
+
+void HttpSource::decline_rest(std::string_view why) {
+  for (; unfinished_ < first_started_ + started_.size(); ++unfinished_) {
+    Request& request = started_[static_cast<std::size_t>(unfinished_ - first_started_)];
+    request.submission.decline(not_accepting(why), 0);
+    respond_if_complete(request);
+  }
+  forget_answered();
 }
 
 void HttpSource::pause(bool paused) {
-  if (const auto current = started_.find(unfinished_); paused && current != started_.end()) {
-    current->second.submission.decline(not_accepting(kFull), 0);
-    finish_if_complete(current);
-  }
+  if (paused) decline_rest(kFull);
   const std::lock_guard lock(mutex_);
   if (!interrupted_) refuse_requests(paused ? kFull : "");
 }

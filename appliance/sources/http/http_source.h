@@ -7,7 +7,6 @@
 #include <atomic>
 #include <condition_variable>
 #include <deque>
-#include <map>
 #include <memory>
 #include <mutex>
 
@@ -34,18 +33,21 @@ class HttpSource final : public Source {
  private:
   struct Request {
     Submission submission;
-    Respond respond;
+    Respond respond;  // empty once it has been called
   };
-  using Started = std::map<std::string, Request>;  // by receipt
 
   std::optional<ServerResponse> screen(const ServerRequest& request);
   // Sets `client` to the name of the request's token, or returns the refusal.
   std::optional<ServerResponse> authenticate(const ServerRequest& request, std::string& client);
   void submit(ServerRequest request, Respond respond);
-  // Moves the next request from arrivals_ to started_.
-  bool start_next_request(Nanoseconds wait);
+  // Moves all requests from arrivals_ to started_. False if there are none after `wait`.
+  bool start_requests(Nanoseconds wait);
+  Request& request_of(const Incoming& message);
   // Responds, if every message of the request has its verdict.
-  void finish_if_complete(Started::iterator request);
+  static void respond_if_complete(Request& request);
+  void forget_answered();
+  // Declines the messages that have not been handed out.
+  void decline_rest(std::string_view why);
   // These two need mutex_.
   void refresh_tokens();
   void refuse_requests(std::string_view why);
@@ -59,14 +61,16 @@ class HttpSource final : public Source {
   // Guarded by mutex_.
   TokenFile tokens_;
   std::string listen_error_, token_error_;
-  std::deque<Request> arrivals_;  // the server's connection limit bounds it
-  std::string_view refusal_;      // why requests get 503; empty while they are accepted
+  std::vector<Request> arrivals_;  // the server's connection limit bounds it
+  std::string_view refusal_;       // why requests get 503; empty while they are accepted
   bool interrupted_ = false;
 
   // Only for the thread that pulls.
-  Started started_;
-  std::string unfinished_;  // the receipt of a request that has more messages to hand out
-  std::uint64_t next_receipt_ = 0;
+  // Requests are numbered in the order of arrival, and a message's receipt is the number of its request.
+  std::deque<Request> started_;
+  std::vector<Request> starting_;    // swapped with arrivals_, so that both keep their capacity
+  std::uint64_t first_started_ = 0;  // the number of started_.front()
+  std::uint64_t unfinished_ = 0;     // the number of the first request that may have messages to hand out
 
   std::unique_ptr<HttpServer> server_;  // last, so that it stops first
 };

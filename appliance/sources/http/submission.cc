@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 
+#include "appliance/base/json.h"
 #include "crypto/nonce.h"
 #include "spool/base/ascii.h"
 #include "spool/record/derived_key.h"
@@ -41,6 +42,17 @@ std::string refusal_text(const Incoming& message, const FieldPath& field) {
   if (reason == Reason::too_large) return "the message exceeds spool.max_record_bytes";
   const std::string cause = field.text.empty() ? "" : explain_missing_field(field, message.envelope.payload);
   return cause.empty() ? fmt::format("the message has no usable identity ({})", reason_text(reason)) : cause;
+}
+
+// The usual response. Building it as a Json value would take a tenth of the committing thread's time.
+std::string accepted_json(std::string_view key, const RecordId& id, bool duplicate) {
+  constexpr std::size_t kFraming = 80;  // with the id
+  std::string json;
+  json.reserve(key.size() + kFraming);
+  json += R"({"key":)";
+  append_json_string(json, key);
+  json.append(R"(,"id":")").append(id.short_hex()).append(R"(","duplicate":)").append(duplicate ? "true}" : "false}");
+  return json;
 }
 
 }  // namespace
@@ -119,23 +131,25 @@ Submission::MessageResult Submission::result_of(const Incoming& message) const {
       verdict.kind == VerdictKind::refused || (conflict && options_->on_conflict != OnConflict::forward);
   if (!quarantined) {
     const bool duplicate = verdict.kind == VerdictKind::duplicate;
-    const std::string key = wire_key(conflict ? conflict_key(message.key, message.envelope) : message.key);
-    return {duplicate ? 200 : 201,
-            Json::Fields{{"key", key}, {"id", verdict.id.short_hex()}, {"duplicate", duplicate}}};
+    const std::string key = conflict ? wire_key(conflict_key(message.key, message.envelope)) : wire_key(message.key);
+    return {duplicate ? 200 : 201, accepted_json(key, verdict.id, duplicate)};
   }
   const std::string text = conflict ? "an earlier message has the same key and different content; use a new key"
                                     : refusal_text(message, options_->identity_field);
   const Json::Fields error{{"code", reason_text(verdict.reason)}, {"text", text}};
   const int status = conflict ? 409 : verdict.reason == Reason::too_large ? 413 : 422;
-  return {status, Json::Fields{{"error", error}, {"id", verdict.id.short_hex()}, {"quarantined", true}}};
+  return {status, json_text(Json::Fields{{"error", error}, {"id", verdict.id.short_hex()}, {"quarantined", true}})};
 }
 
 void Submission::note_verdict(const Incoming& message) {
-  // The position of a line travels in its timestamp.
-  const auto index =
-      lines_.empty() ? 0 : static_cast<std::size_t>(message.envelope.origin.timestamp_ns - common_.origin.timestamp_ns);
-  results_.resize(std::max(results_.size(), index + 1));
-  results_[index] = result_of(message);
+  if (lines_.empty()) {
+    result_ = result_of(message);
+  } else {
+    // The position of a line travels in its timestamp.
+    const auto index = static_cast<std::size_t>(message.envelope.origin.timestamp_ns - common_.origin.timestamp_ns);
+    results_.resize(lines_.size());
+    results_[index] = result_of(message);
+  }
   ++finished_;
 }
 
@@ -145,20 +159,20 @@ void Submission::decline(ServerResponse refusal, std::size_t returned) {
   handed_out_ = count_;
 }
 
-ServerResponse Submission::response() const {
+ServerResponse Submission::take_response() {
   if (refusal_) return *refusal_;
   ServerResponse response;
   if (lines_.empty()) {
-    response.status = results_.front().status;
-    response.body = json_text(results_.front().fields) + '\n';
+    response.status = result_.status;
+    response.body = std::move(result_.json) + '\n';
     return response;
   }
   response.body = "{\"records\":[";
   for (std::size_t index = 0; index < results_.size(); ++index) {
-    Json fields = results_[index].fields;
-    fields.set("line", std::uint64_t{lines_[index].number});
-    fields.set("status", results_[index].status);
-    response.body += (index == 0 ? "" : ",") + json_text(fields);
+    std::string& json = results_[index].json;
+    json.pop_back();
+    response.body += fmt::format(R"({}{},"line":{},"status":{}}})", index == 0 ? "" : ",", json, lines_[index].number,
+                                 results_[index].status);
     response.status = std::max(response.status, results_[index].status);
   }
   response.body += "]}\n";

@@ -10,7 +10,6 @@
 #include <variant>
 #include <vector>
 
-#include "appliance/base/json.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/http/http_source_options.h"
 
@@ -32,7 +31,8 @@ class Submission {
   void decline(ServerResponse refusal, std::size_t returned);
 
   bool is_complete() const { return finished_ == count_; }
-  ServerResponse response() const;
+  // Call it once, when the submission is complete.
+  ServerResponse take_response();
 
  private:
   struct Line {
@@ -40,7 +40,7 @@ class Submission {
   };
   struct MessageResult {
     int status = 0;
-    Json fields;
+    std::string json;  // an object
   };
 
   explicit Submission(const HttpSourceOptions& options) : options_(&options) {}
@@ -51,7 +51,8 @@ class Submission {
   Envelope common_;  // its payload is the whole body
   std::vector<Line> lines_;
   std::size_t count_ = 1, handed_out_ = 0, finished_ = 0;
-  std::vector<MessageResult> results_;
+  MessageResult result_;                // without lines
+  std::vector<MessageResult> results_;  // for each line
   std::optional<ServerResponse> refusal_;
 };
 

@@ -110,6 +110,22 @@ TEST(Forwarder, DeliversWhatIsThere_AndItLeavesTheSpool) {
   EXPECT_TRUE(audit->balanced());
 }
 
+TEST(Forwarder, FullWindow_NeedsNoWakeUp_AndLaterRecordsStillArrive) {
+  Box box;
+  box.start({.records = 8});
+  box.upstream.cut_off(true);
+  ASSERT_TRUE(box.world.put(1, 7));
+  box.step(*box.hub);
+  EXPECT_TRUE(box.hub->wants_records());
+  ASSERT_TRUE(box.world.put(8, 5));
+  box.step(*box.hub);
+  EXPECT_FALSE(box.hub->wants_records());
+  box.upstream.cut_off(false);
+  ASSERT_TRUE(box.run_dry());
+  expect_all_upstream(box, box.upstream);
+  EXPECT_TRUE(box.hub->wants_records());
+}
+
 // A target that takes its time is not waited for twice: what it has taken is replaced while it goes on.
 TEST(Forwarder, ReadsWhileItDelivers_WithinTheWindow) {
   Box box;

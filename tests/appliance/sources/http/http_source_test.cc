@@ -5,6 +5,7 @@
 
 #include <fstream>
 
+#include "appliance/base/json.h"
 #include "appliance/config/config_file.h"
 #include "appliance/intake/intake.h"
 #include "tests/support/net/http_connection.h"
