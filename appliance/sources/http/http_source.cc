@@ -103,22 +103,20 @@ void HttpSource::submit(ServerRequest request, Respond respond) {
   arrived_.notify_one();
 }
 
-bool HttpSource::start_requests(Nanoseconds wait) {
+bool HttpSource::start_requests(std::size_t messages, Nanoseconds wait) {
   std::unique_lock lock(mutex_);
   if (wait.count() > 0) arrived_.wait_for(lock, wait, [this] { return interrupted_ || !arrivals_.empty(); });
-  starting_.swap(arrivals_);
-  lock.unlock();
-  const bool any = !starting_.empty();
-  for (Request& request : starting_) started_.push_back(std::move(request));
-  starting_.clear();
-  return any;
+  std::size_t started = 0;
+  for (; started < messages && !arrivals_.empty(); arrivals_.pop_front())
+    started += started_.emplace_back(std::move(arrivals_.front())).submission.messages_left();
+  return started > 0;
 }
 
 Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait) {
   std::vector<Incoming> batch;
   while (batch.size() < max) {
     if (unfinished_ == first_started_ + started_.size()) {
-      if (!start_requests(batch.empty() ? wait : Nanoseconds(0))) break;
+      if (!start_requests(max - batch.size(), batch.empty() ? wait : Nanoseconds(0))) break;
       if (batch.empty()) batch.reserve(std::min(max, 2 * started_.size()));
     }
     Submission& submission = started_[static_cast<std::size_t>(unfinished_ - first_started_)].submission;

@@ -40,8 +40,8 @@ class HttpSource final : public Source {
   // Sets `client` to the name of the request's token, or returns the refusal.
   std::optional<ServerResponse> authenticate(const ServerRequest& request, std::string& client);
   void submit(ServerRequest request, Respond respond);
-  // Moves all requests from arrivals_ to started_. False if there are none after `wait`.
-  bool start_requests(Nanoseconds wait);
+  // Moves requests from arrivals_ to started_ until they yield `messages`. False if there are none after `wait`.
+  bool start_requests(std::size_t messages, Nanoseconds wait);
   Request& request_of(const Incoming& message);
   // Responds, if every message of the request has its verdict.
   static void respond_if_complete(Request& request);
@@ -61,14 +61,13 @@ class HttpSource final : public Source {
   // Guarded by mutex_.
   TokenFile tokens_;
   std::string listen_error_, token_error_;
-  std::vector<Request> arrivals_;  // the server's connection limit bounds it
-  std::string_view refusal_;       // why requests get 503; empty while they are accepted
+  std::deque<Request> arrivals_;  // the server's connection limit bounds it
+  std::string_view refusal_;      // why requests get 503; empty while they are accepted
   bool interrupted_ = false;
 
   // Only for the thread that pulls.
   // Requests are numbered in the order of arrival, and a message's receipt is the number of its request.
   std::deque<Request> started_;
-  std::vector<Request> starting_;    // swapped with arrivals_, so that both keep their capacity
   std::uint64_t first_started_ = 0;  // the number of started_.front()
   std::uint64_t unfinished_ = 0;     // the number of the first request that may have messages to hand out
 
