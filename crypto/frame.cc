@@ -11,7 +11,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::array<std::uint8_t, 4> kMagic = {'H', 'F', 'R', '1'};
 constexpr std::uint8_t kVersion = 1;
 constexpr std::uint8_t kHighestPriority = 9;
 constexpr std::uint16_t kClockTrusted = 1;
@@ -20,7 +19,7 @@ constexpr std::uint16_t kClockTrusted = 1;
 namespace at {
 constexpr std::size_t version = 4, kind = 5, flags = 6, body_size = 8, data_key_id = 12, sequence = 16;
 constexpr std::size_t wall = 24, mono = 32, boot = 40, route = 44, priority = 48, reserved = 49;
-constexpr std::size_t id = 52, content = 84, nonce = 100, crc = 124, mac = 128;
+constexpr std::size_t id = kFrameIdOffset, content = 84, nonce = 100, crc = 124, mac = 128;
 }  // namespace at
 
 // The associated data of the sealed body: everything before the CRC, which is of the sealed body itself.
@@ -63,7 +62,7 @@ std::uint8_t* extend(Bytes& out, std::size_t size) {
 // Every field that is associated data of the body.
 void store_facts(const FrameHeader& header, std::uint8_t* frame) {
   require(header.priority <= kHighestPriority, "invalid frame priority");
-  store_array(frame, kMagic);
+  store_array(frame, kFrameMagic);
   store_le(frame + at::version, kVersion);
   store_le(frame + at::kind, static_cast<std::uint8_t>(header.kind));
   store_le(frame + at::flags, flags_of(header));
@@ -195,7 +194,7 @@ void write_done_frame(FrameHeader& header, ByteView body, const Namer& namer, By
 Parsed<FrameHeader> read_header(ByteView bytes, const Namer& namer) {
   if (bytes.size() < kFrameHeaderSize) return Reject::short_header;
   const std::uint8_t* frame = bytes.data();
-  if (std::memcmp(frame, kMagic.data(), kMagic.size()) != 0) return Reject::bad_magic;
+  if (std::memcmp(frame, kFrameMagic.data(), kFrameMagic.size()) != 0) return Reject::bad_magic;
   if (frame[at::version] != kVersion) return Reject::unknown_version;
   const std::uint8_t kind = frame[at::kind];
   if (kind < 1 || kind > 3) return Reject::unknown_kind;

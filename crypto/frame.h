@@ -20,6 +20,8 @@
 namespace holdfast {
 
 inline constexpr std::size_t kFrameHeaderSize = 144;
+inline constexpr std::array<std::uint8_t, 4> kFrameMagic{'H', 'F', 'R', '1'};
+inline constexpr std::size_t kFrameIdOffset = 52;
 inline constexpr std::size_t kFrameTagSize = 16;  // what sealing adds to a body
 inline constexpr std::uint32_t kMaxFrameBody = 256u << 20;
 

@@ -48,7 +48,7 @@ class Spool {
 
   // The number of a target name, or of a set of targets; made durably when new. Not on a hot path.
   Result<TargetNumber> target_number(const std::string& name);
-  Result<RouteNumber> route_number(const std::vector<RouteTarget>& targets);
+  Result<RouteNumber> route_number(const std::vector<RouteTarget>& targets, Nanoseconds expire_after = {});
   // Which targets the configuration has: others' records are kept and reported, and do not make the journal wait.
   void set_active_targets(const std::vector<TargetNumber>& targets);
   std::string target_name(TargetNumber target) const;

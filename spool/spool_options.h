@@ -35,6 +35,9 @@ struct SpoolOptions {
   std::string site;
   SpoolLimits limits;
   Nanoseconds linger = std::chrono::seconds(1);  // 0: every record is in its own file before its verdict
+  bool pack = true;                              // small records share files
+  // How long a small record may stay in the journal beyond `linger`, so that packs are full and flushes are few.
+  Nanoseconds pack_wait = std::chrono::minutes(10);
   std::uint64_t journal_bytes = 64ull << 20;     // four segments
   SyncMode sync = SyncMode::automatic;
   bool allow_unsafe_fs = false;

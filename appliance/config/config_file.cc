@@ -83,6 +83,8 @@ void read_spool(ConfigTable& in, Config& config) {
   in.percent("min_free_inodes", spool.limits.min_free_inodes_percent);
   in.bytes("quarantine_max_bytes", spool.limits.quarantine_max_bytes, kMiB, 1024 * kTiB);
   in.duration("linger", spool.linger, 0ns, 1h);
+  if (in.has("linger")) spool.pack_wait = 0ns;
+  in.flag("pack", spool.pack);
   in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);

@@ -18,7 +18,9 @@ inline constexpr std::size_t kPage = 1024;  // rows of one change, or one look: 
 
 struct MemoryState {
   MemoryState(const Clock& clock_in, SpoolOptions options_in, Manifest saved)
-      : clock(clock_in), options(std::move(options_in)), manifest(std::move(saved)) {}
+      : clock(clock_in), options(std::move(options_in)), manifest(std::move(saved)) {
+    custody.set_packing(options.pack);
+  }
 
   const Clock& clock;
   const SpoolOptions options;

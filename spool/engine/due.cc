@@ -18,6 +18,9 @@ struct DuePlace {
   std::optional<FrameSpot> spot;  // while the journal has its frame; else in a file alone
   bool surely_unsent = false;
   bool filed = false;
+  PackPosition packed{};
+
+  std::size_t offset() const { return spot ? spot->offset : packed.offset; }
 };
 
 struct DueFrame {
@@ -68,7 +71,7 @@ Result<void> add_filed(Catalog& catalog, TargetNumber target, const DueCursor& c
         if (row.sequence >= horizon || state->unwritten.hides(row.sequence, target)) continue;
         // While its segment is there, one read of the journal is cheaper than opening a file.
         const auto spot = state->custody.records().spot_of(row.sequence);
-        places.push_back({row.sequence, row.id, priority, row.size, spot, false, true});
+        places.push_back({row.sequence, row.id, priority, row.size, spot, false, true, row.packed});
         ++found;
       }
       if (rows->size() < limit) break;
@@ -121,19 +124,40 @@ std::size_t neighbours(std::span<const DuePlace> places) {
   return count;
 }
 
+// How many, from the first on, lie in one pack, in its order.
+std::size_t neighbours_in_pack(std::span<const DuePlace> places) {
+  const Sequence pack = places.front().packed.pack;
+  std::size_t count = 1;
+  while (pack != 0 && count < places.size() && !places[count].spot && places[count].packed.pack == pack &&
+         places[count].offset() > places[count - 1].offset())
+    ++count;
+  return count;
+}
+
+// From the journal or from a pack; nothing for a record that has a file of its own.
+Result<void> read_neighbours(Storage& storage, std::span<const DuePlace> places, Bytes& run) {
+  const DuePlace& first = places.front();
+  const auto size = static_cast<std::uint32_t>(places.back().offset() + places.back().size - first.offset());
+  run.clear();
+  if (first.spot) return storage.journal->read({first.spot->segment, first.spot->offset, size}, run);
+  if (!first.packed.is_packed()) return {};
+  return read_range(storage.fs, record_path(first.id, first.sequence), first.offset(), size, run);
+}
+
 void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::span<DueFrame> frames, Buffers& buffers) {
-  const auto& first = places.front().spot;
-  const auto& last = places.back().spot;
-  Result<void> together;
-  buffers.run.clear();
-  if (first)
-    together =
-        storage.journal->read({first->segment, first->offset, last->offset + last->size - first->offset}, buffers.run);
+  const Result<void> together = read_neighbours(storage, places, buffers.run);
   for (std::size_t i = 0; i < places.size(); ++i) {
     Result<void> read = together;
     ByteView frame;
-    if (const auto& spot = places[i].spot; spot && read)
-      frame = ByteView(buffers.run).subspan(spot->offset - first->offset, spot->size);
+    const std::size_t offset = places[i].offset() - places.front().offset();
+    if (read && offset + places[i].size <= buffers.run.size()) {
+      frame = ByteView(buffers.run).subspan(offset, static_cast<std::size_t>(places[i].size));
+      frames[i].size = frame.size();
+      frames[i].opened = open_record(frame, storage.keyring, buffers.plain);
+      const auto* whole = std::get_if<OpenedBody>(&frames[i].opened);
+      if (whole != nullptr && whole->header.sequence == places[i].sequence) continue;
+      frames[i].opened = Reason::damaged;
+    }
     if (read ? !is_frame_of(frame, places[i].sequence, storage.keyring) : places[i].filed) {
       read = storage.files.read(places[i].id, places[i].sequence, buffers.file);
       frame = buffers.file;
@@ -146,13 +170,15 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
   }
 }
 
-std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places) {
+// Until names and rows have been compared, a row may have lost its name. Each record is then read by its own (R101).
+std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places, bool reconciled) {
   std::vector<DueFrame> frames(places.size());
   crew.share(places.size(), kReadTogether, [&](std::size_t first, std::size_t last) {
     Buffers buffers;
     for (std::size_t count = 0; first < last; first += count) {
-      count = neighbours(places.subspan(first, last - first));
-      open_neighbours(storage, places.subspan(first, count), std::span(frames).subspan(first, count), buffers);
+      const auto rest = places.subspan(first, last - first);
+      count = !rest.front().spot && reconciled ? neighbours_in_pack(rest) : neighbours(rest);
+      open_neighbours(storage, rest.first(count), std::span(frames).subspan(first, count), buffers);
     }
   });
   return frames;
@@ -169,7 +195,7 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
   auto places = due_places(parts.storage, parts.catalog, target, drain, cursor, max_records);
   if (!places) return parts.storage.life.fail(places.error());
   keep_within(max_bytes, *places);
-  auto frames = open_frames(parts.storage, parts.crew, *places);
+  auto frames = open_frames(parts.storage, parts.crew, *places, parts.catalog.reconciled());
   std::vector<DueRecord> due;
   for (std::size_t i = 0; i < places->size(); ++i) {
     const DuePlace& place = (*places)[i];

@@ -17,7 +17,7 @@ Result<void> FileChanges::sync_files() {
 }
 
 Result<void> FileChanges::sync_many_unlinks() {
-  return leaving.unsynced().size() < kUnlinksBeforeSync ? Result<void>() : sync_files();
+  return leaving.sync_is_due() ? sync_files() : Result<void>();
 }
 
 // The records have tombstones on the medium.

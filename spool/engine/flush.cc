@@ -1,61 +1,16 @@
 #include "spool/engine/flush.h"
 
 #include <algorithm>
-#include <atomic>
-#include <set>
+
+#include "spool/engine/flush_plan.h"
+#include "spool/engine/flush_writer.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kFlushRecords = 4096;  // synced together: the more, the less is written for each
-constexpr std::size_t kFileTogether = 32;    // records: what a helper of the crew takes at once
-
-// From the journal; what has rotted there may be sound in its file. False: it is in neither.
-Result<bool> read_frame(Storage& storage, const JournalRecord& record, Bytes& frame) {
-  HOLDFAST_TRY(storage.journal->read(record.spot, frame));
-  if (is_frame_of(frame, record.sequence, storage.keyring)) return true;
-  const auto read = storage.files.read(record.id, record.sequence, frame);
-  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
-  return read.ok() && is_frame_of(frame, record.sequence, storage.keyring);
-}
-
 void reject(const StateLock& state, const JournalRecord& record, Reason reason) {
   if (!state->unwritten.is_rejected(record.sequence))
     (void)state->unwritten.reject({record.sequence, record.id, TargetNumber{}, reason, {}});
-}
-
-bool may_stay_without_file(ErrorKind kind) {
-  return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists;
-}
-
-enum class Filing : std::uint8_t { not_tried, damaged, tried };
-
-struct Attempt {
-  Filing filing = Filing::not_tried;
-  Result<void> result;  // as RecordFiles::write
-};
-
-Attempt try_to_file(Storage& storage, FileLot& lot, const JournalRecord& record, Bytes& frame) {
-  const auto whole = read_frame(storage, record, frame);
-  if (!whole) return {Filing::tried, whole.error()};
-  if (!*whole) return {Filing::damaged, {}};
-  return {Filing::tried, lot.write(record.id, record.sequence, frame)};
-}
-
-// Side by side: to make a file costs more than all the rest. After the first that has no room none is begun.
-std::vector<Attempt> try_to_file(Storage& storage, FileLot& lot, Crew& crew,
-                                 const std::vector<JournalRecord*>& records) {
-  std::vector<Attempt> attempts(records.size());
-  std::atomic<bool> stopped{false};
-  crew.share(records.size(), kFileTogether, [&](std::size_t first, std::size_t last) {
-    Bytes frame;
-    for (; first < last && !stopped; ++first) {
-      attempts[first] = try_to_file(storage, lot, *records[first], frame);
-      const Result<void>& result = attempts[first].result;
-      if (!result && !may_stay_without_file(result.error().kind)) stopped = true;
-    }
-  });
-  return attempts;
 }
 
 // From here on the index decides about the record; what was said since its row was written it still has to hear, and to
@@ -70,43 +25,6 @@ void became_filed(const StateLock& state, JournalRecord& record, TargetBits row_
   state->custody.leave(record, Place::filed);
 }
 
-// Records that wait for a target which has made no progress for `linger`, or for one that nobody serves. An optional
-// one that is down sends to files only what the required ones have, and waits for it alone.
-std::vector<JournalRecord*> lingering_records(const StateLock& state) {
-  const Nanoseconds now = state->clock.monotonic(), linger = state->options.linger;
-  std::vector<JournalRecord*> lingering;
-  std::set<TargetNumber> stalled;
-  const auto& targets = state->custody.targets();
-  for (std::size_t i = 0; i < targets.size(); ++i) {
-    const bool moves = targets[i].active && now - targets[i].progress < linger;
-    if (targets[i].journal_records > 0 && !moves) stalled.insert(static_cast<TargetNumber>(i + 1));
-  }
-  if (stalled.empty()) return lingering;
-  for (auto& segment : state->custody.records().segments()) {
-    for (JournalRecord& record : segment.records) {
-      if (lingering.size() >= kFlushRecords) return lingering;
-      if (record.place != Place::journal || record.waiting == 0 || record.unfiled) continue;
-      // Of an earlier life: as old as can be.
-      if (record.this_life && now - record.accepted < linger) continue;
-      const auto waits_for = targets_of(state->custody.route(record.route), state->custody.waited_for(record));
-      if (std::ranges::any_of(waits_for, [&](TargetNumber target) { return stalled.contains(target); }))
-        lingering.push_back(&record);
-    }
-  }
-  return lingering;
-}
-
-// What must be in files before the segment is given back.
-std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords::Segment& segment) {
-  std::vector<JournalRecord*> live;
-  for (JournalRecord& record : segment.records) {
-    const bool in_doubt = record.place == Place::filed && record.unproven;
-    if (state->custody.in_custody(record) || in_doubt) live.push_back(&record);
-    if (live.size() >= kFlushRecords) break;
-  }
-  return live;
-}
-
 }  // namespace
 
 // In the journal, and when that has to let go of it in quarantine (R18, R82).
@@ -117,24 +35,32 @@ void Flusher::keep_without_file(JournalRecord& record, ErrorKind why) {
 }
 
 Result<void> Flusher::write_files(const std::vector<JournalRecord*>& to_file, std::vector<Flushed>& written) {
-  std::vector<Attempt> attempts = try_to_file(storage_, changes_.lot, crew_, to_file);
+  std::vector<PlannedPack> packs;
+  if (catalog_.lock_state()->custody.packing()) packs = plan_packs(to_file);
+  std::erase_if(packs, [](const PlannedPack& pack) { return pack.members.size() == 1; });
+  if (!packs.empty()) HOLDFAST_TRY(manifest_.allow_packs());  // (R96)
+  FlushWriter writer(storage_, changes_.lot, to_file);
+  writer.write_all(packs, crew_);
+  if (writer.lacks_hard_links()) {
+    catalog_.lock_state()->custody.set_packing(false);
+    storage_.life.notice("the file system has no hard links, so each record takes a file of its own");
+  }
   Result<void> failed;
   for (std::size_t i = 0; i < to_file.size(); ++i) {
     JournalRecord& record = *to_file[i];
-    auto& [filing, result] = attempts[i];
+    const auto& [filing, result, packed] = writer.attempt(i);
     if (filing == Filing::tried && !result && result.error().kind == ErrorKind::exists) {
       // The one that has the name may have left.
       const auto went = changes_.leaving.remove_waiting(record.id);
       if (!went) return went.error();
-      Bytes frame;
-      if (*went) attempts[i] = try_to_file(storage_, changes_.lot, record, frame);
+      if (*went) writer.write_alone(i);
     }
     if (filing == Filing::not_tried) continue;
     if (filing == Filing::damaged) {
       reject(catalog_.lock_state(), record, Reason::damaged);
     } else if (result) {
-      written.push_back({&record, 0});
-    } else if (may_stay_without_file(result.error().kind)) {
+      written.push_back({&record, 0, packed});
+    } else if (concerns_one_name(result.error().kind)) {
       keep_without_file(record, result.error().kind);
     } else if (failed || result.error().kind == ErrorKind::io) {
       failed = result;
@@ -155,10 +81,11 @@ Result<void> Flusher::add_rows(std::span<Flushed> written) {
                       [&](TargetNumber target) { ++change.add.without[target]; });
       if (record.place == Place::filed) continue;  // its row is there, only the file was in doubt
       change.filed.push_back(row_of(record, state->custody.waiting_targets(record)));
+      change.filed.back().packed = file.packed;
       if (state->custody.in_custody(record)) continue;
       // Settled while it was written: it has a file now, so it leaves as those do, with a tombstone (R20).
       change.left.push_back(record.sequence);
-      left.push_back({record.id, record.sequence});
+      left.push_back({record.id, record.sequence, 0, file.packed});
     }
   }
   change.add.delivered = left.size();
@@ -230,7 +157,7 @@ Result<void> Flusher::empty_segment(JournalRecords::Segment& segment) {
 }
 
 Result<bool> Flusher::flush_lingering() {
-  std::vector<JournalRecord*> lingering;
+  FlushBatch lingering;
   bool crowded = false, paused = false;
   {
     const auto state = catalog_.lock_state();
@@ -239,7 +166,7 @@ Result<bool> Flusher::flush_lingering() {
     lingering = lingering_records(state);
   }
   // Entries stay where they are while the upkeep lock is held: only upkeep drops segments.
-  HOLDFAST_TRY(flush(lingering));
+  HOLDFAST_TRY(flush(lingering.records));
   if (crowded) HOLDFAST_TRY(free_a_segment());
   // Before a commit needs it, and would wait for it.
   if (!paused) {
@@ -248,7 +175,7 @@ Result<bool> Flusher::flush_lingering() {
     const auto state = catalog_.lock_state();
     state->journal_disk_bytes = storage_.journal->disk_bytes();
   }
-  return lingering.size() >= kFlushRecords;
+  return lingering.more;
 }
 
 Result<void> Flusher::flush(const std::vector<JournalRecord*>& to_file) {

@@ -5,14 +5,21 @@
 #include <span>
 #include <vector>
 
+#include "spool/engine/manifest_store.h"
 #include "spool/engine/quarantine.h"
 
 namespace holdfast {
 
 class Flusher {
  public:
-  Flusher(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, Crew& crew)
-      : storage_(storage), catalog_(catalog), changes_(changes), quarantine_(quarantine), crew_(crew) {}
+  Flusher(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, ManifestStore& manifest,
+          Crew& crew)
+      : storage_(storage),
+        catalog_(catalog),
+        changes_(changes),
+        quarantine_(quarantine),
+        manifest_(manifest),
+        crew_(crew) {}
 
   Result<bool> flush_lingering();  // true: there are more
   Result<void> flush(const std::vector<JournalRecord*>& to_file);
@@ -27,6 +34,7 @@ class Flusher {
   struct Flushed {
     JournalRecord* record = nullptr;
     TargetBits waiting = 0;  // as its row says
+    PackPosition packed{};
   };
   void keep_without_file(JournalRecord& record, ErrorKind why);
   Result<void> write_files(const std::vector<JournalRecord*>& to_file, std::vector<Flushed>& written);
@@ -40,6 +48,7 @@ class Flusher {
   Catalog& catalog_;
   FileChanges& changes_;
   Quarantine& quarantine_;
+  ManifestStore& manifest_;
   Crew& crew_;
   Totals recovered_damage_;  // taken, delivered and lost
 };

@@ -76,7 +76,7 @@ void Committer::commit_group(std::span<CommitRequest* const> group) {
     // One sync covers them all before any verdict counts (R7); whoever shares it shares its fate (R14).
     if (auto finished = commit.finish(); !finished) return refuse_all(give_up(finished.error()));
     const auto state = catalog_.lock_state();
-    state->gauge.note_journal({state->custody.counts().live_bytes, state->custody.counts().live});
+    state->gauge.note_journal({state->custody.bytes_to_flush(), state->custody.counts().live});
     for (const CommitRequest* request : group) {
       if (request->error) continue;
       for (const Verdict& verdict : request->verdicts) count(verdict, state->verdicts);

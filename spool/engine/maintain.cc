@@ -92,8 +92,8 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
   const auto state = catalog.lock_state();
   // With nothing in custody there is nothing to make room for: a small disk may never have any again.
   used.reserve_spent = used.reserve_spent && used.records + state->custody.counts().live > 0;
-  used.bytes += upkeep->changes.leaving.bytes() + state->journal_disk_bytes;
-  state->gauge.read(*space, used, {state->custody.counts().live_bytes, state->custody.counts().live},
+  used.bytes += upkeep->changes.leaving.bytes() + storage.files.directory_bytes() + state->journal_disk_bytes;
+  state->gauge.read(*space, used, {state->custody.bytes_to_flush(), state->custody.counts().live},
                     storage.clock.monotonic());
   return {};
 }

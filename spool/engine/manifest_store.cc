@@ -30,19 +30,31 @@ Result<TargetNumber> ManifestStore::target_number(const std::string& name) {
   return number;
 }
 
-Result<RouteNumber> ManifestStore::number_of_route(const Route& route) {
+Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanoseconds expire_after) {
   if (route.empty() || route.size() > kMaxRouteTargets) {
     return Error{ErrorKind::invalid,
                  fmt::format("a route must have 1 to {} targets, not {}", kMaxRouteTargets, route.size())};
   }
-  Manifest changed = manifest_;
-  const auto known = std::ranges::find(changed.routes, route);
-  const auto number = static_cast<RouteNumber>(known - changed.routes.begin() + 1);
-  if (known == changed.routes.end()) {
-    changed.routes.push_back(route);
-    HOLDFAST_TRY(storage_.life.checked(save(std::move(changed))));
+  for (std::size_t i = 0; i < manifest_.routes.size(); ++i) {
+    const auto number = static_cast<RouteNumber>(i + 1);
+    if (manifest_.routes[i] == route && expiry_of(manifest_, number) == expire_after) return number;
   }
-  return number;
+  Manifest changed = manifest_;
+  changed.routes.push_back(route);
+  if (expire_after.count() > 0) {
+    changed.version = FormatVersion::v2;
+    changed.expiries.resize(changed.routes.size());
+    changed.expiries.back() = expire_after;
+  }
+  HOLDFAST_TRY(storage_.life.checked(save(std::move(changed))));
+  return static_cast<RouteNumber>(manifest_.routes.size());
+}
+
+Result<void> ManifestStore::allow_packs() {
+  if (manifest_.version != FormatVersion::v1) return {};
+  Manifest changed = manifest_;
+  changed.version = FormatVersion::v2;
+  return save(std::move(changed));
 }
 
 Result<void> ManifestStore::raise_floor_and_rotate(const CommitLock&) {

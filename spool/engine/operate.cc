@@ -135,7 +135,7 @@ Result<std::uint64_t> retarget_page(Catalog& catalog, const UpkeepLock& upkeep, 
     for (const RouteTarget& end : ends) {
       if (std::ranges::find(once, end.target, &RouteTarget::target) == once.end()) once.push_back(end);
     }
-    auto number = upkeep->manifest.number_of_route(once);
+    auto number = upkeep->manifest.number_of_route(once, expiry_of(upkeep->manifest.current(), row->route));
     if (!number) return number.error();
     row->route = *number;
     std::erase(row->waiting, from);

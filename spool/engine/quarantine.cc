@@ -14,8 +14,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMaxFileRead = std::size_t{kMaxFrameBody} + (64u << 10);
-
 using Row = std::optional<IndexedRecord>;  // nothing: the journal alone has the record
 
 // An optional target's word is not for the quarantine: the record goes without it from then on (R69). That of a
@@ -43,7 +41,7 @@ void back_into_line(const StateLock& state, Sequence sequence) {
 
 // The bytes as they are, sound or not: from the journal while it holds the record, else from the file. Sound ones
 // rather than others. `corrupt`: the medium does not give the file back.
-Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequence, const RecordId& id, const Row& row) {
+Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequence, const Row& row) {
   const auto spot = catalog.lock_state()->custody.records().spot_of(sequence);
   Bytes frame;
   if (spot) {
@@ -52,7 +50,7 @@ Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequenc
     if (!row) return read.error();
   }
   CHECK(row.has_value());
-  auto file = read_file(storage.fs, record_path(id, sequence), kMaxFileRead);
+  auto file = storage.files.read_as_found(*row);
   // Nor does what the journal has made of it stand for a file that cannot be read just now (R79).
   if (!file && file.error().kind != ErrorKind::not_found && file.error().kind != ErrorKind::invalid) return file;
   if (spot && !frame.empty() && !(file && is_frame_of(*file, sequence, storage.keyring))) return frame;
@@ -63,7 +61,8 @@ Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequenc
 Reason reason_of(const Keyring& keyring, const Rejection& rejection, ByteView frame) {
   const bool unreadable = rejection.target == TargetNumber{} && rejection.reason >= Reason::damaged &&
                           rejection.reason <= Reason::undecodable;
-  const bool sound = unreadable && std::holds_alternative<OpenedBody>(open_record(frame, keyring));
+  const bool sound = unreadable && is_frame_of(frame, rejection.sequence, keyring) &&
+                     std::holds_alternative<OpenedBody>(open_record(frame, keyring));
   return sound ? Reason::none : rejection.reason;
 }
 
@@ -187,7 +186,7 @@ Result<void> Quarantine::set_aside_file(const Rejection& rejection, const Indexe
 // Whether it was begun is noted in the rejection, for the next try.
 Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Row& row) {
   const Sequence sequence = rejection.sequence;
-  const auto frame = frame_to_keep(storage_, catalog_, sequence, id, row);
+  const auto frame = frame_to_keep(storage_, catalog_, sequence, row);
   if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
   if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, sequence);
   if (!frame && frame.error().kind == ErrorKind::corrupt && row) {
@@ -235,8 +234,8 @@ Result<void> Quarantine::set_aside(Rejection& rejection) {
     if (id && goes_on(state, rejection, *row)) return {};
   }
   if (!id) return remove_begun(rejection);
-  // From its file to another is no more than there was; from the journal it is.
-  const RoomFor room = *row ? RoomFor::what_has_files : RoomFor::files;
+  // From its own file to another is no more than there was; from the journal or out of a pack it is (R100).
+  const RoomFor room = *row && !(*row)->packed.is_packed() ? RoomFor::what_has_files : RoomFor::files;
   return catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
 }
 

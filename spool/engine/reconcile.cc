@@ -72,13 +72,14 @@ struct Reconciler::Rowless {
 
 // Our own unfinished flush, a record whose row was lost (R43), or bytes that are not ours.
 Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& files) {
-  const auto header = storage_.files.peek(id, first);
-  if (!header && header.error().kind == ErrorKind::not_found) return {};
-  if (!header && !is_no_record(header.error().kind)) return header.error();
-  if (!header) {
+  const auto located = storage_.files.locate(id, first);
+  if (!located && located.error().kind == ErrorKind::not_found) return {};
+  if (!located && !is_no_record(located.error().kind)) return located.error();
+  if (!located) {
     files.unreadable.push_back(id);
     return {};
   }
+  const FrameHeader* header = &located->header;
   const Sequence sequence = header->sequence;
   if (first_in_directory(sequence) != first) {
     ++files.ignored;  // a copy, put where it does not belong
@@ -97,7 +98,7 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
     return removed ? Result<void>() : removed.error();
   }
   Bytes frame;
-  const auto read = changes_.lot.read_durable(id, sequence, frame);
+  const auto read = changes_.lot.read_durable(*located, frame);
   if (!read && !is_no_record(read.error().kind)) return read;
   if (!read && !frame.empty() && !read_header(frame, storage_.keyring.namer())) {
     // Only the page cache has it: the life that wrote it ended with a sync that failed, and told nobody (R86).
@@ -106,6 +107,7 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
   }
   files.sequences.insert(sequence);
   files.change.filed.push_back(row_of(*header, all_targets(route_of(manifest_, RouteNumber{header->route}))));
+  files.change.filed.back().packed = located->packed;
   files.change.remember.push_back({id, {}, false, header->content, sequence});
   if (read) storage_.places.note(frame, files.change.remember.back());
   return {};
@@ -123,7 +125,11 @@ Result<void> Reconciler::judge_unreadable(Sequence first, Rowless& files) {
       return record != nullptr && first_in_directory(record->sequence) == first;
     }();
     Result<bool> removed = false;
-    if (in_journal || rows_are_known) removed = changes_.lot.remove(id, first);
+    if (in_journal) {
+      removed = changes_.lot.remove(id, first);
+    } else if (rows_are_known) {
+      removed = changes_.lot.remove_if_blank(id, first);
+    }
     if (!removed) return removed.error();
     files.ignored += *removed ? 0u : 1u;
   }

@@ -16,10 +16,10 @@ Result<Standing> standing_of(Catalog& catalog, Sequence sequence) {
 }
 
 // What is there may have been written by a life whose sync failed.
-Result<bool> is_durable(FileLot& lot, const RecordId& id, Sequence sequence) {
-  HOLDFAST_TRY(lot.settle(sequence));
+Result<bool> is_durable(FileLot& lot, const LocatedFrame& located) {
+  HOLDFAST_TRY(lot.settle(located.header.sequence));
   Bytes frame;
-  const auto read = lot.read_durable(id, sequence, frame);
+  const auto read = lot.read_durable(located, frame);
   if (!read && !is_no_record(read.error().kind)) return read.error();
   return read.ok();
 }
@@ -32,13 +32,14 @@ Result<std::optional<FrameHeader>> search_files(RecordFiles& files, Catalog& cat
   const auto directories = files.directories(ignored);
   if (!directories) return directories.error();
   for (const Sequence first : *directories) {
-    const auto header = files.peek(id, first);
-    if (!header && !is_no_record(header.error().kind)) return header.error();
-    if (!header || first_in_directory(header->sequence) != first) continue;
+    const auto located = files.locate(id, first);
+    if (!located && !is_no_record(located.error().kind)) return located.error();
+    if (!located || first_in_directory(located->header.sequence) != first) continue;
+    const FrameHeader* header = &located->header;
     const auto standing = standing_of(catalog, header->sequence);
     if (!standing) return standing.error();
     if (*standing == Standing::has_row) return std::optional(*header);
-    const auto durable = *standing == Standing::left ? Result<bool>(false) : is_durable(lot, id, header->sequence);
+    const auto durable = *standing == Standing::left ? Result<bool>(false) : is_durable(lot, *located);
     if (!durable) return durable.error();
     if (*durable) return std::optional(*header);
   }

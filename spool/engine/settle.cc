@@ -89,7 +89,7 @@ void settle_row(const StateLock& state, const IndexedRecord& row, const Words& s
     return;
   }
   settling.change.left.push_back(row.sequence);
-  settling.left.push_back({row.id, row.sequence, allocated(row.size)});
+  settling.left.push_back(leaving_file(row));
 }
 
 // One durable transaction, and the unlinks after it: a file that is gone always has a tombstone (R24).

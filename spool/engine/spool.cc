@@ -28,8 +28,8 @@ Result<TargetNumber> Spool::target_number(const std::string& name) {
   return parts_->upkeep.lock()->manifest.target_number(name);
 }
 
-Result<RouteNumber> Spool::route_number(const std::vector<RouteTarget>& targets) {
-  return parts_->upkeep.lock()->manifest.number_of_route(targets);
+Result<RouteNumber> Spool::route_number(const std::vector<RouteTarget>& targets, Nanoseconds expire_after) {
+  return parts_->upkeep.lock()->manifest.number_of_route(targets, expire_after);
 }
 
 void Spool::set_active_targets(const std::vector<TargetNumber>& active) {

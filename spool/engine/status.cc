@@ -68,7 +68,7 @@ SpoolStatus Spool::status() const {
   status.totals.delivered += journal.delivered;
   status.in_journal = journal.live;
   status.in_custody = status.in_files + status.in_journal;
-  status.disk_bytes += state->journal_disk_bytes + parts.leaving_bytes();
+  status.disk_bytes += state->journal_disk_bytes + parts.leaving_bytes() + parts.storage.files.directory_bytes();
   const Nanoseconds now = parts.storage.clock.monotonic();
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;

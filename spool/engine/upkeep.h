@@ -15,7 +15,7 @@ struct Upkeep {
         manifest(storage, catalog, saved, key),
         changes(storage, catalog, removers),
         quarantine(storage, catalog, changes, manifest.current()),
-        flusher(storage, catalog, changes, quarantine, crew),
+        flusher(storage, catalog, changes, quarantine, manifest, crew),
         reconciler(storage, catalog, changes, quarantine, manifest.current()) {}
 
   Crew removers;

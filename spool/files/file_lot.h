@@ -1,5 +1,5 @@
 // Record files that are made durable together: written one by one, synced once, their names with them (R17).
-// Threads: write() any, side by side; all else one at a time.
+// Threads: write() and write_pack() any, side by side; all else one at a time.
 #pragma once
 
 #include <mutex>
@@ -22,17 +22,22 @@ class FileLot {
   Result<void> write_synced(const RecordId& id, Sequence sequence, ByteView frame) {
     return write(id, sequence, frame, true);
   }
-  // As RecordFiles::remove; on the medium after sync(). What is out of reach stays.
-  Result<bool> remove(const RecordId& id, Sequence sequence) {
-    auto removed = files_.remove(id, sequence);
-    if (removed && *removed) name_went(sequence);
-    if (!removed && removed.error().kind == ErrorKind::out_of_reach) return false;
-    return removed;
+  // As RecordFiles::write_pack; durable after sync().
+  Result<std::vector<Result<void>>> write_pack(std::span<const PackMember> members, ByteView pack) {
+    DirtyDirectories changed;
+    auto written = files_.write_pack(members, pack, !whole_, changed);
+    note_changed(changed);
+    return written;
+  }
+  // As those of RecordFiles; on the medium after sync(). What is out of reach stays.
+  Result<bool> remove(const RecordId& id, Sequence sequence) { return removed(sequence, files_.remove(id, sequence)); }
+  Result<bool> remove_if_blank(const RecordId& id, Sequence sequence) {
+    return removed(sequence, files_.remove_if_blank(id, sequence));
   }
   // As the medium has it, for what is in the page cache may be there alone, and stays there after a sync that failed
   // (R86). Behind settle().
-  Result<void> read_durable(const RecordId& id, Sequence sequence, Bytes& frame) {
-    return files_.read_durable(id, sequence, whole_, frame);
+  Result<void> read_durable(const LocatedFrame& located, Bytes& frame) {
+    return files_.read_durable(located, whole_, frame);
   }
   // What others have written into that directory is durable, too, as far as one sync of all or of names goes.
   Result<void> settle(Sequence sequence) {
@@ -67,9 +72,17 @@ class FileLot {
   Result<void> write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each) {
     DirtyDirectories changed;
     auto written = files_.write(id, sequence, frame, sync_each, changed);
+    note_changed(changed);
+    return written;
+  }
+  void note_changed(DirtyDirectories& changed) {
     const std::lock_guard lock(written_side_by_side_);
     dirty_.merge(changed);
-    return written;
+  }
+  Result<bool> removed(Sequence sequence, Result<bool> result) {
+    if (result && *result) name_went(sequence);
+    if (!result && result.error().kind == ErrorKind::out_of_reach) return false;
+    return result;
   }
 
   std::mutex written_side_by_side_;

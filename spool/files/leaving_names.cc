@@ -14,10 +14,11 @@ constexpr Nanoseconds kLook = std::chrono::milliseconds(90);  // less than upkee
 Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
   std::vector<Result<bool>> removed(left.size(), false);
   removers_.share(left.size(), kRemoveTogether, [&](std::size_t first, std::size_t last) {
-    for (std::size_t i = first; i < last; ++i) removed[i] = files_.remove(left[i].id, left[i].sequence);
+    for (std::size_t i = first; i < last; ++i)
+      removed[i] = files_.remove(left[i].id, left[i].sequence, left[i].packed.offset);
   });
   for (std::size_t i = 0; i < left.size(); ++i) {
-    const auto& [id, sequence, bytes] = left[i];
+    const auto& [id, sequence, bytes, packed] = left[i];
     if (!removed[i] && removed[i].error().kind == ErrorKind::io) return removed[i].error();
     // What is out of reach has its tombstone, and is the next start's (R82).
     const bool later = !removed[i] && removed[i].error().kind != ErrorKind::out_of_reach;
@@ -27,6 +28,7 @@ Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
     }
     if (removed[i] && *removed[i]) lot_.name_went(sequence);
     if (removed[i]) unsynced_.push_back(sequence);
+    if (removed[i] && packed.is_packed()) ++unsynced_packed_;
     counted_bytes_ -= bytes;
     counted_files_ -= bytes > 0 ? 1u : 0u;
   }

@@ -29,7 +29,13 @@ struct LeavingFile {
   RecordId id;
   Sequence sequence = 0;
   std::uint64_t bytes = 0;  // on the medium, and in no row any more; 0: not counted
+  PackPosition packed{};
 };
+
+// The index stops counting a pack with its last row, so a packed record counts its share until its name is gone.
+inline LeavingFile leaving_file(const IndexedRecord& row) {
+  return {row.id, row.sequence, row.packed.is_packed() ? row.size : allocated(row.size), row.packed};
+}
 
 class LeavingNames {
  public:
@@ -51,7 +57,12 @@ class LeavingNames {
 
   // Removed, and no sync has covered it yet.
   const std::vector<Sequence>& unsynced() const { return unsynced_; }
-  void synced() { unsynced_.clear(); }
+  // A sync rewrites most blocks of each directory, which is most of a packed record's cost: it counts a quarter.
+  bool sync_is_due() const { return unsynced_.size() - unsynced_packed_ * 3 / 4 >= kUnlinksBeforeSync; }
+  void synced() {
+    unsynced_.clear();
+    unsynced_packed_ = 0;
+  }
 
   // That have left the index and not the disk.
   std::uint64_t files() const { return counted_files_; }
@@ -67,6 +78,7 @@ class LeavingNames {
   bool many_come_ = false;
   std::vector<Quarantined> waiting_quarantined_;
   std::vector<Sequence> unsynced_;
+  std::size_t unsynced_packed_ = 0;
   std::atomic<std::uint64_t> counted_files_{0}, counted_bytes_{0};
 };
 

@@ -6,6 +6,7 @@
 #include <charconv>
 
 #include "crypto/text.h"
+#include "spool/files/pack.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
@@ -60,6 +61,14 @@ Result<void> fill(FileSystem& fs, std::unique_ptr<File> file, const std::string&
     return written;
   }
   return sync ? file->sync() : Result<void>();
+}
+
+// A pack is known by its first sequence, which the index stores as a distance within the directory.
+PackPosition position_in(ByteView file, const FrameInPack& frame, const Namer& namer) {
+  if (frame.offset == 0 && file.size() <= kFrameHeaderSize + frame.header.body_size) return {};
+  const Sequence own = frame.header.sequence, first = first_in_pack(file, namer).value_or(frame).header.sequence;
+  return {std::clamp(first, first_in_directory(own), own), static_cast<std::uint32_t>(frame.offset),
+          static_cast<std::uint32_t>(file.size())};
 }
 
 bool is_damaged_name(std::string_view name) {
@@ -119,19 +128,27 @@ Result<void> RecordFiles::prepare() {
   HOLDFAST_TRY(make_directory(fs_, std::string(kRecords)));
   HOLDFAST_TRY(make_directory(fs_, std::string(kQuarantine)));
   HOLDFAST_TRY(fs_.sync_directory(""));
+  std::uint64_t ignored = 0;
+  const auto existing = directories(ignored);
+  if (!existing) return existing.error();
+  for (const Sequence first : *existing) directory_sizes_->measure(fs_, record_directory(first));
   // Directories that an earlier life made there: their names may not be on the medium (R55).
   return fs_.sync_directory(std::string(kRecords));
+}
+
+Result<std::unique_ptr<File>> RecordFiles::create(const RecordId& id, Sequence sequence) {
+  const std::string path = record_path(id, sequence);
+  auto file = fs_.open(path, OpenMode::create_new);
+  if (file || file.error().kind != ErrorKind::not_found) return file;
+  HOLDFAST_TRY(make_directory(fs_, record_directory(sequence)));
+  return fs_.open(path, OpenMode::create_new);
 }
 
 Result<void> RecordFiles::write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each,
                                 DirtyDirectories& dirty) {
   const std::string directory = record_directory(sequence);
   const std::string path = record_path(id, sequence);
-  auto file = fs_.open(path, OpenMode::create_new);
-  if (!file && file.error().kind == ErrorKind::not_found) {
-    HOLDFAST_TRY(make_directory(fs_, directory));
-    file = fs_.open(path, OpenMode::create_new);
-  }
+  auto file = create(id, sequence);
   const bool exists = !file && file.error().kind == ErrorKind::exists;
   if (!file && !exists) return file.error();
   dirty.insert(directory);
@@ -163,43 +180,155 @@ Result<void> RecordFiles::rewrite_own(const RecordId& id, Sequence sequence, Byt
   return fill(fs_, *std::move(file), path, frame, sync_each);
 }
 
+// The name of an unfinished flush, which has no row. Its file may hold other records, so it is never written to (R97).
+Result<void> RecordFiles::remove_own(const PackMember& member) {
+  const std::string path = record_path(member.id, member.sequence);
+  const auto header = peek(member.id, member.sequence);
+  if (header && header->sequence != member.sequence) return Error{ErrorKind::exists, path + " holds an earlier record"};
+  if (!header && header.error().kind != ErrorKind::corrupt) return header.error();
+  return fs_.remove(path);
+}
+
+Result<std::vector<Result<void>>> RecordFiles::write_pack(std::span<const PackMember> members, ByteView pack,
+                                                          bool sync_each, DirtyDirectories& dirty) {
+  const PackMember& first = members.front();
+  const std::string path = record_path(first.id, first.sequence);
+  auto file = create(first.id, first.sequence);
+  if (!file && file.error().kind == ErrorKind::exists) {
+    const auto removed = remove_own(first);
+    file = removed ? create(first.id, first.sequence) : removed.error();
+  }
+  if (!file) return std::vector<Result<void>>{file.error()};
+  dirty.insert(record_directory(first.sequence));
+  dirty.insert(std::string(kRecords));  // (R55)
+  std::vector<Result<void>> results{fill(fs_, *std::move(file), path, pack, sync_each)};
+  if (!results.front()) return results;
+  for (const PackMember& member : members.subspan(1)) {
+    const std::string name = record_path(member.id, member.sequence);
+    Result<void> linked = fs_.link(path, name);
+    if (!linked && linked.error().kind == ErrorKind::invalid) {
+      for (std::size_t i = 0; i < results.size(); ++i) {
+        if (results[i]) HOLDFAST_TRY(undone(fs_.remove(record_path(members[i].id, members[i].sequence))));
+      }
+      return linked.error();
+    }
+    if (!linked && linked.error().kind == ErrorKind::exists) {
+      linked = remove_own(member);
+      if (linked) linked = fs_.link(path, name);
+    }
+    results.push_back(linked);
+    if (!linked && !concerns_one_name(linked.error().kind)) break;
+  }
+  return results;
+}
+
 Result<FrameHeader> RecordFiles::peek(const RecordId& id, Sequence sequence) {
-  return header_at(record_path(id, sequence), id);
+  const auto located = locate(id, sequence);
+  return located ? Result<FrameHeader>(located->header) : located.error();
 }
 
-Result<FrameHeader> RecordFiles::header_at(const std::string& path, const RecordId& id) {
+Result<LocatedFrame> RecordFiles::locate(const RecordId& id, Sequence sequence) {
+  return locate_at(record_path(id, sequence), id);
+}
+
+// If the header is found at `offset`, and that is not 0, the result does not name the pack.
+Result<LocatedFrame> RecordFiles::locate_at(const std::string& path, const RecordId& id, std::uint32_t offset) {
   auto file = fs_.open(path, OpenMode::read);
   if (!file) return file.error();
   std::array<std::uint8_t, kFrameHeaderSize> bytes;
-  auto got = (*file)->read_at(0, bytes);
+  const auto got = (*file)->read_at(offset, bytes);
+  if (!got && got.error().kind != ErrorKind::corrupt) return got.error();
+  const auto header = read_header(ByteView(bytes).first(got ? *got : 0), namer_);
+  const auto size = (*file)->size();
+  if (!size) return size.error();
+  const auto pack_bytes = static_cast<std::uint32_t>(*size);
+  if (header && header->id == id) {
+    const bool begins_pack = offset == 0 && *size <= kPackBytes && *size > kFrameHeaderSize + header->body_size;
+    return LocatedFrame{*header, begins_pack ? PackPosition{header->sequence, 0, pack_bytes} : PackPosition{}};
+  }
+  if (*size > kPackBytes && offset != 0) return locate_at(path, id);
+  if (*size <= kPackBytes && (got || *size > kDirectAlignment)) {
+    const auto pack = read_readable_blocks(**file, pack_bytes);
+    if (!pack) return pack.error();
+    if (const auto found = find_in_pack(*pack, id, namer_)) {
+      return LocatedFrame{found->header, position_in(*pack, *found, namer_)};
+    }
+  }
   if (!got) return got.error();
-  const auto header = read_header(ByteView(bytes).first(*got), namer_);
-  if (!header) return Error{ErrorKind::corrupt, fmt::format("{}: {}", path, reject_text(header.reject()))};
-  if (header->id != id) return Error{ErrorKind::corrupt, path + ": its header names another record"};
-  return *header;
+  return Error{ErrorKind::corrupt,
+               fmt::format("{}: {}", path, header ? "its header names another record" : reject_text(header.reject()))};
 }
 
-Result<bool> RecordFiles::is_blank(const std::string& path) {
+// Of a file without a header for its name.
+Result<RecordFiles::Remains> RecordFiles::remains_at(const std::string& path) {
   auto file = fs_.open(path, OpenMode::read);
   if (!file) return file.error();
+  const auto size = (*file)->size();
+  if (!size) return size.error();
+  if (*size <= kPackBytes) {
+    const auto pack = read_readable_blocks(**file, static_cast<std::size_t>(*size));
+    if (!pack) return pack.error();
+    if (const auto other = first_in_pack(*pack, namer_))
+      return *size == kFrameHeaderSize + other->header.body_size ? Remains::unknown : Remains::damaged_pack;
+  }
   std::array<std::uint8_t, kFrameHeaderSize> bytes;
   auto got = (*file)->read_at(0, bytes);
-  if (!got && got.error().kind == ErrorKind::corrupt) return false;  // who knows
+  if (!got && got.error().kind == ErrorKind::corrupt) return Remains::unknown;
   if (!got) return got.error();
-  return std::ranges::all_of(ByteView(bytes).first(*got), [](std::uint8_t byte) { return byte == 0; });
+  const bool blank = std::ranges::all_of(ByteView(bytes).first(*got), [](std::uint8_t byte) { return byte == 0; });
+  return blank ? Remains::blank : Remains::unknown;
 }
 
 Result<void> RecordFiles::read(const RecordId& id, Sequence sequence, Bytes& frame) {
-  const std::string path = record_path(id, sequence);
-  HOLDFAST_TRY(read_file_into(fs_, path, kMaxFile, frame));
+  return read_at(record_path(id, sequence), id, sequence, frame);
+}
+
+Result<void> RecordFiles::read_at(const std::string& path, const RecordId& id, Sequence sequence, Bytes& frame) {
+  const auto whole = read_file_into(fs_, path, kMaxFile, frame);
+  if (!whole && whole.error().kind != ErrorKind::corrupt) return whole;
+  if (!whole) {
+    // A bad block costs only the frames in it (R98).
+    const auto located = locate_at(path, id);
+    if (!located) return located.error();
+    if (!located->packed.is_packed()) return whole;
+    HOLDFAST_TRY(read_range(fs_, path, located->packed.offset, kFrameHeaderSize + located->header.body_size, frame));
+  } else if (frame.size() <= kPackBytes) {
+    if (const auto found = find_in_pack(frame, id, namer_)) keep_only(*found, frame);
+  }
   return check(path, id, sequence, frame);
 }
 
-Result<void> RecordFiles::read_durable(const RecordId& id, Sequence sequence, bool synced, Bytes& frame) {
-  const std::string path = record_path(id, sequence);
+Result<void> RecordFiles::read_durable(const LocatedFrame& located, bool synced, Bytes& frame) {
+  const FrameHeader& header = located.header;
+  const std::string path = record_path(header.id, header.sequence);
   if (!synced) HOLDFAST_TRY(sync_file(fs_, path));
-  HOLDFAST_TRY(read_from_medium(fs_, path, kMaxFile, frame));
-  return check(path, id, sequence, frame);
+  const std::size_t size = kFrameHeaderSize + header.body_size;
+  HOLDFAST_TRY(located.packed.is_packed() ? read_range_from_medium(fs_, path, located.packed.offset, size, frame)
+                                          : read_from_medium(fs_, path, kMaxFile, frame));
+  return check(path, header.id, header.sequence, frame);
+}
+
+Result<Bytes> RecordFiles::read_as_found(const IndexedRecord& row) {
+  const std::string path = record_path(row.id, row.sequence);
+  if (!row.packed.is_packed()) return read_file(fs_, path, kMaxFile);
+  const auto about = fs_.inspect(path);
+  if (!about) return about.error();
+  // A record whose pack was damaged may have been written again from the journal, into a file of its own.
+  const std::size_t offset = about->size == row.size ? 0 : row.packed.offset;
+  Bytes frame;
+  HOLDFAST_TRY(read_range(fs_, path, offset, static_cast<std::size_t>(row.size), frame));
+  return frame;
+}
+
+Result<bool> RecordFiles::is_intact_in_pack(const RecordId& id, Sequence sequence, ByteView frame) {
+  if (frame.size() > kLargestPackedFrame) return false;
+  const auto located = locate(id, sequence);
+  if (located && !located->packed.is_packed()) return false;
+  Bytes there;
+  const auto read = located ? read_range(fs_, record_path(id, sequence), located->packed.offset, frame.size(), there)
+                            : located.error();
+  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) return read.error();
+  return read.ok() && std::ranges::equal(there, frame);
 }
 
 Result<void> RecordFiles::check(const std::string& path, const RecordId& id, Sequence sequence, ByteView frame) {
@@ -218,23 +347,50 @@ Result<void> RecordFiles::check(const std::string& path, const RecordId& id, Seq
   return {};
 }
 
-Result<bool> RecordFiles::remove(const RecordId& id, Sequence sequence) {
+Result<bool> RecordFiles::remove(const RecordId& id, Sequence sequence, std::uint32_t offset) {
   const std::string path = record_path(id, sequence);
-  const auto header = peek(id, sequence);
+  const auto located = locate_at(path, id, offset);
   // Not there in memory; on the medium it may be until the directory is synced (R26).
-  if (!header && header.error().kind == ErrorKind::not_found) return true;
-  if (!header && header.error().kind != ErrorKind::corrupt) return header.error();
-  if (header && header->sequence != sequence) return false;  // a later record of the same name (R25)
-  if (!header) {
-    auto blank = is_blank(path);
-    if (!blank || !*blank) return blank;
+  if (!located && located.error().kind == ErrorKind::not_found) return true;
+  if (!located && located.error().kind != ErrorKind::corrupt) return located.error();
+  if (located && located->header.sequence != sequence) return false;  // a later record of the same name (R25)
+  if (!located) {
+    const auto remains = remains_at(path);
+    if (!remains) return remains.error();
+    if (*remains == Remains::unknown) return false;
   }
   HOLDFAST_TRY(fs_.remove(path));
   return true;
 }
 
+Result<bool> RecordFiles::remove_if_blank(const RecordId& id, Sequence sequence) {
+  const std::string path = record_path(id, sequence);
+  const auto remains = remains_at(path);
+  if (!remains && remains.error().kind == ErrorKind::not_found) return true;
+  if (!remains) return remains.error();
+  if (*remains != Remains::blank) return false;
+  HOLDFAST_TRY(fs_.remove(path));
+  return true;
+}
+
+// A name that was moved to quarantine because its frame was unreadable (R65) may lead to a whole pack (R99).
+void RecordFiles::drop_neighbours(const RecordId& id, Bytes& quarantined) const {
+  const auto first = read_header(quarantined, namer_);
+  if (first && first->id == id) return;
+  if (const auto own = quarantined.size() <= kPackBytes ? find_in_pack(quarantined, id, namer_) : std::nullopt) {
+    keep_only(*own, quarantined);
+  } else if (first) {
+    quarantined.clear();
+  }
+}
+
 Result<Bytes> RecordFiles::read_quarantined(const RecordId& id, Sequence sequence) {
-  return read_file(fs_, quarantine_path(id, sequence), kMaxFile);
+  const std::string path = quarantine_path(id, sequence);
+  auto bytes = read_file(fs_, path, kMaxFile);
+  if (bytes) drop_neighbours(id, *bytes);
+  Bytes frame;
+  if (!bytes && bytes.error().kind == ErrorKind::corrupt && read_at(path, id, sequence, frame)) return frame;
+  return bytes;
 }
 
 Result<Bytes> RecordFiles::read_quarantined_durable(const RecordId& id, Sequence sequence) {
@@ -244,7 +400,9 @@ Result<Bytes> RecordFiles::read_quarantined_durable(const RecordId& id, Sequence
   Bytes bytes;
   const auto read = read_from_medium(fs_, path, kMaxFile, bytes);
   if (!read && read.error().kind != ErrorKind::corrupt) return read.error();
-  return read ? std::move(bytes) : Bytes();
+  if (!read) return Bytes();
+  drop_neighbours(id, bytes);
+  return bytes;
 }
 
 Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequence, ByteView frame, ByteView note) {
@@ -253,13 +411,12 @@ Result<void> RecordFiles::write_quarantined(const RecordId& id, Sequence sequenc
   content.insert(content.end(), note.begin(), note.end());
   auto file = fs_.open(path, OpenMode::create_new);
   if (!file && file.error().kind == ErrorKind::exists) {
-    // The same record, set aside by a try that did not come to its end: only then is it written again.
-    file = fs_.open(path, OpenMode::write);
+    // An unfinished attempt to quarantine the same record. The name may lead to a pack, which is never written (R97).
+    HOLDFAST_TRY(fs_.remove(path));
+    file = fs_.open(path, OpenMode::create_new);
   }
   if (!file) return file.error();
-  auto written = (*file)->write_at(0, content);
-  if (written.ok()) written = (*file)->truncate(content.size());
-  if (!written) {
+  if (auto written = (*file)->write_at(0, content); !written) {
     file->reset();
     HOLDFAST_TRY(undone(fs_.remove(path)));
     return written;
@@ -338,6 +495,9 @@ Result<void> RecordFiles::sync_lot(bool whole, DirtyDirectories& dirty) {
       if (!synced && synced.error().kind != ErrorKind::not_found) return synced;  // never made: nothing can come back
     }
   }
+  for (const auto& directory : dirty) {
+    if (directory != kRecords) directory_sizes_->measure(fs_, directory);
+  }
   dirty.clear();
   return {};
 }
@@ -378,8 +538,9 @@ Result<std::vector<RecordId>> RecordFiles::names(Sequence first, std::uint64_t& 
 Result<void> RecordFiles::move_to_its_directory(const std::string& path) {
   const auto id = id_of_record_name(last_name(path));
   if (!id) return {};
-  const auto header = header_at(path, *id);
-  if (!header) return is_no_record(header.error().kind) ? Result<void>() : header.error();
+  const auto located = locate_at(path, *id);
+  if (!located) return is_no_record(located.error().kind) ? Result<void>() : located.error();
+  const FrameHeader* header = &located->header;
   auto moved = make_record_directory(fs_, header->sequence);
   if (moved) moved = fs_.rename(path, record_path(*id, header->sequence), Rename::no_replace);
   if (!moved && is_no_record(moved.error().kind)) return {};
@@ -390,7 +551,9 @@ Result<void> RecordFiles::move_to_its_directory(const std::string& path) {
 }
 
 Result<bool> RecordFiles::remove_directory(Sequence first) {
-  return remove_if_empty(fs_, record_directory(first));
+  auto removed = remove_if_empty(fs_, record_directory(first));
+  if (removed && *removed) directory_sizes_->measure(fs_, record_directory(first));
+  return removed;
 }
 
 Result<void> RecordFiles::list_quarantine(const std::function<void(const QuarantineName&)>& visit,

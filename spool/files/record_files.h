@@ -1,5 +1,5 @@
 // Records in files: records/<first>/<id>.rec, and what was set aside: quarantine/<id>-<sequence>.rec (FORMAT.md,
-// "Files").
+// "Files"). Every record has a name of its own. The names of small records may be hard links to one pack.
 //
 // Neighbours in time lie in one directory. What comes and goes together then changes the same few blocks of it, and a
 // record costs the medium as much among a million as alone.
@@ -10,12 +10,14 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "crypto/frame.h"
+#include "spool/files/directory_sizes.h"
 #include "spool/fs/file_system.h"
 #include "spool/index/index.h"
 
@@ -44,6 +46,11 @@ constexpr bool is_no_record(ErrorKind kind) {
   return kind == ErrorKind::not_found || kind == ErrorKind::corrupt || kind == ErrorKind::out_of_reach;
 }
 
+// Only this name could not be made; others may succeed.
+constexpr bool concerns_one_name(ErrorKind kind) {
+  return kind == ErrorKind::out_of_reach || kind == ErrorKind::exists;
+}
+
 // Durable when it returns; it may be there.
 Result<void> make_record_directory(FileSystem& fs, Sequence sequence);
 // True: it was empty, and is gone.
@@ -54,6 +61,17 @@ using DirtyDirectories = std::set<std::string>;
 
 // The notice of a directory that cannot be read, or not all of it: what is there stays in custody (R82).
 std::string out_of_reach_text(const std::string& directory);
+
+// The header that a record's name leads to, and its position if the file is a pack.
+struct LocatedFrame {
+  FrameHeader header;
+  PackPosition packed;
+};
+
+struct PackMember {
+  RecordId id;
+  Sequence sequence = 0;
+};
 
 class RecordFiles {
  public:
@@ -67,16 +85,30 @@ class RecordFiles {
   // nothing of it is left behind. `out_of_reach`: likewise. The file is synced when `sync_each`; the directory is only
   // noted in `dirty`.
   Result<void> write(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each, DirtyDirectories& dirty);
-  // The header of the file of that id beside that sequence; `not_found`, or `corrupt` for whatever is no frame with
-  // that id.
+  // Writes `pack`, the frames of `members` in their order, under the first member's name, and links the other names to
+  // it. Returns a result as write() does for each member, up to the first one that fails for a reason other than its
+  // name; the rest have no name. If the first member fails, nothing is left behind. `invalid`: the file system has no
+  // hard links, and nothing is left behind. Syncs as write().
+  Result<std::vector<Result<void>>> write_pack(std::span<const PackMember> members, ByteView pack, bool sync_each,
+                                               DirtyDirectories& dirty);
+  // The header that the name of that id leads to, in the directory of that sequence; `not_found`, or `corrupt` if the
+  // file has no header with that id.
   Result<FrameHeader> peek(const RecordId& id, Sequence sequence);
-  // The whole frame. `corrupt` when the file is not exactly one frame of that record.
+  Result<LocatedFrame> locate(const RecordId& id, Sequence sequence);
+  // The whole frame. `corrupt` when the file has no intact frame of that record.
   Result<void> read(const RecordId& id, Sequence sequence, Bytes& frame);
   // The same from the medium, behind a sync: of this file, unless all was `synced` just now.
-  Result<void> read_durable(const RecordId& id, Sequence sequence, bool synced, Bytes& frame);
-  // Removes the file only if its header has that sequence, or is blank: what a cut left of a try, and nobody's record.
-  // True: removed, or not there; its directory is to be synced, either way. Threads: any.
-  Result<bool> remove(const RecordId& id, Sequence sequence);
+  Result<void> read_durable(const LocatedFrame& located, bool synced, Bytes& frame);
+  // The record's bytes, intact or not, without those of its neighbours. `corrupt`: the disk cannot read them.
+  Result<Bytes> read_as_found(const IndexedRecord& row);
+  // Whether the record's name leads to a pack that contains exactly this frame.
+  Result<bool> is_intact_in_pack(const RecordId& id, Sequence sequence, ByteView frame);
+  // Removes the name if its header has that sequence. Without a header, it removes only a blank file or a damaged pack.
+  // `offset` is where to look first. True: removed, or not there; its directory is to be synced, either way.
+  // Threads: any.
+  Result<bool> remove(const RecordId& id, Sequence sequence, std::uint32_t offset = 0);
+  // The same for a name that no known record has: only a blank file is removed.
+  Result<bool> remove_if_blank(const RecordId& id, Sequence sequence);
 
   // The frame and the note behind it, if there is one.
   Result<Bytes> read_quarantined(const RecordId& id, Sequence sequence);
@@ -98,6 +130,8 @@ class RecordFiles {
 
   // The directories that there are, each by its first sequence, in order; counts the other names.
   Result<std::vector<Sequence>> directories(std::uint64_t& ignored);
+  // The disk space of the directories themselves, as of the last sync_lot. Threads: any.
+  std::uint64_t directory_bytes() const { return directory_sizes_->total(); }
   // The ids that files in one of them have, in order; counts the other names. None when it is not there.
   Result<std::vector<RecordId>> names(Sequence first, std::uint64_t& ignored);
   // True: it was empty, and is gone.
@@ -108,16 +142,23 @@ class RecordFiles {
   Result<void> list_quarantine(const std::function<void(const QuarantineName&)>& visit, std::uint64_t& ignored);
 
  private:
-  Result<FrameHeader> header_at(const std::string& path, const RecordId& id);
+  enum class Remains : std::uint8_t { blank, damaged_pack, unknown };
+
+  Result<LocatedFrame> locate_at(const std::string& path, const RecordId& id, std::uint32_t offset = 0);
+  Result<void> read_at(const std::string& path, const RecordId& id, Sequence sequence, Bytes& frame);
   Result<void> check(const std::string& path, const RecordId& id, Sequence sequence, ByteView frame);
   Result<void> rewrite_own(const RecordId& id, Sequence sequence, ByteView frame, bool sync_each);
-  Result<bool> is_blank(const std::string& path);
+  Result<void> remove_own(const PackMember& member);
+  Result<std::unique_ptr<File>> create(const RecordId& id, Sequence sequence);
+  Result<Remains> remains_at(const std::string& path);
+  void drop_neighbours(const RecordId& id, Bytes& quarantined) const;
   Result<std::string> next_damaged_name();
   Result<std::string> find_damaged(ByteView bytes);
 
   FileSystem& fs_;
   const Namer& namer_;
   std::uint64_t next_damaged_ = 0;
+  std::shared_ptr<DirectorySizes> directory_sizes_ = std::make_shared<DirectorySizes>();
 };
 
 }  // namespace holdfast

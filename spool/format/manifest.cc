@@ -16,7 +16,7 @@ namespace {
 constexpr std::array<std::string_view, 2> kNames{"manifest.0", "manifest.1"};
 constexpr std::string_view kTemporaryName = "manifest.tmp";
 constexpr std::string_view kMagic = "HFM1";
-constexpr std::uint8_t kVersion = 1;
+constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v2);
 constexpr std::size_t kMacSize = 16;
 constexpr std::size_t kChecksumSize = 32;
 // Magic, version, zeros: the same in every version, as is the checksum at the end.
@@ -90,6 +90,15 @@ Result<void> read_routes(ByteReader& in, std::size_t targets, std::vector<std::v
   return {};
 }
 
+Result<void> read_expiries(ByteReader& in, std::size_t routes, std::vector<Nanoseconds>& expiries) {
+  const std::uint32_t count = in.u32();
+  if (bad_count(in, count, 8) || count > routes) return refuse("invalid expiry count");
+  for (std::uint32_t i = 0; i < count; ++i) {
+    if (expiries.emplace_back(static_cast<std::int64_t>(in.u64())).count() < 0) return refuse("invalid expiry");
+  }
+  return {};
+}
+
 // The head and the checksum: whether these are bytes of ours at all. Asked before the version, so that rot in the
 // version byte is rot and not a newer program.
 Result<ByteView> checked_body(ByteView bytes) {
@@ -100,9 +109,10 @@ Result<ByteView> checked_body(ByteView bytes) {
   const auto sum = sha256(facts);
   if (!std::equal(sum.begin(), sum.end(), bytes.end() - kChecksumSize)) return refuse("checksum mismatch");
   const std::uint8_t version = bytes[kMagic.size()];
-  if (version != kVersion) {
-    return Error{ErrorKind::invalid, "format version " + std::to_string(version) + ", but this release supports only " +
-                                         std::to_string(kVersion) + "; use the release that wrote the spool"};
+  if (version == 0 || version > kNewestVersion) {
+    return Error{ErrorKind::invalid, "format version " + std::to_string(version) +
+                                         ", but this release supports only 1 to " + std::to_string(kNewestVersion) +
+                                         "; use the release that wrote the spool"};
   }
   for (std::size_t i = kMagic.size() + 1; i < kHeadSize; ++i) {
     if (bytes[i] != 0) return refuse("a reserved byte is not zero");
@@ -200,7 +210,7 @@ bool first_counts(const LoadedManifest& first, const LoadedManifest& second) {
   const auto rank = [](const LoadedManifest& copy) {
     const Manifest& facts = copy.manifest;
     return std::tuple(copy.generation, facts.sequence_floor, facts.boot, facts.slots.size(), facts.targets.size(),
-                      facts.routes.size());
+                      facts.routes.size(), facts.version);
   };
   return rank(first) >= rank(second);
 }
@@ -227,6 +237,10 @@ void write_facts(const Manifest& manifest, Bytes& bytes) {
       out.u8(entry.required ? 1 : 0);
     }
   }
+  CHECK(manifest.expiries.size() <= (manifest.version == FormatVersion::v1 ? 0 : manifest.routes.size()));
+  if (manifest.version == FormatVersion::v1) return;
+  out.u32(count_of(manifest.expiries.size()));
+  for (const Nanoseconds expiry : manifest.expiries) out.u64(static_cast<std::uint64_t>(expiry.count()));
 }
 
 Mac mac_of(const Manifest& manifest, const Namer& namer) {
@@ -249,7 +263,7 @@ Bytes encode_manifest(const Manifest& manifest, std::uint64_t generation) {
   Bytes bytes;
   ByteWriter out(bytes);
   out.raw(as_bytes(kMagic));
-  out.u8(kVersion);
+  out.u8(static_cast<std::uint8_t>(manifest.version));
   out.zeros(kHeadSize - kMagic.size() - 1);
   out.u64(generation);
   write_facts(manifest, bytes);
@@ -264,6 +278,7 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   ByteReader in(*body);
   LoadedManifest loaded;
   Manifest& manifest = loaded.manifest;
+  manifest.version = static_cast<FormatVersion>(bytes[kMagic.size()]);
   loaded.generation = in.u64();
   const ByteView uuid = in.raw(manifest.uuid.size());
   std::copy(uuid.begin(), uuid.end(), manifest.uuid.begin());
@@ -275,6 +290,7 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_slots(in, manifest.slots));
   HOLDFAST_TRY(read_targets(in, manifest.targets));
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
+  if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest.routes.size(), manifest.expiries));
   const ByteView mac = in.raw(kMacSize);
   std::copy(mac.begin(), mac.end(), manifest.mac.bytes.begin());
   if (!in.done()) return refuse("invalid length");

@@ -15,10 +15,14 @@
 
 #include "crypto/digest.h"
 #include "crypto/key_slot.h"
+#include "spool/base/clock.h"
 #include "spool/fs/file_system.h"
 #include "spool/record/types.h"
 
 namespace holdfast {
+
+// Version 2 allows packs and routes that expire. A spool stays at version 1 until it needs one of them.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2 };
 
 struct Manifest {
   std::array<std::uint8_t, 16> uuid{};
@@ -31,7 +35,15 @@ struct Manifest {
   std::vector<std::string> targets;              // number n is entry n - 1; append-only
   std::vector<std::vector<RouteTarget>> routes;  // likewise; of targets that are in the table
   Mac mac;                                       // over all of the above, see sign_manifest
+  FormatVersion version = FormatVersion::v1;
+  std::vector<Nanoseconds> expiries{};  // version 2, under the MAC: of the first routes, in their order; 0: never
 };
+
+// How long the records of a route may wait; 0: for ever.
+inline Nanoseconds expiry_of(const Manifest& manifest, RouteNumber route) {
+  const auto place = static_cast<std::size_t>(route);
+  return place == 0 || place > manifest.expiries.size() ? Nanoseconds(0) : manifest.expiries[place - 1];
+}
 
 struct LoadedManifest {
   Manifest manifest;

@@ -1,5 +1,6 @@
 #include "spool/fs/file_system.h"
 
+#include <algorithm>
 #include <cstdlib>
 
 #include "spool/base/check.h"
@@ -13,6 +14,20 @@ Result<std::size_t> size_within(File& file, const std::string& path, std::size_t
   if (!size.ok()) return size.error();
   if (*size <= limit) return static_cast<std::size_t>(*size);
   return Error{ErrorKind::invalid, path + " is larger than " + std::to_string(limit) + " bytes"};
+}
+
+// Of a file that was opened for direct reads.
+Result<void> read_aligned(File& file, std::size_t offset, std::size_t size, Bytes& bytes) {
+  const std::size_t skipped = offset % kDirectAlignment;
+  const auto room = static_cast<std::size_t>(allocated(skipped + size));
+  const std::unique_ptr<void, void (*)(void*)> memory(std::aligned_alloc(kDirectAlignment, room), &std::free);
+  CHECK(memory != nullptr);
+  const std::span out(static_cast<std::uint8_t*>(memory.get()), room);
+  const auto count = file.read_at(offset - skipped, out);
+  if (!count.ok()) return count.error();
+  const auto wanted = out.first(std::min(*count, skipped + size)).subspan(std::min(*count, skipped));
+  bytes.assign(wanted.begin(), wanted.end());
+  return {};
 }
 
 }  // namespace
@@ -46,14 +61,24 @@ Result<void> read_from_medium(FileSystem& fs, const std::string& path, std::size
   if (!file.ok()) return file.error();
   const auto size = size_within(**file, path, limit);
   if (!size.ok()) return size.error();
-  const auto room = static_cast<std::size_t>(allocated(*size + 1));
-  const std::unique_ptr<void, void (*)(void*)> memory(std::aligned_alloc(kDirectAlignment, room), &std::free);
-  CHECK(memory != nullptr);
-  const std::span out(static_cast<std::uint8_t*>(memory.get()), room);
-  const auto count = (*file)->read_at(0, out);
+  return read_aligned(**file, 0, *size + 1, bytes);
+}
+
+Result<void> read_range(FileSystem& fs, const std::string& path, std::size_t offset, std::size_t size, Bytes& bytes) {
+  auto file = fs.open(path, OpenMode::read);
+  if (!file.ok()) return file.error();
+  bytes.resize(size);
+  const auto count = (*file)->read_at(offset, bytes);
   if (!count.ok()) return count.error();
-  bytes.assign(out.begin(), out.begin() + static_cast<std::ptrdiff_t>(*count));
+  bytes.resize(*count);
   return {};
+}
+
+Result<void> read_range_from_medium(FileSystem& fs, const std::string& path, std::size_t offset, std::size_t size,
+                                    Bytes& bytes) {
+  auto file = fs.open(path, OpenMode::read_direct);
+  if (!file.ok() && file.error().kind == ErrorKind::unavailable) return read_range(fs, path, offset, size, bytes);
+  return file.ok() ? read_aligned(**file, offset, size, bytes) : Result<void>(file.error());
 }
 
 }  // namespace holdfast

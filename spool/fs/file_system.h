@@ -5,8 +5,8 @@
 // never followed, not even in the middle of a path.
 //
 // What survives a power cut: nothing but what a later successful sync covers. Bytes of a file: File::sync. A name
-// (made, renamed, removed): sync_directory of the directory that holds it, or sync_all. Order between two unsynced
-// things is never implied.
+// (made, linked, renamed, removed): sync_directory of the directory that holds it, or sync_all. Order between two
+// unsynced things is never implied.
 //
 // Errors. `full`: ENOSPC, EDQUOT, EROFS, and only from calls that write, resize or make something. `not_found`: ENOENT.
 // `exists`: EEXIST. `unavailable`: EMFILE, ENFILE, ENOMEM, EAGAIN. `invalid`: the name is not what was asked for (a
@@ -85,6 +85,8 @@ class FileSystem {
   virtual Result<void> remove(const std::string& path) = 0;            // a file
   virtual Result<void> remove_directory(const std::string& path) = 0;  // `invalid` when something is in it
   virtual Result<void> rename(const std::string& from, const std::string& to, Rename rename) = 0;
+  // A second name for a file. `exists`: the name is taken. `invalid`: the file system has no hard links.
+  virtual Result<void> link(const std::string& from, const std::string& to) = 0;
   virtual Result<NameInfo> inspect(const std::string& path) = 0;  // "" is the root
   // Calls `visit` with each name in the directory, in no order, "." and ".." left out; stops when it returns false.
   virtual Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) = 0;
@@ -114,5 +116,9 @@ Result<void> read_file_into(FileSystem& fs, const std::string& path, std::size_t
 Result<void> sync_file(FileSystem& fs, const std::string& path);
 // As read_file_into, past the page cache; through it where the file system does not let us.
 Result<void> read_from_medium(FileSystem& fs, const std::string& path, std::size_t limit, Bytes& bytes);
+// Both read `size` bytes from `offset` on, or fewer if the file ends; the second as read_from_medium does.
+Result<void> read_range(FileSystem& fs, const std::string& path, std::size_t offset, std::size_t size, Bytes& bytes);
+Result<void> read_range_from_medium(FileSystem& fs, const std::string& path, std::size_t offset, std::size_t size,
+                                    Bytes& bytes);
 
 }  // namespace holdfast

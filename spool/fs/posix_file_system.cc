@@ -115,6 +115,7 @@ class PosixFileSystem : public FileSystem {
   Result<void> remove(const std::string& path) override { return unlink(path, 0); }
   Result<void> remove_directory(const std::string& path) override { return unlink(path, AT_REMOVEDIR); }
   Result<void> rename(const std::string& from, const std::string& to, Rename rename) override;
+  Result<void> link(const std::string& from, const std::string& to) override;
   Result<NameInfo> inspect(const std::string& path) override;
   Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) override;
   Result<void> sync_directory(const std::string& path) override;
@@ -259,6 +260,22 @@ Result<void> PosixFileSystem::rename(const std::string& from, const std::string&
   }
   if (result == 0) return {};
   return failed("rename", both, errno, Effect::makes);
+}
+
+Result<void> PosixFileSystem::link(const std::string& from, const std::string& to) {
+  if (!is_inner_path(from)) return not_a_path("link", from);
+  if (!is_inner_path(to)) return not_a_path("link", to);
+  const Descriptor to_parent = open_parent(to);
+  if (!to_parent) return failed("link", to, errno, Effect::makes);
+  const bool same_parent = parent_path(from) == parent_path(to);
+  const Descriptor from_parent = same_parent ? Descriptor() : open_parent(from);
+  if (!same_parent && !from_parent) return failed("link", from, errno, Effect::makes);
+  const int source = same_parent ? to_parent.get() : from_parent.get();
+  if (::linkat(source, last_name(from).c_str(), to_parent.get(), last_name(to).c_str(), 0) == 0) return {};
+  const int code = errno;
+  Error error = failed("link", to, code, Effect::makes);
+  if (code == EOPNOTSUPP || code == ENOSYS || code == EMLINK) error.kind = ErrorKind::invalid;  // vfat says EPERM
+  return error;
 }
 
 Result<NameInfo> PosixFileSystem::inspect(const std::string& path) {

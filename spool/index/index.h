@@ -20,6 +20,7 @@
 
 #include "crypto/digest.h"
 #include "spool/format/manifest.h"
+#include "spool/index/pack_position.h"
 #include "spool/ledger/ledger.h"
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
@@ -34,9 +35,10 @@ struct IndexedRecord {
   RecordId id;
   RouteNumber route{};
   Priority priority = 0;
-  std::uint64_t size = 0;  // of its file
+  std::uint64_t size = 0;  // of its frame
   std::int64_t accepted_wall_ns = 0;
   std::vector<TargetNumber> waiting;  // targets that do not have it yet
+  PackPosition packed{};
 };
 
 // Applied in the order of its fields; what it names and is not there is passed over.
@@ -61,6 +63,7 @@ struct DueRow {
   Sequence sequence = 0;
   RecordId id;
   std::uint64_t size = 0;  // of the frame
+  PackPosition packed{};
 };
 
 struct WaitingCount {
@@ -83,7 +86,7 @@ class Index {
   std::uint64_t retired_base() const;
   Nanoseconds running_time() const;  // as of the last applied change
   std::uint64_t records() const;     // rows of records in files
-  std::uint64_t file_bytes() const;  // allocated by them: sizes rounded up to 4 KiB
+  std::uint64_t file_bytes() const;  // allocated by their files and packs: sizes rounded up to 4 KiB
   std::uint64_t quarantined() const;
   std::uint64_t quarantine_bytes() const;  // likewise
   std::uint64_t disk_bytes() const;        // of the index itself: WAL, reserve and one that was set aside included

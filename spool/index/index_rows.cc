@@ -48,15 +48,35 @@ RecordId id_at(const Statement& row, int column) {
   return id;
 }
 
+// The column `size` also holds a packed record's position, so that the table is the same in every format version:
+// 32 bits of size, 15 of offset, and above them 1 + the distance from the pack's first sequence, or 0 without a pack.
+constexpr int kOffsetShift = 32, kPackShift = 47;
+static_assert(kPackBytes <= std::uint64_t{1} << (kPackShift - kOffsetShift));
+
+std::uint64_t size_column(const IndexedRecord& record) {
+  if (!record.packed.is_packed()) return record.size;
+  return record.size | std::uint64_t{record.packed.offset} << kOffsetShift |
+         (record.sequence - record.packed.pack + 1) << kPackShift;
+}
+std::uint64_t size_at(const Statement& row, int column) {
+  return static_cast<std::uint32_t>(row.u64(column));
+}
+PackPosition packed_at(const Statement& row, int column, Sequence sequence) {
+  const std::uint64_t value = row.u64(column), distance = value >> kPackShift;
+  if (distance == 0) return {};
+  return {sequence + 1 - distance, static_cast<std::uint32_t>((value >> kOffsetShift) % kPackBytes)};
+}
+
 // The columns of record, in their order; what it waits for stays empty.
 IndexedRecord record_at(const Statement& row) {
   return {row.u64(0),
           id_at(row, 1),
           route_at(row, 2),
           static_cast<Priority>(row.u64(3)),
-          row.u64(4),
+          size_at(row, 4),
           static_cast<std::int64_t>(row.u64(5)),
-          {}};
+          {},
+          packed_at(row, 4, row.u64(0))};
 }
 
 // A limit that SQLite can hold; -1 would be none.
@@ -159,10 +179,12 @@ Result<void> IndexRows::prepare_changes() {
 }
 
 Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
+  packs_.clear();
   for (const auto& record : change.filed) HOLDFAST_TRY(file(record, tally));
   for (const auto& [target, sequence] : change.settled) HOLDFAST_TRY(settle(target, sequence, tally));
   for (const auto& [first, last] : runs_of(change.left)) HOLDFAST_TRY(leave_together(first, last, tally));
   for (const Sequence sequence : change.entombed) HOLDFAST_TRY(leave(sequence, tally));
+  HOLDFAST_TRY(packs_.write(database_, tally.file_bytes));
   for (const auto& [first, last] : runs_of(change.unlinked))
     HOLDFAST_TRY(mark_unlinked_.bind(1, first).bind(2, last).run());
   if (const auto& below = change.forget_tombstones_below) HOLDFAST_TRY(forget_tombstones_.bind(1, *below).run());
@@ -180,7 +202,7 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
 Result<void> IndexRows::file(const IndexedRecord& record, Tally& tally) {
   const auto insert = [&]() -> Result<std::uint64_t> {
     insert_record_.bind(1, record.sequence).bind(2, record.id.bytes).bind(3, number(record.route));
-    insert_record_.bind(4, record.priority).bind(5, record.size).bind(6, number(record.accepted_wall_ns));
+    insert_record_.bind(4, record.priority).bind(5, size_column(record)).bind(6, number(record.accepted_wall_ns));
     HOLDFAST_TRY(insert_record_.run());
     return database_.changes();
   };
@@ -195,7 +217,11 @@ Result<void> IndexRows::file(const IndexedRecord& record, Tally& tally) {
     if (!inserted.ok()) return inserted.error();
   }
   ++tally.records;
-  tally.file_bytes += allocated(record.size);
+  if (record.packed.is_packed()) {
+    packs_.add(record.packed);
+  } else {
+    tally.file_bytes += allocated(record.size);
+  }
   for (const TargetNumber target : record.waiting) HOLDFAST_TRY(add_waiting(target, record, tally));
   if (record.sequence > tombstone_top_) return {};
   return delete_tombstone_.bind(1, record.sequence).run();
@@ -226,11 +252,16 @@ Result<void> IndexRows::leave_together(Sequence first, Sequence last, Tally& tal
   if (first == last) return leave(first, tally);
   std::uint64_t records = 0, bytes = 0;
   std::set<Priority> priorities;
+  std::vector<PackPosition> packed;
   measure_records_.bind(1, first).bind(2, last);
   HOLDFAST_TRY(each_row(measure_records_, [&] {
     ++records;
     priorities.insert(static_cast<Priority>(measure_records_.u64(0)));
-    bytes += allocated(measure_records_.u64(1));
+    if (const PackPosition position = packed_at(measure_records_, 1, measure_records_.u64(2)); position.is_packed()) {
+      packed.push_back(position);
+    } else {
+      bytes += allocated(size_at(measure_records_, 1));
+    }
   }));
   if (records != last - first + 1) {
     for (Sequence sequence = first; sequence <= last; ++sequence) HOLDFAST_TRY(leave(sequence, tally));
@@ -239,6 +270,7 @@ Result<void> IndexRows::leave_together(Sequence first, Sequence last, Tally& tal
   for (WaitingCount& count : tally.waiting) {
     for (const Priority priority : priorities) HOLDFAST_TRY(remove_waiting_run(count, priority, first, last));
   }
+  for (const PackPosition& position : packed) packs_.remove(position);
   tombstone_top_ = std::max(tombstone_top_, last);
   HOLDFAST_TRY(entomb_records_.bind(1, first).bind(2, last).run());
   HOLDFAST_TRY(delete_records_.bind(1, first).bind(2, last).run());
@@ -251,7 +283,7 @@ Result<void> IndexRows::remove_waiting_run(WaitingCount& count, Priority priorit
   measure_waiting_.bind(1, number(count.target)).bind(2, priority).bind(3, first).bind(4, last);
   HOLDFAST_TRY(each_row(measure_waiting_, [&] {
     ++records;
-    bytes += measure_waiting_.u64(0);
+    bytes += size_at(measure_waiting_, 0);
   }));
   if (records == 0) return {};
   delete_waiting_.bind(1, number(count.target)).bind(2, priority).bind(3, first).bind(4, last);
@@ -294,7 +326,9 @@ Result<void> IndexRows::remove_record(const IndexedRecord& record, Tally& tally)
   for (const TargetNumber target : targets) HOLDFAST_TRY(remove_waiting(target, record, tally));
   HOLDFAST_TRY(delete_records_.bind(1, record.sequence).bind(2, record.sequence).run());
   HOLDFAST_TRY(subtract(tally.records, 1));
-  return subtract(tally.file_bytes, allocated(record.size));
+  if (!record.packed.is_packed()) return subtract(tally.file_bytes, allocated(record.size));
+  packs_.remove(record.packed);
+  return {};
 }
 
 Result<void> IndexRows::subtract(std::uint64_t& from, std::uint64_t count) {
@@ -394,7 +428,8 @@ Result<void> IndexRows::write_tally(const Tally& before, const Tally& tally) {
 
 Result<void> IndexRows::prepare_questions() {
   Database& db = database_;
-  HOLDFAST_TRY(db.prepare(measure_records_, "SELECT priority, size FROM record WHERE sequence BETWEEN ? AND ?"));
+  HOLDFAST_TRY(
+      db.prepare(measure_records_, "SELECT priority, size, sequence FROM record WHERE sequence BETWEEN ? AND ?"));
   HOLDFAST_TRY(db.prepare(measure_waiting_,
                           "SELECT size FROM waiting CROSS JOIN record USING(sequence)"
                           " WHERE target = ? AND waiting.priority = ? AND waiting.sequence BETWEEN ? AND ?"));
@@ -424,7 +459,9 @@ Result<void> IndexRows::prepare_questions() {
 Result<std::vector<DueRow>> IndexRows::due(TargetNumber target, Priority priority, Sequence after, std::size_t limit) {
   std::vector<DueRow> rows;
   due_.bind(1, number(target)).bind(2, priority).bind(3, after).bind(4, bounded(limit));
-  HOLDFAST_TRY(each_row(due_, [&] { rows.push_back({due_.u64(0), id_at(due_, 1), due_.u64(2)}); }));
+  HOLDFAST_TRY(each_row(due_, [&] {
+    rows.push_back({due_.u64(0), id_at(due_, 1), size_at(due_, 2), packed_at(due_, 2, due_.u64(0))});
+  }));
   return rows;
 }
 

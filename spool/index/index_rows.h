@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "spool/index/index.h"
+#include "spool/index/pack_counts.h"
 #include "spool/sqlite/database.h"
 
 namespace holdfast {
@@ -72,6 +73,7 @@ class IndexRows {
   Statement insert_tombstone_, find_tombstone_, delete_tombstone_, mark_unlinked_, forget_tombstones_, to_unlink_;
   Statement insert_quarantined_, find_quarantined_, delete_quarantined_, list_quarantined_;
   Statement write_state_, write_count_, delete_count_, write_without_;
+  PackCounts packs_;            // of the change being applied
   Sequence tombstone_top_ = 0;  // no tombstone lies above it
 };
 

@@ -124,6 +124,9 @@ bool JournalCustody::take_sent_back() {
 void JournalCustody::count_live(const JournalRecord& record, bool add) {
   const std::uint64_t bytes = round_up_to_block(record.spot.size);
   counts_.live += add ? 1 : std::uint64_t(-1);
+  constexpr std::uint64_t kPackedOverhead = 256;  // a name, an index row and a share of the pack's last block
+  const std::uint64_t packed = record.spot.size <= kLargestPackedFrame ? record.spot.size + kPackedOverhead : bytes;
+  counts_.packed_bytes += add ? packed : std::uint64_t(0) - packed;
   counts_.live_bytes += add ? bytes : std::uint64_t(0) - bytes;
 }
 

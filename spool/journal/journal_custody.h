@@ -31,10 +31,15 @@ class JournalCustody {
   struct Counts {
     std::uint64_t live = 0;        // records in the journal only, still in custody
     std::uint64_t live_bytes = 0;  // what they will take on the disk in files
+    std::uint64_t packed_bytes = 0;  // the same, if the small ones are packed
     std::uint64_t delivered = 0;   // from the journal, not yet counted in the index
     std::uint64_t taken = 0;       // committed by segments that are not retired
   };
   const Counts& counts() const { return counts_; }
+  // Whether small records will be packed.
+  bool packing() const { return packing_; }
+  void set_packing(bool packing) { packing_ = packing; }
+  std::uint64_t bytes_to_flush() const { return packing_ ? counts_.packed_bytes : counts_.live_bytes; }
   JournalRecords& records() { return records_; }
 
   const Route& route(RouteNumber number) const { return route_of(tables_, number); }
@@ -85,6 +90,7 @@ class JournalCustody {
   Counts counts_;
   std::vector<TargetState> targets_;
   bool sent_back_ = false;
+  bool packing_ = false;
 };
 
 }  // namespace holdfast

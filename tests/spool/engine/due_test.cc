@@ -78,6 +78,7 @@ TEST(Due, WhatCannotBeReadNow_IsReadLater) {
   int looked = 0;
   for (std::uint64_t at = 1; at <= 20; ++at) {
     SpoolWorld world;
+    world.options.pack = false;
     ASSERT_TRUE(world.open());
     ASSERT_TRUE(world.put(1, 5));
     ASSERT_TRUE(world.close());

@@ -40,6 +40,7 @@ void expect_one_set_aside(SpoolWorld& world, std::uint64_t others) {
 TEST(SpoolBadBlock, InARecordFile_ItIsSetAside_AndTheRestFlows) {
   for (const bool in_service : {false, true}) {
     SpoolWorld world;
+    world.options.pack = false;
     put_in_files(world, 5);
     const std::string path = a_record_file(world);
     if (!in_service) world.fs.set_bad_block(path, 0);
@@ -59,6 +60,7 @@ TEST(SpoolBadBlock, InARecordFile_ItIsSetAside_AndTheRestFlows) {
 // It lies there by its name: nothing was copied, nothing is lost if the medium finds it again.
 TEST(SpoolBadBlock, InARecordFile_ThatCanBeReadAgain_IsRequeuedWhole) {
   SpoolWorld world;
+  world.options.pack = false;
   put_in_files(world, 3);
   ASSERT_TRUE(world.open()) << world.last_error;
   world.fs.set_bad_block(a_record_file(world), 0);
@@ -80,6 +82,7 @@ TEST(SpoolBadBlock, InARecordFile_ThatCanBeReadAgain_IsRequeuedWhole) {
 TEST(SpoolBadBlock, InARecordFile_PowerGoesWhileItIsSetAside) {
   for (std::uint64_t step = 1;; ++step) {
     SpoolWorld world(step);
+    world.options.pack = false;
     put_in_files(world, 3);
     ASSERT_TRUE(world.open()) << world.last_error;
     ASSERT_TRUE(world.settle_down());

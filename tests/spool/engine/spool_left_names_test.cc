@@ -315,6 +315,7 @@ TEST(LeftNames, TakenAgainIntoAFile_WhoseNameCannotGo_IsInTheJournal) {
 
 TEST(LeftNames, NamesThatCannotGo_AreOnTheDiskStill) {
   StuckNames names;
+  names.world.options.pack = false;
   names.begin(200);
   SpoolWorld& world = names.world;
   const auto before = world.spool->status().disk_bytes;
@@ -332,6 +333,7 @@ TEST(LeftNames, NamesThatCannotGo_AreOnTheDiskStill) {
 
 TEST(LeftNames, NamesThatCannotGo_CountAgainstMaxBytes) {
   StuckNames names;
+  names.world.options.pack = false;
   names.begin(400);
   SpoolWorld& world = names.world;
   const auto full = world.spool->status().disk_bytes;

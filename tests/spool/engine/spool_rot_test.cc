@@ -28,6 +28,7 @@ TEST(SpoolRot, FirstBlockOfASegmentRotten_TheBatchesBehindItLive) {
 // to forget.
 TEST(SpoolRot, FileOfZeros_WhileTheJournalHasThePut_IsWrittenAgain) {
   SpoolWorld world;
+  world.options.pack = false;
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 3));
   world.clock.advance(std::chrono::seconds(2));
@@ -130,6 +131,7 @@ TEST(SpoolRot, DamagedFrame_WhileItsFileIsSound_IsDueAllTheSame) {
 TEST(SpoolRot, BlankFileOfNobody_Goes_AndOneWithARowStays) {
   for (const bool rows_lost : {false, true}) {
     SpoolWorld world;
+    world.options.pack = false;
     ASSERT_TRUE(world.open());
     ASSERT_TRUE(world.put(1, 3));
     ASSERT_TRUE(world.close());

@@ -423,6 +423,7 @@ TEST(Spool, IndexLost_RecordsInFilesAreFoundAgain_WithTheirTargets) {
 
 TEST(Spool, FlippedTruncatedZeroAndForeignFiles_TheRestFlows) {
   SpoolWorld world;
+  world.options.pack = false;
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.put(1, 40));
   ASSERT_TRUE(world.close());

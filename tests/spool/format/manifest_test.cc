@@ -149,7 +149,7 @@ void rechecksum(Bytes& bytes) {
 
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 2;
+  bytes[4] = 3;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -409,7 +409,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 2;
+    newer[4] = 3;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();

@@ -65,6 +65,10 @@ Result<void> FaultyFileSystem::rename(const std::string& from, const std::string
   return through(gate_, "rename", from, [&] { return inner_.rename(from, to, rename); });
 }
 
+Result<void> FaultyFileSystem::link(const std::string& from, const std::string& to) {
+  return through(gate_, "link", to, [&] { return inner_.link(from, to); });
+}
+
 Result<NameInfo> FaultyFileSystem::inspect(const std::string& path) {
   return through(gate_, "inspect", path, [&] { return inner_.inspect(path); });
 }

@@ -239,6 +239,25 @@ Result<void> SimulatedFileSystem::rename(const std::string& from, const std::str
   });
 }
 
+Result<void> SimulatedFileSystem::link(const std::string& from, const std::string& to) {
+  const Call call{"link", to, Nature::makes};
+  return disk_->take(call, disk_->kAnyLife, [&](const MaybeFault&) -> Result<void> {
+    HOLDFAST_TRY(disk_->reach(call, from));
+    HOLDFAST_TRY(disk_->reach(call, to));
+    const auto node = disk_->find(call, from);
+    if (!node.ok()) return node.error();
+    const auto place = disk_->place(call, to);
+    if (!place.ok()) return place.error();
+    if (place->node()) return failed(call, ErrorKind::exists, "it exists");
+    if ((*node)->type == NameType::directory) return failed(call, ErrorKind::invalid, "a directory");
+    if (disk_->read_only) return failed(call, ErrorKind::full, "the file system is read-only");
+    ++(*node)->links;
+    set_name(*place->directory, place->name, {++disk_->operation, *node, {}, {}});
+    disk_->note_unsynced(place->directory);
+    return {};
+  });
+}
+
 Result<NameInfo> SimulatedFileSystem::inspect(const std::string& path) {
   const Call call{"inspect", path, Nature::reads};
   return disk_->take(call, disk_->kAnyLife, [&](const MaybeFault&) -> Result<NameInfo> {

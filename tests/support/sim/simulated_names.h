@@ -40,7 +40,7 @@ struct Node {
   SimulatedContent content;
   std::map<std::string, Name, std::less<>> names;
   std::set<std::string> unsynced_names;
-  unsigned links = 0;  // names in the cache; two after a rename that a power cut left half done
+  unsigned links = 0;  // names in the cache: hard links, or a rename that a power cut left half done
   unsigned handles = 0;
   bool locked = false;
   bool noted = false;  // among those that may have something unsynced

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <charconv>
+#include <cstdlib>
 
 namespace holdfast {
 namespace {
@@ -22,6 +23,8 @@ SpoolWorld::SpoolWorld(std::uint64_t seed) : fs(seed) {
   fs.set_owner("", 0700, true);
   options.site = "truck-07";
   options.journal_bytes = 4 * 16 * 4096;  // the smallest: segments turn over quickly
+  options.pack_wait = Nanoseconds(0);     // as with `linger` set in the configuration
+  options.pack = std::getenv("HOLDFAST_TEST_UNPACKED") == nullptr;
   options.limits.min_free_bytes = 0;
   options.limits.min_free_inodes_percent = 0;
 }

@@ -1,0 +1,32 @@
+// Decides which records move from the journal to files now, and which of them share a pack.
+// Threads: the caller holds the upkeep lock, which keeps the journal's records where they are.
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "spool/engine/catalog.h"
+
+namespace holdfast {
+
+// Records that are written and synced together, in order of sequence.
+struct FlushBatch {
+  std::vector<JournalRecord*> records;
+  bool more = false;  // further records may be ready
+};
+
+// Records that wait for a target which has made no progress for `linger`, or for one that nobody serves. An optional
+// target that is down sends to files only the records that the required ones have.
+FlushBatch lingering_records(const StateLock& state);
+// Records that must be in files before the segment is reused.
+std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords::Segment& segment);
+
+struct PlannedPack {
+  std::vector<std::size_t> members;  // positions in the planned records, ascending
+  std::size_t bytes = 0;
+  bool full = false;  // no later record can join it
+};
+// Groups small records by directory, route and priority, so that a pack's records are delivered together.
+std::vector<PlannedPack> plan_packs(std::span<JournalRecord* const> records);
+
+}  // namespace holdfast

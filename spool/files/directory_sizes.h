@@ -1,0 +1,38 @@
+// The disk space of the record directories themselves. With packs, the names take a fifth of a backlog's space, and
+// ext4 frees it only with the directory.
+// Threads: any.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <map>
+#include <mutex>
+#include <string>
+
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+
+class DirectorySizes {
+ public:
+  // Keeps the previous size if the directory cannot be inspected.
+  void measure(FileSystem& fs, const std::string& path) {
+    const auto about = fs.inspect(path);
+    if (!about && about.error().kind != ErrorKind::not_found) return;
+    // btrfs reports no blocks for a directory, but a size that grows with its names.
+    const std::uint64_t bytes = about ? std::max(about->allocated, about->size) : 0;
+    const std::lock_guard lock(mutex_);
+    total_ += bytes - bytes_[path];
+    bytes_[path] = bytes;
+    if (!about) bytes_.erase(path);
+  }
+
+  std::uint64_t total() const { return total_; }
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, std::uint64_t> bytes_;
+  std::atomic<std::uint64_t> total_ = 0;
+};
+
+}  // namespace holdfast
