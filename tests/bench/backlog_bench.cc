@@ -5,13 +5,11 @@
 #include "spool/base/check.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
-#include "tests/bench/meter.h"
 #include "tests/bench/plain_writer.h"
+#include "tests/bench/restart.h"
 #include "tests/support/appliance.h"
 #include "tests/support/paths.h"
-#include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
-#include "tests/support/servers/jetstream_client.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
@@ -22,7 +20,6 @@ constexpr std::size_t kQuickJournal = kFullJournal / 3;
 constexpr std::uint64_t kFew = 1'000;
 constexpr std::uint64_t kVisit = 2'048;  // records that come and go where others wait
 constexpr int kVisits = 7;
-constexpr Nanoseconds kPatience = std::chrono::minutes(5);
 
 // A spool that is opened again and again.
 struct Place {
@@ -101,33 +98,15 @@ void measure_growth(const Scale& scale, const Place& million) {
   compare(place("between", 100'000), few, "100k");
 }
 
-// The program with that backlog: from its start to the first message at the hub, and its memory while none can leave.
-void measure_start(Appliance& box, NatsServer& hub, std::uint64_t records, const std::string& suffix) {
-  hub.kill();
-  box.start();
-  CHECK(eventually([&] { return !box.status()["reconciling"].flag(); }, kPatience));
-  CHECK(box.status()["backlog"]["in_files"].count() == records);
-  report("rss_" + suffix, mebibytes_of(box.pid()), 64, "MiB");
-  box.kill9();
-
-  hub.start();
-  JetStreamClient(hub.url()).make_stream("HUB", {"telemetry.>"});
-  JetStreamClient client(hub.url());
-  const Nanoseconds began = system_clock().monotonic();
-  box.launch();
-  CHECK(eventually([&] { return client.stream("HUB").messages > 0; }, kPatience));
-  report("restart_" + suffix, seconds_since(began), 2, "s");
-  box.kill9();
-}
-
 }  // namespace
 
 void measure_backlog(const Scale& scale) {
   const std::uint64_t records = scale.quick ? 100'000 : 1'000'000;
   const std::uint64_t portion = scale.quick ? 10'000 : 100'000;  // of one round
   const int rounds = scale.quick ? 3 : 10;
-  NatsServer hub;
-  Appliance box(holdfast_binary(), {nats_source("nats://127.0.0.1:1", "EDGE") + nats_target("hub", hub.url()),
+  NatsServer edge, hub;
+  edge.kill();
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), "EDGE") + nats_target("hub", hub.url()),
                                     "max_bytes = \"100GiB\"", scale.directory + "/state"});
   const Place backlog{box.spool(), box.key_file()};
   // Removed only at the end: ext4 looks long for an inode where many have just been deleted.
@@ -140,7 +119,7 @@ void measure_backlog(const Scale& scale) {
   if (!scale.quick) measure_growth(scale, backlog);
   report("clean_stop", stop_with_journal(scale.directory + "/stop", scale.quick ? kQuickJournal : kFullJournal), 20,
          "s");
-  measure_start(box, hub, records, scale.quick ? "100k" : "1m");
+  measure_start(box, hub, records, scale.quick ? "100k" : "1m", 2);
   remove_tree(box.state());
   remove_tree(scale.directory + "/plain");
 }

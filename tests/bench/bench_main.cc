@@ -21,6 +21,7 @@ int main(int argc, char** argv) {
     std::string name;
     void (*measure)(const Scale& scale);
     bool in_quick = true;  // where none is named; the others take longer than that may
+    bool in_full = true;   // false: runs only when named
   };
   const std::vector<Kind> all{{"commits", measure_commits},
                               {"servers", measure_servers},
@@ -31,6 +32,12 @@ int main(int argc, char** argv) {
                               {"far", measure_far, false},
                               {"identities", measure_identities, false},
                               {"backlog", measure_backlog},
+                              {"backlog_bytes", measure_backlog_bytes},
+                              {"backlog_wear", measure_backlog_wear},
+                              {"wear_by_rate", measure_wear_by_rate, false},
+                              {"backlog_speed", measure_backlog_speed},
+                              {"backlog_10m", measure_large_backlog, false, false},
+                              {"capacity_4g", measure_capacity, false, false},
                               {"web", measure_web, false},
                               {"device", measure_device_writes}};
   if (words.empty()) {
@@ -42,7 +49,7 @@ int main(int argc, char** argv) {
   std::filesystem::create_directories(scale.directory);
   for (const Kind& kind : all) {
     const bool named = std::find(words.begin() + 1, words.end(), kind.name) != words.end();
-    if (named || (words.size() == 1 && (kind.in_quick || !scale.quick))) kind.measure(scale);
+    if (named || (words.size() == 1 && (scale.quick ? kind.in_quick : kind.in_full))) kind.measure(scale);
   }
   remove_tree(scale.directory);
 }

@@ -35,7 +35,8 @@ DueRecord bench_record() {
   return record;
 }
 
-BenchSpool::BenchSpool(const std::string& directory, const std::string& key_file) {
+BenchSpool::BenchSpool(const std::string& directory, const std::string& key_file, const BenchSetup& setup)
+    : setup_(setup) {
   CHECK(init_crypto());
   std::filesystem::create_directories(directory);
   std::filesystem::permissions(directory, std::filesystem::perms::owner_all);
@@ -47,12 +48,14 @@ BenchSpool::BenchSpool(const std::string& directory, const std::string& key_file
   options.limits.min_free_bytes = 0;
   options.limits.min_free_inodes_percent = 0;
   options.limits.max_bytes = 1ull << 40;
+  options.limits.max_records = 1ull << 40;
+  options.pack = setup.pack;
   options.allow_unsafe_fs = true;
   options.helpers = helpers_of_this_machine();
   options.removers = kRemovers;
   auto key = key_file.empty() ? Result<SecretKey>(SecretKey::random()) : read_key({key_file, ""}, ::geteuid());
   CHECK(key.ok());
-  auto opened = Spool::open(*fs_, system_clock(), options, *key);
+  auto opened = Spool::open(*fs_, *setup.clock, options, *key);
   CHECK(opened.ok());
   spool_ = std::move(*opened);
   number_ = spool_->status().totals.taken;
@@ -86,7 +89,8 @@ std::vector<Arrival> BenchSpool::batch(std::size_t count, std::size_t size) {
     arrival.envelope.source = "edge";
     arrival.envelope.subject = "telemetry.a";
     arrival.envelope.payload = noise(number_, size);
-    arrival.envelope.origin = {"EDGE", number_, static_cast<std::int64_t>(1'700'000'000'000'000'000 + number_ * 1000)};
+    const std::int64_t since_first = static_cast<std::int64_t>(number_) * setup_.interval.count();
+    arrival.envelope.origin = {"EDGE", number_, 1'700'000'000'000'000'000 + since_first};
     arrival.identity = std::get<Identity>(identify({Strategy::stream_sequence, {}}, kBenchSite, arrival.envelope));
     arrival.route = route_;
   }
@@ -154,7 +158,7 @@ void BenchSpool::drain() {
 
 void BenchSpool::close() {
   end_threads();
-  CHECK(spool_->close(system_clock().monotonic() + std::chrono::minutes(10)).ok());
+  CHECK(spool_->close(setup_.clock->monotonic() + std::chrono::minutes(10)).ok());
 }
 
 }  // namespace holdfast

@@ -19,10 +19,16 @@ inline constexpr const char* kBenchSite = "test";
 // As the first message of a bench would be due.
 DueRecord bench_record();
 
+struct BenchSetup {
+  bool pack = true;
+  const Clock* clock = &system_clock();
+  Nanoseconds interval = std::chrono::microseconds(1);  // between the stream timestamps of two messages
+};
+
 class BenchSpool {
  public:
   // `key_file` empty: a key of its own. What is there already stays, and is not put again.
-  explicit BenchSpool(const std::string& directory, const std::string& key_file = "");
+  explicit BenchSpool(const std::string& directory, const std::string& key_file = "", const BenchSetup& setup = {});
   ~BenchSpool();
 
   Spool& spool() { return *spool_; }
@@ -40,6 +46,7 @@ class BenchSpool {
   void end_threads();
   std::size_t deliver_some(DueCursor& cursor);
 
+  const BenchSetup setup_;
   std::unique_ptr<FileSystem> fs_;
   std::unique_ptr<Spool> spool_;
   TargetNumber hub_{};

@@ -1,13 +1,8 @@
 // How many bytes the device is made to write for each byte of payload that passes through.
-#include <fmt/format.h>
-#include <sys/stat.h>
-#include <sys/sysmacros.h>
-#include <unistd.h>
-
 #include <cstdio>
-#include <fstream>
 
 #include "spool/base/check.h"
+#include "tests/bench/bench_disk.h"
 #include "tests/bench/bench_spool.h"
 #include "tests/bench/figures.h"
 #include "tests/support/loop_disk.h"
@@ -18,17 +13,6 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kRing = 60'000;  // records: somewhat more than the journal holds
-
-// Of the device that holds the directory (Documentation/block/stat.rst: field 7, sectors of 512 bytes).
-double bytes_written_to_device_of(const std::string& directory) {
-  ::sync();
-  struct stat info {};
-  if (::stat(directory.c_str(), &info) != 0) return 0;
-  std::ifstream stat(fmt::format("/sys/dev/block/{}:{}/stat", major(info.st_dev), minor(info.st_dev)));
-  std::uint64_t field = 0;
-  for (int i = 0; i < 7; ++i) stat >> field;
-  return static_cast<double>(field) * 512;
-}
 
 }  // namespace
 

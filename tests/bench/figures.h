@@ -41,4 +41,12 @@ void measure_far(const Scale& scale);         // the targets again, 100 ms away
 void measure_identities(const Scale& scale);  // not with --quick
 void measure_backlog(const Scale& scale);     // and what a start costs with it
 
+// With small records. Each is described in its file.
+void measure_backlog_bytes(const Scale& scale);
+void measure_backlog_wear(const Scale& scale);
+void measure_wear_by_rate(const Scale& scale);
+void measure_backlog_speed(const Scale& scale);
+void measure_large_backlog(const Scale& scale);
+void measure_capacity(const Scale& scale);
+
 }  // namespace holdfast

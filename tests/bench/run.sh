@@ -4,11 +4,15 @@
 #
 #     tests/bench/run.sh [--quick] [--no-install] [--dir DIRECTORY] [NAME]...
 #
-# NAME: commits, servers, intake_http, http, s3, databases, far (100 ms away), identities, backlog, web, device. Without
-# one all of them, but with --quick only commits, servers, intake_http, backlog and device.
+# NAME: commits, servers, intake_http, http, s3, databases, far (100 ms away), identities, backlog, backlog_bytes,
+# backlog_wear, wear_by_rate, backlog_speed, web, device. The default is all of these; with --quick it is commits, servers,
+# intake_http, backlog, backlog_bytes, backlog_wear, backlog_speed and device.
+#
+# Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
+# 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
 #
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
-# on. --quick: smaller counts, within 50 s. What each name means, and what it must reach: docs/performance.md.
+# on. --quick: smaller counts, within 70 s. What each name means, and what it must reach: docs/performance.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh
@@ -23,6 +27,7 @@ while [ $# -gt 0 ]; do
       directory=$2
       shift ;;
     commits | servers | intake_http | http | s3 | databases | far | identities | backlog | web | device) names+=("$1") ;;
+    backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$1'; see tests/bench/run.sh --help" ;;
   esac

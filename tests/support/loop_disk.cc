@@ -22,24 +22,32 @@ std::string failed(const std::string& what) {
 }  // namespace
 
 LoopDisk::LoopDisk(unsigned mebibytes, unsigned inodes, const std::string& type) : type_(type) {
-  trouble_ = ::geteuid() == 0 ? make(mebibytes, inodes) : "mounting a loop device takes root";
-  if (mounted()) trouble_ = mount();
+  std::vector<std::string> mkfs{"mkfs.ext4", "-q", "-F", "-m", "0"};
+  if (type_ == "btrfs") mkfs = {"mkfs.btrfs", "-q", "-f"};
+  set_up(mebibytes, inodes, mkfs);
+}
+
+LoopDisk::LoopDisk(const std::string& image, unsigned mebibytes, unsigned inodes) : type_("ext4"), image_(image) {
+  set_up(mebibytes, inodes, {"mkfs.ext4", "-q", "-F"});
 }
 
 LoopDisk::~LoopDisk() {
   if (mounted()) ::umount2(path().c_str(), MNT_DETACH);
+  ::unlink(image_.c_str());
 }
 
-std::string LoopDisk::make(unsigned mebibytes, unsigned inodes) {
-  const std::string image = directory_ / "image";
-  std::ofstream(image).close();
+void LoopDisk::set_up(unsigned mebibytes, unsigned inodes, const std::vector<std::string>& mkfs) {
+  trouble_ = ::geteuid() == 0 ? make(mebibytes, inodes, mkfs) : "mounting a loop device takes root";
+  if (mounted()) trouble_ = mount();
+}
+
+std::string LoopDisk::make(unsigned mebibytes, unsigned inodes, std::vector<std::string> make) {
+  std::ofstream(image_).close();
   std::error_code error;
-  std::filesystem::resize_file(image, std::uint64_t{mebibytes} << 20, error);
+  std::filesystem::resize_file(image_, std::uint64_t{mebibytes} << 20, error);
   if (error) return "no room for an image: " + error.message();
-  std::vector<std::string> make{"mkfs.ext4", "-q", "-F", "-m", "0"};
-  if (type_ == "btrfs") make = {"mkfs.btrfs", "-q", "-f"};
   if (inodes != 0) make.insert(make.end(), {"-N", std::to_string(inodes)});
-  make.push_back(image);
+  make.push_back(image_);
   const ProgramAnswer made = run_program(make);
   if (made.code != 0) return make.front() + " fails (packages e2fsprogs, btrfs-progs): " + made.err;
   if (::mkdir(path().c_str(), 0700) != 0) return failed("mkdir");
@@ -50,7 +58,7 @@ std::string LoopDisk::make(unsigned mebibytes, unsigned inodes) {
 
 std::string LoopDisk::mount() {
   const std::string options = type_ == "ext4" ? "loop,errors=remount-ro" : "loop";
-  const ProgramAnswer mounted = run_program({"mount", "-o", options, directory_ / "image", path()});
+  const ProgramAnswer mounted = run_program({"mount", "-o", options, image_, path()});
   return mounted.code == 0 ? "" : "no loop device can be mounted here: " + mounted.err;
 }
 
@@ -70,7 +78,7 @@ bool LoopDisk::fail() {
 bool LoopDisk::mend() {
   if (::umount2(path().c_str(), 0) != 0) return false;
   constexpr int kMended = 1;  // e2fsck(8)
-  if (run_program({"e2fsck", "-f", "-y", directory_ / "image"}).code > kMended) return false;
+  if (run_program({"e2fsck", "-f", "-y", image_}).code > kMended) return false;
   trouble_ = mount();
   return mounted();
 }

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "tests/support/temporary_directory.h"
 
@@ -14,6 +15,9 @@ class LoopDisk {
  public:
   // `inodes` 0: as mkfs thinks. `type`: ext4, or btrfs, which takes 109 MiB at least.
   explicit LoopDisk(unsigned mebibytes, unsigned inodes = 0, const std::string& type = "ext4");
+  // An ext4 as mkfs.ext4 makes it by default, with blocks reserved for root. The image is a new file at that path, and
+  // is removed with the disk.
+  LoopDisk(const std::string& image, unsigned mebibytes, unsigned inodes);
   ~LoopDisk();
   LoopDisk(const LoopDisk&) = delete;
   LoopDisk& operator=(const LoopDisk&) = delete;
@@ -32,11 +36,13 @@ class LoopDisk {
   bool mend();
 
  private:
-  std::string make(unsigned mebibytes, unsigned inodes);
+  void set_up(unsigned mebibytes, unsigned inodes, const std::vector<std::string>& mkfs);
+  std::string make(unsigned mebibytes, unsigned inodes, std::vector<std::string> make);
   std::string mount();
 
   const std::string type_;
   TemporaryDirectory directory_;
+  const std::string image_ = directory_ / "image";
   std::string trouble_;
 };
 
