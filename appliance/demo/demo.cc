@@ -212,7 +212,8 @@ Result<void> Demo::set_the_stage() {
   // unacknowledged comes again soon.
   std::ofstream(directory_ + "/holdfast.toml") << fmt::format(
       "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
-      "[spool]\nkey_file = \"{0}/spool.key\"\nmin_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\nallow_unsafe_fs = "
+      "[spool]\nkey_file = \"{0}/spool.key\"\nlinger = \"1s\"\n"
+      "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\nallow_unsafe_fs = "
       "true\n\n"
       "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{1}\"\nstream = \"{3}\"\nconsumer = "
       "\"holdfast\"\nack_wait = \"2s\"\n\n"
@@ -278,7 +279,7 @@ Result<void> Demo::cut_off() {
                                  backlog_ - std::min(after, backlog_), backlog_),
                      after > 0 && after < backlog_});
   backlog_files_ = record_files();
-  say(fmt::format("the backlog is stored in {} encrypted files", backlog_files_));
+  say(fmt::format("the backlog of {} encrypted records is stored in files", backlog_files_));
   claims_.push_back({"no plaintext payload in the state directory during the outage", files_with_marker() == 0});
   return {};
 }

@@ -161,8 +161,9 @@ Result<void> fit_to_disk(InitPlan& plan) {
   limits.min_free_bytes = fit(space->free_bytes / 10, kMiB, limits.min_free_bytes);
   limits.quarantine_max_bytes = fit(limits.max_bytes / 8, kMiB, limits.quarantine_max_bytes);
   plan.journal_bytes = fit(limits.max_bytes / 8, 4 * kMiB, SpoolOptions().journal_bytes);
+  constexpr std::uint64_t kRecordsPerInode = 32;  // small records share files; for larger ones max_bytes comes first
   if (space->total_inodes != 0)
-    limits.max_records = std::clamp<std::uint64_t>(space->free_inodes / 2, 1, limits.max_records);
+    limits.max_records = std::clamp<std::uint64_t>(space->free_inodes / 2 * kRecordsPerInode, 1, limits.max_records);
   if (!space->safe) plan.unsafe_file_system = space->type;
   return {};
 }

@@ -26,7 +26,7 @@ void flip_a_bit(const std::string& path, std::size_t at) {
 // A backlog in files, and nobody at work.
 class Damage : public testing::Test {
  protected:
-  Damage() {
+  explicit Damage(const std::string& spool = kPromptFiles) : scene(spool) {
     scene.hub.kill();
     scene.publish(1, kBacklog, 600);
     scene.box.start();
@@ -40,6 +40,11 @@ class Damage : public testing::Test {
 
   Scene scene;
   std::vector<std::string> files;
+};
+
+class UnpackedDamage : public Damage {
+ protected:
+  UnpackedDamage() : Damage("pack = false") {}
 };
 
 TEST_F(Damage, StrangersAmongTheRecords_AreLeftAlone) {
@@ -64,7 +69,7 @@ TEST_F(Damage, StrangersAmongTheRecords_AreLeftAlone) {
 
 // Each in its own way unreadable. What the spool cannot deliver it accounts for, as quarantined or lost; never
 // silently.
-TEST_F(Damage, ZeroLengthTruncatedAndBitFlippedFiles_CostThemselvesOnly) {
+TEST_F(UnpackedDamage, ZeroLengthTruncatedAndBitFlippedFiles_CostThemselvesOnly) {
   fs::resize_file(files[0], 0);
   fs::resize_file(files[1], fs::file_size(files[1]) / 2);
   fs::resize_file(files[2], 20);
@@ -93,7 +98,7 @@ TEST_F(Damage, ZeroLengthTruncatedAndBitFlippedFiles_CostThemselvesOnly) {
 }
 
 // Found while it runs, in the middle of delivering.
-TEST_F(Damage, WhileItRuns_CostsTheFileOnly) {
+TEST_F(UnpackedDamage, WhileItRuns_CostsTheFileOnly) {
   scene.box.start();
   ASSERT_TRUE(in_files(scene.box, kBacklog));
   flip_a_bit(files[10], fs::file_size(files[10]) - 30);
@@ -109,7 +114,24 @@ TEST_F(Damage, WhileItRuns_CostsTheFileOnly) {
   EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), (Arrivals{cost, 0, 0}));
 }
 
-TEST_F(Damage, VerifyNamesWhatCannotBeOpened) {
+TEST_F(Damage, FlippedBitAndDeletedNameInAPack_CostOneRecordEach) {
+  ASSERT_GT(fs::hard_link_count(files[0]), 1u);
+  flip_a_bit(files[0], 9);
+  fs::remove(*std::ranges::find_if(files, [&](const std::string& file) { return !fs::equivalent(file, files[0]); }));
+  const auto verified = parse_json(scene.box.command({"spool", "verify", "--json"}).out);
+  ASSERT_TRUE(verified.has_value());
+  EXPECT_GE((*verified)["bad_records"].count(), 1u);
+  scene.hub.start();
+  scene.box.start();
+  ASSERT_TRUE(eventually([&] { return scene.box.record_files().empty(); }, kPatience));
+  EXPECT_EQ(arrivals(scene.hub, kHubStream, kBacklog), (Arrivals{2, 0, 0}));
+  const Json audit = scene.box.audit();
+  EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
+  EXPECT_EQ(audit["quarantined"].count(), 1u);
+  EXPECT_EQ(audit["lost"].count(), 1u);
+}
+
+TEST_F(UnpackedDamage, VerifyNamesWhatCannotBeOpened) {
   flip_a_bit(files[20], fs::file_size(files[20]) - 30);
   const ProgramAnswer verify = scene.box.command({"spool", "verify", "--json"});
   EXPECT_EQ(verify.code, 1) << verify.err;
@@ -177,7 +199,8 @@ TEST(LostIndex, WithRecordsForDifferentTargets_DeliversEachToItsOwn) {
   }
   Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("one", one.url()) +
                                     nats_target("two", two.url()) + route({"telemetry.one"}, {"one"}) +
-                                    route({"telemetry.two"}, {"two"}) + route({"telemetry.both"}, {"one", "two"})});
+                                    route({"telemetry.two"}, {"two"}) + route({"telemetry.both"}, {"one", "two"}),
+                                    kPromptFiles});
   JetStreamClient publisher(edge.url());
   for (const std::string which : {"one", "two", "both"}) publisher.publish_many("telemetry." + which, 1, 150, 300);
   box.start();

@@ -22,7 +22,7 @@ void expect_all_done(Scene& scene, std::uint64_t count) {
 }
 
 TEST(Delivery, HubDownForTheWholeIntake_ThenEverythingArrives) {
-  Scene scene;
+  Scene scene(kPromptFiles);
   scene.hub.kill();
   scene.publish(1, 1500);
   scene.box.start();
@@ -91,7 +91,8 @@ TEST(Delivery, OneOfTwoTargetsDown_TheOtherGetsAll_AndFilesWaitForTheOneOnly) {
   for (NatsServer* hub : {&near, &far}) JetStreamClient(hub->url()).make_stream(kHubStream, {"telemetry.>"});
   far.kill();
   Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("near", near.url()) +
-                                    nats_target("far", far.url())});
+                                    nats_target("far", far.url()),
+                                    kPromptFiles});
   box.start();
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 900, 256);
   ASSERT_TRUE(in_files(box, 900));

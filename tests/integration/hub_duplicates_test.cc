@@ -53,7 +53,7 @@ class HubDuplicates : public testing::Test {
     EXPECT_TRUE(audit["balanced"].flag()) << pretty_json_text(audit);
   }
 
-  Scene scene_;
+  Scene scene_{kPromptFiles};
 };
 
 TEST_F(HubDuplicates, WithAWindowShorterThanTheRetry_TheSecondCopyHasTheSameKey) {

@@ -37,7 +37,7 @@ TEST(Redelivery, OfWhatHasLeft_IsRecognised) {
 }
 
 TEST(Redelivery, OfWhatWaitsInFiles_IsRecognised) {
-  Scene scene;
+  Scene scene(kPromptFiles);
   scene.hub.kill();
   scene.publish(1, 1200);
   scene.box.start();

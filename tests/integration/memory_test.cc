@@ -67,7 +67,7 @@ TEST(Memory, OfALargeBacklog_IsThatOfASmallOne) {
   const Nanoseconds patience = is_long() ? std::chrono::minutes(30) : kPatience;
   allow_few_descriptors();
   const MemoryLimit limit(kBox);
-  Scene scene;
+  Scene scene(kPromptFiles);
   Appliance& box = scene.box;
   scene.hub.kill();
   start_within(limit, box);

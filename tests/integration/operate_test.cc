@@ -20,7 +20,8 @@ TEST(RenamedTarget, KeepsItsBacklog_SaysSo_AndIsServedAfterRetarget) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   hub.kill();
-  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("old-hub", hub.url())});
+  Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("old-hub", hub.url()),
+                                    kPromptFiles});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 500, 200);
   box.start();
   ASSERT_TRUE(in_files(box, 500));
@@ -166,7 +167,8 @@ TEST(Commands, WithJson_AnswerJsonAlone_WhetherTheApplianceRunsOrNot) {
   NatsServer edge;
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>", "odd.>"});
   Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + nats_target("hub", "nats://127.0.0.1:1") +
-                                    route({"telemetry.>"}, {"hub"})});
+                                    route({"telemetry.>"}, {"hub"}),
+                                    kPromptFiles});
   JetStreamClient publisher(edge.url());
   publisher.publish_many(kSubject, 1, 20);
   publisher.publish_many("odd.one", 1, 1);
@@ -244,7 +246,7 @@ TEST(Commands, ShowOpensTheRecord) {
 }
 
 TEST(Commands, HoldKeepsATargetAlone_UntilResume) {
-  Scene scene;
+  Scene scene(kPromptFiles);
   scene.box.start();
   EXPECT_EQ(scene.box.command({"target", "hold", "hub"}).code, 0);
   scene.publish(1, 200);

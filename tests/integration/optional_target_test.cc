@@ -44,7 +44,7 @@ void order(Appliance& box, const char* command, const char* target) {
 
 TEST(OptionalTarget, ThatKeepsPace_GetsEverything_LiveAndFromABacklog) {
   TwoHubs scene;
-  Appliance box(holdfast_binary(), {scene.source + scene.to_hub + scene.to_archive()});
+  Appliance box(holdfast_binary(), {scene.source + scene.to_hub + scene.to_archive(), kPromptFiles});
   box.start();
   scene.publish(1, 20'000);
   ASSERT_TRUE(delivered(box, 20'000)) << pretty_json_text(box.status());

@@ -208,7 +208,7 @@ class WrongKey : public testing::Test {
   }
   void swap_back() { fs::rename(scene.box.directory() + "/right.key", scene.box.key_file()); }
 
-  Scene scene;
+  Scene scene{kPromptFiles};
   std::string other_id;
 };
 

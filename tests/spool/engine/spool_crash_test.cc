@@ -158,6 +158,25 @@ void streamless(SpoolWorld& world) {
   if (world.open() && world.maintain()) world.put(2, 3);
 }
 
+// Two packs of several blocks. Their records leave out of order, and the process is killed while the journal still has
+// them.
+void packs(SpoolWorld& world) {
+  if (!world.open()) return;
+  std::vector<Arrival> arrivals;
+  for (std::uint64_t number = 1; number <= 12; ++number) {
+    Arrival& arrival = arrivals.emplace_back(world.message(number));
+    arrival.priority = number % 3 == 0 ? 2 : kNormalPriority;
+    arrival.envelope.payload.resize(1200, 'y');
+  }
+  if (!world.spool->put_batch(arrivals).ok()) return;
+  for (std::uint64_t number = 1; number <= 12; ++number) world.acknowledged.insert(number);
+  world.clock.advance(std::chrono::seconds(2));
+  if (!world.maintain() || world.deliver(world.hub, 2) < 0 || world.deliver(world.hub, 1, Fate::rejected) < 0) return;
+  if (!world.maintain()) return;
+  world.forget();
+  if (world.open() && world.put(13, 2)) world.close();
+}
+
 const std::vector<Scenario> kScenarios{
     {"commits", commits},
     {"flushes", flushes},
@@ -170,6 +189,7 @@ const std::vector<Scenario> kScenarios{
     {"retargets", retargets, false, [](SpoolWorld& world) { EXPECT_TRUE(give_to_hub(world).ok()); }},
     {"discards", discards},
     {"streamless", streamless},
+    {"packs", packs},
 };
 
 class SpoolCrash : public ::testing::TestWithParam<Scenario> {

@@ -147,6 +147,26 @@ void rechecksum(Bytes& bytes) {
   std::copy(sum.begin(), sum.end(), bytes.end() - 32);
 }
 
+TEST(ManifestBytes, OfVersionTwo_AreThoseOfTheDocument_AndKeepTheExpiries) {
+  Manifest manifest = document_manifest();
+  manifest.version = FormatVersion::v2;
+  manifest.expiries = {Nanoseconds(0), std::chrono::hours(24 * 30)};
+  const Bytes bytes = encode_manifest(manifest, 7);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-2"));
+  const auto decoded = decode_manifest(bytes);
+  ASSERT_TRUE(decoded.ok()) << decoded.error().text;
+  EXPECT_EQ(decoded->manifest.version, FormatVersion::v2);
+  EXPECT_EQ(expiry_of(decoded->manifest, RouteNumber{1}), Nanoseconds(0));
+  EXPECT_EQ(expiry_of(decoded->manifest, RouteNumber{2}), std::chrono::hours(24 * 30));
+  // From the end: checksum, MAC, two expiries, their count.
+  for (const std::size_t from_end : {32 + 16 + 1, 32 + 16 + 16 + 4}) {
+    Bytes bad = bytes;
+    bad[bad.size() - from_end] = 0x80;
+    rechecksum(bad);
+    EXPECT_EQ(decode_manifest(bad).error().kind, ErrorKind::corrupt);
+  }
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
   bytes[4] = 3;

@@ -359,6 +359,36 @@ TEST_P(FileSystemTest, RemoveDirectory_TakesAnEmptyOne) {
   EXPECT_TRUE(fs().make_directory("d").ok());
 }
 
+TEST_P(FileSystemTest, Link_SharesTheFile_UntilItsLastNameGoes) {
+  ASSERT_TRUE(fs().make_directory("d").ok());
+  put("a", "shared");
+  put("taken", "other");
+  ASSERT_TRUE(fs().link("a", "b").ok());
+  ASSERT_TRUE(fs().link("a", "d/c").ok());
+  EXPECT_EQ(fs().link("a", "taken").error().kind, ErrorKind::exists);
+  EXPECT_EQ(fs().link("missing", "e").error().kind, ErrorKind::not_found);
+  EXPECT_EQ(fs().link("d", "e").error().kind, ErrorKind::invalid);
+  EXPECT_EQ(fs().link("a", "../e").error().kind, ErrorKind::invalid);
+  put("b", "SH");
+  ASSERT_TRUE(fs().remove("a").ok());
+  EXPECT_EQ(text_of("d/c"), "SHared");
+  EXPECT_EQ(text_of("taken"), "other");
+}
+
+TEST_P(FileSystemTest, RangeReads_StopAtTheEnd) {
+  put("a", std::string(4090, '.') + "0123456789");
+  ASSERT_TRUE(sync_file(fs(), "a").ok());
+  for (const auto read : {read_range, read_range_from_medium}) {
+    Bytes bytes;
+    ASSERT_TRUE(read(fs(), "a", 4092, 6, bytes).ok());
+    EXPECT_EQ(as_text(bytes), "234567");
+    ASSERT_TRUE(read(fs(), "a", 4098, 6, bytes).ok());
+    EXPECT_EQ(as_text(bytes), "89");
+    ASSERT_TRUE(read(fs(), "a", 5000, 6, bytes).ok());
+    EXPECT_TRUE(bytes.empty());
+  }
+}
+
 TEST_P(FileSystemTest, Rename_Replaces) {
   ASSERT_TRUE(fs().make_directory("d").ok());
   put("a", "new");
