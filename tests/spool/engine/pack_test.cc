@@ -338,6 +338,25 @@ TEST(Pack, BadBlock_PowerLossAtEveryStepOfQuarantining_LosesNothing) {
   }
 }
 
+TEST(Pack, NamesOfAnInterruptedFlush_AreReplacedByTheNextFlush) {
+  for (std::uint64_t step = 1;; ++step) {
+    SCOPED_TRACE(step);
+    PackWorld world;
+    ASSERT_TRUE(world.open() && world.put(1, 6) && world.maintain());
+    world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
+    world.clock.advance(2s);
+    const bool finished = world.maintain();
+    world.forget();
+    world.fs.clear_faults();
+    world.fs.lose_power(Loss::keep_names_and_sizes);
+    // The stop flushes before names and rows have been compared.
+    ASSERT_TRUE(world.open() && world.close() && world.open()) << world.last_error;
+    ASSERT_EQ(world.due_count(world.hub), 6U);
+    world.expect_promises("names that lead to zeros");
+    if (finished || HasFailure()) break;
+  }
+}
+
 TEST(Pack, AfterAKill_IsNotWrittenAgain) {
   PackWorld world;
   ASSERT_TRUE(world.open() && world.put(1, 10));
