@@ -101,6 +101,11 @@ void BenchSpool::put(const std::vector<Arrival>& arrivals) {
   CHECK(spool_->put_batch(arrivals).ok());
 }
 
+void BenchSpool::create_journal() {
+  constexpr int kSegments = 4;  // a round of maintenance creates one
+  for (int segment = 0; segment < kSegments; ++segment) CHECK(spool_->maintain().ok());
+}
+
 void BenchSpool::keep_house() {
   threads_.emplace_back([this] {
     for (bool end = false; !end;) {

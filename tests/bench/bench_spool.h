@@ -36,6 +36,9 @@ class BenchSpool {
   std::vector<Arrival> batch(std::size_t count, std::size_t size = kPayload);
   void put(const std::vector<Arrival>& arrivals);
 
+  // Creates the remaining segments now, so that their zeros are not counted as the records' writes.
+  void create_journal();
+
   void keep_house();                  // from now on, in a thread of its own
   void deliver();                     // likewise: everything that is due is at once delivered
   void deliver(std::uint64_t count);  // here and now: the oldest, a window at a time

@@ -39,6 +39,7 @@ void measure_device_writes(const Scale& scale) {
 
     // Not bounded: what the same costs when it must be kept in files.
     BenchSpool away(directory + "-away");
+    away.create_journal();
     away.keep_house();
     const double at = bytes_written_to_device_of(directory);
     for (std::size_t put = 0; put < records / 4; put += kBatch) away.put(away.batch(kBatch));

@@ -18,7 +18,6 @@
 namespace holdfast {
 namespace {
 
-constexpr int kJournalSegments = 4;
 constexpr unsigned kSpareMebibytes = 1024;  // the whole journal is created at once only where much space is free
 constexpr unsigned kRecordsPerMebibyte = 200;
 constexpr unsigned kSpareInodes = 65536;
@@ -77,7 +76,7 @@ Outage::Outage(const Scale& scale, std::uint64_t records, bool pack)
   CHECK(init_crypto());
   CHECK(make_key_file(key_file_).ok());
   BenchSpool box(spool_, key_file_, {.pack = pack_});
-  for (int segment = 0; segment < kJournalSegments; ++segment) CHECK(box.spool().maintain().ok());
+  box.create_journal();
   box.close();
   CHECK(allocated_under(spool_ + "/journal").bytes >= SpoolOptions().journal_bytes);
   written_before_ = bytes_written_to_device_of(spool_);

@@ -67,8 +67,8 @@ void measure_backlog_bytes(const Scale& scale) {
     burst.fill_in_burst();
     report_density(burst, nats_bytes, "");
   }
-  // Six hours, in which the journal wraps around; or one hour.
-  Outage slow(scale, scale.quick ? 3'600 : 21'600, true);
+  // Six simulated hours, in which the journal wraps around, or half an hour in a quick run.
+  Outage slow(scale, scale.quick ? 1'800 : 21'600, true);
   slow.fill_at_rate(1);
   report_density(slow, nats_bytes, "_slow");
 }
