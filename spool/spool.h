@@ -51,12 +51,15 @@ class Spool {
   Result<RouteNumber> route_number(const std::vector<RouteTarget>& targets, Nanoseconds expire_after = {});
   // Which targets the configuration has: others' records are kept and reported, and do not make the journal wait.
   void set_active_targets(const std::vector<TargetNumber>& targets);
+  // Which routes the configuration has. Records expire only if one of these has an expiry, and only in maintain().
+  void set_configured_routes(const std::vector<RouteNumber>& routes);
   std::string target_name(TargetNumber target) const;
   const std::string& site() const;  // the one in keys
 
   // One verdict an arrival, in their order, once all of them are durable together; or one error, and nothing of these
   // arrivals may be acknowledged: some may be there, and are then found to be duplicates when they come again (I1, I5).
   // A full quarantine is no error: what belongs there is `not_taken`, and the rest of the batch goes its way (R74).
+  // With SpoolOptions::evict, a call that finds or leaves the spool full also evicts records.
   Result<std::vector<Verdict>> put_batch(std::span<const Arrival> arrivals);
   // Durably, that they stood where they stood, though no record is made of them: dead letters, and what a source keeps
   // as a place in a stream of its own naming (where its consumer began).
@@ -81,7 +84,12 @@ class Spool {
   // What became of them, in any order; a record that is not due for the target any more is passed over. A record leaves
   // with the word of its last required target: delivered, or for the quarantine when one of them rejected it (I2).
   Result<void> settle(TargetNumber target, std::span<const Settlement> settlements);
-  // Calls back, from any thread and with no lock held, when something became due. At most one listener.
+  // Changes whenever records may have stopped being due without a settlement: they expired, or were evicted, discarded
+  // or retargeted. A caller that holds records then asks which of them those are. The result keeps their order.
+  std::uint64_t removals() const;
+  Result<std::vector<Sequence>> no_longer_due(TargetNumber target, std::span<const Sequence> sequences);
+  // Calls back, from any thread and with no lock held, when something became due or removals() has changed. At most one
+  // listener.
   void on_due(std::function<void()> wake);
 
   // One bounded round; returns how long nothing will be urgent.
@@ -91,6 +99,8 @@ class Spool {
   Result<void> close(Nanoseconds deadline);
 
   SpoolStatus status() const;
+  // The records that have expired or been evicted since the previous call.
+  std::vector<DroppedRecords> take_dropped();
   // Proves I3 from disk: walks files, quarantine, journal and index.
   Result<AuditReport> audit(const OnProgress& progress = {});
 

@@ -9,6 +9,7 @@
 
 #include "spool/base/clock.h"
 #include "spool/base/crew.h"
+#include "spool/record/priority.h"
 
 namespace holdfast {
 
@@ -34,6 +35,7 @@ inline constexpr unsigned kRemovers = 3;
 struct SpoolOptions {
   std::string site;
   SpoolLimits limits;
+  std::vector<Priority> evict;  // when the spool is full, the oldest records of these priorities are dropped
   Nanoseconds linger = std::chrono::seconds(1);  // 0: every record is in its own file before its verdict
   bool pack = true;                              // small records share files
   // How long a small record may stay in the journal beyond `linger`, so that packs are full and flushes are few.

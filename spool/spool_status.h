@@ -49,6 +49,22 @@ struct VerdictCounts {
   std::uint64_t duplicates() const { return duplicate_in_batch + duplicate_in_custody + duplicate_in_ledger; }
 };
 
+enum class DropCause : std::uint8_t { expired, evicted };
+
+// Undelivered records of one route that were dropped for one cause.
+struct DroppedRecords {
+  DropCause cause = DropCause::expired;
+  RouteNumber route{};
+  std::uint64_t records = 0;
+  std::int64_t oldest_wall_ns = 0, newest_wall_ns = 0;  // when they were accepted
+  std::vector<std::string> targets{};                   // of the route
+};
+
+struct LastEviction {
+  Nanoseconds at{0};  // monotonic
+  std::uint64_t records_this_run = 0;
+};
+
 struct SpoolStatus {
   std::string era;
   Totals totals;
@@ -61,9 +77,11 @@ struct SpoolStatus {
   std::uint64_t disk_bytes = 0;  // everything of ours, as allocated
   std::uint64_t free_bytes = 0;
   std::uint64_t free_inodes = 0;
+  std::uint64_t total_inodes = 0;  // 0 if the file system creates them on demand
   std::uint64_t ignored_names = 0;  // names in our directories that are not ours
   std::uint64_t bad_done_frames = 0;
   Pressure pressure;
+  std::optional<LastEviction> last_eviction;
   VerdictCounts verdicts;
   std::vector<TargetStatus> targets;
   Nanoseconds slowest_sync{0};  // of the last minute
@@ -81,6 +99,7 @@ struct AuditReport {
   std::uint64_t taken = 0, delivered = 0, in_custody = 0, quarantined = 0, expired = 0, discarded = 0, lost = 0;
   std::uint64_t files_without_row = 0, rows_without_file = 0;
   std::map<std::string, std::uint64_t> left_without;  // of the delivered: what an optional target has not got
+  std::uint64_t evicted = 0;  // of the discarded
   bool balanced() const {
     return taken == delivered + in_custody + quarantined + expired + discarded + lost && rows_without_file == 0;
   }

@@ -61,6 +61,7 @@ Result<AuditReport> Spool::audit(const OnProgress& progress) {
   report.taken = totals.taken + state->custody.counts().taken;
   report.delivered = totals.delivered + state->custody.counts().delivered;
   report.discarded = totals.discarded;
+  report.evicted = totals.evicted;
   report.expired = totals.expired;
   report.lost = totals.lost;
   for (std::size_t i = 0; i < state->manifest.targets.size(); ++i) {

@@ -13,6 +13,7 @@ Result<void> Catalog::apply(IndexChange& change, Durability durability,
     if (JournalRecord* record = state->custody.records().find(sequence)) record->unproven = false;
   }
   if (in_memory) in_memory(state);
+  if (change.add.expired + change.add.discarded > 0) note_removal();
   return {};
 }
 
@@ -25,8 +26,9 @@ Result<void> Catalog::where_room_may_be(RoomFor what, const std::function<Result
 }
 
 void Catalog::call_sent_back() {
-  if (!lock_state()->custody.take_sent_back()) return;
-  notify();
+  const std::uint64_t removals = removals_;
+  const bool removed = removals_announced_.exchange(removals) != removals;
+  if (lock_state()->custody.take_sent_back() || removed) notify();
 }
 
 void Catalog::notify() {

@@ -30,6 +30,8 @@ struct MemoryState {
   Lag lag{manifest, options.optional_targets};
   PressureGauge gauge{options.limits};
   VerdictCounts verdicts;
+  std::map<std::pair<DropCause, RouteNumber>, DroppedRecords> dropped;  // since Spool::take_dropped()
+  std::optional<LastEviction> last_eviction;
   std::uint64_t ignored_names = 0, bad_done_frames = 0, journal_disk_bytes = 0;
   std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;  // when, how long; of the last minute
   ToldFloors told_floors{options.source_streams};
@@ -55,13 +57,16 @@ class Catalog {
   Result<void> apply(IndexChange& change, Durability durability,
                      const std::function<void(const StateLock&)>& in_memory = {});
   Result<void> where_room_may_be(RoomFor what, const std::function<Result<void>()>& work);  // R75
-  void call_sent_back();  // no lock held: whoever waits learns that readers were sent back
+  void call_sent_back();  // no lock held: whoever waits learns that readers were sent back, or of removals
   void notify();          // no lock held: that something became due
 
   Nanoseconds running_time() const { return running_offset_ + clock_.monotonic(); }  // of all runs together
   // Until the index has been reconciled with the files, a record may be in a file that has no row (R46).
   bool reconciled() const { return reconciled_; }
   void mark_reconciled() { reconciled_ = true; }
+  // See Spool::removals(). apply() notes expired and discarded records by itself.
+  void note_removal() { ++removals_; }
+  std::uint64_t removals() const { return removals_; }
 
  private:
   const Clock& clock_;
@@ -69,6 +74,7 @@ class Catalog {
   Guarded<Index> index_;
   Guarded<MemoryState> state_;
   std::atomic<bool> reconciled_{false};
+  std::atomic<std::uint64_t> removals_{0}, removals_announced_{0};
 };
 
 // How many delivered records this optional target did not get.

@@ -71,9 +71,11 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   if (!names_may_wait(parts.storage, parts.catalog, upkeep)) HOLDFAST_TRY(step(upkeep->changes.unlink_some()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
+  HOLDFAST_TRY(step(upkeep->expiry.step()));
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
   HOLDFAST_TRY(step(upkeep->reconciler.reconcile_step()));
   HOLDFAST_TRY(step(update_pressure(parts.storage, parts.catalog, upkeep)));
+  HOLDFAST_TRY(step(evict_some(parts.storage, parts.catalog, upkeep)));
   return more && !full ? Nanoseconds(0) : kUpkeepPause;
 }
 
@@ -96,6 +98,10 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
   state->gauge.read(*space, used, {state->custody.bytes_to_flush(), state->custody.counts().live},
                     storage.clock.monotonic());
   return {};
+}
+
+Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  return upkeep->eviction.step([&] { return update_pressure(storage, catalog, upkeep); });
 }
 
 Result<Nanoseconds> Spool::maintain() {
@@ -127,6 +133,7 @@ Result<void> Spool::close(Nanoseconds deadline) {
     HOLDFAST_TRY(step(went));
   }
   HOLDFAST_TRY(step(upkeep->changes.sync_files()));
+  HOLDFAST_TRY(step(upkeep->expiry.save_ages()));
   HOLDFAST_TRY(step(upkeep->manifest.save_key_usage(parts.storage.lock_commit())));
   HOLDFAST_TRY(step(parts.catalog.lock_index()->close()));
   parts.storage.life.end({ErrorKind::io, "the spool is closed"});

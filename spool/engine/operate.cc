@@ -289,6 +289,7 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
     const auto state = parts.catalog.lock_state();
     state->custody.send_back(state->custody.target(to));
   }
+  parts.catalog.note_removal();
   parts.catalog.call_sent_back();
   HOLDFAST_TRY(done);
   return changed;

@@ -36,7 +36,7 @@ const char* pressure_text(PressureKind kind) {
 void PressureGauge::read(const SpaceInfo& space, const Used& used, const Used& journal, Nanoseconds now) {
   space_ = space;
   used_ = used;
-  const double slack = pressure_.paused() ? kRelease : 1.0;
+  const double slack = pressure_.paused() && !can_evict_ ? kRelease : 1.0;
   const auto under = [&](double free, double least) { return free * slack < least; };
   const double inodes_least = limits_.min_free_inodes_percent / 100.0 * static_cast<double>(space.total_inodes);
   const bool full = used.reserve_spent || no_room(RoomFor::commits).still(space, now);
@@ -70,7 +70,7 @@ void PressureGauge::weigh(const Used& journal, double slack) {
   const auto over = [&](std::uint64_t what, std::uint64_t limit) {
     return static_cast<double>(what) >= static_cast<double>(limit) * slack;
   };
-  if (over(used_.bytes + journal.bytes + headroom(), limits_.max_bytes)) pressure_.kind = PressureKind::max_bytes;
+  if (over(bytes_against_limit(), limits_.max_bytes)) pressure_.kind = PressureKind::max_bytes;
   if (over(used_.records + journal.records, limits_.max_records)) pressure_.kind = PressureKind::max_records;
 }
 

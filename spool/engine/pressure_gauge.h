@@ -39,6 +39,10 @@ class PressureGauge {
 
   Pressure pressure() const { return pressure_; }
   const SpaceInfo& space() const { return space_; }
+  const Used& on_disk() const { return used_; }  // without the records that only the journal has
+  std::uint64_t bytes_against_limit() const { return used_.bytes + journal_.bytes + headroom(); }
+  // While records can be evicted there is no hysteresis, which would cost records or prolong a pause.
+  void set_can_evict(bool can_evict) { can_evict_ = can_evict; }
 
  private:
   NoRoom& no_room(RoomFor what) { return no_room_.at(static_cast<std::size_t>(what)); }
@@ -47,6 +51,7 @@ class PressureGauge {
 
   const SpoolLimits limits_;
   Pressure pressure_;
+  bool can_evict_ = false;
   SpaceInfo space_;
   Used used_;     // beside the journal's
   Used journal_;  // as last weighed

@@ -10,6 +10,27 @@ namespace holdfast {
 
 constexpr std::size_t kSettleBacklog = 65536;  // settlements that may wait for housekeeping
 
+namespace {
+
+constexpr int kEvictionStepsPerCommit = 16;  // bounds how long verdicts are delayed
+
+// A burst can reach a limit between two rounds of maintenance, and would then be paused until the next. A failure is
+// not reported here, because verdicts remain valid: after `io`, the next call to the spool fails.
+void evict_until_resumed(Spool::Parts& parts, std::span<const Arrival> refused) {
+  const auto paused = [&] { return parts.catalog.lock_state()->gauge.pressure().paused(); };
+  if (!paused()) return;
+  const auto upkeep = parts.upkeep.lock();
+  std::uint64_t bytes = 0;
+  for (const Arrival& arrival : refused) bytes += arrival.envelope.payload.size();
+  upkeep->eviction.note_refused(bytes);
+  for (int step = 0; step < kEvictionStepsPerCommit && paused() && !parts.storage.life.over(); ++step) {
+    const auto more = parts.storage.life.checked(evict_some(parts.storage, parts.catalog, upkeep));
+    if (!more || !*more) return;
+  }
+}
+
+}  // namespace
+
 Spool::Spool(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
 Spool::~Spool() = default;
 
@@ -53,7 +74,11 @@ void Spool::on_due(std::function<void()> wake) {
 }
 
 Result<std::vector<Verdict>> Spool::put_batch(std::span<const Arrival> arrivals) {
-  return parts_->committer.put_batch(arrivals);
+  if (parts_->storage.options.evict.empty()) return parts_->committer.put_batch(arrivals);
+  evict_until_resumed(*parts_, {});
+  auto verdicts = parts_->committer.put_batch(arrivals);
+  evict_until_resumed(*parts_, verdicts ? std::span<const Arrival>() : arrivals);
+  return verdicts;
 }
 
 Pressure Spool::pressure() const {

@@ -72,9 +72,11 @@ SpoolStatus Spool::status() const {
   const Nanoseconds now = parts.storage.clock.monotonic();
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;
+  status.total_inodes = state->gauge.space().total_inodes;
   status.pressure = state->gauge.pressure();
   status.ignored_names = state->ignored_names;
   status.bad_done_frames = state->bad_done_frames;
+  status.last_eviction = state->last_eviction;
   status.verdicts = state->verdicts;
   status.site_changed = parts.storage.run.site != parts.storage.options.site;
   status.unsafe_file_system = parts.storage.run.unsafe_fs;

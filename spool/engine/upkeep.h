@@ -3,6 +3,8 @@
 #pragma once
 
 #include "spool/base/fair_mutex.h"
+#include "spool/engine/eviction.h"
+#include "spool/engine/expiry.h"
 #include "spool/engine/flush.h"
 #include "spool/engine/manifest_store.h"
 #include "spool/engine/reconcile.h"
@@ -16,7 +18,9 @@ struct Upkeep {
         changes(storage, catalog, removers),
         quarantine(storage, catalog, changes, manifest.current()),
         flusher(storage, catalog, changes, quarantine, manifest, crew),
-        reconciler(storage, catalog, changes, quarantine, manifest.current()) {}
+        reconciler(storage, catalog, changes, quarantine, manifest.current()),
+        expiry(storage, catalog, changes, manifest.current()),
+        eviction(storage, catalog, changes) {}
 
   Crew removers;
   ManifestStore manifest;
@@ -24,6 +28,8 @@ struct Upkeep {
   Quarantine quarantine;
   Flusher flusher;
   Reconciler reconciler;
+  Expiry expiry;
+  Eviction eviction;
   Nanoseconds tidied{0};
 };
 using GuardedUpkeep = Guarded<Upkeep, FairMutex>;  // housekeeping may go on for minutes without a pause
@@ -33,5 +39,7 @@ using UpkeepLock = GuardedUpkeep::Locked;
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread);
 // Measures the disk and decides whether intake must pause.
 Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
+// One step of eviction. True: another may help.
+Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
 
 }  // namespace holdfast

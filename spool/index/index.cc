@@ -2,6 +2,7 @@
 
 #include "spool/fs/reserve.h"
 #include "spool/index/index_rows.h"
+#include "spool/index/retention_rows.h"
 
 namespace holdfast {
 
@@ -69,6 +70,7 @@ struct Index::Parts {
   std::unique_ptr<IndexRows> rows;
   std::unique_ptr<Ledger> ledger;
   Tally tally;
+  std::vector<AgeMark> age_marks;
   std::string era;
   bool rebuilt = false;
 };
@@ -130,6 +132,12 @@ Result<void> Index::Parts::open(const Uuid& uuid, const std::string& new_era) {
   auto read = rows->read_tally();
   if (!read.ok()) return read.error();
   tally = *std::move(read);
+  const auto evicted = read_evicted_count(*database);
+  if (!evicted.ok()) return evicted.error();
+  tally.totals.evicted = *evicted;
+  auto marks = read_age_marks(*database);
+  if (!marks.ok()) return marks.error();
+  age_marks = *std::move(marks);
   return {};
 }
 
@@ -198,6 +206,9 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   const auto write = [&]() -> Result<void> {
     HOLDFAST_TRY(rows->apply(change, next));
     HOLDFAST_TRY(rows->write_tally(tally, next));
+    next.totals.evicted += change.add.evicted;
+    if (change.add.evicted > 0) HOLDFAST_TRY(write_evicted_count(*database, next.totals.evicted));
+    if (change.age_marks) HOLDFAST_TRY(write_age_marks(*database, *change.age_marks));
     return ledger->remember(change.remember, next.running_time);
   };
   auto written = write();
@@ -209,6 +220,7 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
   }
   ledger->keep();
   tally = std::move(next);
+  if (change.age_marks) age_marks = *change.age_marks;
   return {};
 }
 
@@ -239,6 +251,9 @@ std::uint64_t Index::retired_base() const {
 }
 Nanoseconds Index::running_time() const {
   return parts_->tally.running_time;
+}
+const std::vector<AgeMark>& Index::age_marks() const {
+  return parts_->age_marks;
 }
 std::uint64_t Index::records() const {
   return parts_->tally.records;
@@ -299,7 +314,9 @@ Result<std::vector<std::pair<Sequence, RecordId>>> Index::tombstones_to_unlink(S
 }
 
 Result<Sequence> Index::highest_sequence() {
-  return parts_->rows->highest_sequence();
+  auto highest = parts_->rows->highest_sequence();
+  if (!highest.ok() || parts_->age_marks.empty()) return highest;
+  return std::max(*highest, parts_->age_marks.back().below - 1);  // a new record must not fall under an old mark (R110)
 }
 
 Result<std::optional<std::int64_t>> Index::oldest_waiting(TargetNumber target) {

@@ -41,6 +41,12 @@ struct IndexedRecord {
   PackPosition packed{};
 };
 
+// Every sequence below `below` had been assigned at this running time.
+struct AgeMark {
+  Sequence below = 0;
+  Nanoseconds running_time{0};
+};
+
 // Applied in the order of its fields; what it names and is not there is passed over.
 struct IndexChange {
   // Replaces what was known under the same sequence, a tombstone included.
@@ -57,6 +63,7 @@ struct IndexChange {
   std::vector<LedgerEntry> remember{};
   std::optional<std::uint64_t> retired_base{};  // segments up to this base are applied and counted; never goes back
   Nanoseconds running_time{0};                  // now, for the ledger's age; never goes back
+  std::optional<std::vector<AgeMark>> age_marks{};  // replaces the stored ones
 };
 
 struct DueRow {
@@ -85,6 +92,7 @@ class Index {
   const Totals& totals() const;
   std::uint64_t retired_base() const;
   Nanoseconds running_time() const;  // as of the last applied change
+  const std::vector<AgeMark>& age_marks() const;
   std::uint64_t records() const;     // rows of records in files
   std::uint64_t file_bytes() const;  // allocated by their files and packs: sizes rounded up to 4 KiB
   std::uint64_t quarantined() const;
@@ -113,7 +121,7 @@ class Index {
   Result<bool> is_tombstone(Sequence sequence);
   // Tombstones whose file may still be there, lowest first. All zeros for an id: the record never had a row.
   Result<std::vector<std::pair<Sequence, RecordId>>> tombstones_to_unlink(Sequence after, std::size_t limit);
-  // Of all that is known here: records, quarantine, tombstones.
+  // Of all that is known here: records, quarantine, tombstones, age marks.
   Result<Sequence> highest_sequence();
   // When the oldest record that waits for the target was accepted, by the wall clock.
   Result<std::optional<std::int64_t>> oldest_waiting(TargetNumber target);

@@ -41,6 +41,7 @@ struct Totals {
   std::uint64_t expired = 0;
   std::uint64_t lost = 0;
   std::map<TargetNumber, std::uint64_t> without{};  // of the delivered: optional targets that have not got them
+  std::uint64_t evicted = 0;                        // of the discarded
   bool operator==(const Totals&) const = default;
 };
 

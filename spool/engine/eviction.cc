@@ -1,0 +1,246 @@
+#include "spool/engine/eviction.h"
+
+#include <algorithm>
+#include <cmath>
+#include <set>
+#include <utility>
+
+#include "spool/engine/settle.h"
+#include "spool/fs/reserve.h"
+
+namespace holdfast {
+namespace {
+
+// Eviction starts one margin before a limit, so that commits continue meanwhile. It then frees up to a second margin,
+// so that one transaction serves many commits.
+constexpr std::uint64_t kMarginShare = 100;
+constexpr std::uint64_t kLargestMarginBytes = std::uint64_t{16} << 20;
+constexpr std::uint64_t kSmallestDiskMargin = std::uint64_t{1} << 20;
+constexpr std::uint64_t kLargestMarginInodes = 256;
+
+std::uint64_t margin_of(std::uint64_t limit, std::uint64_t smallest, std::uint64_t largest) {
+  return std::clamp(limit / kMarginShare, smallest, largest);
+}
+
+std::uint64_t excess_over(std::uint64_t value, std::uint64_t limit) {
+  return value - std::min(value, limit);
+}
+
+// `value` must not exceed `limit`.
+Shortage shortage_of(std::uint64_t value, std::uint64_t limit, std::uint64_t margin) {
+  return {excess_over(value, limit), value + margin > limit ? value + 2 * margin - limit : 0};
+}
+
+}  // namespace
+
+class Eviction::Yield {
+ public:
+  explicit Yield(bool packing, Amount start = Amount{0, 0, 0, 0}) : packing_(packing), sum_(start) {}
+
+  void add(const Candidate& candidate) {
+    const DueRow& row = candidate.row;
+    const bool packed = candidate.in_file ? row.packed.is_packed() : packing_ && row.size <= kLargestPackedFrame;
+    const std::uint64_t bytes = packed ? row.size : allocated(row.size);
+    ++sum_.records;
+    sum_.bytes += bytes;
+    if (!candidate.in_file) return;  // the journal keeps its size
+    sum_.disk_bytes += bytes;
+    if (!packed || packs_.insert(row.packed.pack).second) ++sum_.inodes;
+  }
+  const Amount& sum() const { return sum_; }
+  bool covers_limits(const Amount& wanted) const {
+    return sum_.records >= wanted.records && sum_.bytes >= wanted.bytes;
+  }
+  bool covers_disk(const Amount& wanted) const {
+    return sum_.disk_bytes >= wanted.disk_bytes && sum_.inodes >= wanted.inodes;
+  }
+
+ private:
+  bool packing_;
+  Amount sum_;
+  std::set<Sequence> packs_;
+};
+
+// Names that wait to be unlinked count as freed.
+Eviction::Reading Eviction::read() const {
+  const SpoolLimits& limits = storage_.options.limits;
+  const LeavingNames& leaving = changes_.leaving;
+  Reading reading;
+  const auto index = catalog_.lock_index();
+  const auto state = catalog_.lock_state();
+  const PressureGauge& gauge = state->gauge;
+  const SpaceInfo& space = gauge.space();
+  reading.paused = gauge.pressure().paused();
+  reading.file_bytes = index->file_bytes();
+  reading.filed_records = index->records();
+  reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes());
+  reading.used_inodes = std::min(reading.filed_records, reading.file_bytes / allocated(1));  // at most
+
+  const std::uint64_t records = reading.filed_records + state->custody.counts().live;
+  const std::uint64_t bytes = excess_over(gauge.bytes_against_limit(), leaving.bytes());
+  reading.records = shortage_of(records, limits.max_records, margin_of(limits.max_records, 1, kPage)).wanted;
+  reading.bytes = shortage_of(bytes, limits.max_bytes, margin_of(limits.max_bytes, 1, kLargestMarginBytes)).wanted;
+
+  const bool reserve_spent = gauge.on_disk().reserve_spent;
+  std::uint64_t needed = std::max(limits.min_free_bytes, reserve_spent ? kReserveBytes : 0);
+  // A quota, or a commit larger than the free space, does not show in the file system's figures.
+  const bool unexplained = gauge.pressure().kind == PressureKind::disk_full && space.free_bytes >= needed &&
+                           (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
+  if (unexplained) needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
+  reading.disk_bytes = shortage_of(needed, space.free_bytes + leaving.bytes(),
+                                   margin_of(space.total_bytes, kSmallestDiskMargin, kLargestMarginBytes));
+  if (space.total_inodes != 0) {
+    const double inodes = std::ceil(limits.min_free_inodes_percent / 100 * static_cast<double>(space.total_inodes));
+    reading.inodes = shortage_of(static_cast<std::uint64_t>(inodes), space.free_inodes + leaving.files(),
+                                 margin_of(space.total_inodes, 1, kLargestMarginInodes));
+  }
+  return reading;
+}
+
+// The oldest evictable records between the two sequences. Records of other priorities are not read.
+Result<std::vector<Eviction::Candidate>> Eviction::list(Sequence after, Sequence below, std::size_t limit) {
+  std::vector<Candidate> found;
+  if (after + 1 >= below) return found;
+  const auto index = catalog_.lock_index();
+  for (const Priority priority : storage_.options.evict) {
+    for (const WaitingCount& waiting : index->waiting()) {
+      const auto rows = index->due(waiting.target, priority, after, limit);
+      if (!rows) return rows.error();
+      for (const DueRow& row : *rows) found.push_back({row, true});
+      if (rows->size() == limit) below = std::min(below, rows->back().sequence + 1);
+    }
+  }
+  const auto state = catalog_.lock_state();
+  for (const Priority priority : storage_.options.evict) {
+    std::size_t listed = 0;
+    state->custody.records().for_each_above(priority, after, [&](const JournalRecord& record) {
+      if (record.sequence >= below) return false;
+      if (!state->custody.in_custody(record)) return true;
+      found.push_back({{record.sequence, record.id, record.spot.size}, false});
+      return ++listed < limit;
+    });
+  }
+  std::erase_if(found, [&](const Candidate& one) { return one.row.sequence >= below; });
+  std::ranges::sort(found, {}, [](const Candidate& one) { return one.row.sequence; });
+  const auto same = [](const Candidate& a, const Candidate& b) { return a.row.sequence == b.row.sequence; };
+  found.erase(std::unique(found.begin(), found.end(), same), found.end());
+  found.resize(std::min(found.size(), limit));
+  return found;
+}
+
+Result<void> Eviction::look_for_evictable() {
+  const Sequence below = committed_below(storage_);
+  const auto first = list(after_, below, 1);
+  if (!first) return first.error();
+  after_ = (first->empty() ? below : first->front().row.sequence) - 1;
+  catalog_.lock_state()->gauge.set_can_evict(!first->empty());
+  return {};
+}
+
+Result<bool> Eviction::step(const Measure& measure) {
+  if (storage_.options.evict.empty()) return false;
+  const std::uint64_t rescans = rescan_count(catalog_.lock_state());
+  if (std::exchange(rescans_, rescans) != rescans) after_ = 0;
+  if (catalog_.lock_state()->gauge.pressure().paused()) {
+    HOLDFAST_TRY(look_for_evictable());
+    HOLDFAST_TRY(apply_settled(catalog_, changes_.leaving));
+    HOLDFAST_TRY(measure());
+  }
+  const Reading reading = read();
+  disk_bytes_.observe(reading.disk_bytes, reading.used_bytes);
+  inodes_.observe(reading.inodes, reading.used_inodes);
+  const auto surveying = consider_grants(reading);
+  if (!surveying) return surveying.error();
+  const Amount wanted{reading.records, reading.bytes, disk_bytes_.available(), inodes_.available()};
+  const auto evicted = wanted == Amount() ? Result<bool>(false) : evict(wanted, reading, measure);
+  if (!evicted) return evicted.error();
+  if (*evicted || *surveying) return true;
+  if (!reading.paused || changes_.leaving.files() == 0) return false;
+  const auto more_names = changes_.unlink_some();
+  HOLDFAST_TRY(measure());
+  return more_names;
+}
+
+// Grants only what would let the intake continue (R115). True: the evictable records are still being counted.
+Result<bool> Eviction::consider_grants(const Reading& reading) {
+  const Nanoseconds now = storage_.clock.monotonic();
+  if (!disk_bytes_.may_grant(now) && !inodes_.may_grant(now)) {
+    survey_ = {};
+    return false;
+  }
+  const Amount needed{0, 0, reading.disk_bytes.to_resume, reading.inodes.to_resume};
+  if (survey_.finished_with_records) {
+    // Until further records are filed, the result is an upper bound.
+    const bool valid = reading.filed_records <= *survey_.finished_with_records;
+    if (valid && !Yield(false, survey_.found).covers_disk(needed)) return false;
+    survey_ = {};
+  }
+  Yield yield(false, survey_.found);
+  if (!yield.covers_disk(needed)) {
+    const auto page = list(std::max(survey_.after, after_), committed_below(storage_), kPage);
+    if (!page) return page.error();
+    for (const Candidate& candidate : *page) yield.add(candidate);
+    survey_.found = yield.sum();
+    if (page->empty()) survey_.finished_with_records = reading.filed_records;
+    if (page->empty()) return false;
+    survey_.after = page->back().row.sequence;
+    if (!yield.covers_disk(needed)) return true;
+  }
+  for (EvictionBudget* budget : {&disk_bytes_, &inodes_}) {
+    if (budget->may_grant(now)) budget->grant(now);
+  }
+  survey_ = {};
+  return false;
+}
+
+// True: the oldest evictable record is now a later one.
+Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const Measure& measure) {
+  const Sequence below = committed_below(storage_);
+  const auto page = list(after_, below, kPage);
+  if (!page) return page.error();
+  if (page->empty()) after_ = below - 1;
+  Yield yield(catalog_.lock_state()->custody.packing());
+  std::size_t count = 0;
+  for (std::size_t next = 0; next < page->size(); ++next) {
+    const Candidate& candidate = (*page)[next];
+    // A pack's space returns only with its last record.
+    const bool ends_pack = next > 0 && candidate.row.packed.is_packed() &&
+                           candidate.row.packed.pack == (*page)[next - 1].row.packed.pack &&
+                           wanted.bytes + wanted.disk_bytes + wanted.inodes > 0;
+    if (yield.covers_limits(wanted) && yield.covers_disk(wanted) && !ends_pack) break;
+    // A record in the journal frees no disk space. It is evicted for the disk only to keep the order.
+    if (candidate.in_file || !yield.covers_limits(wanted)) count = next + 1;
+    yield.add(candidate);
+  }
+  if (count == 0) return false;
+  const auto records = load(std::span(*page).first(count));
+  if (!records) return records.error();
+  HOLDFAST_TRY(drop_records(storage_, catalog_, changes_, DropCause::evicted, *records));
+  after_ = (*page)[count - 1].row.sequence;
+
+  HOLDFAST_TRY(measure());
+  const Reading after = read();
+  const std::uint64_t freed = excess_over(before.file_bytes, after.file_bytes);
+  disk_bytes_.spend(freed, after.used_bytes);
+  inodes_.spend(std::min(yield.sum().inodes, freed / allocated(1)), after.used_inodes);
+  return true;
+}
+
+Result<std::vector<PendingRecord>> Eviction::load(std::span<const Candidate> chosen) {
+  std::vector<PendingRecord> records;
+  const auto index = catalog_.lock_index();
+  for (const Candidate& candidate : chosen) {
+    auto found = index->find(candidate.row.sequence);
+    if (!found) return found.error();
+    if (std::optional<IndexedRecord>& row = *found) {
+      records.push_back({std::move(*row), true});
+      continue;
+    }
+    const auto state = catalog_.lock_state();
+    if (const JournalRecord* record = state->custody.records().find(candidate.row.sequence))
+      records.push_back({row_of(*record, {}), false});
+  }
+  return records;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,71 @@
+// Drops the oldest records of the priorities in SpoolOptions::evict when a limit is about to pause the intake.
+// Threads: one at a time (see Upkeep).
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "spool/engine/drop.h"
+#include "spool/engine/eviction_budget.h"
+
+namespace holdfast {
+
+class Eviction {
+ public:
+  using Measure = std::function<Result<void>()>;  // updates the pressure gauge
+
+  Eviction(Storage& storage, Catalog& catalog, FileChanges& changes)
+      : storage_(storage), catalog_(catalog), changes_(changes) {}
+
+  // Evicts at most one page of records, going by the gauge's latest reading. True: another step may help.
+  Result<bool> step(const Measure& measure);
+  // A commit of this size found no space.
+  void note_refused(std::uint64_t bytes) { refused_bytes_ = bytes; }
+
+ private:
+  // By limit: what is to be freed, or what some records would free.
+  struct Amount {
+    std::uint64_t records = 0;
+    std::uint64_t bytes = 0;  // of max_bytes
+    std::uint64_t disk_bytes = 0;
+    std::uint64_t inodes = 0;
+    bool operator==(const Amount&) const = default;
+  };
+  struct Reading {
+    bool paused = false;
+    std::uint64_t records = 0, bytes = 0;  // to be freed
+    Shortage disk_bytes, inodes;
+    std::uint64_t used_bytes = 0, used_inodes = 0, file_bytes = 0, filed_records = 0;
+  };
+  struct Candidate {
+    DueRow row;
+    bool in_file = false;
+  };
+  // Adds up what records would free if they were evicted in order.
+  class Yield;
+  // How much disk space eviction could free, as far as it has been counted.
+  struct Survey {
+    Sequence after = 0;
+    Amount found{};
+    std::optional<std::uint64_t> finished_with_records{};  // in the index, when the end was reached
+  };
+
+  Reading read() const;
+  Result<std::vector<Candidate>> list(Sequence after, Sequence below, std::size_t limit);
+  Result<void> look_for_evictable();
+  Result<bool> consider_grants(const Reading& reading);
+  Result<bool> evict(const Amount& wanted, const Reading& before, const Measure& measure);
+  Result<std::vector<PendingRecord>> load(std::span<const Candidate> chosen);
+
+  Storage& storage_;
+  Catalog& catalog_;
+  FileChanges& changes_;
+  EvictionBudget disk_bytes_, inodes_;
+  Survey survey_;
+  Sequence after_ = 0;  // no evictable record is at or below it
+  std::uint64_t rescans_ = 0;
+  std::uint64_t refused_bytes_ = 0;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,55 @@
+#include "spool/engine/eviction_budget.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kShortestGrantPause = std::chrono::seconds(5);  // some file systems return space this late
+constexpr Nanoseconds kLongestGrantPause = std::chrono::hours(1);
+constexpr int kGrantPauseFactor = 4;
+
+}  // namespace
+
+void EvictionBudget::observe(Shortage shortage, std::uint64_t used) {
+  growth_ += used - std::min(used, used_.value_or(used));
+  used_ = used;
+  shortage_ = shortage;
+  if (shortage.wanted > 0) return;
+  growth_ = granted_ = 0;
+  if (last_) last_->shortage_ended = true;
+}
+
+std::uint64_t EvictionBudget::available() const {
+  const bool growth_is_the_cause = growth_ >= shortage_.to_resume;
+  return std::min(shortage_.wanted, std::max(granted_, growth_is_the_cause ? growth_ : 0));
+}
+
+// Whether new records, and not another program, took most of what was freed.
+bool EvictionBudget::used_by_the_spool(const Grant& last) const {
+  return last.shortage_ended && used_.value_or(0) + last.spent / 2 >= last.used;
+}
+
+bool EvictionBudget::may_grant(Nanoseconds now) const {
+  if (shortage_.wanted == 0 || available() > 0) return false;
+  if (!last_ || used_by_the_spool(*last_)) return true;
+  const bool helped = last_->shortage_ended || shortage_.wanted + last_->spent / 2 <= last_->shortage.wanted;
+  return now - last_->at >= (helped ? last_->pause : kLongestGrantPause);
+}
+
+void EvictionBudget::grant(Nanoseconds now) {
+  Nanoseconds pause = kShortestGrantPause;
+  if (last_ && shortage_.to_resume > 0 && !used_by_the_spool(*last_) && now - last_->at < 2 * last_->pause)
+    pause = std::min(kGrantPauseFactor * last_->pause, kLongestGrantPause);
+  last_ = Grant{now, pause, shortage_, used_.value_or(0)};
+  granted_ = shortage_.wanted;
+}
+
+void EvictionBudget::spend(std::uint64_t freed, std::uint64_t used) {
+  growth_ -= std::min(growth_, freed);
+  granted_ -= std::min(granted_, freed);
+  used_ = used;
+  if (last_) last_->spent += freed;
+}
+
+}  // namespace holdfast
