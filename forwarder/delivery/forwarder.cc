@@ -56,7 +56,10 @@ Result<Nanoseconds> Forwarder::step() {
   obey();
   settled_ = false;
   Nanoseconds sleep = kLongestSleep;
-  if (!held_ && until_contact() == Nanoseconds(0)) {
+  if (const Result<void> checked = forget_removed(); !checked.ok()) {
+    if (checked.error().kind == ErrorKind::io) return checked.error();
+    sleep = pause(checked.error());
+  } else if (!held_ && until_contact() == Nanoseconds(0)) {
     // A step of its own: an interrupt that ends the contact must not be followed by a delivery.
     contact();
     sleep = Nanoseconds(0);
@@ -95,6 +98,17 @@ void Forwarder::obey() {
   if (!kick) return;
   window_.kick();
   contact_.until = Nanoseconds(0);
+}
+
+// Records that expired, or were evicted, discarded or retargeted, after they were read must not be sent (R116).
+Result<void> Forwarder::forget_removed() {
+  const std::uint64_t removals = spool_.removals();
+  if (removals == removals_seen_) return {};
+  const auto gone = spool_.no_longer_due(options_.number, window_.sequences());
+  if (!gone.ok()) return gone.error();
+  window_.remove(*gone);
+  removals_seen_ = removals;
+  return {};
 }
 
 // True: there may be more than there was room or time for.
@@ -150,6 +164,7 @@ void Forwarder::probe(Nanoseconds now) {
 }
 
 Result<void> Forwarder::deliver() {
+  HOLDFAST_TRY(forget_removed());  // again, because a probe can take long
   const std::span<const Delivery> flight = window_.take(clock_.monotonic());
   if (flight.empty()) return {};
   publish();

@@ -43,8 +43,9 @@ class Forwarder {
   void kick();    // try now, whatever was to be waited for
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
-  // False between steps while the window is full: a new record is then no reason to wake up. Any thread.
-  bool wants_records() const { return !window_full_; }
+  // False between steps while the window is full, and none of its records can have been removed from the spool: a new
+  // record is then no reason to wake up. Any thread.
+  bool wants_records() const { return !window_full_ || spool_.removals() != removals_seen_; }
   // A delivery in progress returns soon.
   void interrupt() { target_.interrupt(); }
 
@@ -52,6 +53,7 @@ class Forwarder {
 
  private:
   void obey();
+  Result<void> forget_removed();
   Result<void> recall(Nanoseconds now);
   Result<bool> read(int turns);
   Nanoseconds until_contact() const;
@@ -76,6 +78,7 @@ class Forwarder {
   std::optional<Nanoseconds> trouble_began_;  // since something was settled
   std::function<void()> wake_;
   std::atomic<bool> window_full_ = false;
+  std::atomic<std::uint64_t> removals_seen_ = 0;  // Spool::removals() when the window was last checked
   bool reached_;
   Wait contact_;  // for the next attempt at a first contact
   std::mt19937_64 random_;

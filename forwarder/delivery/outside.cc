@@ -45,6 +45,22 @@ std::optional<Wait> Outside::take_back(Sequence sequence) {
   return node ? std::optional(node.mapped().wait) : std::nullopt;
 }
 
+std::vector<Sequence> Outside::sequences() const {
+  std::vector<Sequence> all;
+  for (const auto& [subject, lane] : lanes_) all.insert(all.end(), {lane.lowest.sequence, lane.highest.sequence});
+  for (const auto& [sequence, apart] : apart_) all.push_back(sequence);
+  return all;
+}
+
+std::vector<std::string> Outside::lanes_within(std::span<const Sequence> sorted) const {
+  const auto has = [&](Mark mark) { return std::ranges::binary_search(sorted, mark.sequence); };
+  std::vector<std::string> subjects;
+  for (const auto& [subject, lane] : lanes_) {
+    if (has(lane.lowest) && has(lane.highest)) subjects.push_back(subject);
+  }
+  return subjects;
+}
+
 template <typename Visit>
 void Outside::each(Visit visit) const {
   for (const auto& [subject, lane] : lanes_) {

@@ -8,7 +8,9 @@
 #include <array>
 #include <map>
 #include <optional>
+#include <span>
 #include <string>
+#include <vector>
 
 #include "forwarder/delivery/wait.h"
 #include "spool/spool.h"
@@ -58,6 +60,11 @@ class Outside {
   // False: there is no room for another.
   bool set_apart(const DueRecord& record, const Wait& wait);
   std::optional<Wait> take_back(Sequence sequence);
+
+  // The single records, and the first and last record of each lane.
+  std::vector<Sequence> sequences() const;
+  // The lanes whose first and last record are both in `sorted`.
+  std::vector<std::string> lanes_within(std::span<const Sequence> sorted) const;
 
   // What is to be read again because its own time has come, or what it waited for has happened.
   std::optional<Recall> ripe(Nanoseconds now, std::uint64_t accepted) const;

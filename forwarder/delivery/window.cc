@@ -90,6 +90,30 @@ void Window::read_again(Sequence sequence) {
   for (Sequence& after : cursor_.after) after = std::min(after, before);
 }
 
+std::vector<Sequence> Window::sequences() const {
+  std::vector<Sequence> all = outside_.sequences();
+  for (const auto& [place, entry] : entries_) all.push_back(place.sequence);
+  std::ranges::sort(all);
+  all.erase(std::unique(all.begin(), all.end()), all.end());
+  return all;
+}
+
+void Window::remove(std::span<const Sequence> gone) {
+  CHECK(flight_.empty());
+  for (auto next = entries_.begin(); next != entries_.end();) {
+    const WindowRecord& entry = (next++)->second;
+    if (!std::ranges::binary_search(gone, entry.record.sequence)) continue;
+    if (Lane* lane = entry.probe ? outside_.find_lane(entry.record.envelope.subject) : nullptr) lane->probe.reset();
+    forget(entry);
+  }
+  for (const Sequence sequence : gone) outside_.take_back(sequence);
+  for (const std::string& subject : outside_.lanes_within(gone)) release(subject);
+  // Only an accepted record ends a doubt, and there may never be another. A target that is cut off is still probed.
+  if (refused_ + outside_.lanes() + outside_.apart() > 0 || standing_.kind() == StandingKind::cut_off) return;
+  standing_.accepted();
+  failed_flights_ = 0;
+}
+
 bool Window::may_recall() const {
   return entries_.size() <= options_.records && (bytes_ < options_.bytes || entries_.empty());
 }

@@ -87,6 +87,12 @@ class Window {
   // Reading goes back to it, at least: for when it is not known whether the spool has taken a settlement.
   void read_again(Sequence sequence);
 
+  // The records that are remembered, in the window and outside it, in order.
+  std::vector<Sequence> sequences() const;
+  // Forgets records that no longer wait for the target, and the failures that only they caused. `gone` is in order.
+  // Not during a flight.
+  void remove(std::span<const Sequence> gone);
+
   // At most one more than there is room for.
   std::optional<Recall> recall(Nanoseconds now) const;
   // Reads it, and only it, given to due().

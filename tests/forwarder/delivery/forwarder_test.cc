@@ -567,6 +567,51 @@ TEST(Forwarder, Trouble_LastsThroughTheTriesInIt) {
   EXPECT_EQ(box.hub->status().state, ForwarderState::flowing);
 }
 
+TEST(Forwarder, RecordsRemovedDuringAnOutage_AreNotSent_AndTheTargetRecovers) {
+  const std::vector<std::optional<Outcome>> failures{std::nullopt, retry("throttled"), hold_lane("no_stream"),
+                                                     hold_target("credentials_refused"), rejected(Reason::rejected)};
+  for (const std::string_view how : {"expire", "evict", "discard"}) {
+    for (std::size_t failure = 0; failure < failures.size(); ++failure) {
+      SCOPED_TRACE(std::string(how) + ", failure " + std::to_string(failure));
+      Box box;
+      box.world.options.evict = {kNormalPriority};
+      box.world.options.limits.max_records = 40;
+      box.start({.records = 16});
+      Spool& spool = *box.world.spool;
+      box.world.route = *spool.route_number({{box.world.hub, true}}, minutes(how == "expire" ? 1000 : 0));
+      spool.set_configured_routes({box.world.route});
+      box.upstream.cut_off(!failures[failure]);
+      box.upstream.script([&](const Delivery&) { return failures[failure]; });
+      ASSERT_TRUE(box.world.put(1, 30) && box.world.maintain());
+      for (int turn = 0; turn < 12; ++turn) box.world.clock.advance(box.step(*box.hub));
+      bool woken = false;
+      spool.on_due([&] { woken = box.hub->wants_records(); });
+
+      RecordFilter all;
+      all.everything = true;
+      if (how == "evict") {
+        ASSERT_TRUE(box.world.put(31, 38));
+      } else if (how == "discard") {
+        ASSERT_EQ(*spool.discard(all, false), 30U);
+      } else {
+        box.world.clock.advance(minutes(1000));
+      }
+      ASSERT_TRUE(box.world.maintain());
+      EXPECT_TRUE(woken);
+      box.upstream.cut_off(false);
+      box.upstream.script({});
+      for (int turn = 0; turn < 40; ++turn) box.world.clock.advance(box.step(*box.hub));
+
+      EXPECT_EQ(box.upstream.order().size(), how == "evict" ? 38U : 0U);
+      EXPECT_EQ(box.hub->status().state, ForwarderState::idle);
+      EXPECT_STREQ(box.hub->status().window.code, "");
+      const auto audit = spool.audit();
+      EXPECT_TRUE(audit->balanced());
+      EXPECT_EQ(audit->expired + audit->discarded, 30U);
+    }
+  }
+}
+
 TEST(Code, OfAnError_IsTheOneItBeginsWith) {
   EXPECT_STREQ(code_of(Error{ErrorKind::unavailable, "credentials_refused: cannot connect to hub:4222"}),
                "credentials_refused");
