@@ -212,6 +212,13 @@ std::string quarantine_line(const Json& quarantine) {
   return fmt::format("{}, {}{}", records_text(records), bytes_text(quarantine["bytes"].count()), reasons);
 }
 
+// Nothing if no record was ever dropped.
+std::string dropped_block(const Json& accounting) {
+  const std::uint64_t expired = accounting["expired"].count(), evicted = accounting["evicted"].count();
+  if (expired + evicted == 0) return "";
+  return line("dropped", fmt::format("{} expired, {} evicted", count_text(expired), count_text(evicted)));
+}
+
 std::string clock_line(const Json& clock) {
   return clock["now"].text() +
          (clock["trusted"].flag() ? ", synchronised" : ", not synchronised: ages and dates may be wrong");
@@ -228,6 +235,7 @@ std::string status_report(const Json& status) {
   out += backlog_block(status);
   out += targets_block(status);
   out += line("quarantine", quarantine_line(status["quarantine"]));
+  out += dropped_block(status["accounting"]);
   out += line("disk", disk_line(status["disk"]));
   out += line("clock", clock_line(status["clock"]));
   out += line("process", since_line(status));
@@ -250,6 +258,8 @@ std::string audit_report(const Json& audit) {
   for (const char* part : {"delivered", "in_custody", "quarantined", "expired", "discarded", "lost"})
     out += fmt::format("  {:<26}{:>16}\n", std::string_view(part) == "in_custody" ? "queued" : part,
                        count_text(audit[part].count()));
+  if (const std::uint64_t evicted = audit["evicted"].count(); evicted > 0)
+    out += fmt::format("discarded records that were evicted from a full spool: {}\n", count_text(evicted));
   for (const auto& [target, records] : audit["left_without"].fields())
     out += fmt::format("delivered records that skipped optional target {}: {}\n", target, count_text(records.count()));
   out += fmt::format("{:<28}{:>16}\n", "files missing from the index", count_text(audit["files_without_row"].count()));

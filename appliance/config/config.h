@@ -37,6 +37,7 @@ struct RouteConfig {
   std::vector<std::string> targets;
   Priority priority = kNormalPriority;
   std::optional<IdentityRule> identity;  // none: that of the source
+  Nanoseconds expire_after{0};           // 0: never
   KeyLines lines;
 };
 

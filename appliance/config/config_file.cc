@@ -14,6 +14,7 @@
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
+#include "spool/base/ascii.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -46,6 +47,21 @@ const char* credential_rule(std::string_view value) {
   return name_rule(value) == nullptr && value != "." && value != ".."
              ? nullptr
              : "must be the name of a systemd credential, like \"spool.key\", not a path";
+}
+
+const char* priority_rule(std::string_view value) {
+  return priority_from_text(value)
+             ? nullptr
+             : "is not a priority; use deferred, low, none, normal, high, urgent, immediate or flash";
+}
+
+void read_evict(ConfigTable& in, std::vector<Priority>& evict) {
+  ConfigTable::Texts names;
+  in.texts("evict", names, priority_rule, nullptr);
+  for (const std::string& name : names) {
+    const auto priority = priority_from_text(name);
+    if (priority && std::ranges::count(evict, *priority) == 0) evict.push_back(*priority);
+  }
 }
 
 void read_appliance(ConfigTable& in, Config& config) {
@@ -86,6 +102,7 @@ void read_spool(ConfigTable& in, Config& config) {
   if (in.has("linger")) spool.pack_wait = 0ns;
   in.flag("pack", spool.pack);
   in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
+  read_evict(in, spool.evict);
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
   in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
@@ -176,6 +193,8 @@ RouteConfig read_route(ConfigTable& in) {
                           {"low", "low"},
                           {"deferred", "deferred"}});
   route.priority = priority_from_text(word).value_or(kNormalPriority);
+  if (!equal_ignoring_case(in.written("expire_after"), "never"))
+    in.duration("expire_after", route.expire_after, 1s, 10 * kYear);
   IdentityRule identity = read_identity(in, {});
   if (in.has("identity")) route.identity = std::move(identity);
   return route;

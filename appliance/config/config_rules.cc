@@ -154,6 +154,17 @@ void check_spool(const Config& config, Findings& findings) {
                      "max_bytes");
 }
 
+void warn_of_idle_eviction(const Config& config, Findings& findings) {
+  const std::vector<Priority>& evict = config.spool.evict;
+  const auto listed = [&](Priority priority) { return std::ranges::count(evict, priority) > 0; };
+  const bool assigned = config.routes.empty() ? listed(kNormalPriority)
+                                              : std::ranges::any_of(config.routes, listed, &RouteConfig::priority);
+  if (evict.empty() || assigned) return;
+  findings.warning(config.spool_lines, "evict",
+                   "no route has one of these priorities, so only messages that set one in a Holdfast-Priority header "
+                   "can be evicted");
+}
+
 // What waits for optional targets alone must not be what stops the intake. The journal's room is taken.
 void check_optional_backlogs(const Config& config, Findings& findings) {
   const SpoolLimits& limits = config.spool.limits;
@@ -197,6 +208,7 @@ void check_rules(const Config& config, Findings& findings) {
   }
   if (config.sources.empty()) findings.warning(0, "source", "is missing, so nothing is received; add a [[source]]");
   warn_of_idle_policies(config, findings);
+  warn_of_idle_eviction(config, findings);
   warn_of_unreachable_routes(config, findings);
   warn_of_idle_routes(config, findings);
   warn_of_unrouted_subjects(config, findings);

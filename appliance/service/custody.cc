@@ -53,19 +53,23 @@ std::vector<RouteTarget> ends_of(const Config& config, const std::vector<TargetN
   return ends;
 }
 
-Result<Router> number_routes(const Config& config, const std::vector<TargetNumber>& targets, Spool& spool) {
+Result<void> number_routes(const Config& config, Custody& custody) {
+  Spool& spool = *custody.spool;
   std::vector<RouteRule> rules;
   for (const RouteConfig& route : config.routes) {
-    const auto number = spool.route_number(ends_of(config, targets, &route));
+    const auto number = spool.route_number(ends_of(config, custody.targets, &route), route.expire_after);
     if (!number) return number.error();
     rules.push_back({route.subjects, *number, route.priority, route.identity});
   }
   if (config.routes.empty()) {
-    const auto number = spool.route_number(ends_of(config, targets, nullptr));
+    const auto number = spool.route_number(ends_of(config, custody.targets, nullptr));
     if (!number) return number.error();
     rules.push_back({{">"}, *number, kNormalPriority});
   }
-  return Router(std::move(rules));
+  for (const RouteRule& rule : rules) custody.routes.push_back(rule.route);
+  spool.set_configured_routes(custody.routes);
+  custody.router = Router(std::move(rules));
+  return {};
 }
 
 }  // namespace
@@ -98,9 +102,7 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
     custody.targets.push_back(*number);
   }
   custody.spool->set_active_targets(custody.targets);
-  auto router = number_routes(config, custody.targets, *custody.spool);
-  if (!router) return router.error();
-  custody.router = std::move(*router);
+  HOLDFAST_TRY(number_routes(config, custody));
   return custody;
 }
 
@@ -113,6 +115,7 @@ ApplianceStatus idle_status(const Config& config, const Spool& spool) {
   status.monotonic = system_clock().monotonic();
   status.max_bytes = config.spool.limits.max_bytes;
   status.max_records = config.spool.limits.max_records;
+  status.evicts = !config.spool.evict.empty();
   status.spool = spool.status();
   return status;
 }

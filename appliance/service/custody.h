@@ -17,6 +17,7 @@ struct Custody {
   std::unique_ptr<FileSystem> files;
   std::unique_ptr<Spool> spool;
   std::vector<TargetNumber> targets;  // as config.targets
+  std::vector<RouteNumber> routes;    // as config.routes; the default route if there are none
   Router router{{}};
 };
 

@@ -163,6 +163,7 @@ void Service::watch() {
     forecast_ = forecaster_.note(now, status.spool);
   }
   tell_notices(status.spool);
+  drop_log_.tick(now);
   sources_told_.resize(status.sources.size());
   for (std::size_t place = 0; place < status.sources.size(); ++place)
     tell_changes(sources_told_[place], status.sources[place]);
@@ -285,6 +286,7 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  if (watcher_ended) drop_log_.flush();
   const Nanoseconds left = began + limits.flush - Progress::now();
   const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
   if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});

@@ -16,6 +16,7 @@
 #include "appliance/control/control_socket.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/service/custody.h"
+#include "appliance/service/drop_log.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/source_loop.h"
 #include "appliance/service/target_loop.h"
@@ -99,6 +100,7 @@ class Service {
   std::unique_ptr<WebService> web_;
   Forecaster forecaster_;
   Watch watch_;
+  DropLog drop_log_{config_, custody_, log_};
   std::size_t notices_told_ = 0;
   std::vector<SourceView> sources_told_;  // as of the previous watch()
 };

@@ -42,6 +42,7 @@ struct ApplianceStatus {
   SpoolStatus spool;
   std::uint64_t max_bytes = 0;  // the limits of the configuration
   std::uint64_t max_records = 0;
+  bool evicts = false;  // spool.evict lists a priority
   // Forecasts from recent rates; empty if the backlog is not shrinking, or not growing.
   std::optional<Nanoseconds> drained_in, full_in;
   bool config_changed = false;  // the file differs from the running configuration

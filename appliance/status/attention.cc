@@ -11,6 +11,7 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kBlip = std::chrono::seconds(30);  // a target that fails for no longer is no alarm
+constexpr Nanoseconds kEvictionAlertLasts = std::chrono::minutes(10);
 
 std::string counted(std::uint64_t count, std::string_view noun) {
   return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
@@ -138,6 +139,12 @@ std::string paused_text(const ApplianceStatus& status) {
 void look_at_disk(const ApplianceStatus& status, std::vector<Attention>& out) {
   const SpoolStatus& spool = status.spool;
   if (spool.pressure.paused()) out.push_back({"intake_paused", "", paused_text(status), true});
+  if (spool.last_eviction && status.monotonic - spool.last_eviction->at < kEvictionAlertLasts)
+    out.push_back({"records_evicted", "",
+                   fmt::format("the spool was full, so records of the priorities in spool.evict were dropped ({} since "
+                               "holdfast started); restore delivery, free disk space or raise the spool's limits",
+                               count_text(spool.last_eviction->records_this_run)),
+                   false});
   if (spool.slow_disk)
     out.push_back({"slow_disk", "",
                    fmt::format("the disk is slow: a sync took {:.1f} s; check its health and load",

@@ -207,6 +207,7 @@ Json accounting_fields(const SpoolStatus& spool) {
   json.set("quarantined", spool.quarantined);
   json.set("expired", spool.totals.expired);
   json.set("discarded", spool.totals.discarded);
+  json.set("evicted", spool.totals.evicted);
   json.set("lost", spool.totals.lost);
   return json;
 }
@@ -281,6 +282,7 @@ Json audit_answer(const AuditReport& report) {
   json.set("quarantined", report.quarantined);
   json.set("expired", report.expired);
   json.set("discarded", report.discarded);
+  json.set("evicted", report.evicted);
   json.set("lost", report.lost);
   json.set("left_without", Json::Fields(report.left_without.begin(), report.left_without.end()));
   json.set("files_without_row", report.files_without_row);

@@ -99,9 +99,12 @@ double spool_fill(const ApplianceStatus& status, std::uint64_t min_free_bytes) {
   };
   // A file system reports no free inodes if it has no limit on them, and no free bytes before it has been measured.
   const std::uint64_t usable = spool.free_bytes - std::min(spool.free_bytes, min_free_bytes);
+  // Packed records share an inode.
+  const std::uint64_t inodes =
+      std::min(spool.in_files, spool.total_inodes - std::min(spool.total_inodes, spool.free_inodes));
   return std::max({share(spool.disk_bytes, status.max_bytes), share(spool.in_custody, status.max_records),
                    spool.free_bytes == 0 ? 0.0 : share(spool.disk_bytes, spool.disk_bytes + usable),
-                   spool.free_inodes == 0 ? 0.0 : share(spool.in_files, spool.in_files + spool.free_inodes)});
+                   spool.free_inodes == 0 ? 0.0 : share(inodes, inodes + spool.free_inodes)});
 }
 
 VerdictCounts sum_of_verdicts(const VerdictTallies& tallies) {
@@ -187,8 +190,9 @@ HealthReport assess_health(const ApplianceStatus& status, Nanoseconds status_age
   }
   if (!paused && report.fill >= kNearlyFull && status.full_in && *status.full_in <= kFullSoon)
     report.issues.push_back({Health::attention, "spool_nearly_full", "",
-                             fmt::format("the spool is {:.0f}% full and will stop accepting messages in about {}",
-                                         report.fill * 100, duration_text(*status.full_in)),
+                             fmt::format("the spool is {:.0f}% full and will {} in about {}", report.fill * 100,
+                                         status.evicts ? "evict records or pause" : "stop accepting messages",
+                                         duration_text(*status.full_in)),
                              "restore delivery, free disk space or raise the spool's limits"});
   for (const Attention& alert : attentions(status)) report.issues.push_back(issue_from(alert, status));
   std::ranges::stable_sort(report.issues, std::greater(), &HealthIssue::health);

@@ -267,9 +267,19 @@ Html quarantine_section(const PageInput& page) {
   return rows_section("quarantine", "Quarantine", std::move(rows));
 }
 
+Html dropped_section(const PageInput& page) {
+  const Totals& totals = page.status.spool.totals;
+  std::vector<PageRow> rows;
+  if (totals.expired > 0)
+    rows.push_back({"expired", Health::waiting, records_phrase(totals.expired), "Not delivered within expire_after."});
+  if (totals.evicted > 0)
+    rows.push_back({"evicted", Health::waiting, records_phrase(totals.evicted), "Dropped because the spool was full."});
+  return rows_section("dropped", "Dropped", std::move(rows));
+}
+
 // In the order in which they appear.
-constexpr std::array kPageSections{summary_section, figures_section, history_section,
-                                   sources_section, targets_section, quarantine_section};
+constexpr std::array kPageSections{summary_section, figures_section,    history_section, sources_section,
+                                   targets_section, quarantine_section, dropped_section};
 
 Html page_footer(const PageInput& page) {
   const ApplianceStatus& status = page.status;

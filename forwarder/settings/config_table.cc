@@ -282,7 +282,7 @@ void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const 
   const toml::node* node = inside_->find(key);
   if (node == nullptr) return;
   const auto entries = entries_of(*node);
-  if (entries.empty()) complain(key, empty);
+  if (entries.empty() && empty != nullptr) complain(key, empty);
   if (entries.size() > kMaxListed) return complain(key, "has more than 64 entries");
   for (const toml::node* entry : entries) {
     if (!entry->is_string()) {

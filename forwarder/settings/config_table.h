@@ -56,7 +56,7 @@ class ConfigTable {
   // Returns whether the key holds a string.
   bool text(std::string_view key, std::string& into, TextRule rule);
   void required_text(std::string_view key, std::string& into, TextRule rule);
-  // `empty`: what is said of a list without entries. A single string is a list of one.
+  // `empty`: what is said of a list without entries; null allows one. A single string is a list of one.
   void texts(std::string_view key, Texts& into, TextRule rule, const char* empty);
   void flag(std::string_view key, bool& into);
   void duration(std::string_view key, Nanoseconds& into, Nanoseconds least, Nanoseconds most);

@@ -41,6 +41,24 @@ tests:
           - {labels: '{alertname="HoldfastRecordsLost", severity="critical"}', value: 1}
           - {labels: '{alertname="HoldfastUnexpectedDuplicates", severity="critical", target="hub"}', value: 1}
 
+  - name: dropped records alert for an hour
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_records_evicted_total{instance="pump-7"}', values: '5x9 8x90'}
+      - {series: 'holdfast_records_expired_total{instance="pump-7"}', values: '0x9 1x90'}
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRecordsEvicted", severity="warning"}', value: 1}
+          - {labels: '{alertname="HoldfastRecordsExpired", severity="warning"}', value: 1}
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 90m
+        exp_samples: []
+
   - name: a full spool raises one alert, not one per source
     interval: 1m
     input_series:

@@ -55,6 +55,22 @@ groups:
           summary: "The spool on {{ $labels.instance }} will be full within a day"
           description: "Restore delivery, free disk space or raise the spool's limits."
 
+      - alert: HoldfastRecordsEvicted
+        expr: increase(holdfast_records_evicted_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is full and has evicted records"
+          description: "Restore delivery, free disk space or raise the spool's limits."
+
+      - alert: HoldfastRecordsExpired
+        expr: increase(holdfast_records_expired_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Records on {{ $labels.instance }} have expired before delivery"
+          description: "Restore delivery, or raise the route's expire_after."
+
       - alert: HoldfastTargetBlocked
         expr: holdfast_target_blocked == 1
         for: 15m

@@ -627,6 +627,25 @@ TEST(Config, CharactersBeyondAscii_AreForStringsAndComments) {
     EXPECT_FALSE(is_syntax_error(text)) << text;
 }
 
+TEST(Config, ExpiryAndEviction_AreOptional_AndChecked) {
+  const auto with = [](const std::string& spool, const std::string& route) {
+    return parse_config(replaced(replaced(kGood, "[spool]", "[spool]\n" + spool), "priority = \"normal\"", route));
+  };
+  EXPECT_TRUE(with("", "").config.spool.evict.empty());
+  EXPECT_EQ(with("", "").config.routes.at(0).expire_after, 0s);
+  const LoadedConfig both = with(R"(evict = ["deferred", "LOW", "low"])", "priority = 'low'\nexpire_after = '30d'");
+  EXPECT_EQ(all_errors(both) + all_warnings(both), "");
+  EXPECT_EQ(both.config.spool.evict, (std::vector<Priority>{9, 7}));
+  EXPECT_EQ(both.config.routes.at(0).expire_after, 30 * 24h);
+  EXPECT_EQ(all_errors(with("evict = 'normal'", "expire_after = 'never'")), "");
+  EXPECT_EQ(all_errors(with("evict = []", "")), "");
+  EXPECT_NE(all_warnings(with("evict = ['low']", "")).find("no route has one of these"), std::string::npos);
+  for (const char* bad : {"evict = ['lowest']", "evict = [7]", "evict = true"})
+    EXPECT_NE(all_errors(with(bad, "")).find("evict"), std::string::npos) << bad;
+  for (const std::string bad : {"0", "30", "'0s'", "'-1d'", "'11y'", "'6M'", "'soon'", "true"})
+    EXPECT_NE(all_errors(with("", "expire_after = " + bad)).find("expire_after"), std::string::npos) << bad;
+}
+
 TEST(Config, DeepNesting_IsRefused) {
   EXPECT_FALSE(parse_config("a = " + std::string(100000, '[')).ok());
 }

@@ -1,0 +1,30 @@
+// Logs expired and evicted records: one line for each cause and route, with their count and when they were accepted.
+// While records keep being dropped, the time between lines grows to a minute. Threads: one at a time.
+#pragma once
+
+#include "appliance/base/log.h"
+#include "appliance/service/custody.h"
+
+namespace holdfast {
+
+class DropLog {
+ public:
+  // All three outlive it.
+  DropLog(const Config& config, const Custody& custody, Log& log) : config_(config), custody_(custody), log_(log) {}
+
+  // Call about once a second.
+  void tick(Nanoseconds now);
+  // Logs the records that have not been logged yet, and returns whether there were any.
+  bool flush();
+
+ private:
+  std::string subjects_of(RouteNumber route) const;
+
+  const Config& config_;
+  const Custody& custody_;
+  Log& log_;
+  Nanoseconds pause_{0};
+  Nanoseconds next_{0};
+};
+
+}  // namespace holdfast
