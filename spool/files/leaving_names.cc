@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "spool/files/pack_remover.h"
+
 namespace holdfast {
 namespace {
 
@@ -13,9 +15,20 @@ constexpr Nanoseconds kLook = std::chrono::milliseconds(90);  // less than upkee
 
 Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
   std::vector<Result<bool>> removed(left.size(), false);
-  removers_.share(left.size(), kRemoveTogether, [&](std::size_t first, std::size_t last) {
-    for (std::size_t i = first; i < last; ++i)
-      removed[i] = files_.remove(left[i].id, left[i].sequence, left[i].packed.offset);
+  // Removing a link frees no blocks, so it does not wait for the device, and more threads would only take turns.
+  std::vector<std::size_t> unpacked;
+  PackRemover packs(files_);
+  for (std::size_t i = 0; i < left.size(); ++i) {
+    if (!left[i].packed.is_packed()) {
+      unpacked.push_back(i);
+      continue;
+    }
+    removed[i] = packs.remove(left[i].id, left[i].sequence, left[i].packed);
+    if (!removed[i] && removed[i].error().kind == ErrorKind::io) return removed[i].error();
+  }
+  removers_.share(unpacked.size(), kRemoveTogether, [&](std::size_t first, std::size_t last) {
+    for (const std::size_t i : std::span(unpacked).subspan(first, last - first))
+      removed[i] = files_.remove(left[i].id, left[i].sequence);
   });
   for (std::size_t i = 0; i < left.size(); ++i) {
     const auto& [id, sequence, bytes, packed] = left[i];

@@ -80,6 +80,9 @@ bool is_damaged_name(std::string_view name) {
 std::string record_directory(Sequence sequence) {
   return fmt::format("{}/{:016x}", kRecords, first_in_directory(sequence));
 }
+std::string record_name(const RecordId& id) {
+  return id.hex().append(kSuffix);
+}
 std::string record_path(const RecordId& id, Sequence sequence) {
   return fmt::format("{}/{}{}", record_directory(sequence), id.hex(), kSuffix);
 }
@@ -203,9 +206,15 @@ Result<std::vector<Result<void>>> RecordFiles::write_pack(std::span<const PackMe
   dirty.insert(std::string(kRecords));  // (R55)
   std::vector<Result<void>> results{fill(fs_, *std::move(file), path, pack, sync_each)};
   if (!results.front()) return results;
+  const auto directory = open_directory(first.sequence);
+  if (!directory) {
+    results.emplace_back(directory.error());
+    return results;
+  }
+  const std::string first_name = record_name(first.id);
   for (const PackMember& member : members.subspan(1)) {
-    const std::string name = record_path(member.id, member.sequence);
-    Result<void> linked = fs_.link(path, name);
+    const std::string name = record_name(member.id);
+    Result<void> linked = (*directory)->link(first_name, name);
     if (!linked && linked.error().kind == ErrorKind::invalid) {
       for (std::size_t i = 0; i < results.size(); ++i) {
         if (results[i]) HOLDFAST_TRY(undone(fs_.remove(record_path(members[i].id, members[i].sequence))));
@@ -214,7 +223,7 @@ Result<std::vector<Result<void>>> RecordFiles::write_pack(std::span<const PackMe
     }
     if (!linked && linked.error().kind == ErrorKind::exists) {
       linked = remove_own(member);
-      if (linked) linked = fs_.link(path, name);
+      if (linked) linked = (*directory)->link(first_name, name);
     }
     results.push_back(linked);
     if (!linked && !concerns_one_name(linked.error().kind)) break;
@@ -500,6 +509,10 @@ Result<void> RecordFiles::sync_lot(bool whole, DirtyDirectories& dirty) {
   }
   dirty.clear();
   return {};
+}
+
+Result<std::unique_ptr<Directory>> RecordFiles::open_directory(Sequence sequence) {
+  return fs_.open_directory(record_directory(sequence));
 }
 
 Result<std::vector<Sequence>> RecordFiles::directories(std::uint64_t& ignored) {

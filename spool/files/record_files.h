@@ -31,6 +31,7 @@ constexpr Sequence first_in_directory(Sequence sequence) {
 }
 
 std::string record_directory(Sequence sequence);
+std::string record_name(const RecordId& id);
 std::string record_path(const RecordId& id, Sequence sequence);
 std::string quarantine_path(const RecordId& id, Sequence sequence);
 // The id that a file name in a directory of records names; nothing when the name is not ours.
@@ -128,6 +129,7 @@ class RecordFiles {
   // `dirty` (the files were synced by write). Empties `dirty`.
   Result<void> sync_lot(bool whole, DirtyDirectories& dirty);
 
+  Result<std::unique_ptr<Directory>> open_directory(Sequence sequence);
   // The directories that there are, each by its first sequence, in order; counts the other names.
   Result<std::vector<Sequence>> directories(std::uint64_t& ignored);
   // The disk space of the directories themselves, as of the last sync_lot. Threads: any.

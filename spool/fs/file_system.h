@@ -25,6 +25,7 @@
 
 #include "crypto/bytes.h"
 #include "spool/base/result.h"
+#include "spool/fs/directory.h"
 
 namespace holdfast {
 
@@ -85,8 +86,7 @@ class FileSystem {
   virtual Result<void> remove(const std::string& path) = 0;            // a file
   virtual Result<void> remove_directory(const std::string& path) = 0;  // `invalid` when something is in it
   virtual Result<void> rename(const std::string& from, const std::string& to, Rename rename) = 0;
-  // A second name for a file. `exists`: the name is taken. `invalid`: the file system has no hard links.
-  virtual Result<void> link(const std::string& from, const std::string& to) = 0;
+  virtual Result<std::unique_ptr<Directory>> open_directory(const std::string& path) = 0;
   virtual Result<NameInfo> inspect(const std::string& path) = 0;  // "" is the root
   // Calls `visit` with each name in the directory, in no order, "." and ".." left out; stops when it returns false.
   virtual Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) = 0;

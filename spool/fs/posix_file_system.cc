@@ -15,6 +15,7 @@
 #include <cstdio>
 
 #include "spool/fs/path.h"
+#include "spool/fs/posix_directory.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -115,7 +116,7 @@ class PosixFileSystem : public FileSystem {
   Result<void> remove(const std::string& path) override { return unlink(path, 0); }
   Result<void> remove_directory(const std::string& path) override { return unlink(path, AT_REMOVEDIR); }
   Result<void> rename(const std::string& from, const std::string& to, Rename rename) override;
-  Result<void> link(const std::string& from, const std::string& to) override;
+  Result<std::unique_ptr<Directory>> open_directory(const std::string& path) override;
   Result<NameInfo> inspect(const std::string& path) override;
   Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) override;
   Result<void> sync_directory(const std::string& path) override;
@@ -262,20 +263,11 @@ Result<void> PosixFileSystem::rename(const std::string& from, const std::string&
   return failed("rename", both, errno, Effect::makes);
 }
 
-Result<void> PosixFileSystem::link(const std::string& from, const std::string& to) {
-  if (!is_inner_path(from)) return not_a_path("link", from);
-  if (!is_inner_path(to)) return not_a_path("link", to);
-  const Descriptor to_parent = open_parent(to);
-  if (!to_parent) return failed("link", to, errno, Effect::makes);
-  const bool same_parent = parent_path(from) == parent_path(to);
-  const Descriptor from_parent = same_parent ? Descriptor() : open_parent(from);
-  if (!same_parent && !from_parent) return failed("link", from, errno, Effect::makes);
-  const int source = same_parent ? to_parent.get() : from_parent.get();
-  if (::linkat(source, last_name(from).c_str(), to_parent.get(), last_name(to).c_str(), 0) == 0) return {};
-  const int code = errno;
-  Error error = failed("link", to, code, Effect::makes);
-  if (code == EOPNOTSUPP || code == ENOSYS || code == EMLINK) error.kind = ErrorKind::invalid;  // vfat says EPERM
-  return error;
+Result<std::unique_ptr<Directory>> PosixFileSystem::open_directory(const std::string& path) {
+  if (!is_inner_path(path)) return not_a_path("open", path);
+  Descriptor directory = open_path(path, O_PATH | O_DIRECTORY, 0);
+  if (!directory) return failed("open", path, errno, Effect::looks);
+  return make_posix_directory(std::move(directory), path, root_);
 }
 
 Result<NameInfo> PosixFileSystem::inspect(const std::string& path) {

@@ -361,18 +361,30 @@ TEST_P(FileSystemTest, RemoveDirectory_TakesAnEmptyOne) {
 
 TEST_P(FileSystemTest, Link_SharesTheFile_UntilItsLastNameGoes) {
   ASSERT_TRUE(fs().make_directory("d").ok());
-  put("a", "shared");
-  put("taken", "other");
-  ASSERT_TRUE(fs().link("a", "b").ok());
-  ASSERT_TRUE(fs().link("a", "d/c").ok());
-  EXPECT_EQ(fs().link("a", "taken").error().kind, ErrorKind::exists);
-  EXPECT_EQ(fs().link("missing", "e").error().kind, ErrorKind::not_found);
-  EXPECT_EQ(fs().link("d", "e").error().kind, ErrorKind::invalid);
-  EXPECT_EQ(fs().link("a", "../e").error().kind, ErrorKind::invalid);
-  put("b", "SH");
-  ASSERT_TRUE(fs().remove("a").ok());
-  EXPECT_EQ(text_of("d/c"), "SHared");
-  EXPECT_EQ(text_of("taken"), "other");
+  put("d/a", "shared");
+  put("d/taken", "other");
+  const auto directory = fs().open_directory("d");
+  ASSERT_TRUE(directory.ok());
+  Directory& names = **directory;
+  ASSERT_TRUE(names.link("a", "b").ok());
+  EXPECT_EQ(names.link("a", "taken").error().kind, ErrorKind::exists);
+  EXPECT_EQ(names.link("missing", "c").error().kind, ErrorKind::not_found);
+  EXPECT_EQ(*names.file_number("a"), *names.file_number("b"));
+  EXPECT_NE(*names.file_number("a"), *names.file_number("taken"));
+  put("d/a", "SH");
+  ASSERT_TRUE(names.remove("a").ok());
+  EXPECT_EQ(names.file_number("a").error().kind, ErrorKind::not_found);
+  EXPECT_EQ(names.remove("a").error().kind, ErrorKind::not_found);
+  EXPECT_EQ(text_of("d/b"), "SHared");
+  EXPECT_EQ(text_of("d/taken"), "other");
+}
+
+TEST_P(FileSystemTest, OpenDirectory_OfWhatIsNone_SaysSo) {
+  put("target", "");
+  plant_symlink("link");
+  EXPECT_EQ(fs().open_directory("missing").error().kind, ErrorKind::not_found);
+  for (const char* path : {"target", "link", ".."})
+    EXPECT_EQ(fs().open_directory(path).error().kind, ErrorKind::invalid);
 }
 
 TEST_P(FileSystemTest, RangeReads_StopAtTheEnd) {

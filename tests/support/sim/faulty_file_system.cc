@@ -38,6 +38,27 @@ class FaultyFile : public File {
   const std::string path_;
 };
 
+class FaultyDirectory : public Directory {
+ public:
+  FaultyDirectory(std::unique_ptr<Directory> inner, Gate gate, const std::string& path)
+      : inner_(std::move(inner)), gate_(std::move(gate)), prefix_(path + "/") {}
+
+  Result<void> link(const std::string& from, const std::string& to) override {
+    return through(gate_, "link", prefix_ + to, [&] { return inner_->link(from, to); });
+  }
+  Result<void> remove(const std::string& name) override {
+    return through(gate_, "remove", prefix_ + name, [&] { return inner_->remove(name); });
+  }
+  Result<std::uint64_t> file_number(const std::string& name) override {
+    return through(gate_, "inspect", prefix_ + name, [&] { return inner_->file_number(name); });
+  }
+
+ private:
+  const std::unique_ptr<Directory> inner_;
+  const Gate gate_;
+  const std::string prefix_;
+};
+
 Result<std::unique_ptr<File>> gated(Result<std::unique_ptr<File>> file, const Gate& gate, const std::string& path) {
   if (!file.ok()) return file.error();
   return std::unique_ptr<File>(std::make_unique<FaultyFile>(*std::move(file), gate, path));
@@ -65,8 +86,10 @@ Result<void> FaultyFileSystem::rename(const std::string& from, const std::string
   return through(gate_, "rename", from, [&] { return inner_.rename(from, to, rename); });
 }
 
-Result<void> FaultyFileSystem::link(const std::string& from, const std::string& to) {
-  return through(gate_, "link", to, [&] { return inner_.link(from, to); });
+Result<std::unique_ptr<Directory>> FaultyFileSystem::open_directory(const std::string& path) {
+  auto directory = through(gate_, "open", path, [&] { return inner_.open_directory(path); });
+  if (!directory.ok()) return directory.error();
+  return std::unique_ptr<Directory>(std::make_unique<FaultyDirectory>(*std::move(directory), gate_, path));
 }
 
 Result<NameInfo> FaultyFileSystem::inspect(const std::string& path) {

@@ -10,8 +10,8 @@
 namespace holdfast {
 
 // Asked before every call of the FileSystem and its files, by whichever thread makes it: the error to return instead,
-// or nothing. Verbs: open, make_directory, remove, remove_directory, rename, link, inspect, list, sync_directory,
-// sync_all, space, lock; read, write, size, truncate, sync.
+// or nothing. Verbs: open, make_directory, remove, remove_directory, rename, inspect, list, sync_directory,
+// sync_all, space, lock; read, write, size, truncate, sync; of a Directory: link, remove, inspect.
 using Gate = std::function<std::optional<Error>(std::string_view verb, std::string_view path)>;
 
 class FaultyFileSystem : public FileSystem {
@@ -24,7 +24,7 @@ class FaultyFileSystem : public FileSystem {
   Result<void> remove(const std::string& path) override;
   Result<void> remove_directory(const std::string& path) override;
   Result<void> rename(const std::string& from, const std::string& to, Rename rename) override;
-  Result<void> link(const std::string& from, const std::string& to) override;
+  Result<std::unique_ptr<Directory>> open_directory(const std::string& path) override;
   Result<NameInfo> inspect(const std::string& path) override;
   Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) override;
   Result<void> sync_directory(const std::string& path) override;

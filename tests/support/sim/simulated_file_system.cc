@@ -113,6 +113,49 @@ class SimulatedFile : public File {
   const std::uint64_t life_;
 };
 
+class SimulatedDirectory : public Directory {
+ public:
+  SimulatedDirectory(FileSystem& fs, SimulatedDisk& disk, const std::string& path)
+      : fs_(fs), disk_(disk), prefix_(path + "/") {}
+
+  Result<void> link(const std::string& from, const std::string& to) override {
+    const std::string path = prefix_ + to;
+    const Call call{"link", path, Nature::makes};
+    return disk_.take(call, disk_.kAnyLife, [&](const MaybeFault&) -> Result<void> {
+      HOLDFAST_TRY(disk_.reach(call, path));
+      const auto node = disk_.find(call, prefix_ + from);
+      if (!node.ok()) return node.error();
+      const auto place = disk_.place(call, path);
+      if (!place.ok()) return place.error();
+      if (place->node()) return failed(call, ErrorKind::exists, "it exists");
+      if ((*node)->type == NameType::directory) return failed(call, ErrorKind::invalid, "a directory");
+      if (disk_.read_only) return failed(call, ErrorKind::full, "the file system is read-only");
+      ++(*node)->links;
+      set_name(*place->directory, place->name, {++disk_.operation, *node, {}, {}});
+      disk_.note_unsynced(place->directory);
+      return {};
+    });
+  }
+
+  Result<void> remove(const std::string& name) override { return fs_.remove(prefix_ + name); }
+
+  Result<std::uint64_t> file_number(const std::string& name) override {
+    const std::string path = prefix_ + name;
+    const Call call{"inspect", path, Nature::reads};
+    return disk_.take(call, disk_.kAnyLife, [&](const MaybeFault&) -> Result<std::uint64_t> {
+      HOLDFAST_TRY(disk_.reach(call, path));
+      const auto node = disk_.find(call, path);
+      if (!node.ok()) return node.error();
+      return std::uint64_t{reinterpret_cast<std::uintptr_t>(node->get())};
+    });
+  }
+
+ private:
+  FileSystem& fs_;
+  SimulatedDisk& disk_;
+  const std::string prefix_;
+};
+
 bool creates(OpenMode mode) {
   return mode == OpenMode::create || mode == OpenMode::create_new;
 }
@@ -239,22 +282,14 @@ Result<void> SimulatedFileSystem::rename(const std::string& from, const std::str
   });
 }
 
-Result<void> SimulatedFileSystem::link(const std::string& from, const std::string& to) {
-  const Call call{"link", to, Nature::makes};
-  return disk_->take(call, disk_->kAnyLife, [&](const MaybeFault&) -> Result<void> {
-    HOLDFAST_TRY(disk_->reach(call, from));
-    HOLDFAST_TRY(disk_->reach(call, to));
-    const auto node = disk_->find(call, from);
+Result<std::unique_ptr<Directory>> SimulatedFileSystem::open_directory(const std::string& path) {
+  const Call call{"open", path, Nature::reads};
+  return disk_->take(call, disk_->kAnyLife, [&](const MaybeFault&) -> Result<std::unique_ptr<Directory>> {
+    HOLDFAST_TRY(disk_->reach(call, path));
+    const auto node = disk_->find(call, path);
     if (!node.ok()) return node.error();
-    const auto place = disk_->place(call, to);
-    if (!place.ok()) return place.error();
-    if (place->node()) return failed(call, ErrorKind::exists, "it exists");
-    if ((*node)->type == NameType::directory) return failed(call, ErrorKind::invalid, "a directory");
-    if (disk_->read_only) return failed(call, ErrorKind::full, "the file system is read-only");
-    ++(*node)->links;
-    set_name(*place->directory, place->name, {++disk_->operation, *node, {}, {}});
-    disk_->note_unsynced(place->directory);
-    return {};
+    if ((*node)->type != NameType::directory) return failed(call, ErrorKind::invalid, "not a directory");
+    return std::unique_ptr<Directory>(std::make_unique<SimulatedDirectory>(*this, *disk_, path));
   });
 }
 

@@ -68,7 +68,7 @@ class SimulatedFileSystem : public FileSystem {
   Result<void> remove(const std::string& path) override;
   Result<void> remove_directory(const std::string& path) override;
   Result<void> rename(const std::string& from, const std::string& to, Rename rename) override;
-  Result<void> link(const std::string& from, const std::string& to) override;
+  Result<std::unique_ptr<Directory>> open_directory(const std::string& path) override;
   Result<NameInfo> inspect(const std::string& path) override;
   Result<void> list(const std::string& path, const std::function<bool(std::string_view, NameType)>& visit) override;
   Result<void> sync_directory(const std::string& path) override;
