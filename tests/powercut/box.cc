@@ -9,6 +9,7 @@
 #include <map>
 #include <numeric>
 #include <random>
+#include <set>
 #include <thread>
 
 #include "crypto/key_slot.h"
@@ -23,6 +24,7 @@ using std::chrono::milliseconds;
 
 constexpr std::array<Upstream, 2> kUpstreams{Upstream::hub, Upstream::shore};
 constexpr std::array<const char*, 2> kNames{"hub", "shore"};
+constexpr milliseconds kExpiry{300};  // shorter than most outages of an upstream
 constexpr std::size_t kPage = 256;
 constexpr std::uint64_t kManyWaiting = 1500;
 constexpr std::uint64_t kRedeliveredRecent = 300;
@@ -53,7 +55,7 @@ struct Box::Parts {
   SecretKey key = SecretKey::copy_of(std::array<std::uint8_t, SecretKey::kSize>{7});
   std::unique_ptr<Spool> spool;
   std::array<TargetNumber, 2> targets{};
-  RouteNumber route{};
+  RouteNumber route{}, expiring_route{};
 
   std::mutex mutex;
   std::condition_variable ended;
@@ -61,6 +63,7 @@ struct Box::Parts {
   std::array<std::vector<std::uint64_t>, 2> settled;  // each by its own thread
 
   TargetNumber target(Upstream upstream) const { return targets[static_cast<std::size_t>(upstream)]; }
+  Arrival arrival(std::uint64_t number) const { return message(number, may_expire(number) ? expiring_route : route); }
   bool ends_within(Nanoseconds time) {
     std::unique_lock lock(mutex);
     return ended.wait_for(lock, time, [&] { return end; });
@@ -123,6 +126,10 @@ bool Box::open() {
   auto route = parts.spool->route_number(targets);
   if (!route) return parts.wrong("a route: " + route.error().text), false;
   parts.route = *route;
+  route = parts.spool->route_number(targets, kExpiry);
+  if (!route) return parts.wrong("a route: " + route.error().text), false;
+  parts.expiring_route = *route;
+  parts.spool->set_configured_routes({parts.route, parts.expiring_route});
   parts.spool->set_active_targets({parts.targets.begin(), parts.targets.end()});
   return true;
 }
@@ -165,17 +172,22 @@ std::vector<bool> Box::Parts::look_at_due(Upstream upstream) {
 // I1: what was acknowledged is in custody, or left as it may.
 void Box::Parts::expect_here_or_there(const Waiting& waiting) {
   std::uint64_t missing = 0, back = 0, first_missing = 0, first_back = 0;
+  std::set<std::uint64_t> expired;
   const std::uint64_t acknowledged = outside.acknowledged();
   for (std::uint64_t number = 1; number <= acknowledged; ++number) {
     if (is_refused(number)) continue;
     for (const Upstream upstream : kUpstreams) {
       const bool waits = waiting[static_cast<std::size_t>(upstream)][number];
       const bool may_be_aside = upstream == Upstream::shore && is_rejected(number);
-      if (!waits && !outside.has(upstream, number) && !may_be_aside && missing++ == 0) first_missing = number;
+      const bool gone = !waits && !outside.has(upstream, number) && !may_be_aside;
+      if (gone && may_expire(number)) expired.insert(number);
+      if (gone && !may_expire(number) && missing++ == 0) first_missing = number;
       if (waits && outside.settled(upstream, number) && back++ == 0) first_back = number;
     }
   }
   if (missing > 0) wrong(fmt::format("{} acknowledged messages are missing, from {}", missing, first_missing));
+  if (const std::uint64_t counted = spool->status().totals.expired; expired.size() > counted)
+    wrong(fmt::format("{} messages that may expire are gone, but only {} were counted", expired.size(), counted));
   if (back > 0) wrong(fmt::format("{} delivered messages came back after a clean stop, from {}", back, first_back));
 }
 
@@ -234,7 +246,7 @@ void Box::Parts::expect_remembered(const Waiting& waiting, Dice& dice, bool ever
 // False: there is no going on.
 bool Box::Parts::redeliver(std::span<const std::uint64_t> numbers) {
   std::vector<Arrival> arrivals;
-  for (const std::uint64_t number : numbers) arrivals.push_back(message(number, route));
+  for (const std::uint64_t number : numbers) arrivals.push_back(arrival(number));
   auto verdicts = spool->put_batch(arrivals);
   if (!verdicts) return !refused("a redelivery", verdicts.error());
   for (std::size_t i = 0; i < numbers.size(); ++i) {
@@ -273,7 +285,7 @@ void Box::Parts::take_in(std::uint32_t seed, const std::function<void(std::uint6
       if (done > 0 && dice() % 16 == 0) numbers.push_back(1 + dice() % done);
     }
     std::vector<Arrival> arrivals;
-    for (const std::uint64_t number : numbers) arrivals.push_back(message(number, route));
+    for (const std::uint64_t number : numbers) arrivals.push_back(arrival(number));
     auto verdicts = spool->put_batch(arrivals);
     if (!verdicts && refused("put_batch", verdicts.error())) return;
     if (verdicts) {
@@ -341,8 +353,9 @@ bool Box::close() {
 
 std::string Box::summary() const {
   const SpoolStatus status = parts_->spool->status();
-  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} delivered twice {}", status.boot,
-                     parts_->outside.acknowledged(), status.in_custody, status.quarantined, parts_->outside.repeats());
+  return fmt::format("boot {} acknowledged {} in custody {} quarantined {} expired {} delivered twice {}",
+                     status.boot, parts_->outside.acknowledged(), status.in_custody, status.quarantined,
+                     status.totals.expired, parts_->outside.repeats());
 }
 
 }  // namespace holdfast

@@ -23,6 +23,9 @@ bool is_refused(std::uint64_t number) {
 bool is_rejected(std::uint64_t number) {
   return !is_refused(number) && number % 89 == 7;
 }
+bool may_expire(std::uint64_t number) {
+  return number % 7 == 4 && !is_refused(number) && !is_rejected(number);
+}
 
 Arrival message(std::uint64_t number, RouteNumber route) {
   std::minstd_rand dice(static_cast<std::uint32_t>(number));
