@@ -87,6 +87,7 @@ struct SpoolStatus {
   Nanoseconds slowest_sync{0};  // of the last minute
   bool slow_disk = false;       // a sync of the last minute took over 1 s
   bool reconciling = false;     // files and index are still being compared after the start
+  bool packing = false;  // small records share files
   bool unsafe_file_system = false;
   bool site_changed = false;  // the configuration names another site than the manifest
   std::uint32_t boot = 0;

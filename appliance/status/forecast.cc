@@ -15,12 +15,14 @@ constexpr Nanoseconds kForecastHorizon = std::chrono::hours(24 * 3650);
 // What the records take on the disk, or will take once they leave the journal.
 double record_bytes_of(const SpoolStatus& spool) {
   constexpr double kSmallestFile = 4096;
+  constexpr double kPackedRecordOverhead = 256;  // a name, an index row and a share of the pack's last block
   double bytes = 0, records = 0;
   for (const TargetStatus& target : spool.targets) {
     bytes += static_cast<double>(target.waiting_bytes);
     records += static_cast<double>(target.waiting_records);
   }
-  const double average = std::max(bytes / std::max(records, 1.0), kSmallestFile);
+  const double frame = bytes / std::max(records, 1.0);
+  const double average = spool.packing ? frame + kPackedRecordOverhead : std::max(frame, kSmallestFile);
   return average * static_cast<double>(spool.in_custody) + static_cast<double>(spool.quarantine_bytes);
 }
 

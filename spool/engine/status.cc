@@ -73,6 +73,7 @@ SpoolStatus Spool::status() const {
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;
   status.total_inodes = state->gauge.space().total_inodes;
+  status.packing = state->custody.packing();
   status.pressure = state->gauge.pressure();
   status.ignored_names = state->ignored_names;
   status.bad_done_frames = state->bad_done_frames;

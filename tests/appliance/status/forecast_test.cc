@@ -55,6 +55,21 @@ TEST(Forecast, Outage_IsFullWhenTheNearestLimitIsReached) {
   EXPECT_FALSE(records.run(1, 0, 0).full_in);
 }
 
+TEST(Forecast, PackedRecords_AreNotTakenForABlockEach) {
+  Forecaster forecaster({.max_bytes = 500'000, .min_free_bytes = 0}, 0);
+  SpoolStatus spool;
+  spool.packing = true;
+  spool.free_bytes = 1ULL << 50;
+  spool.targets.resize(1);
+  Forecast forecast;
+  for (std::uint64_t records = 1; records <= 10; ++records) {
+    spool.totals.taken = spool.in_custody = spool.targets[0].waiting_records = records;
+    spool.targets[0].waiting_bytes = records * 244;  // still in the journal, so the disk shows no growth
+    forecast = forecaster.note(std::chrono::seconds(records), spool);
+  }
+  EXPECT_EQ(forecast.full_in, 1000s);
+}
+
 TEST(Forecast, GrowingJournal_TakesSpace_ButIsNotExtrapolated) {
   constexpr std::uint64_t kSegment = 16ULL << 20;
   SimulatedBacklog backlog;

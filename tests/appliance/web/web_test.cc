@@ -144,6 +144,14 @@ TEST(Health, OutageThatWillSoonFillTheSpool_NeedsAttention) {
   EXPECT_EQ(report.issues.at(0).code, "spool_nearly_full");
 }
 
+TEST(Health, PackedRecords_DoNotCountAsAnInodeEach) {
+  ApplianceStatus status;
+  status.spool.in_files = 1'000'000;
+  status.spool.total_inodes = 100'000;
+  status.spool.free_inodes = 90'000;
+  EXPECT_NEAR(assess_health(status, 0s, 0).fill, 0.1, 0.001);
+}
+
 TEST(Health, IntakeThatDoesNotAccept_IsNotReady) {
   const std::vector<std::function<void(ApplianceStatus&)>> faults{
       [](auto& status) { status.spool.pressure.kind = PressureKind::disk_full; },
