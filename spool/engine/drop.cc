@@ -82,11 +82,12 @@ Result<void> drop_records(Storage& storage, Catalog& catalog, FileChanges& chang
       if (!leaves_anyway(state, record)) dropped.push_back(&record);
     }
   }
-  if (dropped.size() < records.size()) {
-    HOLDFAST_TRY(apply_settled(catalog, changes.leaving));
-    catalog.note_removal();
-  }
-  return dropped.empty() ? Result<void>() : remove_dropped(storage, catalog, changes, cause, dropped);
+  if (!dropped.empty()) HOLDFAST_TRY(remove_dropped(storage, catalog, changes, cause, dropped));
+  if (dropped.size() == records.size()) return {};
+  // Not earlier: a settlement that has just arrived would count a chosen record as delivered too.
+  HOLDFAST_TRY(apply_settled(catalog, changes.leaving));
+  catalog.note_removal();
+  return {};
 }
 
 Sequence committed_below(Storage& storage) {

@@ -26,9 +26,10 @@ std::uint64_t excess_over(std::uint64_t value, std::uint64_t limit) {
   return value - std::min(value, limit);
 }
 
-// `value` must not exceed `limit`.
-Shortage shortage_of(std::uint64_t value, std::uint64_t limit, std::uint64_t margin) {
-  return {excess_over(value, limit), value + margin > limit ? value + 2 * margin - limit : 0};
+// `value` must not exceed `limit`, and is about to grow by `coming`.
+Shortage shortage_of(std::uint64_t value, std::uint64_t limit, std::uint64_t margin, std::uint64_t coming = 0) {
+  const std::uint64_t over = excess_over(value + coming + margin, limit);
+  return {excess_over(value, limit), over > 0 ? over + margin : 0};
 }
 
 }  // namespace
@@ -43,16 +44,13 @@ class Eviction::Yield {
     const std::uint64_t bytes = packed ? row.size : allocated(row.size);
     ++sum_.records;
     sum_.bytes += bytes;
-    if (!candidate.in_file) return;  // the journal keeps its size
     sum_.disk_bytes += bytes;
-    if (!packed || packs_.insert(row.packed.pack).second) ++sum_.inodes;
+    if (!packed || (candidate.in_file && packs_.insert(row.packed.pack).second)) ++sum_.inodes;
   }
   const Amount& sum() const { return sum_; }
-  bool covers_limits(const Amount& wanted) const {
-    return sum_.records >= wanted.records && sum_.bytes >= wanted.bytes;
-  }
-  bool covers_disk(const Amount& wanted) const {
-    return sum_.disk_bytes >= wanted.disk_bytes && sum_.inodes >= wanted.inodes;
+  bool covers(const Amount& wanted) const {
+    return sum_.records >= wanted.records && sum_.bytes >= wanted.bytes && sum_.disk_bytes >= wanted.disk_bytes &&
+           sum_.inodes >= wanted.inodes;
   }
 
  private:
@@ -61,7 +59,8 @@ class Eviction::Yield {
   std::set<Sequence> packs_;
 };
 
-// Names that wait to be unlinked count as freed.
+// Names that wait to be unlinked count as freed. Records in the journal count as files already, because one flush can
+// be much larger than a margin.
 Eviction::Reading Eviction::read() const {
   const SpoolLimits& limits = storage_.options.limits;
   const LeavingNames& leaving = changes_.leaving;
@@ -71,10 +70,13 @@ Eviction::Reading Eviction::read() const {
   const PressureGauge& gauge = state->gauge;
   const SpaceInfo& space = gauge.space();
   reading.paused = gauge.pressure().paused();
-  reading.file_bytes = index->file_bytes();
   reading.filed_records = index->records();
-  reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes());
-  reading.used_inodes = std::min(reading.filed_records, reading.file_bytes / allocated(1));  // at most
+  const std::uint64_t unflushed_bytes = state->custody.bytes_to_flush();
+  const std::uint64_t unflushed_inodes =
+      state->custody.packing() ? unflushed_bytes / kPackBytes : state->custody.counts().live;
+  reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes()) + unflushed_bytes;
+  // The index does not count files, so this is an upper bound.
+  reading.used_inodes = std::min(reading.filed_records, index->file_bytes() / allocated(1)) + unflushed_inodes;
 
   const std::uint64_t records = reading.filed_records + state->custody.counts().live;
   const std::uint64_t bytes = excess_over(gauge.bytes_against_limit(), leaving.bytes());
@@ -87,12 +89,13 @@ Eviction::Reading Eviction::read() const {
   const bool unexplained = gauge.pressure().kind == PressureKind::disk_full && space.free_bytes >= needed &&
                            (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
   if (unexplained) needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
-  reading.disk_bytes = shortage_of(needed, space.free_bytes + leaving.bytes(),
-                                   margin_of(space.total_bytes, kSmallestDiskMargin, kLargestMarginBytes));
+  reading.disk_bytes =
+      shortage_of(needed, space.free_bytes + leaving.bytes(),
+                  margin_of(space.total_bytes, kSmallestDiskMargin, kLargestMarginBytes), unflushed_bytes);
   if (space.total_inodes != 0) {
     const double inodes = std::ceil(limits.min_free_inodes_percent / 100 * static_cast<double>(space.total_inodes));
     reading.inodes = shortage_of(static_cast<std::uint64_t>(inodes), space.free_inodes + leaving.files(),
-                                 margin_of(space.total_inodes, 1, kLargestMarginInodes));
+                                 margin_of(space.total_inodes, 1, kLargestMarginInodes), unflushed_inodes);
   }
   return reading;
 }
@@ -156,7 +159,7 @@ Result<bool> Eviction::step(const Measure& measure) {
   if (!evicted) return evicted.error();
   if (*evicted || *surveying) return true;
   if (!reading.paused || changes_.leaving.files() == 0) return false;
-  const auto more_names = changes_.unlink_some();
+  auto more_names = changes_.unlink_some();
   HOLDFAST_TRY(measure());
   return more_names;
 }
@@ -172,19 +175,21 @@ Result<bool> Eviction::consider_grants(const Reading& reading) {
   if (survey_.finished_with_records) {
     // Until further records are filed, the result is an upper bound.
     const bool valid = reading.filed_records <= *survey_.finished_with_records;
-    if (valid && !Yield(false, survey_.found).covers_disk(needed)) return false;
+    if (valid && !Yield(false, survey_.found).covers(needed)) return false;
     survey_ = {};
   }
   Yield yield(false, survey_.found);
-  if (!yield.covers_disk(needed)) {
+  if (!yield.covers(needed)) {
     const auto page = list(std::max(survey_.after, after_), committed_below(storage_), kPage);
     if (!page) return page.error();
-    for (const Candidate& candidate : *page) yield.add(candidate);
+    for (const Candidate& candidate : *page) {
+      if (candidate.in_file) yield.add(candidate);  // the journal keeps its size
+    }
     survey_.found = yield.sum();
     if (page->empty()) survey_.finished_with_records = reading.filed_records;
     if (page->empty()) return false;
     survey_.after = page->back().row.sequence;
-    if (!yield.covers_disk(needed)) return true;
+    if (!yield.covers(needed)) return true;
   }
   for (EvictionBudget* budget : {&disk_bytes_, &inodes_}) {
     if (budget->may_grant(now)) budget->grant(now);
@@ -201,16 +206,14 @@ Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const 
   if (page->empty()) after_ = below - 1;
   Yield yield(catalog_.lock_state()->custody.packing());
   std::size_t count = 0;
-  for (std::size_t next = 0; next < page->size(); ++next) {
-    const Candidate& candidate = (*page)[next];
+  for (; count < page->size(); ++count) {
+    const PackPosition& position = (*page)[count].row.packed;
     // A pack's space returns only with its last record.
-    const bool ends_pack = next > 0 && candidate.row.packed.is_packed() &&
-                           candidate.row.packed.pack == (*page)[next - 1].row.packed.pack &&
-                           wanted.bytes + wanted.disk_bytes + wanted.inodes > 0;
-    if (yield.covers_limits(wanted) && yield.covers_disk(wanted) && !ends_pack) break;
-    // A record in the journal frees no disk space. It is evicted for the disk only to keep the order.
-    if (candidate.in_file || !yield.covers_limits(wanted)) count = next + 1;
-    yield.add(candidate);
+    const bool finishes_pack = count > 0 && position.is_packed() &&
+                               position.pack == (*page)[count - 1].row.packed.pack &&
+                               wanted.bytes + wanted.disk_bytes + wanted.inodes > 0;
+    if (yield.covers(wanted) && !finishes_pack) break;
+    yield.add((*page)[count]);
   }
   if (count == 0) return false;
   const auto records = load(std::span(*page).first(count));
@@ -220,9 +223,9 @@ Result<bool> Eviction::evict(const Amount& wanted, const Reading& before, const 
 
   HOLDFAST_TRY(measure());
   const Reading after = read();
-  const std::uint64_t freed = excess_over(before.file_bytes, after.file_bytes);
-  disk_bytes_.spend(freed, after.used_bytes);
-  inodes_.spend(std::min(yield.sum().inodes, freed / allocated(1)), after.used_inodes);
+  // Net of the index, whose log grows with each transaction.
+  disk_bytes_.spend(excess_over(before.used_bytes, after.used_bytes), after.used_bytes);
+  inodes_.spend(std::min(yield.sum().inodes, excess_over(before.used_inodes, after.used_inodes)), after.used_inodes);
   return true;
 }
 

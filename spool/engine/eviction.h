@@ -36,7 +36,7 @@ class Eviction {
     bool paused = false;
     std::uint64_t records = 0, bytes = 0;  // to be freed
     Shortage disk_bytes, inodes;
-    std::uint64_t used_bytes = 0, used_inodes = 0, file_bytes = 0, filed_records = 0;
+    std::uint64_t used_bytes = 0, used_inodes = 0, filed_records = 0;
   };
   struct Candidate {
     DueRow row;
@@ -61,7 +61,9 @@ class Eviction {
   Storage& storage_;
   Catalog& catalog_;
   FileChanges& changes_;
-  EvictionBudget disk_bytes_, inodes_;
+  // A transaction adds tens of KiB to the index's log, so small steps would free nothing.
+  EvictionBudget disk_bytes_{std::uint64_t{512} << 10};
+  EvictionBudget inodes_{1};
   Survey survey_;
   Sequence after_ = 0;  // no evictable record is at or below it
   std::uint64_t rescans_ = 0;

@@ -21,8 +21,8 @@ void EvictionBudget::observe(Shortage shortage, std::uint64_t used) {
 }
 
 std::uint64_t EvictionBudget::available() const {
-  const bool growth_is_the_cause = growth_ >= shortage_.to_resume;
-  return std::min(shortage_.wanted, std::max(granted_, growth_is_the_cause ? growth_ : 0));
+  const bool worthwhile = granted_ > 0 || growth_ >= (shortage_.to_resume > 0 ? shortage_.to_resume : smallest_step_);
+  return worthwhile ? std::min(shortage_.wanted, std::max(granted_ + growth_, smallest_step_)) : 0;
 }
 
 // Whether new records, and not another program, took most of what was freed.
@@ -30,24 +30,34 @@ bool EvictionBudget::used_by_the_spool(const Grant& last) const {
   return last.shortage_ended && used_.value_or(0) + last.spent / 2 >= last.used;
 }
 
+// Grants that follow for this reason add up to less than the first.
+bool EvictionBudget::nearly_sufficed(const Grant& last) const {
+  return !last.shortage_ended && shortage_.wanted <= last.shortage.wanted / 2;
+}
+
 bool EvictionBudget::may_grant(Nanoseconds now) const {
   if (shortage_.wanted == 0 || available() > 0) return false;
-  if (!last_ || used_by_the_spool(*last_)) return true;
+  if (!last_ || used_by_the_spool(*last_) || nearly_sufficed(*last_)) return true;
   const bool helped = last_->shortage_ended || shortage_.wanted + last_->spent / 2 <= last_->shortage.wanted;
   return now - last_->at >= (helped ? last_->pause : kLongestGrantPause);
 }
 
 void EvictionBudget::grant(Nanoseconds now) {
   Nanoseconds pause = kShortestGrantPause;
-  if (last_ && shortage_.to_resume > 0 && !used_by_the_spool(*last_) && now - last_->at < 2 * last_->pause)
+  if (last_ && nearly_sufficed(*last_)) {
+    pause = last_->pause;
+  } else if (last_ && shortage_.to_resume > 0 && !used_by_the_spool(*last_) && now - last_->at < 2 * last_->pause) {
     pause = std::min(kGrantPauseFactor * last_->pause, kLongestGrantPause);
+  }
   last_ = Grant{now, pause, shortage_, used_.value_or(0)};
   granted_ = shortage_.wanted;
+  growth_ = 0;
 }
 
 void EvictionBudget::spend(std::uint64_t freed, std::uint64_t used) {
-  growth_ -= std::min(growth_, freed);
-  granted_ -= std::min(granted_, freed);
+  const std::uint64_t for_growth = std::min(growth_, freed);
+  growth_ -= for_growth;
+  granted_ -= std::min(granted_, freed - for_growth);
   used_ = used;
   if (last_) last_->spent += freed;
 }

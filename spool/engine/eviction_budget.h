@@ -18,6 +18,8 @@ struct Shortage {
 
 class EvictionBudget {
  public:
+  explicit EvictionBudget(std::uint64_t smallest_step) : smallest_step_(smallest_step) {}
+
   // Call with each measurement. `used` is the spool's own share.
   void observe(Shortage shortage, std::uint64_t used);
   // How much may be freed now.
@@ -26,8 +28,6 @@ class EvictionBudget {
   void grant(Nanoseconds now);
   // `used` is the spool's share after the eviction.
   void spend(std::uint64_t freed, std::uint64_t used);
-
-  const Shortage& shortage() const { return shortage_; }
 
  private:
   struct Grant {
@@ -39,7 +39,9 @@ class EvictionBudget {
     bool shortage_ended = false;
   };
   bool used_by_the_spool(const Grant& last) const;
+  bool nearly_sufficed(const Grant& last) const;
 
+  std::uint64_t smallest_step_;
   Shortage shortage_;
   std::optional<std::uint64_t> used_;
   std::uint64_t growth_ = 0;   // of the spool, during this shortage, and not yet made up for

@@ -292,6 +292,28 @@ TEST_P(Retention, SettlementAfterTheRecordExpired_IsNotCountedAgain) {
   EXPECT_EQ(totals.taken, 4U);
 }
 
+TEST_P(Retention, SettlementWhileTheRecordIsDropped_IsCountedOnce) {
+  device.options.optional_targets["shore"] = {100, kMebibyte};
+  ASSERT_TRUE(device.start());
+  const TargetNumber shore = *device.spool->target_number("shore");
+  const RouteNumber both = *device.spool->route_number({{device.hub, true}, {shore, false}}, 10s);
+  const RouteNumber alone = *device.spool->route_number({{device.hub, true}}, 10s);
+  device.spool->set_configured_routes({both, alone});
+  ASSERT_TRUE(device.add(1, 1, both) && device.add(2, 3, alone) && device.deliver(device.hub, 1) == 1);
+  ASSERT_TRUE(device.pass(2s) && device.pass(7s));
+  const std::vector<Settlement> late{{device.spool->list(0, 10)->back().sequence, Fate::delivered, Reason::none, ""}};
+  bool settled = false;
+  device.fs.observe([&](std::uint64_t, std::string_view, std::string_view path) {
+    if (!settled && path.starts_with("index.sqlite3")) settled = device.spool->settle(device.hub, late).ok();
+  });
+  device.clock.advance(1s);
+  ASSERT_TRUE(device.maintain(2));
+  device.fs.observe({});
+  EXPECT_TRUE(settled);
+  const Totals totals = device.audited();
+  EXPECT_EQ(totals.delivered + totals.expired, 3U);
+}
+
 TEST_P(Retention, MaxRecords_EvictsTheOldestOfTheListedPriorities_ThenPauses) {
   device.options.evict = {kDeferred, kLow};
   device.options.limits.max_records = 20;
@@ -347,9 +369,22 @@ TEST_P(Retention, FreeSpace_IsKeptWithoutAPause) {
     small.options.limits.min_free_bytes = min_free;
     ASSERT_TRUE(small.start() && small.pass(2s));
     small.leave_free(min_free + 8 * kMebibyte);
-    EXPECT_GT(records_kept_as_a_ring(small), 200U);
+    EXPECT_GT(records_kept_as_a_ring(small), 150U);  // of 12 KiB, beside two margins and 4 MiB of index log
     EXPECT_LE(small.fs.space()->free_bytes, min_free + 3 * kMebibyte);
   }
+}
+
+TEST_P(Retention, FlushLargerThanTheMargin_FindsItsSpaceFreed) {
+  device.options.evict = {kLow};
+  device.options.journal_bytes = 16 * kMebibyte;
+  device.options.limits.min_free_bytes = 20 * kMebibyte;
+  device.payload_bytes = 15'900;
+  ASSERT_TRUE(device.start() && device.add(1, 400, device.route, kLow) && device.pass(2s) && device.maintain(4));
+  device.leave_free(22 * kMebibyte);
+  ASSERT_TRUE(device.pass(1s) && device.add(401, 700, device.route) && device.settle_down());
+  ASSERT_EQ(device.spool->status().in_journal, 300U);
+  EXPECT_GE(device.fs.space()->free_bytes, 25 * kMebibyte);
+  EXPECT_LT(device.audited().evicted, 400U);
 }
 
 TEST_P(Retention, Inodes_AreKeptWithoutAPause) {
@@ -475,7 +510,7 @@ TEST(AgeMarks, WeeksOfRecords_NeedFewMarks_AndAgesAreWithinOnePercent) {
 }
 
 TEST(EvictionBudget, SpaceThatNeverReturns_IsTriedAgainAfterAnHour) {
-  EvictionBudget budget;
+  EvictionBudget budget(1);
   budget.observe({10, 30}, 1000);
   EXPECT_EQ(budget.available(), 0U);
   ASSERT_TRUE(budget.may_grant(0s));
