@@ -570,7 +570,7 @@ TEST(Forwarder, Trouble_LastsThroughTheTriesInIt) {
 TEST(Forwarder, RecordsRemovedDuringAnOutage_AreNotSent_AndTheTargetRecovers) {
   const std::vector<std::optional<Outcome>> failures{std::nullopt, retry("throttled"), hold_lane("no_stream"),
                                                      hold_target("credentials_refused"), rejected(Reason::rejected)};
-  for (const std::string_view how : {"expire", "evict", "discard"}) {
+  for (const std::string_view how : {"expire", "evict", "discard", "retarget"}) {
     for (std::size_t failure = 0; failure < failures.size(); ++failure) {
       SCOPED_TRACE(std::string(how) + ", failure " + std::to_string(failure));
       Box box;
@@ -593,6 +593,8 @@ TEST(Forwarder, RecordsRemovedDuringAnOutage_AreNotSent_AndTheTargetRecovers) {
         ASSERT_TRUE(box.world.put(31, 38));
       } else if (how == "discard") {
         ASSERT_EQ(*spool.discard(all, false), 30U);
+      } else if (how == "retarget") {
+        ASSERT_EQ(*spool.retarget(box.world.hub, *spool.target_number("depot")), 30U);
       } else {
         box.world.clock.advance(minutes(1000));
       }
@@ -607,7 +609,7 @@ TEST(Forwarder, RecordsRemovedDuringAnOutage_AreNotSent_AndTheTargetRecovers) {
       EXPECT_STREQ(box.hub->status().window.code, "");
       const auto audit = spool.audit();
       EXPECT_TRUE(audit->balanced());
-      EXPECT_EQ(audit->expired + audit->discarded, 30U);
+      EXPECT_EQ(audit->expired + audit->discarded + audit->in_custody, 30U);
     }
   }
 }
