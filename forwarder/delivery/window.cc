@@ -53,6 +53,8 @@ Window::Window(const WindowOptions& options, std::uint64_t seed)
 
 Window::Room Window::room() const {
   if (entries_.size() >= options_.records || bytes_ >= options_.bytes) return {};
+  // An unreachable target needs one record to try. More would only cost decryption and memory for the whole outage.
+  if (standing_.kind() == StandingKind::cut_off && refused_ < kScouts && entries_.size() > refused_) return {};
   return {options_.records - entries_.size(), options_.bytes - bytes_};
 }
 

@@ -73,6 +73,10 @@ JournalRecord* JournalRecords::find(Sequence sequence) {
   for (auto segment = segments_.rbegin(); segment != segments_.rend(); ++segment) {
     auto& records = segment->records;
     if (records.empty() || records.front().sequence > sequence) continue;
+    // Sequences in a segment seldom have gaps.
+    const Sequence guess = sequence - records.front().sequence;
+    if (guess < records.size() && records[static_cast<std::size_t>(guess)].sequence == sequence)
+      return &records[static_cast<std::size_t>(guess)];
     const auto at =
         std::lower_bound(records.begin(), records.end(), sequence,
                          [](const JournalRecord& record, Sequence wanted) { return record.sequence < wanted; });

@@ -237,6 +237,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found) {
   for (const Nanoseconds wait : backoff) ack_wait_ = std::min(ack_wait_, std::max(wait, kShortestBackoff));
   known_ = found.consumer;
   request_ = pull_within_limits(found.consumer.config, options_.batch, max_payload);
+  pull_size_.assume(found.stream.bytes / std::max<std::uint64_t>(found.stream.messages, 1));
   health_.note_bound(expiry_warning(found.consumer.config, found.stream),
                      consumer_binding_.naming().rename_advice(found.stream, consumer_));
   status_.labels["consumer"] = consumer_;
@@ -430,6 +431,7 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   if (incarnation != incarnation_) return;  // of a consumer that is no more: comes again from the new one
   credit_.heard(now);
   credit_.came();
+  pull_size_.note(payload.size());
   if (!asked_for(options_.consumer.subjects, envelope.subject)) {  // never acknowledged, nor kept alive
     foreign_ = rebind_ = true;
     attention_.notify_all();
@@ -475,7 +477,8 @@ bool NatsSource::wants_more(Moment now) const {
   if (!connection_ || paused_ || rebind_ || now < ask_again_at_) return false;
   const std::uint64_t open = credit_.open();
   const bool one_at_a_time = known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting;
-  return open <= (one_at_a_time ? 0 : request_.batch) && open + queue_.size() <= 2 * options_.batch;
+  return open <= (one_at_a_time ? 0 : pull_size_.within(request_.batch)) &&
+         open + queue_.size() <= 2 * pull_size_.within(options_.batch);
 }
 
 void NatsSource::ask_for_more() {
@@ -487,11 +490,12 @@ void NatsSource::ask_for_more() {
     const Moment now = steady_clock::now();
     const std::lock_guard lock(mutex_);
     connection = connection_;
+    request = request_;
+    request.batch = pull_size_.within(request.batch);
     while (wants_more(now)) {
-      inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(request_.batch, request_.expires, now)));
+      inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(request.batch, request.expires, now)));
     }
     if (inboxes.empty()) return;
-    request = request_;
     subject = in_domain(pull_subject(options_.stream, consumer_), options_.domain);
   }
   const std::string text = pull_request(request);

@@ -104,6 +104,7 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   std::deque<Incoming> queue_;
   InHand in_hand_;
   PullCredit credit_;
+  PullSize pull_size_;
   Connection live_;        // while there is one
   Connection connection_;  // while it is bound: what may be asked and acknowledged on
   std::string inbox_;      // of this binding

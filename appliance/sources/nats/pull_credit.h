@@ -3,6 +3,7 @@
 // the lock.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <string_view>
@@ -19,6 +20,21 @@ bool ends_served_request(int status, std::string_view why);
 
 // A request for up to `batch` messages that the consumer's limits allow. `max_payload` is the server's.
 PullRequest pull_within_limits(const ConsumerConfig& consumer, std::uint64_t batch, std::uint64_t max_payload);
+
+// Limits a batch by the size of recent messages. A full batch of large messages would take too much memory, and the
+// server would wait while it is encrypted.
+class PullSize {
+ public:
+  void assume(std::uint64_t message_bytes) { average_ = message_bytes; }
+  void note(std::uint64_t message_bytes) { average_ = (average_ * 15 + message_bytes) / 16; }
+  std::uint64_t within(std::uint64_t batch) const {
+    return std::min(batch, std::max(kFewest, kBytes / std::max<std::uint64_t>(average_, 1)));
+  }
+
+ private:
+  static constexpr std::uint64_t kBytes = std::uint64_t{2} << 20, kFewest = 4;
+  std::uint64_t average_ = 0;
+};
 
 class PullCredit {
  public:

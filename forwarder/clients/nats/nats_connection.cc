@@ -18,6 +18,7 @@
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_greeting.h"
 #include "forwarder/clients/nats/nats_life.h"
+#include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/clients/nats/nkey_file.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/call_watch.h"
@@ -573,6 +574,7 @@ Result<void> NatsConnection::publish(const std::string& subject, const std::stri
   // For each header the library allocates five times, and loses the order. It writes a name as it stands: so all of
   // them go as the name of the last.
   std::string name;
+  name.reserve(header_bytes(headers));
   for (const Header& header : headers.first(headers.size() - 1))
     name.append(header.name).append(": ").append(header.value).append("\r\n");
   name.append(headers.back().name);

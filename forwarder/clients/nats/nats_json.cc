@@ -227,6 +227,7 @@ ApiReply<StreamInfo> parse_stream_info(std::string_view text) {
   info.by_interest = retention == "interest";
   info.only_subjects = !config.has("mirror") && !config.has("sources");
   info.messages = state.count("messages");
+  info.bytes = state.count("bytes");
   info.first_sequence = state.count("first_seq");
   info.last_sequence = state.count("last_seq");
   info.domain = root.text("domain");

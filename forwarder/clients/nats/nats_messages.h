@@ -80,6 +80,7 @@ struct StreamInfo {
   std::uint64_t first_sequence = 0, last_sequence = 0;
   // Where the stream is stored. A single leaf node reports its server name as the cluster name.
   std::string domain, cluster, server;
+  std::uint64_t bytes = 0;  // of all its messages
 };
 
 struct ConsumerConfig {
