@@ -86,10 +86,11 @@ void check_room(const Config& config, Findings& findings) {
     findings.warning(lines, "max_bytes",
                      "plus min_free_bytes exceeds the file system's size, " + bytes_text(space->total_bytes) +
                          "; the disk will be full first");
-  if (space->total_inodes != 0 && limits.max_records > space->total_inodes)
-    findings.warning(
-        lines, "max_records",
-        "exceeds the file system's inode count, " + count_text(space->total_inodes) + "; each queued record needs one");
+  const std::uint64_t records_per_inode = config.spool.pack ? 64 : 1;  // of small records, in full packs
+  if (space->total_inodes != 0 && limits.max_records / records_per_inode > space->total_inodes)
+    findings.warning(lines, "max_records",
+                     "is more than the file system's inode count, " + count_text(space->total_inodes) + ", allows; " +
+                         (config.spool.pack ? "they will run out first" : "with pack = false each record needs one"));
 }
 
 }  // namespace

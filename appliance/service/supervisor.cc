@@ -349,6 +349,7 @@ int run_service(ServiceConfig config, const SecretKey& key, Custody custody, Log
   }
   // glibc sweeps its fast bins at every allocation of 1 KiB and more, and those are what a payload is (mallopt(3)).
   ::mallopt(M_MXFAST, 0);
+  ::malloc_trim(0);  // recovery has read the journal's segments into memory, which glibc would keep
   return Supervisor(std::move(config), key, log).run(std::move(custody));
 }
 

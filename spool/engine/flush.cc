@@ -9,8 +9,9 @@ namespace holdfast {
 namespace {
 
 void reject(const StateLock& state, const JournalRecord& record, Reason reason) {
+  // Beyond the usual bound if need be, since the segment cannot be reused before this record is quarantined.
   if (!state->unwritten.is_rejected(record.sequence))
-    (void)state->unwritten.reject({record.sequence, record.id, TargetNumber{}, reason, {}});
+    state->unwritten.put_back({record.sequence, record.id, TargetNumber{}, reason, {}});
 }
 
 // From here on the index decides about the record; what was said since its row was written it still has to hear, and to

@@ -216,7 +216,15 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
                             row.has_value());
 }
 
-Result<void> Quarantine::set_aside(Rejection& rejection) {
+// A copy takes a block and an inode, ten times what the record took in its pack. A target may reject a whole backlog.
+bool Quarantine::may_copy_from_pack(bool only_rejected_remain) {
+  if (catalog_.lock_index()->quarantine_bytes() >= storage_.options.limits.quarantine_max_bytes) return false;
+  const PressureKind pressure = catalog_.lock_state()->gauge.pressure().kind;
+  return pressure == PressureKind::none || pressure == PressureKind::max_records ||
+         (pressure == PressureKind::disk_full && only_rejected_remain);
+}
+
+Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_remain) {
   const Sequence sequence = rejection.sequence;
   const auto row = catalog_.lock_index()->find(sequence);
   if (!row) return row.error();
@@ -231,29 +239,50 @@ Result<void> Quarantine::set_aside(Rejection& rejection) {
     } else {
       state->unwritten.show(sequence);
     }
-    if (id && goes_on(state, rejection, *row)) return {};
+    if (id && goes_on(state, rejection, *row)) return true;
   }
-  if (!id) return remove_begun(rejection);
-  // From its own file to another is no more than there was; from the journal or out of a pack it is (R100).
-  const RoomFor room = *row && !(*row)->packed.is_packed() ? RoomFor::what_has_files : RoomFor::files;
-  return catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+  if (!id) {
+    HOLDFAST_TRY(remove_begun(rejection));
+    return true;
+  }
+  const bool packed = *row && (*row)->packed.is_packed();
+  rejection.packed = packed && rejection.target != TargetNumber{};
+  if (rejection.packed && !may_copy_from_pack(only_rejected_remain)) return false;
+  // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is
+  // for settlements, as long as there can be any (R100).
+  const RoomFor room = *row && (!packed || only_rejected_remain) ? RoomFor::what_has_files : RoomFor::files;
+  const auto kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+  if (!kept && kept.error().kind == ErrorKind::full && rejection.packed) return false;
+  HOLDFAST_TRY(kept);
+  return true;
 }
 
+// Records that wait in their packs are no failure: nothing else has to wait for them.
 Result<void> Quarantine::set_aside_rejected() {
-  for (;;) {
-    std::optional<Rejection> rejection;
-    {
-      const auto state = catalog_.lock_state();
-      state->unwritten.ask_for_forgotten();
-      rejection = state->unwritten.take_rejection();
-    }
-    if (!rejection) return {};
-    auto done = set_aside(*rejection);
-    if (done.ok()) continue;
+  std::size_t left = 0;
+  std::uint64_t in_custody = catalog_.lock_index()->records();
+  {
     const auto state = catalog_.lock_state();
-    state->unwritten.put_back(std::move(*rejection));
-    return done;
+    state->unwritten.ask_for_forgotten();
+    left = state->unwritten.rejections();
+    in_custody += state->custody.counts().live;
   }
+  const bool only_rejected_remain = in_custody <= left;
+  for (bool packs_wait = false; left > 0; --left) {
+    std::optional<Rejection> rejection = catalog_.lock_state()->unwritten.take_rejection();
+    if (!rejection) break;
+    const auto done =
+        packs_wait && rejection->packed ? Result<bool>(false) : set_aside(*rejection, only_rejected_remain);
+    if (done && *done) continue;
+    catalog_.lock_state()->unwritten.put_back(std::move(*rejection));
+    if (!done) return done.error();
+    if (!std::exchange(packs_wait, true))
+      storage_.life.notice(
+          "rejected records stay queued, because the quarantine or the spool is full; requeue or drop quarantined "
+          "records, or free some space");
+  }
+  catalog_.lock_state()->unwritten.ask_for_forgotten();
+  return {};
 }
 
 // A row without a file, and nothing that explains it: the loss alarm (R45).

@@ -24,7 +24,8 @@ class Quarantine {
   Result<void> move_to_quarantine(const QuarantinedRecord& record, bool has_row);
   Result<void> set_aside_file(const Rejection& rejection, const IndexedRecord& row);
   Result<void> keep(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row);
-  Result<void> set_aside(Rejection& rejection);
+  bool may_copy_from_pack(bool only_rejected_remain);
+  Result<bool> set_aside(Rejection& rejection, bool only_rejected_remain);  // false: it has to wait for space
   Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
   Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
   Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,

@@ -25,6 +25,7 @@ struct Rejection {
   Reason reason = Reason::none;
   std::string words;
   bool begun = false;  // its file in quarantine may be there
+  bool packed = false;  // it was found in a pack, and waits for space in the quarantine
 };
 
 class Unwritten {
@@ -55,6 +56,7 @@ class Unwritten {
   bool reject(Rejection rejection);
   // The same, and it is not due for that target meanwhile.
   void reject(Rejection rejection, TargetNumber hidden_from);
+  std::size_t rejections() const { return rejections_.size(); }
   bool is_rejected(Sequence sequence) const;
   std::optional<Rejection> take_rejection();
   // Behind the others: they may find room where it does not, or need none.

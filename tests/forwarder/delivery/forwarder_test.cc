@@ -110,16 +110,18 @@ TEST(Forwarder, DeliversWhatIsThere_AndItLeavesTheSpool) {
   EXPECT_TRUE(audit->balanced());
 }
 
-TEST(Forwarder, FullWindow_NeedsNoWakeUp_AndLaterRecordsStillArrive) {
+TEST(Forwarder, UnreachableTarget_ReadsNoMore_NeedsNoWakeUp_AndLaterRecordsStillArrive) {
   Box box;
   box.start({.records = 8});
   box.upstream.cut_off(true);
-  ASSERT_TRUE(box.world.put(1, 7));
   box.step(*box.hub);
   EXPECT_TRUE(box.hub->wants_records());
-  ASSERT_TRUE(box.world.put(8, 5));
+  ASSERT_TRUE(box.world.put(1, 2));
+  box.step(*box.hub);
+  ASSERT_TRUE(box.world.put(3, 10));
   box.step(*box.hub);
   EXPECT_FALSE(box.hub->wants_records());
+  EXPECT_EQ(box.hub->status().window.records, 2U);
   box.upstream.cut_off(false);
   ASSERT_TRUE(box.run_dry());
   expect_all_upstream(box, box.upstream);

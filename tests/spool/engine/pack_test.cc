@@ -471,6 +471,63 @@ TEST(Pack, OnAFullDisk_ARejectedRecordWaitsForSpace_WhileTheOthersDrain) {
   world.expect_promises("rejected on a full disk");
 }
 
+TEST(Pack, OnAFullDisk_TheLastRejectedRecord_DoesNotKeepTheIntakePaused) {
+  PackWorld world;
+  world.fill(20);
+  world.pass(2s);
+  world.fs.set_capacity(world.used_bytes(), 1'000'000);
+  while (world.fs.there(kReservePath)) {
+    ASSERT_EQ(world.deliver(world.hub, 1), 1);
+    world.pass(2s);
+  }
+  ASSERT_EQ(world.deliver(world.hub, 1, Fate::rejected), 1);
+  world.drain();
+  world.pass(2s);
+  EXPECT_EQ(world.spool->status().quarantined, 1U);
+  EXPECT_FALSE(world.spool->pressure().paused());
+}
+
+TEST(Pack, RejectedBacklog_StopsAtTheQuarantineLimit_AndContinuesWhenThatIsEmptied) {
+  PackWorld world;
+  world.options.limits.quarantine_max_bytes = 20 * kBlockBytes;
+  world.fill(40);
+  ASSERT_EQ(world.deliver(world.hub, 30, Fate::rejected), 30);
+  world.drain();
+  const SpoolStatus status = world.spool->status();
+  EXPECT_EQ(status.quarantined, 20U);
+  EXPECT_EQ(status.in_custody, 10U);
+  EXPECT_EQ(status.totals.delivered, 10U);
+  EXPECT_TRUE(status.notices.at(0).starts_with("rejected records stay queued"));
+  ASSERT_EQ(*world.spool->drop_quarantined(everything(), false), 20U);
+  world.pass(1s);
+  EXPECT_EQ(world.spool->status().quarantined, 10U);
+  EXPECT_EQ(world.names(), 0U);
+}
+
+TEST(Pack, LateUnlink_SparesALaterRecordOfTheSameName) {
+  PackWorld world;
+  bool stuck = false;
+  FaultyFileSystem faulty(world.fs, [&](std::string_view verb, std::string_view) -> std::optional<Error> {
+    if (!stuck || verb != "remove") return std::nullopt;
+    return Error{ErrorKind::unavailable, "Cannot allocate memory"};
+  });
+  world.seam = &faulty;
+  world.fill(4);
+  stuck = true;
+  world.drain();
+  // The name now leads to the same message under a later sequence.
+  PackWorld later;
+  later.key = SecretKey::copy_of(world.key.bytes());
+  for (const char* manifest : {"manifest.0", "manifest.1"}) later.fs.plant(manifest, world.fs.bytes(manifest));
+  later.fill(4);
+  world.fs.erase(world.path(2));
+  world.fs.plant(world.path(2), later.fs.bytes(later.path(2)));
+  stuck = false;
+  world.pass(1s);
+  EXPECT_EQ(world.fs.files("records/"), std::vector{world.path(2)});
+  world.forget();
+}
+
 TEST(Pack, UnavailableRead_IsRepeatedLater) {
   for (int failing = 1; failing <= 4; ++failing) {
     PackWorld world;
