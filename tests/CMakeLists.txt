@@ -125,6 +125,10 @@ set_property(TEST integration_life_test APPEND PROPERTY ENVIRONMENT GTEST_FILTER
 add_test(NAME integration_startup_time COMMAND integration_life_test --gtest_filter=${timed_case})
 set_tests_properties(integration_startup_time PROPERTIES LABELS integration TIMEOUT 900 RUN_SERIAL ON)
 
+add_test(NAME integration_format_v2_test COMMAND integration_format_v1_test)
+set_tests_properties(integration_format_v2_test PROPERTIES LABELS integration TIMEOUT 900
+                     ENVIRONMENT HOLDFAST_FIXTURE=${CMAKE_CURRENT_SOURCE_DIR}/fixtures/format-v2.tar.xz)
+
 add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
 set_tests_properties(allowed_includes PROPERTIES LABELS house)
 

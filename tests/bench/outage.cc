@@ -137,11 +137,10 @@ void Outage::fill_at_rate(unsigned per_second) {
   while (committed < records_) run_next_timer(clock, timers);
   const std::uint64_t in_files = box.spool().status().in_files;
   const Nanoseconds deadline = clock.monotonic() + 2 * SpoolOptions().pack_wait;
-  while (box.spool().status().in_files == in_files) {
+  while (box.spool().status().in_files == in_files || !little_is_in_journal(box.spool().status())) {
     CHECK(clock.monotonic() < deadline);
     run_next_timer(clock, timers);
   }
-  CHECK(little_is_in_journal(box.spool().status()));
   records_ = committed;
   box.close();
 }

@@ -18,7 +18,7 @@ using PayloadsByKey = std::map<std::string, std::string>;
 class FormatV1 : public testing::Test {
  protected:
   void SetUp() override {
-    // tests/interop names a fixture with the same contents that was written on another architecture.
+    // Another fixture with the same contents: of format version 2, or written on another architecture.
     const char* other = std::getenv("HOLDFAST_FIXTURE");
     const std::string fixture = other != nullptr ? other : source_dir() + "/tests/fixtures/format-v1.tar.xz";
     ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
@@ -104,6 +104,24 @@ TEST_F(FormatV1, ReplayedAndRepublishedMessages_AreDeduplicated) {
   ASSERT_TRUE(delivered(box, 30)) << pretty_json_text(box.status());
   EXPECT_EQ(box.audit()["taken"].count(), 32u);
   EXPECT_EQ(at_hub().size(), 20u);
+}
+
+TEST_F(FormatV1, FirstPack_RaisesTheVersion_AndKeepsTheLedgerAndTheCounts) {
+  hub.kill();
+  box.start();
+  const std::string era = box.audit()["era"].text();
+  ASSERT_EQ(box.terminate(), 0);
+  EXPECT_TRUE(std::ranges::any_of(box.record_files(), [](const auto& file) { return fs::hard_link_count(file) > 1; }));
+  for (const char* copy : {"/manifest.0", "/manifest.1"}) EXPECT_EQ(file_text(box.spool() + copy).at(4), 2);
+  hub.start();
+  configure("consumer = \"replay\"");
+  box.start();
+  ASSERT_TRUE(eventually([&] { return source_count("acknowledged") >= 32; }, kPatience));
+  ASSERT_TRUE(delivered(box, 30)) << pretty_json_text(box.status());
+  EXPECT_EQ(at_hub(), pending_in_fixture());
+  EXPECT_EQ(box.audit()["taken"].count(), 32u);
+  EXPECT_EQ(box.audit()["era"].text(), era);
+  EXPECT_FALSE(fs::exists(box.spool() + "/index.bad"));
 }
 
 TEST_F(FormatV1, QuarantinedRecords_CanBeRequeued) {

@@ -85,6 +85,18 @@ TEST(InHand, IsDueOnceAnAge) {
   EXPECT_TRUE(in_hand.has(2));
 }
 
+TEST(PullSize, FollowsTheSizeOfRecentMessages_WithinTheConfiguredBatch) {
+  PullSize size;
+  EXPECT_EQ(size.within(256), 256u);
+  size.assume(64 << 10);
+  EXPECT_EQ(size.within(256), 32u);
+  size.assume(64 << 20);
+  EXPECT_EQ(size.within(256), 4u);
+  EXPECT_EQ(size.within(1), 1u);
+  for (int i = 0; i < 200; ++i) size.note(100);
+  EXPECT_EQ(size.within(256), 256u);
+}
+
 // A later one may have come after the server was asked, and stand for one whose acknowledgement was lost.
 TEST(InHand, CountsWhatWasHereAlready) {
   InHand in_hand;
