@@ -26,6 +26,7 @@ Lane* Outside::hold_lane(const std::string& subject) {
 // Reading goes back when another lane is released, and then comes by the same records again.
 void Outside::set_aside(Lane& lane, const DueRecord& record) {
   const Mark mark{record.sequence, record.priority};
+  if (lane.records == 0 || mark.sequence < lane.first) lane.first = mark.sequence;
   if (lane.records == 0 || mark.sequence < lane.lowest.sequence) lane.lowest = mark;
   if (lane.records == 0 || mark.sequence > lane.highest.sequence) lane.highest = mark;
   Sequence& counted = lane.counted.at(mark.priority);
@@ -52,13 +53,16 @@ std::vector<Sequence> Outside::sequences() const {
   return all;
 }
 
-std::vector<std::string> Outside::lanes_within(std::span<const Sequence> sorted) const {
-  const auto has = [&](Mark mark) { return std::ranges::binary_search(sorted, mark.sequence); };
-  std::vector<std::string> subjects;
-  for (const auto& [subject, lane] : lanes_) {
-    if (has(lane.lowest) && has(lane.highest)) subjects.push_back(subject);
+std::vector<std::string> Outside::remove(std::span<const Sequence> gone) {
+  for (const Sequence sequence : gone) apart_.erase(sequence);
+  const auto is_gone = [&](Mark mark) { return std::ranges::binary_search(gone, mark.sequence); };
+  std::vector<std::string> emptied;
+  for (auto& [subject, lane] : lanes_) {
+    if (is_gone(lane.lowest)) lane.lowest = lane.highest;
+    if (is_gone(lane.highest)) lane.highest = lane.lowest;
+    if (is_gone(lane.lowest)) emptied.push_back(subject);
   }
-  return subjects;
+  return emptied;
 }
 
 template <typename Visit>

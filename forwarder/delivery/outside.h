@@ -28,6 +28,7 @@ struct Lane {
   Wait wait;
   Mark lowest;                                  // of those set aside
   Mark highest;                                 // likewise
+  Sequence first = 0;                           // where reading resumes; `lowest` moves on if its record is removed
   std::uint64_t records = 0;                    // set aside so far
   std::array<Sequence, kPriorities> counted{};  // up to here, of each priority
   std::optional<Mark> probe;                    // in the window, to find out
@@ -63,8 +64,9 @@ class Outside {
 
   // The single records, and the first and last record of each lane.
   std::vector<Sequence> sequences() const;
-  // The lanes whose first and last record are both in `sorted`.
-  std::vector<std::string> lanes_within(std::span<const Sequence> sorted) const;
+  // Forgets the records in `gone`, which is in order. A lane that has lost its first or its last record is probed with
+  // the other, because releasing it would read its whole backlog again. Returns the lanes that have lost both.
+  std::vector<std::string> remove(std::span<const Sequence> gone);
 
   // What is to be read again because its own time has come, or what it waited for has happened.
   std::optional<Recall> ripe(Nanoseconds now, std::uint64_t accepted) const;

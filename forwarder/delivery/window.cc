@@ -108,8 +108,7 @@ void Window::remove(std::span<const Sequence> gone) {
     if (Lane* lane = entry.probe ? outside_.find_lane(entry.record.envelope.subject) : nullptr) lane->probe.reset();
     forget(entry);
   }
-  for (const Sequence sequence : gone) outside_.take_back(sequence);
-  for (const std::string& subject : outside_.lanes_within(gone)) release(subject);
+  for (const std::string& subject : outside_.remove(gone)) release(subject);
   // Only an accepted record ends a doubt, and there may never be another. A target that is cut off is still probed.
   if (refused_ + outside_.lanes() + outside_.apart() > 0 || standing_.kind() == StandingKind::cut_off) return;
   standing_.accepted();
@@ -475,7 +474,7 @@ void Window::release(const std::string& subject) {
     const auto probe = entries_.find(place_of(*lane->probe));
     if (probe != entries_.end()) probe->second.probe = false;
   }
-  read_again(lane->lowest.sequence);
+  read_again(lane->first);
   outside_.release_lane(subject);
 }
 

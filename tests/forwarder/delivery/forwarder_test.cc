@@ -616,6 +616,29 @@ TEST(Forwarder, RecordsRemovedDuringAnOutage_AreNotSent_AndTheTargetRecovers) {
   }
 }
 
+TEST(Forwarder, HeldLane_IsNotReadAgainWhenItsOldestRecordsAreRemoved) {
+  Box box;
+  ASSERT_TRUE(box.world.open());
+  std::size_t read = 0;
+  ForwarderOptions options{box.world.hub, "hub", {.records = 16}};
+  options.on_read = [&](const DueRecord&) { ++read; };
+  box.hub = std::make_unique<Forwarder>(*box.world.spool, box.upstream, box.world.clock, options, 1);
+  box.upstream.script([](const Delivery&) { return hold_lane("no_stream"); });
+  for (std::uint64_t number = 7; number <= 700; number += 7) ASSERT_TRUE(box.world.put(number, 1));  // one subject
+  for (int turn = 0; turn < 5; ++turn) box.world.clock.advance(box.step(*box.hub));
+  read = 0;
+  for (int removal = 0; removal < 3; ++removal) {
+    RecordFilter oldest;
+    oldest.sequence = box.world.spool->list(0, 1)->front().sequence;
+    ASSERT_EQ(*box.world.spool->discard(oldest, false), 1U);
+    for (int turn = 0; turn < 4; ++turn) box.world.clock.advance(box.step(*box.hub));
+  }
+  EXPECT_LE(read, 12U);
+  box.upstream.script({});
+  ASSERT_TRUE(box.run_dry());
+  EXPECT_EQ(box.upstream.order().size(), 97U);
+}
+
 TEST(Code, OfAnError_IsTheOneItBeginsWith) {
   EXPECT_STREQ(code_of(Error{ErrorKind::unavailable, "credentials_refused: cannot connect to hub:4222"}),
                "credentials_refused");
