@@ -51,10 +51,11 @@ struct VerdictCounts {
 
 enum class DropCause : std::uint8_t { expired, evicted };
 
-// Undelivered records of one route that were dropped for one cause.
+// Undelivered records of one route and priority that were dropped for one cause.
 struct DroppedRecords {
   DropCause cause = DropCause::expired;
   RouteNumber route{};
+  Priority priority = 0;
   std::uint64_t records = 0;
   std::int64_t oldest_wall_ns = 0, newest_wall_ns = 0;  // when they were accepted
   std::vector<std::string> targets{};                   // of the route

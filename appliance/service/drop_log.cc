@@ -27,8 +27,9 @@ bool DropLog::flush() {
   for (const DroppedRecords& one : dropped) {
     const bool expired = one.cause == DropCause::expired;
     log_.warning(expired ? Fixed("records expired") : Fixed("records evicted"),
-                 {{"route", ConfigName{subjects_of(one.route)}},
+                 {{"route", ConfigName{subjects_of(one)}},
                   {"targets", ConfigName{fmt::format("{}", fmt::join(one.targets, ","))}},
+                  {"priority", OwnWords{priority_text(one.priority)}},
                   {"records", one.records},
                   {"oldest", OwnWords{wall_text(one.oldest_wall_ns)}},
                   {"newest", OwnWords{wall_text(one.newest_wall_ns)}}});
@@ -36,14 +37,18 @@ bool DropLog::flush() {
   return !dropped.empty();
 }
 
-// A [[route]] has no name, and those with the same targets and expiry share a number.
-std::string DropLog::subjects_of(RouteNumber route) const {
-  std::vector<std::string> subjects;
+// A [[route]] has no name, and those with the same targets and expiry share a number. The priority tells them apart,
+// unless a header has set it.
+std::string DropLog::subjects_of(const DroppedRecords& dropped) const {
+  std::vector<std::string> same_priority, others;
   for (std::size_t place = 0; place < custody_.routes.size(); ++place) {
-    if (custody_.routes[place] != route) continue;
+    if (custody_.routes[place] != dropped.route) continue;
     if (config_.routes.empty()) return ">";
-    subjects.insert(subjects.end(), config_.routes[place].subjects.begin(), config_.routes[place].subjects.end());
+    const RouteConfig& route = config_.routes[place];
+    std::vector<std::string>& subjects = route.priority == dropped.priority ? same_priority : others;
+    subjects.insert(subjects.end(), route.subjects.begin(), route.subjects.end());
   }
+  const std::vector<std::string>& subjects = same_priority.empty() ? others : same_priority;
   return subjects.empty() ? "(no longer configured)" : fmt::format("{}", fmt::join(subjects, ","));
 }
 

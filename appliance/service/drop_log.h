@@ -1,4 +1,4 @@
-// Logs expired and evicted records: one line for each cause and route, with their count and when they were accepted.
+// Logs expired and evicted records: one line for each cause, route and priority, with count and time range.
 // While records keep being dropped, the time between lines grows to a minute. Threads: one at a time.
 #pragma once
 
@@ -18,7 +18,7 @@ class DropLog {
   bool flush();
 
  private:
-  std::string subjects_of(RouteNumber route) const;
+  std::string subjects_of(const DroppedRecords& dropped) const;
 
   const Config& config_;
   const Custody& custody_;

@@ -5,6 +5,7 @@
 #include <atomic>
 #include <deque>
 #include <functional>
+#include <tuple>
 
 #include "spool/base/guarded.h"
 #include "spool/engine/lag.h"
@@ -30,7 +31,7 @@ struct MemoryState {
   Lag lag{manifest, options.optional_targets};
   PressureGauge gauge{options.limits};
   VerdictCounts verdicts;
-  std::map<std::pair<DropCause, RouteNumber>, DroppedRecords> dropped;  // since Spool::take_dropped()
+  std::map<std::tuple<DropCause, RouteNumber, Priority>, DroppedRecords> dropped;  // since Spool::take_dropped()
   std::optional<LastEviction> last_eviction;
   std::uint64_t ignored_names = 0, bad_done_frames = 0, journal_disk_bytes = 0;
   std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;  // when, how long; of the last minute

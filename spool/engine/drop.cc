@@ -26,9 +26,10 @@ bool leaves_anyway(const StateLock& state, const PendingRecord& pending) {
 
 void note_dropped(const StateLock& state, DropCause cause, const IndexedRecord& row) {
   const std::int64_t accepted = row.accepted_wall_ns;
-  DroppedRecords& summary =
-      state->dropped.try_emplace({cause, row.route}, DroppedRecords{cause, row.route, 0, accepted, accepted})
-          .first->second;
+  DroppedRecords& summary = state->dropped
+                                .try_emplace({cause, row.route, row.priority},
+                                             DroppedRecords{cause, row.route, row.priority, 0, accepted, accepted})
+                                .first->second;
   ++summary.records;
   summary.oldest_wall_ns = std::min(summary.oldest_wall_ns, accepted);
   summary.newest_wall_ns = std::max(summary.newest_wall_ns, accepted);

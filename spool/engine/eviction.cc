@@ -17,6 +17,10 @@ constexpr std::uint64_t kMarginShare = 100;
 constexpr std::uint64_t kLargestMarginBytes = std::uint64_t{16} << 20;
 constexpr std::uint64_t kSmallestDiskMargin = std::uint64_t{1} << 20;
 constexpr std::uint64_t kLargestMarginInodes = 256;
+// A disk that is full although it shows free space is retried about once a second.
+constexpr Nanoseconds kConfirmAfter = std::chrono::seconds(2);
+constexpr Nanoseconds kLongestGapInFailures = std::chrono::seconds(3);
+constexpr std::uint64_t kLargestCommitRecords = 4096;
 
 std::uint64_t margin_of(std::uint64_t limit, std::uint64_t smallest, std::uint64_t largest) {
   return std::clamp(limit / kMarginShare, smallest, largest);
@@ -77,18 +81,21 @@ Eviction::Reading Eviction::read() const {
   reading.used_bytes = excess_over(gauge.on_disk().bytes, leaving.bytes()) + unflushed_bytes;
   // The index does not count files, so this is an upper bound.
   reading.used_inodes = std::min(reading.filed_records, index->file_bytes() / allocated(1)) + unflushed_inodes;
+  reading.free_bytes = excess_over(space.free_bytes + leaving.bytes(), unflushed_bytes);
+  reading.free_inodes = excess_over(space.free_inodes, unflushed_inodes);
 
   const std::uint64_t records = reading.filed_records + state->custody.counts().live;
   const std::uint64_t bytes = excess_over(gauge.bytes_against_limit(), leaving.bytes());
-  reading.records = shortage_of(records, limits.max_records, margin_of(limits.max_records, 1, kPage)).wanted;
-  reading.bytes = shortage_of(bytes, limits.max_bytes, margin_of(limits.max_bytes, 1, kLargestMarginBytes)).wanted;
+  reading.records = shortage_of(records, limits.max_records, margin_of(limits.max_records, 1, kPage));
+  reading.bytes = shortage_of(bytes, limits.max_bytes, margin_of(limits.max_bytes, 1, kLargestMarginBytes));
 
   const bool reserve_spent = gauge.on_disk().reserve_spent;
   std::uint64_t needed = std::max(limits.min_free_bytes, reserve_spent ? kReserveBytes : 0);
   // A quota, or a commit larger than the free space, does not show in the file system's figures.
-  const bool unexplained = gauge.pressure().kind == PressureKind::disk_full && space.free_bytes >= needed &&
-                           (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
-  if (unexplained) needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
+  reading.unexplained = gauge.pressure().kind == PressureKind::disk_full && space.free_bytes >= needed &&
+                        (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
+  if (reading.unexplained && is_confirmed(storage_.clock.monotonic()))
+    needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
   reading.disk_bytes =
       shortage_of(needed, space.free_bytes + leaving.bytes(),
                   margin_of(space.total_bytes, kSmallestDiskMargin, kLargestMarginBytes), unflushed_bytes);
@@ -98,6 +105,12 @@ Eviction::Reading Eviction::read() const {
                                  margin_of(space.total_inodes, 1, kLargestMarginInodes), unflushed_inodes);
   }
   return reading;
+}
+
+// One failed write proves little, and the reserve is remade up to a second after space was freed.
+bool Eviction::is_confirmed(Nanoseconds now) const {
+  return unexplained_ && now - unexplained_->last <= kLongestGapInFailures &&
+         now - unexplained_->first >= kConfirmAfter;
 }
 
 // The oldest evictable records between the two sequences. Records of other priorities are not read.
@@ -150,51 +163,75 @@ Result<bool> Eviction::step(const Measure& measure) {
     HOLDFAST_TRY(measure());
   }
   const Reading reading = read();
-  disk_bytes_.observe(reading.disk_bytes, reading.used_bytes);
-  inodes_.observe(reading.inodes, reading.used_inodes);
+  if (const Nanoseconds now = storage_.clock.monotonic(); reading.unexplained) {
+    const bool continues = unexplained_ && now - unexplained_->last <= kLongestGapInFailures;
+    unexplained_ = Period{continues ? unexplained_->first : now, now};
+  }
+  disk_bytes_.observe(reading.disk_bytes, reading.used_bytes, reading.free_bytes);
+  inodes_.observe(reading.inodes, reading.used_inodes, reading.free_inodes);
   const auto surveying = consider_grants(reading);
   if (!surveying) return surveying.error();
-  const Amount wanted{reading.records, reading.bytes, disk_bytes_.available(), inodes_.available()};
+  const auto limits = consider_limits(reading);
+  if (!limits) return limits.error();
+  Amount wanted{reading.records.wanted, reading.bytes.wanted, disk_bytes_.available(), inodes_.available()};
+  if (*limits != Outlook::enough) wanted.records = wanted.bytes = 0;
   const auto evicted = wanted == Amount() ? Result<bool>(false) : evict(wanted, reading, measure);
   if (!evicted) return evicted.error();
-  if (*evicted || *surveying) return true;
+  if (*evicted || *surveying || *limits == Outlook::counting) return true;
   if (!reading.paused || changes_.leaving.files() == 0) return false;
   auto more_names = changes_.unlink_some();
   HOLDFAST_TRY(measure());
   return more_names;
 }
 
+// Counts one more page of evictable records.
+Result<Eviction::Outlook> Eviction::count_towards(const Amount& needed, const Reading& reading, Survey& survey) {
+  if (survey.finished_with_records) {
+    // Until further records are filed, the result is an upper bound.
+    const bool valid = reading.filed_records <= *survey.finished_with_records;
+    if (valid && !Yield(false, survey.found).covers(needed)) return Outlook::too_little;
+    survey = {};
+  }
+  Yield yield(catalog_.lock_state()->custody.packing(), survey.found);
+  if (yield.covers(needed)) return Outlook::enough;
+  const auto page = list(std::max(survey.after, after_), committed_below(storage_), kPage);
+  if (!page) return page.error();
+  if (page->empty()) {
+    survey.finished_with_records = reading.filed_records;
+    return Outlook::too_little;
+  }
+  const bool for_disk = needed.disk_bytes + needed.inodes > 0;  // the journal keeps its size
+  for (const Candidate& candidate : *page) {
+    if (candidate.in_file || !for_disk) yield.add(candidate);
+  }
+  survey.found = yield.sum();
+  survey.after = page->back().row.sequence;
+  return yield.covers(needed) ? Outlook::enough : Outlook::counting;
+}
+
+// Whether eviction can bring the spool back under its own limits, which may have been lowered. One commit's excess of
+// records is not questioned.
+Result<Eviction::Outlook> Eviction::consider_limits(const Reading& reading) {
+  const Amount needed{excess_over(reading.records.to_resume, kLargestCommitRecords), reading.bytes.to_resume, 0, 0};
+  if (needed == Amount()) limits_survey_ = {};
+  return count_towards(needed, reading, limits_survey_);
+}
+
 // Grants only what would let the intake continue (R115). True: the evictable records are still being counted.
 Result<bool> Eviction::consider_grants(const Reading& reading) {
   const Nanoseconds now = storage_.clock.monotonic();
   if (!disk_bytes_.may_grant(now) && !inodes_.may_grant(now)) {
-    survey_ = {};
+    disk_survey_ = {};
     return false;
   }
   const Amount needed{0, 0, reading.disk_bytes.to_resume, reading.inodes.to_resume};
-  if (survey_.finished_with_records) {
-    // Until further records are filed, the result is an upper bound.
-    const bool valid = reading.filed_records <= *survey_.finished_with_records;
-    if (valid && !Yield(false, survey_.found).covers(needed)) return false;
-    survey_ = {};
-  }
-  Yield yield(false, survey_.found);
-  if (!yield.covers(needed)) {
-    const auto page = list(std::max(survey_.after, after_), committed_below(storage_), kPage);
-    if (!page) return page.error();
-    for (const Candidate& candidate : *page) {
-      if (candidate.in_file) yield.add(candidate);  // the journal keeps its size
-    }
-    survey_.found = yield.sum();
-    if (page->empty()) survey_.finished_with_records = reading.filed_records;
-    if (page->empty()) return false;
-    survey_.after = page->back().row.sequence;
-    if (!yield.covers(needed)) return true;
-  }
+  const auto outlook = count_towards(needed, reading, disk_survey_);
+  if (!outlook) return outlook.error();
+  if (*outlook != Outlook::enough) return *outlook == Outlook::counting;
   for (EvictionBudget* budget : {&disk_bytes_, &inodes_}) {
     if (budget->may_grant(now)) budget->grant(now);
   }
-  survey_ = {};
+  disk_survey_ = {};
   return false;
 }
 

@@ -34,8 +34,9 @@ class Eviction {
   };
   struct Reading {
     bool paused = false;
-    std::uint64_t records = 0, bytes = 0;  // to be freed
-    Shortage disk_bytes, inodes;
+    bool unexplained = false;  // the disk is full although it shows free space
+    Shortage records, bytes, disk_bytes, inodes;
+    std::uint64_t free_bytes = 0, free_inodes = 0;
     std::uint64_t used_bytes = 0, used_inodes = 0, filed_records = 0;
   };
   struct Candidate {
@@ -44,16 +45,23 @@ class Eviction {
   };
   // Adds up what records would free if they were evicted in order.
   class Yield;
-  // How much disk space eviction could free, as far as it has been counted.
+  // How much eviction could free, as far as it has been counted.
   struct Survey {
     Sequence after = 0;
     Amount found{};
     std::optional<std::uint64_t> finished_with_records{};  // in the index, when the end was reached
   };
+  enum class Outlook : std::uint8_t { enough, counting, too_little };
+  struct Period {
+    Nanoseconds first{0}, last{0};
+  };
 
   Reading read() const;
+  bool is_confirmed(Nanoseconds now) const;
   Result<std::vector<Candidate>> list(Sequence after, Sequence below, std::size_t limit);
   Result<void> look_for_evictable();
+  Result<Outlook> count_towards(const Amount& needed, const Reading& reading, Survey& survey);
+  Result<Outlook> consider_limits(const Reading& reading);
   Result<bool> consider_grants(const Reading& reading);
   Result<bool> evict(const Amount& wanted, const Reading& before, const Measure& measure);
   Result<std::vector<PendingRecord>> load(std::span<const Candidate> chosen);
@@ -64,8 +72,9 @@ class Eviction {
   // A transaction adds tens of KiB to the index's log, so small steps would free nothing.
   EvictionBudget disk_bytes_{std::uint64_t{512} << 10};
   EvictionBudget inodes_{1};
-  Survey survey_;
-  Sequence after_ = 0;  // no evictable record is at or below it
+  Survey limits_survey_, disk_survey_;
+  std::optional<Period> unexplained_;  // in which readings were unexplained
+  Sequence after_ = 0;                 // no evictable record is at or below it
   std::uint64_t rescans_ = 0;
   std::uint64_t refused_bytes_ = 0;
 };

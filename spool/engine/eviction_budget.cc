@@ -8,10 +8,13 @@ namespace {
 constexpr Nanoseconds kShortestGrantPause = std::chrono::seconds(5);  // some file systems return space this late
 constexpr Nanoseconds kLongestGrantPause = std::chrono::hours(1);
 constexpr int kGrantPauseFactor = 4;
+constexpr std::uint64_t kShareForOthers = 4;
 
 }  // namespace
 
-void EvictionBudget::observe(Shortage shortage, std::uint64_t used) {
+void EvictionBudget::observe(Shortage shortage, std::uint64_t used, std::uint64_t free) {
+  capacity_ = used + free;
+  if (first_ && capacity_ > first_->capacity + smallest_step_) first_.reset();
   growth_ += used - std::min(used, used_.value_or(used));
   used_ = used;
   shortage_ = shortage;
@@ -37,6 +40,7 @@ bool EvictionBudget::nearly_sufficed(const Grant& last) const {
 
 bool EvictionBudget::may_grant(Nanoseconds now) const {
   if (shortage_.wanted == 0 || available() > 0) return false;
+  if (first_ && capacity_ + first_->used / kShareForOthers < first_->capacity) return false;
   if (!last_ || used_by_the_spool(*last_) || nearly_sufficed(*last_)) return true;
   const bool helped = last_->shortage_ended || shortage_.wanted + last_->spent / 2 <= last_->shortage.wanted;
   return now - last_->at >= (helped ? last_->pause : kLongestGrantPause);
@@ -49,6 +53,7 @@ void EvictionBudget::grant(Nanoseconds now) {
   } else if (last_ && shortage_.to_resume > 0 && !used_by_the_spool(*last_) && now - last_->at < 2 * last_->pause) {
     pause = std::min(kGrantPauseFactor * last_->pause, kLongestGrantPause);
   }
+  if (!first_) first_ = FirstGrant{capacity_, used_.value_or(0)};
   last_ = Grant{now, pause, shortage_, used_.value_or(0)};
   granted_ = shortage_.wanted;
   growth_ = 0;

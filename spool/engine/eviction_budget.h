@@ -1,7 +1,8 @@
 // Limits how much eviction may free for a resource that the spool shares with other programs: disk space, or inodes.
 //
-// The spool may always make up for its own growth. Any other shortage needs a grant, and grants become rare when they
-// do not help, so that a snapshot or a runaway writer cannot empty the spool (R115). Pure; all amounts have one unit.
+// The spool may always make up for its own growth. Any other shortage needs a grant. Grants become rare when they do
+// not help, and end once others have taken a quarter of what the spool had at the first, until they give space back. So
+// neither a snapshot nor a program that keeps writing can empty the spool (R115). Pure; all amounts have one unit.
 #pragma once
 
 #include <cstdint>
@@ -21,7 +22,7 @@ class EvictionBudget {
   explicit EvictionBudget(std::uint64_t smallest_step) : smallest_step_(smallest_step) {}
 
   // Call with each measurement. `used` is the spool's own share.
-  void observe(Shortage shortage, std::uint64_t used);
+  void observe(Shortage shortage, std::uint64_t used, std::uint64_t free);
   // How much may be freed now.
   std::uint64_t available() const;
   bool may_grant(Nanoseconds now) const;
@@ -38,6 +39,10 @@ class EvictionBudget {
     std::uint64_t spent = 0;  // since then
     bool shortage_ended = false;
   };
+  struct FirstGrant {
+    std::uint64_t capacity = 0;
+    std::uint64_t used = 0;
+  };
   bool used_by_the_spool(const Grant& last) const;
   bool nearly_sufficed(const Grant& last) const;
 
@@ -47,6 +52,8 @@ class EvictionBudget {
   std::uint64_t growth_ = 0;   // of the spool, during this shortage, and not yet made up for
   std::uint64_t granted_ = 0;  // and not yet spent
   std::optional<Grant> last_;
+  std::uint64_t capacity_ = 0;  // what others leave to the spool: used and free
+  std::optional<FirstGrant> first_;
 };
 
 }  // namespace holdfast

@@ -12,6 +12,10 @@ namespace {
 constexpr int kRunShareBetweenSaves = 4;
 constexpr Nanoseconds kShortestSavePause = std::chrono::seconds(2);
 constexpr Nanoseconds kLongestSavePause = std::chrono::minutes(10);
+// Each drop is a synced transaction, so records that expire one after another are gathered.
+constexpr int kExpiryShareBetweenDrops = 4;
+constexpr Nanoseconds kShortestDropPause = std::chrono::seconds(1);
+constexpr Nanoseconds kLongestDropPause = std::chrono::minutes(1);
 
 std::set<TargetNumber> target_set(const Manifest& manifest, RouteNumber route) {
   const std::vector<TargetNumber> targets = all_targets(route_of(manifest, route));
@@ -55,16 +59,16 @@ void Expiry::set_configured_routes(std::vector<RouteNumber> routes) {
 
 // Again whenever the manifest has gained a route.
 void Expiry::start() {
-  const bool first_time = examined_below_.empty();
+  const bool first_time = scans_.empty();
   by_route_.clear();
-  examined_below_.clear();
+  scans_.clear();
   for (std::size_t number = 1; number <= manifest_.routes.size(); ++number) {
     by_route_.push_back(effective_expiry(manifest_, static_cast<RouteNumber>(number), configured_));
-    if (by_route_.back().count() > 0) examined_below_[by_route_.back()] = 1;
+    if (by_route_.back().count() > 0) scans_[by_route_.back()] = {};
   }
   std::vector<AgeMark> known =
       first_time ? catalog_.lock_index()->age_marks() : marks_.thinned(catalog_.running_time());
-  marks_ = AgeMarks(std::move(known), examined_below_.begin()->first, examined_below_.rbegin()->first);
+  marks_ = AgeMarks(std::move(known), scans_.begin()->first, scans_.rbegin()->first);
 }
 
 Result<bool> Expiry::step() {
@@ -77,14 +81,16 @@ Result<bool> Expiry::step() {
   const std::uint64_t rescans = rescan_count(catalog_.lock_state());
   const bool rescan = std::exchange(rescans_, rescans) != rescans;
   bool more = false;
-  for (auto& [expiry, examined_below] : examined_below_) {
-    if (rescan) examined_below = 1;
+  for (auto& [expiry, scan] : scans_) {
+    if (rescan) scan.examined_below = 1;
   }
-  for (auto& [expiry, examined_below] : examined_below_) {
+  for (auto& [expiry, scan] : scans_) {
     const Sequence below = marks_.older_than(expiry, now);
-    if (examined_below >= below) continue;
-    const auto unfinished = expire_page(expiry, std::min(below, committed_below(storage_)), examined_below);
+    if (scan.examined_below >= below || now < scan.paused_until) continue;
+    const auto unfinished = expire_page(expiry, std::min(below, committed_below(storage_)), scan);
     if (!unfinished) return unfinished.error();
+    if (!*unfinished && std::exchange(scan.dropped, false))
+      scan.paused_until = now + std::clamp(expiry / kExpiryShareBetweenDrops, kShortestDropPause, kLongestDropPause);
     more = more || *unfinished;
   }
   const Nanoseconds pause =
@@ -93,7 +99,8 @@ Result<bool> Expiry::step() {
   return more;
 }
 
-Result<bool> Expiry::expire_page(Nanoseconds expiry, Sequence below, Sequence& examined_below) {
+Result<bool> Expiry::expire_page(Nanoseconds expiry, Sequence below, Scan& scan) {
+  const Sequence examined_below = scan.examined_below;
   std::vector<PendingRecord> page;
   Sequence end = list_journal_page(catalog_.lock_state(), examined_below, below, page);
   const auto limit = static_cast<std::size_t>(std::min<Sequence>(kPage, end - examined_below));
@@ -106,13 +113,14 @@ Result<bool> Expiry::expire_page(Nanoseconds expiry, Sequence below, Sequence& e
     return record.row.sequence >= end || place >= by_route_.size() || by_route_[place] != expiry;
   });
   HOLDFAST_TRY(drop_records(storage_, catalog_, changes_, DropCause::expired, page));
-  examined_below = end;
+  scan.examined_below = end;
+  scan.dropped = scan.dropped || !page.empty();
   return end < below;
 }
 
 // Catalog::apply stores the running time in the same transaction, so no stored mark is ahead of it (R110).
 Result<void> Expiry::save_ages() {
-  if (!enabled_ || examined_below_.empty()) return {};
+  if (!enabled_ || scans_.empty()) return {};
   const Sequence next = storage_.next_sequence();
   saved_at_ = catalog_.running_time();
   marks_changed_ = marks_.note(next, saved_at_) || marks_changed_;

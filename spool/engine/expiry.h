@@ -27,8 +27,14 @@ class Expiry {
   Result<void> save_ages();
 
  private:
+  struct Scan {
+    Sequence examined_below = 1;
+    Nanoseconds paused_until{0};
+    bool dropped = false;  // in the pass that is under way
+  };
+
   void start();
-  Result<bool> expire_page(Nanoseconds expiry, Sequence below, Sequence& examined_below);
+  Result<bool> expire_page(Nanoseconds expiry, Sequence below, Scan& scan);
 
   Storage& storage_;
   Catalog& catalog_;
@@ -38,8 +44,8 @@ class Expiry {
 
   std::vector<RouteNumber> configured_;
   bool enabled_ = false;
-  std::vector<Nanoseconds> by_route_;               // effective expiry, by route number - 1; empty until the first step
-  std::map<Nanoseconds, Sequence> examined_below_;  // for each distinct expiry
+  std::vector<Nanoseconds> by_route_;  // effective expiry, by route number - 1; empty until the first step
+  std::map<Nanoseconds, Scan> scans_;  // for each distinct expiry
   std::uint64_t rescans_ = 0;
   AgeMarks marks_;
   bool marks_changed_ = false;

@@ -49,8 +49,8 @@ TEST(Retention, DuringAnOutage_RecordsExpireAndAreEvicted_AndOnlyTheRestArrives)
   EXPECT_EQ(arrived, expected);
 
   ASSERT_EQ(box.terminate(), 0);
-  EXPECT_TRUE(box.log_has("records expired route=telemetry.brief targets=hub records=")) << box.log();
-  EXPECT_TRUE(box.log_has("records evicted route=telemetry.bulk,> targets=hub records=")) << box.log();
+  EXPECT_TRUE(box.log_has("records expired route=telemetry.brief targets=hub priority=normal records=")) << box.log();
+  EXPECT_TRUE(box.log_has("records evicted route=telemetry.bulk targets=hub priority=low records=")) << box.log();
   EXPECT_TRUE(box.log_has(" oldest=") && box.log_has(" newest="));
   const ProgramAnswer audit = box.command({"audit"});
   EXPECT_EQ(audit.code, 0) << audit.out;

@@ -116,7 +116,7 @@ TEST_P(Retention, Expiry_DropsOnlyOldRecordsOfItsRoute_InFilesAndInTheJournal) {
   ASSERT_TRUE(device.pass(1ms));
   EXPECT_EQ(device.queued(), numbers(6, 15));
   EXPECT_EQ(device.spool->status().in_journal, 5U);
-  ASSERT_TRUE(device.pass(1s));
+  ASSERT_TRUE(device.pass(2500ms));
   EXPECT_EQ(device.queued(), (Numbers{6, 7, 8, 15}));
   EXPECT_EQ(device.fs.files("records/").size(), 3U);
 
@@ -208,6 +208,18 @@ TEST_P(Retention, ShortRunsThatEndInPowerCuts_StillAgeRecords_WithFewWrites) {
   device.expiries = {};
   ASSERT_TRUE(device.close() && device.start());
   EXPECT_EQ(syncs_in_a_day(), 0U) << "without an expiry";
+}
+
+TEST_P(Retention, RecordsThatExpireOneAfterAnother_ShareATransaction) {
+  device.expiries = {1min};
+  ASSERT_TRUE(device.start());
+  int drops = 0;
+  for (std::uint64_t second = 1; second <= 120; ++second) {
+    ASSERT_TRUE(device.add(second, second, device.expiring) && device.pass(1s));
+    drops += device.spool->take_dropped().empty() ? 0 : 1;
+  }
+  EXPECT_EQ(drops, 5);
+  EXPECT_EQ(device.queued(), numbers(62, 120));
 }
 
 TEST_P(Retention, ChangedConfiguration_OnlyExtendsAnExpiry) {
@@ -419,6 +431,82 @@ TEST_P(Retention, DiskFilledByAnotherProgram_EvictsOnlyIfThatHelps) {
   EXPECT_LE(device.audited().evicted, 2 * evicted + 10);
 }
 
+TEST_P(Retention, ProgramThatKeepsWriting_GetsOnlyAShareOfTheSpool) {
+  device.options.evict = {kLow};
+  device.options.limits.min_free_bytes = 20 * kMebibyte;
+  device.payload_bytes = 100'000;
+  ASSERT_TRUE(device.start() && device.add(1, 300, device.route, kLow) && device.pass(2s));
+  device.leave_free(22 * kMebibyte);
+  for (int turn = 0; turn < 100 && device.fs.space()->free_bytes > 10 * kMebibyte; ++turn) {
+    device.leave_free(device.fs.space()->free_bytes - kMebibyte / 2);
+    ASSERT_TRUE(device.pass(2h));
+  }
+  EXPECT_TRUE(device.spool->pressure().paused());
+  const std::uint64_t evicted = device.audited().evicted;
+  EXPECT_NEAR(static_cast<double>(evicted), 115, 25);
+
+  device.leave_free(100 * kMebibyte);
+  ASSERT_TRUE(device.pass(2h));
+  device.leave_free(19 * kMebibyte);
+  ASSERT_TRUE(device.pass(1s));
+  EXPECT_FALSE(device.spool->pressure().paused()) << "after it has given the space back, the count starts again";
+}
+
+TEST_P(Retention, FullDiskThatShowsFreeSpace_EvictsOnlyIfTheFailuresContinue) {
+  device.options.evict = {kLow};
+  device.payload_bytes = 60'000;
+  ASSERT_TRUE(device.start() && device.add(1, 60, device.route, kLow) && device.pass(2s));
+  const auto run = [&](int rounds) {
+    for (int round = 0; round < rounds; ++round) EXPECT_TRUE(device.pass(100ms));
+  };
+  // The reserve is spent, and then an operator frees the disk.
+  device.fs.erase("index.reserve");
+  device.leave_free(kMebibyte);
+  run(35);
+  ASSERT_EQ(device.spool->pressure().kind, PressureKind::disk_full);
+  device.leave_free(5000 * kMebibyte);
+  run(60);
+  EXPECT_EQ(device.audited().evicted, 0U);
+
+  // As under a quota.
+  for (int failure = 1; failure <= 4; ++failure) {
+    device.fs.fail_next({FaultKind::full});
+    EXPECT_FALSE(device.add(61, 61, device.route));
+    run(11);
+    EXPECT_TRUE(failure > 1 || device.audited().evicted == 0);
+  }
+  EXPECT_GT(device.audited().evicted, 0U);
+}
+
+TEST_P(Retention, LimitThatEvictionCannotReach_CostsNoRecord) {
+  device.options.evict = {kLow};
+  device.payload_bytes = 100'000;
+  ASSERT_TRUE(device.start() && device.add(1, 20, device.route, kLow) && device.add(21, 60, device.route));
+  ASSERT_TRUE(device.pass(2s) && device.close() && device.start() && device.pass(2s));
+  const std::uint64_t used = device.spool->status().disk_bytes;
+  for (const std::uint64_t excess : {3 * kMebibyte, std::uint64_t{0}}) {
+    device.options.limits.max_bytes = used - excess;
+    ASSERT_TRUE(device.close() && device.start() && device.pass(2s));
+    EXPECT_EQ(device.spool->pressure().paused(), excess > 0);
+    EXPECT_EQ(device.audited().evicted == 0, excess > 0);
+  }
+}
+
+TEST_P(Retention, OldestRecordsInTheJournal_DoNotStallEvictionForTheDisk) {
+  device.options.evict = {kLow};
+  device.options.linger = 1h;
+  device.options.journal_bytes = 4 * kMebibyte;
+  device.options.limits.min_free_bytes = 20 * kMebibyte;
+  device.payload_bytes = 40;
+  ASSERT_TRUE(device.start() && device.add(1, 1100, device.route, kLow));
+  device.payload_bytes = 300'000;
+  ASSERT_TRUE(device.add(1101, 1130, device.route, kLow) && device.pass(2s) && device.maintain(4));
+  device.leave_free(19 * kMebibyte);
+  ASSERT_TRUE(device.pass(1s));
+  EXPECT_FALSE(device.spool->pressure().paused());
+  EXPECT_NEAR(static_cast<double>(device.queued().size()), 19, 3);
+}
+
 TEST_P(Retention, CompletelyFullDisk_IsRelievedByEvictionAndByExpiry) {
   for (const bool evict : {true, false}) {
     Device full(GetParam());
@@ -511,13 +599,13 @@ TEST(AgeMarks, WeeksOfRecords_NeedFewMarks_AndAgesAreWithinOnePercent) {
 
 TEST(EvictionBudget, SpaceThatNeverReturns_IsTriedAgainAfterAnHour) {
   EvictionBudget budget(1);
-  budget.observe({10, 30}, 1000);
+  budget.observe({10, 30}, 1000, 0);
   EXPECT_EQ(budget.available(), 0U);
   ASSERT_TRUE(budget.may_grant(0s));
   budget.grant(0s);
   EXPECT_EQ(budget.available(), 30U);
   budget.spend(30, 970);
-  budget.observe({10, 30}, 970);
+  budget.observe({10, 30}, 970, 0);
   EXPECT_EQ(budget.available(), 0U);
   EXPECT_FALSE(budget.may_grant(59min));
   EXPECT_TRUE(budget.may_grant(60min));
