@@ -249,10 +249,13 @@ class Rig {
     argv.back() += " holdfast.ms=600000";
     add_logged_disk(argv, orders_.disk);
     const std::string where = fmt::format("the life before state {}", states_ + 1);
-    note(live_and_die(argv, where, commits), where);
+    const Said heard = live_and_die(argv, where, commits);
+    note(heard, where);
     most_acked_ = std::max(most_acked_, acked_);
     acked_ = acked_before;  // a state may be older than all that the life has acknowledged
     auto writes = read_write_log(log());
+    // A guest that is killed while it starts may not have written anything yet.
+    if ((!writes || writes->empty()) && heard.good.empty() && good()) return log_a_life(commits);
     if (!writes || writes->empty()) wrong(where, "there is no log of its writes");
     return writes ? *std::move(writes) : std::vector<LoggedWrite>();
   }
