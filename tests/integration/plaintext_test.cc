@@ -53,6 +53,8 @@ TEST(Plaintext, OfAMessageAndOfItsUpstreamsWords_IsNowhereToBeRead) {
     client.publish(kMarkedSubject, payload + kMarker, headers);
   };
   publish("1", "poison");
+  // A rejection is final only if another record is accepted after it.
+  ASSERT_TRUE(eventually([&] { return box.target("api")["code"].text() == "rejected_unproven"; }, kPatience));
   publish("2", "good");
   publish("", "without an id");
   publish("3", "good");
