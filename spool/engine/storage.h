@@ -46,7 +46,7 @@ class Storage {
         options(std::move(options_in)),
         run(std::move(run_in)),
         keyring(std::move(keys)),
-        files(files_in),
+        files(std::move(files_in)),
         journal(std::move(journal_in)) {}
 
   CommitLock lock_commit() { return commit_.lock(); }
