@@ -23,7 +23,7 @@
 
 namespace holdfast {
 
-// Sequences whose files share a directory: its names fill 400 blocks, a fortieth of what their files do.
+// Sequences whose files share a directory: its names fill 400 blocks.
 inline constexpr Sequence kDirectorySequences = 1 << 14;
 // The first of those beside it, by which the directory is named.
 constexpr Sequence first_in_directory(Sequence sequence) {
