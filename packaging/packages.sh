@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # What holdfast needs from Debian, by purpose, and how it gets there. Sourced by try.sh, build_deb.sh and tests/run.sh.
 #
-#     install_packages PURPOSE...    purposes: build, demo, test, lint, powercut, deb, fuzz, cross-ARCH, emulate
+#     install_packages PURPOSE...    purposes: see packages_for
 #
 # Says what is missing before it installs it, asks nothing, removes nothing, and does nothing when nothing is missing.
 # A service that a package brings along is neither started nor left enabled; what was there before is not touched.
@@ -75,16 +75,19 @@ packages_for() {
           zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
           prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev ;;
       demo) echo nats-server ;;
+      test-build) echo ccache lld libgtest-dev patch ;;
       test)
-        echo ccache lld libgtest-dev nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
-          swift-proxy swift-account swift-container swift-object openssl systemd patch python3 xz-utils \
+        packages_for test-build
+        echo nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
+          swift-proxy swift-account swift-container swift-object openssl systemd python3 xz-utils \
           odbc-postgresql odbc-mariadb libh2-java default-jdk-headless \
-          dosfstools exfat-fuse exfatprogs fusefat python3-grpcio \
+          e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio \
           curl chromium iproute2 mosquitto-clients zsh "$(promtool_package)"
         # Not every Debian release has these. The tests of a missing one are skipped.
         apt-cache show clickhouse-server influxdb victoria-metrics 2>/dev/null | sed -n 's/^Package: //p' || true ;;
       deb) echo dpkg-dev fakeroot lintian ;;
-      lint) echo clang-format clang-tidy shellcheck mypy ;;
+      lint) echo clang-format shellcheck mypy ;;
+      clang-tidy) echo clang-tidy ;;
       fuzz) echo clang llvm ;;
       emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;

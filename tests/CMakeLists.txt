@@ -17,8 +17,18 @@ holdfast_group_by_folder(holdfast_test_support)
 set_source_files_properties(support/paths.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 set(CMAKE_UNITY_BUILD OFF)
 
+# -Og compiles a third faster than -O1, which repays its cost only in the code that the crash tests run.
+function(optimize target)
+  if(CMAKE_BUILD_TYPE STREQUAL Debug AND CMAKE_CXX_FLAGS_DEBUG MATCHES "-Og")
+    target_compile_options(${target} PRIVATE -O1)
+  endif()
+endfunction()
+optimize(holdfast_crypto)
+optimize(holdfast_spool)
+optimize(holdfast_test_support)
+
 # Most test cases take longer to optimize than to run, so they are compiled without optimization and share a
-# precompiled header. The product and the support library stay optimized.
+# precompiled header. The product and the support library are optimized.
 file(CONFIGURE OUTPUT empty.cc CONTENT "")
 add_library(test_headers OBJECT ${CMAKE_CURRENT_BINARY_DIR}/empty.cc)
 target_link_libraries(test_headers PRIVATE holdfast_test_support)
@@ -53,6 +63,9 @@ set(sees_house GTest::gtest)
 
 # What needs neither the program nor a server of ours: what the sanitizers are for.
 add_custom_target(room_tests)
+# What the tests without the labels `repeat` and `vm` need.
+add_custom_target(default_tests)
+add_dependencies(default_tests room_tests holdfast)
 
 # These start first, as do programs that run in shards: a fresh build tree has no timing history.
 string(JOIN | slow_programs sql_fault sql_target sql target_contract certification full_disk unsettled nats_source
@@ -76,6 +89,7 @@ foreach(case ${cases})
   endif()
   add_executable(${program} ${case})
   target_link_libraries(${program} PRIVATE holdfast_test_support ${sees} PkgConfig::test_sodium GTest::gtest_main)
+  add_dependencies(default_tests ${program})
   if(room MATCHES "^(integration|identity)$")
     add_dependencies(${program} holdfast slow_sync)
   elseif(NOT room STREQUAL house)
@@ -84,6 +98,8 @@ foreach(case ${cases})
   target_compile_options(${program} PRIVATE -Wno-sign-conversion -Wno-conversion)
   if(NOT name MATCHES "^(.*_crash|tidy)_test$")
     compile_quickly(${program})
+  else()
+    optimize(${program})
   endif()
   # The longest are cut in pieces, which run side by side.
   set(shards 1)
@@ -107,11 +123,13 @@ foreach(case ${cases})
       list(APPEND variants ${test}_unpacked)
     endif()
     foreach(variant ${variants})
-      add_test(NAME ${variant} COMMAND ${program})
+      add_test(NAME ${variant} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/support/with_cpu_time.sh $<TARGET_FILE:${program}>)
+      set(labels ${room})
       if(variant MATCHES "_unpacked$")
         list(APPEND environment HOLDFAST_TEST_UNPACKED=1)
+        list(APPEND labels repeat)
       endif()
-      set_tests_properties(${variant} PROPERTIES LABELS ${room} TIMEOUT 900 ENVIRONMENT "${environment}")
+      set_tests_properties(${variant} PROPERTIES LABELS "${labels}" TIMEOUT 900 ENVIRONMENT "${environment}")
       if(shards GREATER 1 OR name MATCHES "^(${slow_programs})_test$")
         set_tests_properties(${variant} PROPERTIES COST 100)
       endif()

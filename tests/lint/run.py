@@ -20,6 +20,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path("build/lint")
+# Lines in a batch of test programs. A larger batch saves little, and costs more when it must be checked in halves.
+LARGE_BATCH = 2500
 FOLDERS = ["appliance", "crypto", "forwarder", "packaging", "spool", "tests"]
 
 
@@ -44,33 +46,63 @@ def with_includes(file: str) -> frozenset[str]:
     return frozenset([file]).union(*map(with_includes, included))
 
 
+def line_count(files: list[str]) -> int:
+    return sum(Path(file).read_bytes().count(b"\n") for file in files)
+
+
+def is_test_program(file: str) -> bool:
+    return file.endswith("_test.cc")
+
+
 def batches(sources: list[str]) -> list[list[str]]:
-    """Groups files as the unity build does: most of clang-tidy's time goes to the library headers that they share."""
+    """Groups files, because most of clang-tidy's time goes to the library headers that they share.
+
+    A module's test programs form batches, and so do the files that the unity build compiles together.
+    """
     separate = re.split(r"[()]", Path("cmake/unity.cmake").read_text().partition("holdfast_separate_sources")[2])[0]
     groups: dict[Path, list[str]] = {}
     for path in map(Path, sources):
-        alone = path.parts[0] == "tests" or path.stem in separate.split()
+        own_flags = path.match("tests/fuzz/*") or path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc")
+        alone = own_flags or is_test_program(path.name) or path.stem in separate.split()
         groups.setdefault(path if alone else path.parent, []).append(str(path))
-    return list(groups.values())
+    merged: dict[tuple[str, ...], list[list[str]]] = {}
+    for key, files in groups.items():
+        module = key.parts[:2] if is_test_program(files[0]) else key.parts
+        so_far = merged.setdefault(module, [[]])
+        if so_far[-1] and line_count(so_far[-1] + files) > LARGE_BATCH:
+            so_far.append([])
+        so_far[-1] += files
+    return sorted((batch for module in merged.values() for batch in module), key=line_count, reverse=True)
 
 
-def tidy_passes(options: list[str], files: list[str], headers: frozenset[str]) -> bool:
-    """Several files are concatenated, not included, because some checks examine only the main file."""
+def concatenated(files: list[str]) -> bytes:
+    """Each test program gets a namespace of its own, because their file-local names may clash."""
+    texts = [Path(file).read_bytes() for file in files]
+    for number, file in enumerate(files):
+        if is_test_program(file):
+            own = b"namespace holdfast::program_%d {" % number
+            texts[number] = re.sub(rb"^namespace holdfast \{$", own, texts[number], flags=re.MULTILINE)
+    return b"".join(texts)
+
+
+def tidy_findings(options: list[str], files: list[str], headers: set[str]) -> str:
+    """Empty if the files pass. They are concatenated, not included, because some checks examine only the main file."""
     main_file, compilation = files[0], ["-p", str(BUILD)]
     if len(files) > 1:
         main_file = str(BUILD / files[0].replace("/", "_"))
-        Path(main_file).write_bytes(b"".join(Path(file).read_bytes() for file in files))
+        Path(main_file).write_bytes(concatenated(files))
         commands = json.loads((BUILD / "compile_commands.json").read_text())
         words = shlex.split(next(entry["command"] for entry in commands if entry["file"].endswith("/" + files[0])))
         compilation = ["--", *words[1 : words.index("-o")]]
-    reported = json.dumps([{"name": name} for name in headers | {main_file}])
+    included = frozenset[str]().union(*map(with_includes, files)) & headers
+    reported = json.dumps([{"name": name} for name in included | {main_file}])
     command = ["clang-tidy", *options, f"--line-filter={reported}", main_file, *compilation]
-    origins = [f"{file}:{line + 1}" for file in files for line in range(Path(file).read_bytes().count(b"\n"))]
+    origins = [f"{file}:{line + 1}" for file in files for line in range(line_count([file]))]
     result = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
-    if result.returncode != 0:
-        findings = re.sub(rf"\S*{re.escape(main_file)}:(\d+)", lambda at: origins[int(at[1]) - 1], result.stdout)
-        print(f"clang-tidy failed:\n{findings}", flush=True)
-    return result.returncode == 0
+    if result.returncode == 0:
+        return ""
+    findings = re.sub(rf"\S*{re.escape(main_file)}:(\d+)", lambda at: origins[int(at[1]) - 1], result.stdout)
+    return f"clang-tidy failed:\n{findings}"
 
 
 def clang_tidy(cache: Path) -> bool:
@@ -94,8 +126,14 @@ def clang_tidy(cache: Path) -> bool:
             return cache / digest.hexdigest()
 
         changed = {file: stamp(file) for file in files if not stamp(file).exists()}
-        included = frozenset[str]().union(*map(with_includes, changed))
-        if changed and not tidy_passes(options, list(changed), included & headers):
+        findings = tidy_findings(options, list(changed), headers) if changed else ""
+        if findings and len(changed) > 1 and files[0].startswith("tests/"):
+            # Tests are compiled separately, so a finding counts only if it does not come from joining them.
+            print(f"clang-tidy: checking the batch of {files[0]} in halves", flush=True)
+            names, half = list(changed), len(changed) // 2
+            return all([check(names[:half]), check(names[half:])])
+        if findings:
+            print(findings, flush=True)
             return False
         for path in changed.values():
             path.touch()
@@ -108,18 +146,24 @@ def clang_tidy(cache: Path) -> bool:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("cache", type=Path, help="where to record the files that passed")
+    parser.add_argument(
+        "--linters", choices=["all", "quick", "clang-tidy"], default="all", help="quick is all but clang-tidy"
+    )
     arguments = parser.parse_args()
     cache = arguments.cache.resolve()
     cache.mkdir(parents=True, exist_ok=True)
     os.chdir(ROOT)
     # A shell starts background jobs with Ctrl-C ignored.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
-    results = [
-        passes(["clang-format", "--dry-run", "--Werror"], new_files(".cc", ".h", ".c")),
-        passes(["shellcheck", "--external-sources"], new_files(".sh")),
-        passes(["mypy", "--strict", f"--cache-dir={cache}/mypy"], new_files(".py")),
-        clang_tidy(cache),
-    ]
+    results = []
+    if arguments.linters != "clang-tidy":
+        results += [
+            passes(["clang-format", "--dry-run", "--Werror"], new_files(".cc", ".h", ".c")),
+            passes(["shellcheck", "--external-sources"], new_files(".sh")),
+            passes(["mypy", "--strict", f"--cache-dir={cache}/mypy"], new_files(".py")),
+        ]
+    if arguments.linters != "quick":
+        results.append(clang_tidy(cache))
     print(f"linters: {results.count(True)} passed, {results.count(False)} failed")
     return 0 if all(results) else 1
 
