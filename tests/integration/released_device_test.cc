@@ -1,0 +1,165 @@
+// Opens and drains what release 0.2.0 stored on a device, on sticks and at the hub (tests/fixtures/README.md).
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <ctime>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <mutex>
+
+#include "tests/integration/scene.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/servers/http_stub.h"
+
+namespace holdfast {
+namespace {
+
+namespace fs = std::filesystem;
+using PayloadsByKey = std::multimap<std::string, std::string>;
+
+// The keys as spool/IDENTITY.md specifies them.
+PayloadsByKey messages(const std::string& path, int first, int last) {
+  PayloadsByKey made;
+  for (int number = first; number <= last; ++number)
+    made.emplace(fmt::format("req:test:in::/{}:{}", path, number), std::to_string(number));
+  return made;
+}
+
+Json json_of(const ProgramAnswer& answer) {
+  EXPECT_EQ(answer.code, 0) << answer.out << answer.err;
+  return parse_json(answer.out).value_or(Json());
+}
+
+class Receiver {
+ public:
+  std::string url() const { return endpoint_.url(); }
+  PayloadsByKey take() {
+    const std::lock_guard lock(mutex_);
+    return std::exchange(received_, {});
+  }
+
+ private:
+  std::mutex mutex_;
+  PayloadsByKey received_;
+  HttpStub endpoint_{[this](const StubRequest& request) {
+    const std::lock_guard lock(mutex_);
+    std::string key = request.header("idempotency-key");
+    std::erase(key, '"');
+    if (!key.empty()) received_.emplace(key, request.body);
+    return StubAnswer();
+  }};
+};
+
+class ReleasedDevice : public testing::Test {
+ protected:
+  void SetUp() override {
+    const std::string fixture = source_dir() + "/tests/fixtures/device-0.2.0.tar.xz";
+    ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
+    box.configure({fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
+                               "[[uplink]]\nname = \"satellite\"\nbudget = \"300MB/month\"\ngather = 0\n"
+                               "trust_clock = true\n"
+                               "[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"{}\"\nuplinks = [\"satellite\"]\n"
+                               "[[target]]\nname = \"office\"\ntype = \"gateway\"\ngateway_key = \"{}\"\n"
+                               "key_file = \"{}\"\n",
+                               port, api.url(), path("office.key.pub"), path("device.key")) +
+                       route({"live"}, {"api"}) + route({"carried"}, {"office"}),
+                   "journal_bytes = \"4MiB\""});
+    configure_gateway("");
+  }
+
+  void configure_gateway(const std::string& more) const {
+    std::ofstream(path("gateway.toml")) << fmt::format(
+        "[gateway]\n{}\nkey_files = [\"{}\"]\ndevices = \"{}\"\n[[target]]\nname = \"hub\"\ntype = \"http\"\n"
+        "url = \"{}\"\n",
+        more, path("office.key"), path("devices"), hub.url());
+  }
+
+  std::string path(const std::string& name) const { return box.directory() + '/' + name; }
+  Json load(const std::string& stick) const { return json_of(box.command({"carry", "load", path(stick), "--json"})); }
+  Json at_gateway(std::vector<std::string> words) const {
+    words.insert(words.begin(), holdfast_binary());
+    words.insert(words.end(), {"--json", "--config", path("gateway.toml")});
+    return json_of(run_program(words));
+  }
+  // Budgets renew and loads are repeated as time passes, so these commands run on the day of the fixture.
+  Json on_that_day(std::vector<std::string> words) const {
+    const std::time_t shift = std::stoll(file_text(path("written-at"))) + 60 - std::time(nullptr);
+    words.insert(words.begin(), {with_clock_binary(), std::to_string(shift), holdfast_binary()});
+    words.insert(words.end(), {"--json", "--config", box.config_file()});
+    return json_of(run_program(words));
+  }
+
+  Receiver api;
+  Receiver hub;
+  const int port = free_port();
+  Appliance box{holdfast_binary(), {""}};
+};
+
+TEST_F(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
+  EXPECT_EQ(box.command({"spool", "verify"}).code, 0);
+  box.start();
+  at_gateway({"carry", "unload", path("stick-loaded")});
+  EXPECT_EQ(hub.take(), messages("carried", 41, 60));
+  EXPECT_EQ(load("stick-receipts")["delivered_records"].count(), 20U);
+  EXPECT_EQ(load("stick-loaded")["delivered_records"].count(), 20U);
+  at_gateway({"carry", "unload", path("stick-receipts")});
+  // Once `resend_after` has passed, the first load also repeats the records on the other stick.
+  PayloadsByKey last_trip = hub.take();
+  for (const auto& repeated : messages("carried", 41, 60)) last_trip.erase(repeated.first);
+  EXPECT_EQ(last_trip, messages("carried", 61, 70));
+  load("stick-receipts");
+
+  EXPECT_EQ(api.take(), PayloadsByKey());
+  ASSERT_EQ(box.command({"uplink", "open", "satellite"}).code, 0);
+  ASSERT_TRUE(delivered(box, 70)) << pretty_json_text(box.status());
+  EXPECT_EQ(api.take(), messages("live", 11, 20));
+  const Json audit = box.audit();
+  EXPECT_TRUE(audit["balanced"].flag());
+  EXPECT_EQ(audit["taken"].count(), 70U);
+  EXPECT_EQ(audit["lost"].count(), 0U);
+  EXPECT_EQ(pretty_json_text(box.status()["attention"]), pretty_json_text(Json::List()));
+}
+
+TEST_F(ReleasedDevice, RepeatedRequests_AreRecognised) {
+  box.start();
+  for (const auto& [target, number] : {std::pair{"/live", 3}, {"/live", 13}, {"/carried", 43}, {"/carried", 63}}) {
+    const std::string request =
+        post_request(target, std::to_string(number),
+                     fmt::format("Idempotency-Key: {}\r\nContent-Type: application/x-www-form-urlencoded\r\n", number));
+    int status = 0;
+    ASSERT_TRUE(eventually([&] { return (status = HttpConnection(port).exchange(request).status) != 0; }));
+    EXPECT_EQ(status, 200) << number;
+  }
+  EXPECT_EQ(box.audit()["taken"].count(), 70U);
+}
+
+TEST_F(ReleasedDevice, UplinkStateAndCarriedLists_AreKept) {
+  if (!why_no_clock_shift().empty()) GTEST_SKIP() << why_no_clock_shift();
+  const Json written = parse_json(file_text(path("uplinks.json"))).value_or(Json())["uplinks"].list().at(0);
+  const Json read = on_that_day({"uplink", "list"})["uplinks"].list().at(0);
+  EXPECT_EQ(read["reason"].text(), "operator_closed");
+  EXPECT_GT(written["budget"]["spent_bytes"].count(), 0U);
+  EXPECT_EQ(read["budget"]["spent_bytes"].count(), written["budget"]["spent_bytes"].count());
+  EXPECT_EQ(read["total_bytes"].count(), written["total_bytes"].count());
+
+  const Json loaded = on_that_day({"carry", "load", path("stick-receipts")});
+  EXPECT_EQ(loaded["already_carried_records"].count(), 20U);
+  EXPECT_EQ(loaded["loaded_records"].count(), 10U);
+}
+
+TEST_F(ReleasedDevice, FleetEntry_IsListed) {
+  NatsServer server;
+  server.stop();
+  fs::remove_all(server.store());
+  fs::copy(path("fleet"), server.store(), fs::copy_options::recursive);
+  server.start();
+  configure_gateway(fmt::format("url = \"{}\"", server.url()));
+  const Json entry = at_gateway({"fleet"})["devices"].list().at(0);
+  EXPECT_EQ(entry["site"].text(), "test");
+  EXPECT_EQ(entry["version"].text(), "0.1.0");
+}
+
+}  // namespace
+}  // namespace holdfast
