@@ -1,5 +1,6 @@
 #include "appliance/setup/init_plan.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -11,6 +12,7 @@
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/registry.h"
 #include "spool/base/ascii.h"
 #include "spool/fs/file_system.h"
 #include "spool/record/subject.h"
@@ -73,11 +75,26 @@ Result<ListenAddress> resolve_address(std::string_view option, const std::string
   return bad_option(option, listen_rule(typed));
 }
 
-// "hub:4222" is more likely a server without its scheme than a new directory, and "nats:/hub" a mistyped URL.
+// An IPv4 address, "localhost", or a name whose last label could be a top-level domain.
+bool looks_like_host(const std::string& name) {
+  if (in_addr ignored{}; name == "localhost" || ::inet_pton(AF_INET, name.c_str(), &ignored) == 1) return true;
+  const std::size_t dot = name.rfind('.');
+  if (dot == std::string::npos || name.starts_with('.')) return false;
+  const std::string label = name.substr(dot + 1);
+  return label.size() >= 2 && std::ranges::all_of(label, [](char c) { return c >= 'a' && c <= 'z'; });
+}
+
+// "hub:4222" and "api.example.com/ingest" are more likely servers without a scheme than new directories. "nats:/hub" is
+// a mistyped URL, and "gateway" a type of target.
 bool looks_like_server(const std::string& text) {
-  if (const std::size_t slash = text.find('/'); slash != std::string::npos) return slash > 0 && text[slash - 1] == ':';
-  const std::size_t colon = text.rfind(':');
-  return colon != std::string::npos && parse_decimal<std::uint16_t>(text.substr(colon + 1));
+  const std::string first = text.substr(0, text.find('/'));
+  if (std::error_code ignored; first.empty() || fs::is_directory(first, ignored)) return false;
+  const std::string name = in_lower_case(first);
+  if (const std::size_t colon = name.rfind(':'); colon != std::string::npos)
+    return name.ends_with(':') || name.starts_with('[') || parse_decimal<std::uint16_t>(name.substr(colon + 1)) ||
+           name.find('@') != std::string::npos || looks_like_host(name.substr(0, colon));
+  const auto is_named = [&](const TargetType& type) { return type.name == name && name != "file"; };
+  return looks_like_host(name) || (first == text && std::ranges::any_of(target_types(), is_named));
 }
 
 Result<void> plan_target(const std::string& to, InitPlan& plan) {

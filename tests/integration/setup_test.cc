@@ -289,6 +289,17 @@ TEST(Init, ExistingFiles_AreNeverOverwritten) {
   }
 }
 
+TEST(Init, DirectoryNamedLikeAServer_IsAcceptedWithAPrefixOrIfItExists) {
+  Shell shell;
+  shell.ok("mkdir old.example");
+  int boxes = 0;
+  for (const char* directory :
+       {"./gateway", "./api.example.com/ingest", "old.example/in", "out.d", ".out", "s3/copy"}) {
+    shell.init(fmt::format("box{} --to {}", ++boxes, directory));
+    EXPECT_TRUE(fs::is_directory(fs::path(shell.home()) / directory)) << directory;
+  }
+}
+
 TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
   Shell shell;
   for (const auto& [options, complaint] : Replacements{
@@ -299,6 +310,17 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to http://u:secret@api.example/", "--to must use https://"},
            {"--to nats://u:secret@hub.example:99999", "--to has an invalid port"},
            {"--to nats:/hub.example", "--to needs a scheme"},
+           {"--to api.example.com/ingest", "--to needs a scheme"},
+           {"--to API.Example.COM", "--to needs a scheme"},
+           {"--to localhost:9000/ingest", "--to needs a scheme"},
+           {"--to localhost/ingest", "--to needs a scheme"},
+           {"--to influxdb:8086/write", "--to needs a scheme"},
+           {"--to 127.0.0.1/ingest", "--to needs a scheme"},
+           {"--to '[::1]/ingest'", "--to needs a scheme"},
+           {"--to u:secret@hub", "--to needs a scheme"},
+           {"--to hub.example:data", "--to needs a scheme"},
+           {"--to gateway", "--to needs a scheme"},
+           {"--to s3", "--to needs a scheme"},
            {"--to '~/out'", "write $HOME"},
            {"--to a", "contains the key"},
            {"--to a/box", "contains the key"},
