@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(holdfast VERSION 0.1.0 LANGUAGES C CXX
+project(holdfast VERSION 0.3.0 LANGUAGES C CXX
         DESCRIPTION "Edge store-and-forward appliance for HTTP and NATS JetStream")
 
 set(CMAKE_CXX_STANDARD 20)
@@ -72,6 +72,10 @@ target_link_libraries(holdfast_forwarder PUBLIC holdfast_spool PRIVATE ${NATS_LI
 
 holdfast_room(appliance)
 target_compile_definitions(holdfast_appliance PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")
+add_custom_target(holdfast_commit BYPRODUCTS build_commit.cc VERBATIM
+                  COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUTPUT=${CMAKE_BINARY_DIR}/build_commit.cc
+                          -P ${CMAKE_SOURCE_DIR}/cmake/commit.cmake)
+target_sources(holdfast_appliance PRIVATE ${CMAKE_BINARY_DIR}/build_commit.cc)
 target_link_libraries(holdfast_appliance PUBLIC holdfast_forwarder
                       PRIVATE PkgConfig::systemd Boost::headers Boost::json spdlog::spdlog fmt::fmt Threads::Threads)
 

@@ -4,6 +4,7 @@
 #include <cstdlib>
 #include <utility>
 
+#include "appliance/base/build_commit.h"
 #include "appliance/cli/completion.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/usage_error.h"
@@ -16,7 +17,7 @@ CommandTree::CommandTree()
   add_config(app_);
   app_.get_formatter()->column_width(26);
   app_.require_subcommand(0, 1);
-  app_.set_version_flag("--version", std::string("holdfast ") + HOLDFAST_VERSION);
+  app_.set_version_flag("--version", std::string("holdfast " HOLDFAST_VERSION " (commit ") + build_commit() + ")");
   app_.footer(
       "Exit codes: 0 success, 1 failure (status: something is on hold or lost), 2 usage\n"
       "or configuration error, 75 temporary failure (status: not running).\n"

@@ -3,6 +3,7 @@
 #include <memory>
 #include <vector>
 
+#include "appliance/base/build_commit.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
 #include "appliance/cli/console.h"
@@ -23,8 +24,9 @@ int print_help(const CLI::App& root, const std::vector<std::string>& words) {
   return kExitGood;
 }
 
-int print_version(bool json) {
-  put(json ? pretty_json_text(Json::Fields{{"version", HOLDFAST_VERSION}}) + '\n' : "holdfast " HOLDFAST_VERSION "\n");
+int print_version(const CLI::App& root, bool json) {
+  const Json fields = Json::Fields{{"version", HOLDFAST_VERSION}, {"commit", build_commit()}};
+  put((json ? pretty_json_text(fields) : root.version()) + '\n');
   return kExitGood;
 }
 
@@ -40,9 +42,9 @@ void add_help_commands(CommandTree& tree) {
     return kExitGood;
   });
 
-  CLI::App* version = tree.add(tree.root(), "version", "Print the version", "  holdfast version");
+  CLI::App* version = tree.add(tree.root(), "version", "Print the version and the commit", "  holdfast version");
   tree.add_json(version);
-  tree.on_run(version, [&tree] { return print_version(tree.common().json); });
+  tree.on_run(version, [&tree] { return print_version(tree.root(), tree.common().json); });
 
   const auto words = std::make_shared<std::vector<std::string>>();
   CLI::App* help =

@@ -241,6 +241,19 @@ TEST(CommandLine, HelpAndVersion_AreCommands) {
   EXPECT_EQ(run_holdfast({"version"}).out, run_holdfast({"--version"}).out);
 }
 
+TEST(CommandLine, Version_NamesTheReleaseOfTheChangelogAndTheCommit) {
+  const Json fields = parse_json(run_holdfast({"version", "--json"}).out).value_or(Json());
+  const std::string version = fields["version"].text();
+  const std::string commit = fields["commit"].text();
+  EXPECT_EQ(run_holdfast({"version"}).out, "holdfast " + version + " (commit " + commit + ")\n");
+  const std::string changelog = file_text(source_dir() + "/CHANGELOG.md");
+  EXPECT_EQ(changelog.substr(changelog.find("\n## ") + 4, version.size() + 1), version + ' ');
+  const ProgramAnswer found = run_program({"git", "-C", source_dir(), "cat-file", "-t", "HEAD"});
+  if (found.code != 0) GTEST_SKIP() << "the source tree is not a git repository";
+  const std::string id = commit.substr(0, commit.find("-dirty"));
+  EXPECT_EQ(run_program({"git", "-C", source_dir(), "cat-file", "-t", id}).out, "commit\n") << commit;
+}
+
 TEST(CommandLine, UnknownWord_GetsASuggestion) {
   const std::vector<std::pair<Words, std::string>> cases = {
       {{"stauts", "--config", "F"}, "unknown command \"stauts\". Did you mean `holdfast status`?"},
