@@ -169,7 +169,8 @@ case "$mode" in
   full)
     start_installing test lint clang-tidy deb powercut
     test_and_lint all all || status=$?
-    phase "power cuts" env HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
+    phase "power cuts" \
+      env HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
     { build_preset asan-ubsan room_tests &&
       test_preset asan-ubsan --label-exclude '^(integration|identity|house|packaging|mutants)$'; } || status=$? ;;
   presets)

@@ -15,5 +15,6 @@ set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Dir
 foreach(suite target value fault deployment)
   set(program forwarder_sql_${suite}_test)
   add_test(NAME ${program}_odbc COMMAND ${program} --gtest_filter=${cases_${suite}})
-  set_tests_properties(${program}_odbc PROPERTIES LABELS "forwarder;repeat" TIMEOUT 900 ENVIRONMENT HOLDFAST_TEST_ODBC=1)
+  set_tests_properties(${program}_odbc PROPERTIES LABELS "forwarder;repeat" TIMEOUT 900
+                       ENVIRONMENT HOLDFAST_TEST_ODBC=1)
 endforeach()
