@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <set>
 
+#include "forwarder/net/connect_hook.h"
 #include "forwarder/settings/suggest.h"
 #include "spool/base/ascii.h"
 
@@ -48,6 +49,10 @@ void check_uplink_use(const Config& config, Findings& findings) {
   std::ranges::transform(config.uplinks, names.begin(), &UplinkConfig::name);
   std::set<std::string_view> used;
   for (const TargetConfig& target : config.targets) {
+    if (!target.uplinks.empty() && !connect_hook_is_active())
+      findings.error(target.lines, "uplinks",
+                     "cannot be enforced, because this build of holdfast does not export connect(); link it without "
+                     "--exclude-libs or a version script that hides the symbol");
     std::set<std::string_view> listed;
     for (const std::string& name : target.uplinks) {
       used.insert(name);

@@ -1,6 +1,8 @@
 #include "forwarder/net/connect_hook.h"
 
 #include <dlfcn.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
@@ -28,7 +30,25 @@ bool connect_is_admitted(int fd, const sockaddr* address, socklen_t size) {
   return observer->admit_connection(fd, peer);
 }
 
+using ConnectCall = int (*)(int, const sockaddr*, socklen_t);
+
+int connect_system_call(int fd, const sockaddr* address, socklen_t size) {
+  return static_cast<int>(::syscall(SYS_connect, fd, address, size));
+}
+
+// A static program has no other definition to find.
+ConnectCall next_connect() {
+  void* next = ::dlsym(RTLD_NEXT, "connect");
+  return next == nullptr ? connect_system_call : reinterpret_cast<ConnectCall>(next);
+}
+
 }  // namespace
+
+bool connect_hook_is_active() {
+  void* found = ::dlsym(RTLD_DEFAULT, "connect");
+  // In a static program nothing is found, and the linker has bound every library to the hook.
+  return found == nullptr || reinterpret_cast<ConnectCall>(found) == &::connect;
+}
 
 ConnectScope::ConnectScope(std::shared_ptr<ConnectObserver> observer)
     : observer_(std::move(observer)), outer_(std::exchange(innermost_scope, this)) {}
@@ -43,9 +63,8 @@ std::shared_ptr<ConnectObserver> ConnectScope::current() {
 
 }  // namespace holdfast
 
-extern "C" int connect(int fd, const sockaddr* addr, socklen_t len) {
-  using Connect = int (*)(int, const sockaddr*, socklen_t);
-  static const auto next = reinterpret_cast<Connect>(::dlsym(RTLD_NEXT, "connect"));
+extern "C" __attribute__((visibility("default"))) int connect(int fd, const sockaddr* addr, socklen_t len) {
+  static const auto next = holdfast::next_connect();
   if (holdfast::connect_is_admitted(fd, addr, len)) return next(fd, addr, len);
   errno = ENETUNREACH;
   return -1;

@@ -11,6 +11,9 @@
 
 namespace holdfast {
 
+// False if the program was linked so that shared libraries bypass the hook, as with --exclude-libs.
+bool connect_hook_is_active();
+
 // Threads: any.
 class ConnectObserver {
  public:
