@@ -16,7 +16,8 @@ constexpr Code kCodes[] = {
     {"in_progress", "the server is still storing the record"},
     {"unknown_error", "unrecognised server error; see the server's log"},
     {"disk_full", "the target's disk is full; free some space"},
-    {"certificate_refused", "invalid server certificate; check its expiry, host name and tls_ca", CodeKind::of_error},
+    {"certificate_refused", "invalid server certificate; check the clock, the certificate's dates and name, and tls_ca",
+     CodeKind::of_error},
     {"no_answer", "no response to the request; check the server and the network"},
 };
 

@@ -129,7 +129,7 @@ void look_at_upstream(const ForwarderStatus& status, bool optional, std::vector<
     const bool failed = *status.contact_code != '\0';
     out.push_back({"target_not_reached", status.target,
                    failed ? fmt::format("target {} has not been reached since holdfast started{}", status.target,
-                                        because(status.contact_code))
+                                        because(status.contact_code, *status.window.code == '\0' ? status.detail : ""))
                           : fmt::format("target {} has not been contacted yet", status.target),
                    failed && !optional});
   }

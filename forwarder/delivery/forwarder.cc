@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 
 namespace holdfast {
@@ -244,7 +245,7 @@ void Forwarder::contact() {
     contact_.backoff.reset();
     return;
   }
-  note_error(result.error());
+  note_target_error(result.error());
   contact_.code = code_of(result.error());
   const BackoffOptions& backoff = gate_ && gate_->is_metered() ? kMeteredContactBackoff : kContactBackoff;
   contact_.until = clock_.monotonic() + backoff.first + contact_.backoff.next(backoff, random_());
@@ -255,7 +256,7 @@ void Forwarder::probe(Nanoseconds now) {
   publish();
   sent_ = true;
   const Result<void> result = target_.probe();
-  if (!result.ok()) note_error(result.error());
+  if (!result.ok()) note_target_error(result.error());
   window_.probed(result, clock_.monotonic());
 }
 
@@ -311,7 +312,7 @@ Result<void> Forwarder::deliver() {
     spool_goes_on = go_on();
   };
   const Result<void> result = target_.deliver(flight, report);
-  if (!result.ok()) note_error(result.error());
+  if (!result.ok()) note_target_error(result.error());
   window_.land(result, clock_.monotonic());
   in_flight_.clear();
   flight_limit_.landed();
@@ -354,6 +355,16 @@ void Forwarder::note_error(const Error& error) {
   status_.last_error_at = clock_.monotonic();
 }
 
+void Forwarder::note_target_error(const Error& error) {
+  const std::string_view code = code_of(error);
+  // The link's status explains a connection that holdfast itself refused or ended. The error would blame the target.
+  if (code == "unreachable" && options_.link && options_.link->denied_connection()) return;
+  // Only the error knows whether the certificate failed on its dates.
+  if (const std::string prefix = std::string(kCertificateRefused) + ": "; error.text.starts_with(prefix))
+    details_[kCertificateRefused] = error.text.substr(prefix.size());
+  note_error(error);
+}
+
 void Forwarder::note_outcome(const Outcome& outcome) {
   // These outcomes can arise without any response.
   const bool local = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::rejected ||
@@ -361,6 +372,7 @@ void Forwarder::note_outcome(const Outcome& outcome) {
   if (!local) reached_ = true;
   if (*outcome.state == '\0') return;
   details_[outcome.state] = outcome.detail;
+  if (outcome.state == std::string_view("no_answer") && options_.link && options_.link->denied_connection()) return;
   // A held lane is news even without a detail: the last error must not remain an earlier connection failure.
   const bool by_code = outcome.detail.empty() && outcome.kind == OutcomeKind::hold_lane;
   const std::string text = by_code ? std::string(code_text(outcome.state)) : outcome.detail;
@@ -397,7 +409,7 @@ void Forwarder::publish() {
   if (state != status_.state) status_.since = troubled ? *trouble_began_ : now;
   status_.state = state;
   status_.window = window;
-  const auto detail = details_.find(window.code);
+  const auto detail = details_.find(*window.code != '\0' || reached_ ? window.code : contact_.code);
   status_.detail = detail == details_.end() ? "" : detail->second;
   status_.reached = reached_;
   status_.contact_code = contact_.code;

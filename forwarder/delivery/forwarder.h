@@ -85,6 +85,7 @@ class Forwarder {
   Result<void> settle();
   Nanoseconds pause(const Error& error);
   void note_error(const Error& error);
+  void note_target_error(const Error& error);
   void note_outcome(const Outcome& outcome);
   void publish();
   ForwarderState state_of(const WindowStatus& window) const;

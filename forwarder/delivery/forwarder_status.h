@@ -57,7 +57,7 @@ struct ForwarderStatus {
   WindowStatus window;
   std::string last_error;  // the last text of a failed call, kept after it is over
   Nanoseconds last_error_at{0};
-  std::string detail;             // the latest Outcome::detail that belongs to window.code
+  std::string detail;             // the latest explanation of window.code, or without one of contact_code
   bool reached = true;            // false until the upstream has responded for the first time
   const char* contact_code = "";  // why the last attempt at a first contact failed
   std::vector<RetentionFinding> retention;

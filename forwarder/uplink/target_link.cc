@@ -91,6 +91,7 @@ LinkChoice TargetLink::choose_locked() {
 void TargetLink::use(Uplink* uplink) {
   const std::lock_guard lock(mutex_);
   superseded_ = false;
+  attempts_ = {};
   if (uplink == current_) return;
   close_sockets();
   current_ = uplink;
@@ -104,6 +105,11 @@ bool TargetLink::is_connected() const {
 void TargetLink::disconnected() {
   const std::lock_guard lock(mutex_);
   close_sockets();
+}
+
+bool TargetLink::denied_connection() const {
+  const std::lock_guard lock(mutex_);
+  return attempts_.all_ended || (attempts_.refused && !attempts_.admitted);
 }
 
 void TargetLink::shut_down() {
@@ -131,7 +137,11 @@ bool TargetLink::admit_connection(int fd, const PeerAddress& peer) {
   std::erase_if(peers_, [&](const Peer& known) { return is_same_peer(known.address, peer); });
   if (peers_.size() == kPeersRemembered) peers_.erase(peers_.begin());
   peers_.push_back({peer, route});
-  if (!route || !carries(*current_, *route) || !current_->access().may_finish) return false;
+  if (!route || !carries(*current_, *route) || !current_->access().may_finish) {
+    attempts_.refused = true;
+    return false;
+  }
+  attempts_ = {.admitted = true};
   measure();
   const MeteredSocket& socket = sockets_.emplace_back(fd, peer, *route);
   if (!socket) {
@@ -233,12 +243,16 @@ void TargetLink::monitor() {
   measure();
   superseded_ = choose_locked().uplink != current_;
   const bool may_finish = current_->access().may_finish;
+  std::size_t ended = 0;
   for (const MeteredSocket& socket : sockets_) {
     const auto known =
         std::ranges::find_if(peers_, [&](const Peer& peer) { return is_same_peer(peer.address, socket.peer()); });
     const auto route = known != peers_.end() ? known->route : environment_.network.route_to(socket.peer());
-    if (!may_finish || route != socket.route()) socket.abort();
+    if (may_finish && route == socket.route()) continue;
+    socket.abort();
+    ++ended;
   }
+  if (ended > 0 && ended == sockets_.size()) attempts_.all_ended = true;
 }
 
 std::int64_t TargetLink::estimate(std::uint64_t bytes, std::uint64_t records) const {

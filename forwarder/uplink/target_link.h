@@ -46,6 +46,8 @@ class TargetLink : public ConnectObserver {
   bool is_connected() const;
   // The target has closed its connections. Any that remain are ended.
   void disconnected();
+  // Whether, since use(), the target was refused every connection that it tried, or monitor() ended all that it had.
+  bool denied_connection() const;
 
   // For a record of this stored size.
   BudgetFit fit(std::size_t bytes, bool urgent);
@@ -71,6 +73,10 @@ class TargetLink : public ConnectObserver {
     PeerAddress address;
     std::optional<NetworkRoute> route;
   };
+  struct Attempts {  // since use()
+    bool admitted = false, refused = false;
+    bool all_ended = false;  // by monitor(), and none was admitted since
+  };
   struct Sample {  // what the estimate learns from
     std::uint64_t bytes = 0, records = 0, measured = 0;
   };
@@ -89,6 +95,7 @@ class TargetLink : public ConnectObserver {
   Uplink* current_ = nullptr;
   bool superseded_ = false;  // another uplink should be used, so no further record is admitted
   bool connected_ = false;   // since the last disconnected()
+  Attempts attempts_;
   std::list<MeteredSocket> sockets_;
   std::vector<Peer> peers_;  // the addresses that the target has tried, most recent last
   Nanoseconds routes_read_at_{0};

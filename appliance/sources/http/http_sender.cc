@@ -37,6 +37,9 @@ class HttpSender final : public Sender {
  private:
   Result<SendReceipt> receipt_of(const HttpResponse& response) const {
     const std::string address = source_.server.listen.local_text();
+    if (response.fault == HttpFault::certificate)
+      return Error{ErrorKind::unavailable, fmt::format("cannot send to source {} at {}: {}", source_.name, address,
+                                                       certificate_fault_text(response.certificate))};
     if (response.status == 0)
       return Error{ErrorKind::unavailable,
                    fmt::format("cannot send to source {} at {}: {}; check that the service is running (`holdfast run`)",

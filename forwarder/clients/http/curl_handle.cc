@@ -107,4 +107,15 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   return to.good();
 }
 
+CertificateFault CurlHandle::certificate_fault() const {
+  constexpr long kNotYetValid = 9, kExpired = 10;  // OpenSSL's X509_V_ERR_CERT_NOT_YET_VALID and _HAS_EXPIRED
+  for (const CURLINFO peer : {CURLINFO_PROXY_SSL_VERIFYRESULT, CURLINFO_SSL_VERIFYRESULT}) {
+    long result = 0;
+    (void)curl_easy_getinfo(easy_, peer, &result);
+    if (result == kNotYetValid) return CertificateFault::not_yet_valid;
+    if (result == kExpired) return CertificateFault::expired;
+  }
+  return CertificateFault::untrusted;
+}
+
 }  // namespace holdfast

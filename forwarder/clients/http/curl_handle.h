@@ -43,6 +43,8 @@ class CurlHandle {
   CURL* get() const { return easy_; }
   // Call it once. Returns false if libcurl refuses an option.
   bool set_up(const HttpClientOptions& options);
+  // After a transfer has failed with HttpFault::certificate.
+  CertificateFault certificate_fault() const;
 
  private:
   CURL* easy_ = curl_easy_init();

@@ -191,6 +191,7 @@ void HttpClient::Exchange::end(CURLcode code) {
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
   response.may_have_arrived = is_sent(easy);
   response.fault = too_large ? HttpFault::too_large : fault_of_curl(code, response.may_have_arrived);
+  if (response.fault == HttpFault::certificate) response.certificate = handle.certificate_fault();
   // What said 100 to 199 was about to answer. A head that ends in its middle is taken for a whole one by the library.
   const bool answered = response.may_have_arrived && status >= 200 && head_is_whole;
   if (answered) response.status = static_cast<int>(status);

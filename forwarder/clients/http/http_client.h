@@ -30,6 +30,7 @@
 #include <string_view>
 #include <vector>
 
+#include "forwarder/certificate_fault.h"
 #include "forwarder/clients/http/concurrency_ramp.h"
 #include "forwarder/clients/http/link_room.h"
 #include "forwarder/net/file_stamp.h"
@@ -90,6 +91,7 @@ struct HttpResponse {
   int proxy_status = 0;           // of a proxy that refused
   std::vector<Header> headers;    // of the final response, bounded
   std::string body;               // as much as came, bounded
+  CertificateFault certificate = CertificateFault::unknown;  // with HttpFault::certificate
 
   std::optional<std::string_view> header(std::string_view name) const;  // the first, without regard to case
 };

@@ -30,7 +30,7 @@ std::optional<Outcome> outcome_of_fault(const HttpResponse& response) {
     case HttpFault::proxy:
       return with_http_status(hold_target("proxy_refused"), response.proxy_status);
     case HttpFault::certificate:
-      return hold_target("certificate_refused");
+      return with_detail(hold_target(kCertificateRefused), certificate_fault_text(response.certificate));
     case HttpFault::own_identity:
       return hold_target("credentials_refused");
     case HttpFault::file_unusable:
@@ -50,7 +50,8 @@ Result<void> contact_http_server(HttpClient& client, std::string url, std::strin
   if (response->fault == HttpFault::none) return {};
   const auto hold = outcome_of_fault(*response);
   if (!hold) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
-  return Error{ErrorKind::unavailable, std::string(hold->state).append(": ").append(code_text(hold->state))};
+  const std::string_view cause = response->fault == HttpFault::certificate ? hold->detail : code_text(hold->state);
+  return Error{ErrorKind::unavailable, std::string(hold->state).append(": ").append(cause)};
 }
 
 }  // namespace holdfast

@@ -16,6 +16,7 @@
 
 #include "crypto/nkey.h"
 #include "crypto/text.h"
+#include "forwarder/certificate_fault.h"
 #include "forwarder/clients/nats/nats_greeting.h"
 #include "forwarder/clients/nats/nats_life.h"
 #include "forwarder/clients/nats/nats_limits.h"
@@ -336,6 +337,7 @@ struct Attempt {
   PeerAddress peer;
   std::string failure = "timed out before connecting";
   std::string_view code;  // that the error begins with
+  std::string certificate_text;  // why the certificate was refused; connect() returns a pointer into it
 
   bool run(const Candidate& to, Nanoseconds share) {
     const Moment deadline = steady_clock::now() + share;
@@ -365,6 +367,10 @@ struct Attempt {
     natsConnection* connection = nullptr;
     const natsStatus status = natsConnection_Connect(&connection, raw);
     code = code_of_failure(status);
+    if (code == kCertificateRefused) {
+      certificate_text = certificate_fault_text(certificate_fault_of(nats_GetLastError(nullptr)));
+      return certificate_text.c_str();
+    }
     if (status != NATS_OK && to.endpoint.tls && code.empty()) return tls_failure(status, to, deadline);
     if (status != NATS_OK) return connect_failure(status);
     auto made = std::make_shared<Library>(connection);

@@ -81,6 +81,7 @@ Result<HttpResponse> RawConnection::connect() {
   }
   HttpResponse result;
   result.fault = fault_of_curl(done->data.result, false);
+  if (result.fault == HttpFault::certificate) result.certificate = handles_->easy.certificate_fault();
   long proxy_status = 0;
   (void)curl_easy_getinfo(handles_->easy.get(), CURLINFO_HTTP_CONNECTCODE, &proxy_status);
   (void)curl_easy_getinfo(handles_->easy.get(), CURLINFO_ACTIVESOCKET, &handles_->socket);

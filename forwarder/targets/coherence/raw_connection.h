@@ -22,7 +22,8 @@ class RawConnection {
   RawConnection(const RawConnection&) = delete;
   RawConnection& operator=(const RawConnection&) = delete;
 
-  // Only `fault` and `proxy_status` of the response are set. The connection is open if the fault is `none`.
+  // Only `fault`, `certificate` and `proxy_status` of the response are set. The connection is open if the fault is
+  // `none`.
   Result<HttpResponse> open(const HttpClientOptions& options, const std::string& url, const std::string& proxy_login);
   void close();
 

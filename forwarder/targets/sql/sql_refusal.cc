@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
+#include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
@@ -62,6 +63,8 @@ Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {
   const std::string state = refusal.state.empty() ? "(none)" : refusal.state;
   const std::string text =
       "the server returned " + (refusal.number != 0 ? numbered_error(dialect, refusal.number) : "error " + state);
+  if (code == kCertificateRefused)
+    return {ErrorKind::unavailable, code + ": " + text + ", " + certificate_fault_text(CertificateFault::unknown)};
   return {ErrorKind::unavailable, code.empty() ? text : code + ": " + text};
 }
 

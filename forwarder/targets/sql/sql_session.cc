@@ -9,6 +9,7 @@
 
 #include "crypto/secret.h"
 #include "crypto/text.h"
+#include "forwarder/certificate_fault.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/connect_progress.h"
 #include "forwarder/net/resolve.h"
@@ -119,6 +120,8 @@ Error connect_error(const SqlServer& server, std::string_view words, std::string
       return {ErrorKind::unavailable, "file_unusable: cannot read `tls_ca`, `tls_cert` or `tls_key`"};
   }
   const std::string_view code = code_of_tls_words(words);
+  if (code == kCertificateRefused)
+    return {ErrorKind::unavailable, std::string(code) + ": " + certificate_fault_text(certificate_fault_of(words))};
   return {ErrorKind::unavailable, code.empty() ? std::move(text) : std::string(code) + ": TLS handshake failed"};
 }
 

@@ -24,6 +24,10 @@ struct LinkTarget : Target {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
     HOLDFAST_TRY(probe());
+    if (lose_connection) {
+      lose_connection();
+      return Error{ErrorKind::unavailable, "connection lost"};
+    }
     for (std::size_t place = 0; place < window.size(); ++place) {
       clock.advance(per_record);
       if (holds-- > 0) {
@@ -63,6 +67,7 @@ struct LinkTarget : Target {
   OutcomeKind verdict = OutcomeKind::delivered;
   int holds = 0;  // of the next records
   std::function<void()> on_record = [] {};
+  std::function<void()> lose_connection;  // if set, it is called and the delivery fails
   std::unique_ptr<Descriptor> socket;
   int attempts = 0;
   std::vector<Nanoseconds> contacts;  // that succeeded
@@ -475,6 +480,37 @@ TEST_F(PacedDelivery, Target_FollowsTheRoute_AndNeverUsesAClosedUplink) {
   EXPECT_EQ(sends_over(), "");
   EXPECT_EQ(link().wait, LinkWait::closed);
   EXPECT_EQ(hub.socket, nullptr);
+}
+
+TEST_F(PacedDelivery, RouteOutsideTheUplink_IsNoErrorOfTheTarget_ButAFailedConnectionIs) {
+  add_uplink("satellite", "wwan0");
+  network.route = "eth0";
+  start();
+  run_for(3s);
+  put(1);
+  run_for(3s);
+  EXPECT_GE(hub.attempts, 1);
+  EXPECT_EQ(link().wait, LinkWait::no_route);
+  EXPECT_EQ(forwarder->status().last_error, "");
+  hub.down = true;
+  network.route = "wwan0";
+  run_for(3s);
+  EXPECT_EQ(forwarder->status().last_error, "no connection");
+}
+
+TEST_F(PacedDelivery, ConnectionThatHoldfastEnds_IsNoErrorOfTheTarget) {
+  add_uplink("satellite", "wwan0");
+  start();
+  run_for(3s);
+  hub.lose_connection = [&] {
+    network.route = "eth0";
+    world.clock.advance(2s);
+    uplinks->monitor();
+  };
+  put(1);
+  run_for(3s);
+  EXPECT_EQ(link().wait, LinkWait::no_route);
+  EXPECT_EQ(forwarder->status().last_error, "");
 }
 
 TEST_F(PacedDelivery, Heartbeat_FollowsSilence_AndIsRetriedAfterAFailure) {

@@ -36,4 +36,20 @@ CertificateAuthority::Pair CertificateAuthority::issue(const std::string& file_n
   return pair;
 }
 
+// Only `openssl ca` can set a start date in OpenSSL 3.0. It signs the request that issue() leaves.
+CertificateAuthority::Pair CertificateAuthority::issue_between(const std::string& file_name, const std::string& names,
+                                                               const std::string& from, const std::string& until) {
+  Pair pair = issue(file_name, names);
+  const std::string base = directory_ / file_name;
+  std::ofstream(base + ".index").flush();
+  std::ofstream(base + ".cnf") << fmt::format(
+      "[ca]\ndefault_ca=own\n[own]\ndatabase={0}.index\nserial={0}.serial\ndefault_md=sha256\npolicy=any\n"
+      "[any]\ncommonName=supplied\n",
+      base);
+  run(fmt::format("openssl ca -batch -notext -rand_serial -config {0}.cnf -in {0}.csr -extfile {0}.ext -cert {1}"
+                  " -keyfile {2} -outdir {3} -startdate {4} -enddate {5} -out {6}",
+                  base, ca_, key_, directory_.path(), from, until, pair.certificate));
+  return pair;
+}
+
 }  // namespace holdfast

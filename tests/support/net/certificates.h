@@ -20,6 +20,9 @@ class CertificateAuthority {
   // `names`: as openssl has them, "DNS:localhost,IP:127.0.0.1".
   // `days` from now; a negative number of them has expired.
   Pair issue(const std::string& file_name, const std::string& names, int days = 30);
+  // The times are like "21000101000000Z".
+  Pair issue_between(const std::string& file_name, const std::string& names, const std::string& from,
+                     const std::string& until);
 
  private:
   TemporaryDirectory directory_;
