@@ -74,7 +74,7 @@ TEST_F(OracleNosqlProgram, ConfiguredTable_IsPrintedAndFilled_OnceThePasswordIsR
             "CREATE TABLE IF NOT EXISTS fleet:records (\n  id STRING,\n  doc JSON,\n  PRIMARY KEY (id)\n);\n");
   const ProgramAnswer checked = box.command({"check"});
   EXPECT_EQ(checked.code, 0) << checked.err;
-  EXPECT_NE((checked.out + checked.err).find("this target is experimental"), std::string::npos);
+  EXPECT_EQ((checked.out + checked.err).find("experimental"), std::string::npos) << checked.err;
 
   proxy_.change([](State& state) {
     state.table = "fleet:records";

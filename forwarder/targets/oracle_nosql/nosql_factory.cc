@@ -3,7 +3,6 @@
 
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/encoding/hex_escape.h"
-#include "forwarder/settings/experimental.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/oracle_nosql/nosql_target.h"
 #include "spool/base/ascii.h"
@@ -115,8 +114,6 @@ class NosqlTargetFactory final : public TargetFactory {
     check_tls_files(options_.client, lines, findings);
     check_secret(options_.password_file, "password_file", lines, findings, SecretKind::password);
     check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
-    warn_experimental(lines, "Oracle NoSQL Database", "against the codec of Oracle's Node.js SDK and a simulated proxy",
-                      "oracle_nosql.md", findings);
   }
 
   std::unique_ptr<Target> create() const override { return std::make_unique<NosqlTarget>(options_); }
