@@ -30,6 +30,12 @@ constexpr std::array<std::string_view, 17> kStatusNames{
 
 constexpr std::size_t kMaxKeptMessage = 512;  // of a server's error text, stored with a rejected record
 
+Outcome login_required() {
+  return with_detail(hold_target("credentials_refused"),
+                     "the proxy requires a login, which this target does not support; let it accept a client "
+                     "certificate instead, and set tls_cert and tls_key");
+}
+
 // The proxy reports nearly every error as INTERNAL, so only the message identifies the cause.
 Outcome outcome_of_grpc_status(std::string_view status, std::string_view message) {
   const auto mentions = [&](std::string_view text) { return message.find(text) != std::string_view::npos; };
@@ -37,7 +43,7 @@ Outcome outcome_of_grpc_status(std::string_view status, std::string_view message
     if (!mentions("exceeds maximum size") && !mentions("larger than max")) return hold_target("no_resources");
     return rejected(Reason::oversize, std::string(message.substr(0, kMaxKeptMessage)));
   }
-  if (status == "UNAUTHENTICATED") return hold_target("credentials_refused");
+  if (status == "UNAUTHENTICATED") return login_required();
   if (status == "PERMISSION_DENIED" || mentions("SecurityException")) return hold_target("cache_forbidden");
   if (status == "UNIMPLEMENTED") return hold_target("not_coherence");
   if (status == "UNAVAILABLE") return hold_target("server_error");
@@ -45,7 +51,11 @@ Outcome outcome_of_grpc_status(std::string_view status, std::string_view message
   if (mentions("cannot locate ConfigurableCacheFactory")) return hold_target("no_scope");
   if (mentions("cannot find a mapping for cache")) return hold_target("no_cache");
   if (mentions("Cannot find a serializer")) return hold_target("no_json_format");
-  return hold_lane("unknown_error");
+  if (status != "INTERNAL") return hold_lane("unknown_error");
+  // In its hardened mode, the default in Coherence 26, the proxy sends one fixed message for all of these.
+  return with_detail(hold_lane("unknown_error"),
+                     "possibly a wrong scope or cache, no coherence-json on the proxy, or denied access; see the "
+                     "proxy's log, or start it with -Dcoherence.grpc.error-disclosure=diagnostic");
 }
 
 Outcome grpc_failure(std::string_view code, std::string_view message) {
@@ -53,13 +63,14 @@ Outcome grpc_failure(std::string_view code, std::string_view message) {
   const std::string_view name = number && *number < kStatusNames.size() ? kStatusNames[*number] : "UNKNOWN";
   Outcome outcome = outcome_of_grpc_status(name, message);
   if (outcome.kind != OutcomeKind::rejected)
-    outcome.detail = fmt::format("gRPC {}, {}", name, code_text(outcome.state));
+    outcome.detail =
+        fmt::format("gRPC {}, {}", name, outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
   return outcome;
 }
 
 // From a load balancer or the wrong server: Coherence responds with 200 even to a call that fails.
 Outcome outcome_without_grpc(int status) {
-  if (status == 401) return hold_target("credentials_refused");
+  if (status == 401) return login_required();
   if (status == 403) return hold_target("cache_forbidden");
   if (status == 413) return rejected(Reason::oversize);
   if (status == 429) return hold_target("throttled");

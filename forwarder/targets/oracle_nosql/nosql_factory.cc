@@ -20,7 +20,7 @@ constexpr Code kNosqlCodes[] = {
     {"session_refused", "the store refuses the session token; check user, and that all proxies serve one store",
      CodeKind::of_error},
     {"table_busy", "the table is not ready yet"},
-    {"table_forbidden", "permission denied; grant the user INSERT_TABLE and READ_TABLE, and DELETE_TABLE to certify"},
+    {"table_forbidden", "permission denied; grant INSERT_TABLE and READ_TABLE, and DELETE_TABLE for a TTL or certify"},
     {"table_full", "the table has reached its size limit; raise it or delete rows"},
     {"table_mismatch", "the table's columns do not match; see `holdfast target schema`", CodeKind::of_error},
     {"table_missing", "table not found; check table and namespace, or create it with `holdfast target schema`",

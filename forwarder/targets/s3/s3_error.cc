@@ -125,6 +125,24 @@ Outcome classify(const HttpResponse& response) {
   return outcome_of_status(response.status);
 }
 
+// Empty unless the response names the bucket's region, in characters that are safe to show.
+std::string_view bucket_region(const HttpResponse& response) {
+  Scan scan(std::string_view(response.body).substr(0, kMostBody));
+  const std::string_view in_body = scan.take_until("<Region>") ? scan.take_until("</Region>").value_or("") : "";
+  const std::string_view region = response.header("x-amz-bucket-region").value_or(in_body);
+  const bool plain = std::ranges::all_of(region, [](char c) { return is_alphanumeric_or(c, "-_"); });
+  return plain && region.size() <= kMostCode ? region : "";
+}
+
+// For a redirect or a wrong region. Empty if the response adds nothing to the code's own text.
+std::string relocation_detail(const HttpResponse& response) {
+  if (const std::string_view region = bucket_region(response); !region.empty())
+    return "the bucket is in region " + std::string(region) + "; set region to that, and endpoint to that region's URL";
+  return s3_error_code(response.body) == "PermanentRedirect"
+             ? "the bucket is served by another endpoint; correct endpoint and region"
+             : "";
+}
+
 }  // namespace
 
 std::string_view s3_error_code(std::string_view body) {
@@ -147,6 +165,8 @@ Outcome outcome_of_s3_refusal(const HttpResponse& response) {
   Outcome outcome = classify(response);
   if (outcome.kind == OutcomeKind::retry) outcome.retry_after = retry_after(response);
   if (outcome.kind == OutcomeKind::rejected) outcome.words = response.body.substr(0, kMostWords);
+  if (const std::string_view code = outcome.state; code == "redirected" || code == "wrong_region")
+    outcome.detail = relocation_detail(response);
   return outcome;
 }
 

@@ -61,7 +61,10 @@ class S3Readback : public Readback {
   static bool is_of_key(const HttpResponse& response) { return s3_error_code(response.body) == "NoSuchKey"; }
 
   static Error refused(const HttpResponse& response) {
-    return {ErrorKind::unavailable, "the object store returned HTTP " + std::to_string(response.status)};
+    const char* remedy = response.status == 403 ? "; grant s3:GetObject, s3:ListBucket and s3:DeleteObject, and with "
+                                                  "KMS encryption kms:Decrypt"
+                                                : "";
+    return {ErrorKind::unavailable, "the object store returned HTTP " + std::to_string(response.status) + remedy};
   }
 
   Result<HttpResponse> ask(const char* method, const std::string& key) {

@@ -356,6 +356,16 @@ TEST(CoherenceReply, OnlyOneWellFormedMessageWithStatusOk_IsASuccess) {
   EXPECT_EQ(meaning(response), not_coherence);
 }
 
+TEST(CoherenceReply, BareInternalError_NamesTheLikelyCauses_AndALoginIsSaidToBeUnsupported) {
+  const auto detail = [](const char* status) {
+    const auto reply = parse_coherence_reply(CoherenceMethod::put, grpc_response("", status, "An error occurred"));
+    return reply.value_or(CoherenceReply()).failure.value_or(accepted()).detail;
+  };
+  for (const char* part : {"scope", "cache", "coherence-json", "denied", "coherence.grpc.error-disclosure=diagnostic"})
+    EXPECT_NE(detail("13").find(part), std::string::npos) << part;
+  EXPECT_NE(detail("16").find("login, which this target does not support"), std::string::npos) << detail("16");
+}
+
 TEST(CoherenceReply, Failures_AreAsDocumented_AndDoNotQuoteTheServer) {
   const auto failure = [](const HttpResponse& response) {
     Outcome outcome =

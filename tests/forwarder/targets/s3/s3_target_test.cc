@@ -201,6 +201,59 @@ TEST_F(S3TargetTest, Fail_TakesItsOwnRepeatForADuplicate_AndNothingElse) {
   EXPECT_EQ(same_content.outcomes[0]->reason, Reason::exists_otherwise);
 }
 
+TEST_F(S3TargetTest, ComparedEqualContent_IsAHarmlessDuplicate_AndAnUnreadObjectIsNot) {
+  const auto harmless = [](const S3TargetOptions& with, const DueRecord& record) {
+    S3Target target(with);
+    const Delivered delivered = deliver(target, {record, record});  // the first also tests the store's condition
+    EXPECT_EQ(delivered.kinds(), (Kinds{OutcomeKind::duplicate, OutcomeKind::duplicate}));
+    return std::ranges::count_if(delivered.outcomes, [](const auto& outcome) { return outcome && outcome->harmless; });
+  };
+  S3Target first(options());
+  deliver(first, records(1));
+  store.put("in/msg_3A2", {"payload 2", {}});
+  DueRecord of_another_spool = records(1)[0];
+  of_another_spool.sequence = 77;
+  S3TargetOptions strict = options(), blind = options();
+  strict.on_existing = OnExisting::fail;
+  blind.compare = false;
+  EXPECT_EQ(harmless(options(), of_another_spool), 2);
+  EXPECT_EQ(harmless(options(), records(2)[1]), 2);
+  EXPECT_EQ(harmless(strict, records(1)[0]), 2);
+  EXPECT_EQ(harmless(blind, records(1)[0]), 0);
+}
+
+TEST_F(S3TargetTest, BucketInAnotherRegion_ShowsTheRegion_IfItIsPlainText) {
+  const auto detail = [&](StubAnswer answer, const std::string& region) {
+    if (!region.empty()) answer.headers.emplace_back("x-amz-bucket-region", region);
+    answer_all(answer);
+    S3Target target(options());
+    return deliver(target, records(1)).outcomes[0].value_or(accepted()).detail;
+  };
+  const StubAnswer moved = S3Stub::refusal(301, "PermanentRedirect");
+  StubAnswer malformed = S3Stub::refusal(400, "AuthorizationHeaderMalformed");
+  malformed.body = "<Error><Code>AuthorizationHeaderMalformed</Code><Region>ap-south-1</Region></Error>";
+  EXPECT_NE(detail(moved, "eu-west-1").find("is in region eu-west-1;"), std::string::npos);
+  EXPECT_NE(detail(malformed, "eu-west-1").find("is in region eu-west-1;"), std::string::npos);
+  EXPECT_NE(detail(malformed, "").find("is in region ap-south-1;"), std::string::npos);
+  EXPECT_EQ(detail(moved, "eu-west-1").find("portal"), std::string::npos);
+  for (const std::string& region : {std::string("<b>eu</b>"), std::string("eu west"), std::string(65, 'e')})
+    EXPECT_EQ(detail(malformed, region).find("is in region"), std::string::npos) << region;
+  EXPECT_NE(detail(S3Stub::refusal(302, ""), "").find("portal"), std::string::npos);
+}
+
+TEST_F(S3TargetTest, DeniedAccess_AlsoNamesTheKmsPermissions) {
+  answer_all(S3Stub::refusal(403, "AccessDenied"));
+  S3Target target(options());
+  const Outcome denied = deliver(target, records(1)).outcomes[0].value_or(accepted());
+  EXPECT_NE(denied.detail.find("kms:GenerateDataKey"), std::string::npos) << denied.detail;
+  EXPECT_NE(code_text("read_refused").find("kms:Decrypt"), std::string::npos);
+  const DueRecord record = records(1)[0];
+  const Delivery delivery{&record, wire_key(record.key)};
+  const auto held = make_s3_readback(options())->look({&delivery, 1});
+  ASSERT_FALSE(held.ok());
+  EXPECT_NE(held.error().text.find("kms:Decrypt"), std::string::npos) << held.error().text;
+}
+
 TEST_F(S3TargetTest, WhoMayOnlyWrite_IsHeldWhereItHadToLook_OrBelievesTheName) {
   behave([](auto& manners) { manners.may_read = false; });
   S3Target careful(options());
