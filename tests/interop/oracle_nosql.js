@@ -201,7 +201,7 @@ async function requestLines() {
   const write = { timeout: 30000, durability: Durabilities.COMMIT_SYNC };
   const calls = {
     fail: () => client.putIfAbsent('records', plain, { ...write, exactMatch: true, returnExisting: true }),
-    skip: () => client.putIfAbsent('records', plain, { ...write, exactMatch: true }),
+    skip: () => client.putIfAbsent('records', plain, { ...write, exactMatch: true, returnExisting: true }),
     replace: () => client.put('fleet:events', odd,
       { timeout: 500, durability: syncReplicas, exactMatch: true, returnExisting: true }),
     get: () => client.get('records', key, { timeout: 30000, consistency: Consistency.ABSOLUTE }),

@@ -50,10 +50,7 @@ class CoherenceTargetFactory final : public TargetFactory {
     in.text("scope", options_.scope, optional_name_rule);
     in.text("key_prefix", options_.key_prefix, optional_name_rule);
     in.duration("ttl", options_.ttl, 1s, std::chrono::days(3650));
-    in.choice<CoherenceOnExisting>("on_existing", options_.on_existing,
-                                   {{"fail", CoherenceOnExisting::fail},
-                                    {"skip", CoherenceOnExisting::skip},
-                                    {"replace", CoherenceOnExisting::replace}});
+    read_on_existing(in, options_.on_existing);
     in.choice<CoherencePersistence>("persistence", options_.persistence,
                                     {{"active", CoherencePersistence::active},
                                      {"active-backup", CoherencePersistence::active},

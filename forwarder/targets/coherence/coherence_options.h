@@ -6,11 +6,9 @@
 #include <string>
 
 #include "forwarder/clients/http/http_client.h"
+#include "forwarder/on_existing.h"
 
 namespace holdfast {
-
-// What happens if the key holds something other than this record. The same record is always a duplicate.
-enum class CoherenceOnExisting : std::uint8_t { fail, skip, replace };
 
 // The cluster's persistence mode, as the operator states it. The proxy does not reveal it.
 enum class CoherencePersistence : std::uint8_t { on_demand, active_async, active };
@@ -21,7 +19,7 @@ struct CoherenceOptions {
   std::string cache;
   std::string key_prefix;
   Nanoseconds ttl{0};  // 0: the cache's own expiry
-  CoherenceOnExisting on_existing = CoherenceOnExisting::fail;
+  OnExisting on_existing = OnExisting::fail;
   CoherencePersistence persistence = CoherencePersistence::on_demand;
   std::size_t max_message_bytes = 4U << 20U;  // the proxy's default limit for a request
   std::string proxy_login_file;

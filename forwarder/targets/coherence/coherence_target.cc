@@ -86,8 +86,7 @@ class CoherenceTarget::Round {
 
   const CoherenceOptions& options() const { return target_.options_; }
   CoherenceMethod method() const {
-    return options().on_existing == CoherenceOnExisting::replace ? CoherenceMethod::put
-                                                                 : CoherenceMethod::put_if_absent;
+    return options().on_existing == OnExisting::replace ? CoherenceMethod::put : CoherenceMethod::put_if_absent;
   }
 
   // Nothing if the request would be too large.
@@ -102,11 +101,8 @@ class CoherenceTarget::Round {
 
   Outcome outcome_of(const Delivery& delivery, const std::optional<std::string>& previous) const {
     if (!previous) return accepted();
-    const CoherenceOnExisting policy = options().on_existing;
-    if (policy == CoherenceOnExisting::skip ||
-        compare_coherence_values(coherence_value(delivery), *previous) != CoherenceMatch::different)
-      return accepted(OutcomeKind::duplicate);
-    return policy == CoherenceOnExisting::replace ? accepted() : rejected(Reason::exists_otherwise);
+    const CoherenceMatch match = compare_coherence_values(coherence_value(delivery), *previous);
+    return outcome_of_existing(options().on_existing, match != CoherenceMatch::different);
   }
 
   void settle(std::size_t index, const Outcome& outcome) {

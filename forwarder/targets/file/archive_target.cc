@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "forwarder/on_existing.h"
 #include "forwarder/targets/file/archive_segment.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_name.h"
@@ -25,7 +26,7 @@ class Archive {
   Result<void> close_if_due(ArchiveState& state);
   Result<void> open_segment(ArchiveState& state);
 
-  bool skips_other_content() const { return options_.skips_other_content; }
+  OnExisting on_existing() const { return options_.skips_other_content ? OnExisting::skip : OnExisting::fail; }
   std::string segment(std::uint64_t number) const { return archive_file_name(options_.writer, number, kSegmentSuffix); }
   std::string keys(std::uint64_t number) const { return archive_file_name(options_.writer, number, kKeysSuffix); }
 
@@ -163,7 +164,7 @@ class Round {
   struct Fresh {
     std::size_t place = 0;
     ArchiveLine line;
-    std::vector<std::size_t> again;  // other places with the same record
+    std::vector<std::pair<std::size_t, Outcome>> again;  // later places with its key, reported once it is synced
   };
 
   Result<void> sort_out();
@@ -191,18 +192,15 @@ Result<void> Round::sort_out() {
     const auto there = find(mark);
     if (!there.ok()) return there.error();
     const auto twin = fresh_by_key_.find(mark.key);
-    if (*there == mark.content) {
-      report_(place, harmless_duplicate());
-    } else if (*there) {
-      const bool skips = archive_.skips_other_content();
-      report_(place, skips ? accepted(OutcomeKind::duplicate) : rejected(Reason::exists_otherwise));
+    if (*there) {
+      report_(place, outcome_of_existing(archive_.on_existing(), *there == mark.content));
     } else if (twin == fresh_by_key_.end()) {
       fresh_by_key_.emplace(mark.key, fresh_.size());
       fresh_.push_back({place, std::move(line), {}});
-    } else if (fresh_[twin->second].line.mark.content == mark.content || archive_.skips_other_content()) {
-      fresh_[twin->second].again.push_back(place);
     } else {
-      report_(place, rejected(Reason::exists_otherwise));
+      Fresh& first = fresh_[twin->second];
+      first.again.emplace_back(place,
+                               outcome_of_existing(archive_.on_existing(), first.line.mark.content == mark.content));
     }
   }
   return {};
@@ -257,7 +255,7 @@ Result<void> Round::append() {
   for (std::size_t n = 0; n < written; ++n) {
     open.marks.emplace(fresh_[n].line.mark.key, fresh_[n].line.mark);
     report_(fresh_[n].place, accepted());
-    for (const std::size_t place : fresh_[n].again) report_(place, accepted(OutcomeKind::duplicate));
+    for (const auto& [place, outcome] : fresh_[n].again) report_(place, outcome);
   }
   if (room) return {};
   for (std::size_t place = 0; place < window_.size(); ++place) report_(place, retry("disk_full"));

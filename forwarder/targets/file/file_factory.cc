@@ -30,13 +30,11 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
                         {{"flat", FileLayout::flat}, {"date", FileLayout::date}, {"subject", FileLayout::subject}});
   in.choice<Compression>("compression", options_.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
-  in.choice<FileOnExisting>(
-      "on_existing", options_.on_existing,
-      {{"fail", FileOnExisting::fail}, {"skip", FileOnExisting::skip}, {"replace", FileOnExisting::replace}});
-  if (!format && options_.on_existing == FileOnExisting::replace)
+  read_on_existing(in, options_.on_existing);
+  if (!format && options_.on_existing == OnExisting::replace)
     in.complain("on_existing", "cannot replace a line of an append-only archive; use \"fail\" or \"skip\"", "format");
   ArchiveOptions archive{.writer = options_.writer};
-  archive.skips_other_content = options_.on_existing == FileOnExisting::skip;
+  archive.skips_other_content = options_.on_existing == OnExisting::skip;
   in.bytes("rotate_bytes", archive.rotate_bytes, kMiB, 16 * kGiB);
   in.duration("rotate_after", archive.rotate_after, std::chrono::seconds(1), std::chrono::hours(24 * 365));
   if (!format) archive_ = std::move(archive);

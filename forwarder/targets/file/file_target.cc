@@ -51,9 +51,10 @@ class Round {
     HOLDFAST_TRY(sync_names());
     for (const Written& written : written_) {
       if (!written.named) continue;
-      report_(written.place, written.replaces ? harmless_duplicate() : accepted());
+      const bool existed = written.replaces || written.overwrites;
+      report_(written.place, existed ? outcome_of_existing(options_.on_existing, written.replaces) : accepted());
     }
-    for (const std::size_t place : skipped_) report_(place, accepted(OutcomeKind::duplicate));
+    for (const std::size_t place : skipped_) report_(place, outcome_of_existing(OnExisting::skip, false));
     return {};
   }
 
@@ -114,10 +115,10 @@ Result<void> Round::write_one(std::size_t place) {
   Bytes existing;
   const Result<There> there = look(name_of(place), content, existing);
   if (!there.ok()) return there.error();
-  const bool other = *there == There::something_else, replacing = options_.on_existing == FileOnExisting::replace;
-  if (other && options_.on_existing == FileOnExisting::skip) return skip(place);
+  const bool other = *there == There::something_else, replacing = options_.on_existing == OnExisting::replace;
+  if (other && options_.on_existing == OnExisting::skip) return skip(place);
   if (*there == There::no_file || (other && !replacing)) {
-    report_(place, rejected(Reason::exists_otherwise));
+    report_(place, outcome_of_existing(OnExisting::fail, false));
     return {};
   }
   const bool replaces = *there == There::same_record;

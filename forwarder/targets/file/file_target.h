@@ -27,20 +27,18 @@
 
 #include "forwarder/encoding/compression.h"
 #include "forwarder/encoding/file_content.h"
+#include "forwarder/on_existing.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/file/file_name.h"
 
 namespace holdfast {
-
-// What becomes of a record whose name is in use by a regular file with other content.
-enum class FileOnExisting : std::uint8_t { fail, skip, replace };
 
 struct FileTargetOptions {
   FileFormat format = FileFormat::raw;
   std::string writer = "holdfast";  // site and target, so that it is nobody else's
   FileLayout layout = FileLayout::flat;
   Compression compression = Compression::none;
-  FileOnExisting on_existing = FileOnExisting::fail;
+  OnExisting on_existing = OnExisting::fail;
 };
 
 using OpenDirectory = std::function<Result<std::unique_ptr<FileSystem>>()>;

@@ -61,11 +61,11 @@ bool is_same_message(const StoredContent& stored, const Delivery& delivery) {
          stored.payload == delivery.record->envelope.payload;
 }
 
-ExistingVerdict judge_existing(const StoredContent& existing, const Delivery& delivery, ExistingValue policy) {
+ExistingVerdict judge_existing(const StoredContent& existing, const Delivery& delivery, OnExisting policy) {
   if (is_marker(existing)) return {std::nullopt, existing.place.sequence};
-  if (policy == ExistingValue::skip || is_same_message(existing, delivery))
-    return {accepted(OutcomeKind::duplicate), 0};
-  return {rejected(Reason::exists_otherwise), 0};
+  // The record was not stored, so it cannot count as a replacement.
+  const OnExisting kept = policy == OnExisting::replace ? OnExisting::fail : policy;
+  return {outcome_of_existing(kept, is_same_message(existing, delivery)), 0};
 }
 
 }  // namespace holdfast

@@ -10,17 +10,16 @@
 #include <string_view>
 
 #include "forwarder/clients/nats/nats_messages.h"
+#include "forwarder/on_existing.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/nats/subject_template.h"
 
 namespace holdfast {
 
-enum class ExistingValue : std::uint8_t { fail, skip, replace };
-
 struct NatsBucket {
   std::string name;
   std::optional<SubjectTemplate> key;  // none: the wire key
-  ExistingValue existing = ExistingValue::fail;
+  OnExisting existing = OnExisting::fail;
 };
 
 bool valid_bucket_name(std::string_view name);  // letters, digits, - and _; at most 200
@@ -36,7 +35,7 @@ struct ExistingVerdict {
   std::optional<Outcome> outcome;
   std::uint64_t revision = 0;  // without an outcome: of the marker that may be replaced
 };
-ExistingVerdict judge_existing(const StoredContent& existing, const Delivery& delivery, ExistingValue policy);
+ExistingVerdict judge_existing(const StoredContent& existing, const Delivery& delivery, OnExisting policy);
 
 // The message is this record's: its wire key, and its payload.
 bool is_same_message(const StoredContent& stored, const Delivery& delivery);

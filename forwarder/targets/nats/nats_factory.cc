@@ -52,11 +52,7 @@ std::optional<NatsBucket> read_bucket(ConfigTable& in, std::string& key_template
   in.text("bucket", bucket.name, bucket_rule);
   in.text("key", key_template, key_template_rule);
   bucket.key = SubjectTemplate::parse(key_template);
-  for (const char* key : {"existing", "on_existing"}) {
-    in.choice<ExistingValue>(
-        key, bucket.existing,
-        {{"fail", ExistingValue::fail}, {"skip", ExistingValue::skip}, {"replace", ExistingValue::replace}});
-  }
+  for (const char* key : {"existing", "on_existing"}) read_on_existing(in, bucket.existing, key);
   if (in.has("existing") && in.has("on_existing"))
     in.complain("existing", "is another name for on_existing; remove one of them", "on_existing");
   for (const char* key : {"stream", "subject", "domain"}) {

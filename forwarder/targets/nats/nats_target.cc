@@ -265,6 +265,11 @@ struct NatsTarget::Round {
       settle(place, with_detail(hold_lane("in_progress"),
                                 "the stream remembers the id of a record that it may have discarded; the record is "
                                 "stored once the stream's duplicate_window has passed"));
+    } else if (options.to.bucket && answer.outcome->kind == OutcomeKind::duplicate &&
+               window[place].record->surely_unsent && !looks.contains(place)) {
+      // The server has compared only the id. Equal content spares the alert for a discarded new record.
+      fallbacks.insert_or_assign(place, *std::move(answer.outcome));
+      look_up(place, get_message_subject(bucket_stream(options.to.bucket->name)));
     } else {
       settle(place, *std::move(answer.outcome));
     }
@@ -291,6 +296,10 @@ struct NatsTarget::Round {
   void look_up(std::size_t place, std::string subject) {
     if (looks.try_emplace(place, std::move(subject)).second) next.push_back({place, look});
   }
+  // Whether the record's outcome is its fallback unless the stored message turns out to be this record.
+  bool only_compares(std::size_t place) const {
+    return !options.to.bucket || (fallbacks.contains(place) && is_accepted(fallbacks.at(place)));
+  }
   void take_sample(const Link::Answer& answer) {
     if (std::exchange(sampled, true)) return;
     link.samples.emplace(answer.number, answer.responder);
@@ -298,10 +307,10 @@ struct NatsTarget::Round {
   }
   void hear_content(std::size_t place, const ApiReply<StoredContent>& reply) {
     if (!looks.contains(place)) return;
-    if (!options.to.bucket) {
+    if (only_compares(place)) {
       const auto* stored = std::get_if<StoredContent>(&reply);
       const bool same = stored != nullptr && is_same_message(*stored, window[place]);
-      return settle(place, same ? accepted(OutcomeKind::duplicate) : fallbacks.at(place));
+      return settle(place, same ? harmless_duplicate() : fallbacks.at(place));
     }
     if (const auto* error = std::get_if<ApiError>(&reply)) {
       // Gone again meanwhile, or not to be read for now: the next try shows.
@@ -316,7 +325,8 @@ struct NatsTarget::Round {
   // A refusal names a subject, and no record.
   void hear_refusal(const std::string& subject) {
     for (const auto& [place, asked] : looks) {
-      if (asked == subject) settle(place, options.to.bucket ? hold_target("look_not_permitted") : fallbacks.at(place));
+      if (asked != subject) continue;
+      settle(place, only_compares(place) ? fallbacks.at(place) : hold_target("look_not_permitted"));
     }
     for (std::size_t place = 0; place < window.size(); ++place) {
       if (slots[place].subject == subject) settle(place, hold_lane("not_permitted"));

@@ -102,7 +102,7 @@ std::optional<Wire> wire_for(const Delivery& delivery, const NatsDestination& to
     wire.subject = *std::move(subject);
     wire.stream = bucket_stream(to.bucket->name);
     wire.bucket = true;
-    if (to.bucket->existing != ExistingValue::replace) wire.expected_last = 0;
+    if (to.bucket->existing != OnExisting::replace) wire.expected_last = 0;
     return wire;
   }
   if (!to.subject) {

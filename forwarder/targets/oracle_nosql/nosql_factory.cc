@@ -86,9 +86,7 @@ class NosqlTargetFactory final : public TargetFactory {
     in.text("key_column", requests.table.key_column, column_rule);
     in.text("value_column", requests.table.value_column, column_rule);
     in.text("key_prefix", requests.table.key_prefix, key_prefix_rule);
-    in.choice<NosqlOnExisting>(
-        "on_existing", requests.on_existing,
-        {{"fail", NosqlOnExisting::fail}, {"skip", NosqlOnExisting::skip}, {"replace", NosqlOnExisting::replace}});
+    read_on_existing(in, requests.on_existing);
     in.flag("sync_replicas", requests.sync_replicas);
     in.text("user", options_.user, user_rule);
     in.text("password_file", options_.password_file, path_rule);

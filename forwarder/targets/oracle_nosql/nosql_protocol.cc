@@ -64,10 +64,10 @@ bool read_field(std::string_view name, const NsonValue& field, NosqlResponse& re
 }  // namespace
 
 std::string NosqlRequests::put(const Delivery& delivery) const {
-  const auto operation = on_existing == NosqlOnExisting::replace ? NosqlOperation::put : NosqlOperation::put_if_absent;
+  const auto operation = on_existing == OnExisting::replace ? NosqlOperation::put : NosqlOperation::put_if_absent;
   return request_body(*this, operation, [&](NsonWriter& out) {
     out.name("du").int32(durability(sync_replicas));
-    out.name("rr").boolean(on_existing != NosqlOnExisting::skip);  // return the existing row
+    out.name("rr").boolean(true);  // return the existing row, to compare it
     // Without an exact match, the proxy drops a value for which the table has no column, and confirms the put.
     out.name("ec").boolean(true);
     write_nosql_row(out.name("l"), table, delivery);

@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "forwarder/on_existing.h"
 #include "forwarder/targets/oracle_nosql/nosql_table.h"
 
 namespace holdfast {
@@ -14,15 +15,9 @@ namespace holdfast {
 // The proxy refuses a larger request, possibly by closing the connection.
 inline constexpr std::size_t kMaxNosqlRequest = std::size_t{64} << 20;
 
-enum class NosqlOnExisting : std::uint8_t {
-  fail,     // put if absent, and compare an existing row
-  skip,     // put if absent; any existing row is a duplicate
-  replace,  // put, and compare the previous row
-};
-
 struct NosqlRequests {
   NosqlTable table;
-  NosqlOnExisting on_existing = NosqlOnExisting::fail;
+  OnExisting on_existing = OnExisting::fail;
   bool sync_replicas = false;       // the master always syncs, and a majority always acknowledges
   std::int32_t timeout_ms = 30000;  // for the proxy's own call to the store
 

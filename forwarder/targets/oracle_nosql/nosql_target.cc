@@ -11,13 +11,17 @@
 namespace holdfast {
 namespace {
 
-Outcome outcome_of_put(const NosqlResponse& response, const NosqlRequests& requests, const Envelope& envelope) {
+Outcome outcome_of_put(const NosqlResponse& response, const NosqlRequests& requests, const Envelope& envelope,
+                       bool table_has_ttl) {
+  if (response.error == kNosqlNoPermission && table_has_ttl)
+    return with_detail(outcome_of_nosql_error(response),
+                       "NoSQL error 12, permission denied: the table has a TTL, so a put counts as a delete too; grant "
+                       "the user DELETE_TABLE as well as INSERT_TABLE and READ_TABLE");
   if (response.error != 0) return outcome_of_nosql_error(response);
   const bool same = response.row && nosql_row_holds(*response.row, requests.table, envelope);
-  if (response.stored) return accepted(same ? OutcomeKind::duplicate : OutcomeKind::delivered);
-  if (requests.on_existing == NosqlOnExisting::skip) return accepted(OutcomeKind::duplicate);
-  if (requests.on_existing == NosqlOnExisting::fail && response.row)
-    return same ? accepted(OutcomeKind::duplicate) : rejected(Reason::exists_otherwise);
+  if (response.stored) return response.row ? outcome_of_existing(OnExisting::replace, same) : accepted();
+  if (response.row && requests.on_existing != OnExisting::replace)
+    return outcome_of_existing(requests.on_existing, same);
   return with_detail(hold_lane("unknown_error"), "the proxy did not store the row and gave no reason; see its log");
 }
 
@@ -121,8 +125,9 @@ void NosqlTarget::Batch::finish(std::size_t index, const HttpResponse& http) {
     token_refusal_ = outcome_of_nosql_error(*response);
     return unauthorized_.push_back(index);
   }
-  const Outcome outcome = response ? outcome_of_put(*response, options_.requests, window_[index].record->envelope)
-                                   : outcome_of_nosql_status(http);
+  const Outcome outcome =
+      response ? outcome_of_put(*response, options_.requests, window_[index].record->envelope, target_.table_has_ttl_)
+               : outcome_of_nosql_status(http);
   settle(index, outcome);
   if (response && response->error == kNosqlIllegalArgument) target_.retention().expire();  // the table may have changed
   // A store that only fails is not sent the whole window.
@@ -174,6 +179,7 @@ Result<std::vector<RetentionFinding>> NosqlTarget::check_table(NosqlHold& hold) 
   const NosqlResponse& response = reply->response;
   if (response.error != 0 && response.error != kNosqlNoPermission) return held(outcome_of_nosql_error(response));
   const auto schema = read_nosql_schema(response.schema, options_.requests.table);
+  table_has_ttl_ = schema && !schema->lifetime.empty();
   if (!schema) return Found{{Risk::unverified, "table", "cannot read the table's definition to check its key and TTL"}};
   if (!schema->mismatch.empty())
     return held(with_detail(hold_target("table_mismatch"), schema->mismatch + "; see `holdfast target schema`"));

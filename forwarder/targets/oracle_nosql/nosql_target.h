@@ -35,6 +35,7 @@ class NosqlTarget : public Target {
 
   const NosqlOptions options_;
   NosqlSession session_;
+  bool table_has_ttl_ = false;  // at the last check
 };
 
 // Needs the privileges to read and delete rows.

@@ -27,7 +27,7 @@ Result<bool> keeps_condition(S3TargetOptions options, const DueRecord& record) {
 
 Result<std::vector<Condition>> ask_s3_conditions(const S3TargetOptions& target, const DueRecord& record) {
   std::vector<Condition> conditions;
-  if (target.on_existing == S3OnExisting::replace) {
+  if (target.on_existing == OnExisting::replace) {
     conditions.push_back({"replace", "existing objects are overwritten; safe if no other writer uses the same names"});
     return conditions;
   }

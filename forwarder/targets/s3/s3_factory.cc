@@ -121,9 +121,7 @@ S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) 
   in.required_text("credentials_file", options_.credentials_file, path_rule);
   in.text("profile", options_.profile, profile_rule);
   read_naming(in, options_.naming);
-  in.choice<S3OnExisting>(
-      "on_existing", options_.on_existing,
-      {{"skip", S3OnExisting::skip}, {"replace", S3OnExisting::replace}, {"fail", S3OnExisting::fail}});
+  read_on_existing(in, options_.on_existing);
   in.choice<S3Conditional>("conditional", options_.conditional,
                            {{"required", S3Conditional::required}, {"if_supported", S3Conditional::if_supported}});
   in.flag("compare", options_.compare);
@@ -135,7 +133,7 @@ S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) 
 void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   const KeyLines& lines = target.lines;
   check_http_client(lines, options_.client, options_.proxy_login_file, options_.place.endpoint, "endpoint", findings);
-  if (!options_.compare && options_.on_existing == S3OnExisting::fail)
+  if (!options_.compare && options_.on_existing == OnExisting::fail)
     findings.error(lines, "compare", "cannot be false with on_existing = \"fail\"", "on_existing");
   const auto endpoint = parse_s3_endpoint(options_.place.endpoint);
   if (options_.place.virtual_host && endpoint && is_address(*endpoint))

@@ -85,7 +85,7 @@ class S3Target::Round {
   void put_refused(std::size_t place, const HttpResponse& response);
   void condition_unknown(std::size_t place, const HttpResponse& response);
   void hold(std::size_t place, Outcome outcome, const HttpResponse& response);
-  void confirm(std::size_t place, OutcomeKind kind);
+  void confirm(std::size_t place, const Outcome& outcome);
   void settle_by_likeness(std::size_t place, const S3Object& object, S3Likeness likeness);
   void refused(std::size_t place, const Going& going, const HttpResponse& response);
   void settle(std::size_t place, const Outcome& outcome);
@@ -108,7 +108,7 @@ class S3Target::Round {
 };
 
 S3Target::Round::Step S3Target::Round::first_step() const {
-  if (options_.on_existing == S3OnExisting::replace) return Step::put_bare;
+  if (options_.on_existing == OnExisting::replace) return Step::put_bare;
   if (of_.condition_ == Condition::kept) return Step::put;
   if (options_.compare) return Step::look_first;
   return of_.condition_ == Condition::unproven ? Step::put : Step::put_bare;
@@ -131,7 +131,7 @@ std::optional<HttpRequest> S3Target::Round::next() {
   if (rest_) return std::nullopt;
   if (next_place_ == window_.size()) grow();
   if (next_place_ == window_.size()) return std::nullopt;
-  const bool alone = of_.condition_ == Condition::unproven && options_.on_existing != S3OnExisting::replace;
+  const bool alone = of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace;
   if (alone && !going_.empty()) return std::nullopt;
   const std::size_t place = next_place_++;
   Going& going = going_[place];
@@ -218,7 +218,7 @@ void S3Target::Round::put_ended(std::size_t place, const Going& going, const Htt
     if (!is_intact(going.object, response)) return settle(place, retry("upload_damaged"));
     of_.checksum_ = going.checksum ? Checksum::accepted : Checksum::refused;
     if (conditional && of_.condition_ == Condition::unproven) return go_on(place, Step::prove);
-    return confirm(place, OutcomeKind::delivered);
+    return confirm(place, accepted());
   }
   if (response.status / 100 == 2) return hold(place, hold_target("not_an_object_store"), response);
   if (conditional && response.status == 412) return taken(place);
@@ -260,14 +260,14 @@ void S3Target::Round::put_refused(std::size_t place, const HttpResponse& respons
 
 // The object is there, and is this record's: whatever the store does now, it has the same bytes.
 void S3Target::Round::proof_ended(std::size_t place, const Going& going, const HttpResponse& response) {
-  const OutcomeKind kind = going.was_there ? OutcomeKind::duplicate : OutcomeKind::delivered;
+  const Outcome outcome = going.was_there ? outcome_of_existing(options_.on_existing, true) : accepted();
   if (response.status == 412) {
     of_.condition_ = Condition::kept;
-    return confirm(place, kind);
+    return confirm(place, outcome);
   }
   if (!is_stored(response)) return put_refused(place, response);
   of_.condition_ = Condition::ignored;
-  confirm(place, kind);
+  confirm(place, outcome);
   if (options_.conditional == S3Conditional::required) stop(hold_target("condition_ignored"));
 }
 
@@ -302,7 +302,7 @@ void S3Target::Round::read_ended(std::size_t place, const Going& going, const Ht
 // Refused under the condition: the store keeps it.
 void S3Target::Round::taken(std::size_t place) {
   of_.condition_ = Condition::kept;
-  if (!options_.compare) return confirm(place, OutcomeKind::duplicate);
+  if (!options_.compare) return confirm(place, outcome_of_existing(OnExisting::skip, false));
   go_on(place, Step::look_after);
 }
 
@@ -314,14 +314,15 @@ void S3Target::Round::condition_unknown(std::size_t place, const HttpResponse& r
 }
 
 void S3Target::Round::settle_by_likeness(std::size_t place, const S3Object& object, S3Likeness likeness) {
-  if (likeness == S3Likeness::unsaid && options_.on_existing == S3OnExisting::skip &&
+  if (likeness == S3Likeness::unsaid && options_.on_existing == OnExisting::skip &&
       object.content.size() <= kMostRead) {
     return go_on(place, Step::read);
   }
   const bool same = likeness == S3Likeness::same_try ||
-                    (likeness == S3Likeness::same_content && options_.on_existing == S3OnExisting::skip);
-  if (same) return confirm(place, OutcomeKind::duplicate);
-  settle(place, rejected(Reason::exists_otherwise));
+                    (likeness == S3Likeness::same_content && options_.on_existing == OnExisting::skip);
+  const Outcome outcome = outcome_of_existing(OnExisting::fail, same);  // whenever objects are compared
+  if (is_accepted(outcome)) return confirm(place, outcome);
+  settle(place, outcome);
 }
 
 // A store that refuses for the date says so in several ways: its own Date tells. One that only fails is not sent the
@@ -355,9 +356,9 @@ void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpRespons
 }
 
 // The store has the object. That settles the record unless the store is about to delete it.
-void S3Target::Round::confirm(std::size_t place, OutcomeKind kind) {
+void S3Target::Round::confirm(std::size_t place, const Outcome& outcome) {
   const auto held = of_.retention().verify("", *options_.clock, [&] { return s3_retention_findings(of_.expiry_); });
-  settle(place, held->value_or(accepted(kind)));
+  settle(place, held->value_or(outcome));
   if (held->has_value()) stop(**held);
 }
 

@@ -20,6 +20,7 @@
 
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/net/secret_file.h"
+#include "forwarder/on_existing.h"
 #include "forwarder/readback.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/s3/s3_bucket.h"
@@ -28,12 +29,6 @@
 #include "forwarder/targets/s3/s3_object.h"
 
 namespace holdfast {
-
-enum class S3OnExisting : std::uint8_t {
-  skip,     // the same content: a duplicate; any other: rejected
-  replace,  // put without a condition, and delivered
-  fail,     // a duplicate only where this very record put it there; else rejected, whatever its content
-};
 
 enum class S3Conditional : std::uint8_t {
   required,      // a store that does not keep the condition holds the target
@@ -45,7 +40,9 @@ struct S3TargetOptions {
   S3Naming naming;
   std::string credentials_file;
   std::string profile = "default";
-  S3OnExisting on_existing = S3OnExisting::skip;
+  // As configured. Unlike elsewhere, `skip` rejects other content unless `compare` is false, and `fail` also rejects
+  // equal content that another record has stored.
+  OnExisting on_existing = OnExisting::skip;
   S3Conditional conditional = S3Conditional::required;
   bool compare = true;          // false: what has the name is taken for the record unseen (skip only)
   std::vector<Header> headers;  // with every object: storage class, encryption

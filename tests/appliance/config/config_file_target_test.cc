@@ -53,7 +53,7 @@ TEST(ConfigFileTarget, AnArchive_HasItsRotation_AndNoFilesOfItsRecords) {
 }
 
 TEST(ConfigFileTarget, OnExisting_IsReadInEverySpelling) {
-  using enum FileOnExisting;
+  using enum OnExisting;
   EXPECT_EQ(target_of("").options().on_existing, fail);
   for (const auto& [word, policy] : {std::pair("skip", skip), {"skip_existing", skip}, {"replace", replace},
                                      {"overwrite", replace}, {"fail", fail}, {"fail_existing", fail}})

@@ -36,7 +36,7 @@ TEST(ConfigNatsTarget, Stream_Subject_Bucket_AreRead) {
   EXPECT_FALSE(defaults.bucket);
   const auto bare = factory_of<NatsTargetFactory>(with("bucket = \"B\"").config.targets[0]).options().to.bucket.value();
   EXPECT_FALSE(bare.key);
-  EXPECT_EQ(bare.existing, ExistingValue::fail);
+  EXPECT_EQ(bare.existing, OnExisting::fail);
 
   const LoadedConfig stream = with("stream = \"HUB\"\nsubject = \"site.{site}.{subject}\"\n");
   ASSERT_TRUE(stream.ok());
@@ -49,14 +49,14 @@ TEST(ConfigNatsTarget, Stream_Subject_Bucket_AreRead) {
   const auto to_bucket = factory_of<NatsTargetFactory>(bucket.config.targets[0]).options().to.bucket.value();
   EXPECT_EQ(to_bucket.name, "STATE");
   EXPECT_EQ(rendered(to_bucket.key), "truck-07/b");
-  EXPECT_EQ(to_bucket.existing, ExistingValue::replace);
+  EXPECT_EQ(to_bucket.existing, OnExisting::replace);
 }
 
 TEST(ConfigNatsTarget, OnExisting_HasTwoNamesAndSeveralSpellings) {
   for (const std::string key : {"existing", "on_existing"}) {
-    for (const auto& [word, policy] : {std::pair("skip_existing", ExistingValue::skip),
-                                       {"overwrite", ExistingValue::replace},
-                                       {"fail_existing", ExistingValue::fail}}) {
+    for (const auto& [word, policy] : {std::pair("skip_existing", OnExisting::skip),
+                                       {"overwrite", OnExisting::replace},
+                                       {"fail_existing", OnExisting::fail}}) {
       const LoadedConfig loaded = with("bucket = \"A\"\n" + key + " = \"" + word + "\"\n");
       ASSERT_TRUE(loaded.ok()) << key << ' ' << word;
       EXPECT_EQ(factory_of<NatsTargetFactory>(loaded.config.targets[0]).options().to.bucket.value().existing, policy);

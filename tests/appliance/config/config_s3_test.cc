@@ -57,7 +57,7 @@ TEST(ConfigS3, Defaults_AreTheDocumentedOnes) {
   EXPECT_EQ(s3.naming.suffix, "");
   EXPECT_EQ(s3.naming.format, FileFormat::raw);
   EXPECT_EQ(s3.naming.compression, Compression::none);
-  EXPECT_EQ(s3.on_existing, S3OnExisting::skip);
+  EXPECT_EQ(s3.on_existing, OnExisting::skip);
   EXPECT_EQ(s3.conditional, S3Conditional::required);
   EXPECT_TRUE(s3.compare);
   EXPECT_TRUE(s3.headers.empty());
@@ -80,7 +80,7 @@ TEST(ConfigS3, EveryKeyThatIsWritten_IsUsed) {
   EXPECT_EQ(s3.naming.suffix, ".json.zst");
   EXPECT_EQ(s3.naming.compression, Compression::zstd);
   EXPECT_EQ(s3.naming.format, FileFormat::json);
-  EXPECT_EQ(s3.on_existing, S3OnExisting::fail);
+  EXPECT_EQ(s3.on_existing, OnExisting::fail);
   EXPECT_EQ(s3.conditional, S3Conditional::if_supported);
   EXPECT_EQ(s3.headers, (std::vector<Header>{{"x-amz-storage-class", "STANDARD_IA"},
                                              {"x-amz-server-side-encryption", "aws:kms"},
@@ -117,7 +117,7 @@ const Bad kBad[] = {
     {"suffix = \"/x\"\n", "h.toml:18: target.suffix: must be like \".bin\": at most 32 letters, digits and -._~\n"},
     {"format = \"xml\"\n", "h.toml:18: target.format: \"xml\" is invalid; must be one of \"raw\", \"json\"\n"},
     {"on_existing = \"keep\"\n",
-     "h.toml:18: target.on_existing: \"keep\" is invalid; must be one of \"skip\", \"replace\", \"fail\"\n"},
+     "h.toml:18: target.on_existing: \"keep\" is invalid; must be one of \"fail\", \"skip\", \"replace\"\n"},
     {"conditional = \"no\"\n",
      "h.toml:18: target.conditional: \"no\" is invalid; must be one of \"required\", \"if_supported\"\n"},
     {"compare = false\non_existing = \"fail\"\n",

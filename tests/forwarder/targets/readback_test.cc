@@ -68,7 +68,7 @@ TEST_F(NatsReadbackTest, Bucket_SaysWhatTheKeyHas) {
   client.make_stream("KV_STATE", {"$KV.STATE.>"});
   NatsTargetOptions bucket = options();
   bucket.to.stream.clear();
-  bucket.to.bucket = NatsBucket{"STATE", std::nullopt, ExistingValue::fail};
+  bucket.to.bucket = NatsBucket{"STATE", std::nullopt, OnExisting::fail};
   const auto readback = make_nats_readback(bucket);
   NatsTarget target(bucket);
   ASSERT_EQ(deliver(target, three()).count(OutcomeKind::delivered), 3u);

@@ -55,12 +55,12 @@ class Coherence : public testing::Test {
 TEST_F(Coherence, OnExisting_DecidesOnlyAboutOtherContent) {
   struct Case {
     std::string prefix;
-    CoherenceOnExisting policy;
+    OnExisting policy;
     std::string outcome, payload;
   };
   const std::vector<Case> cases{{"fail/", CoherenceOptions().on_existing, "rejected `exists_otherwise`", "first"},
-                                {"skip/", CoherenceOnExisting::skip, "duplicate", "first"},
-                                {"replace/", CoherenceOnExisting::replace, "delivered", "second"}};
+                                {"skip/", OnExisting::skip, "duplicate", "first"},
+                                {"replace/", OnExisting::replace, "delivered", "second"}};
   DueRecord other_headers = made_record(1, "first");
   other_headers.envelope.headers = {{"Attempt", "2"}};
   for (const Case& one : cases) {
@@ -71,7 +71,9 @@ TEST_F(Coherence, OnExisting_DecidesOnlyAboutOtherContent) {
     EXPECT_EQ(result_of(target, made_record(1, "first")), "delivered");
     EXPECT_EQ(result_of(target, made_record(1, "first")), "duplicate");
     EXPECT_EQ(result_of(target, other_headers), "duplicate");
+    EXPECT_TRUE(deliver(target, {other_headers}).outcomes[0].value_or(accepted()).harmless);
     EXPECT_EQ(result_of(target, made_record(1, "first", "other.subject")), one.outcome);
+    EXPECT_FALSE(deliver(target, {made_record(1, "third")}).outcomes[0].value_or(harmless_duplicate()).harmless);
     EXPECT_EQ(result_of(target, made_record(1, "second")), one.outcome);
   }
   const auto stored = entries();

@@ -235,8 +235,9 @@ TEST(ArchiveTarget, WithSkip_OtherContentUnderAKnownKey_IsADuplicate) {
 TEST(ArchiveTarget, TheSameRecordTwiceInAWindow_IsOneLine) {
   ArchiveDisk disk;
   ArchiveTarget archive = disk.target();
-  EXPECT_EQ(deliver(archive, {made_record(1, "a"), made_record(1, "a"), made_record(1, "b")}).kinds(),
-            (Kinds{OutcomeKind::delivered, OutcomeKind::duplicate, OutcomeKind::rejected}));
+  const Delivered delivered = deliver(archive, {made_record(1, "a"), made_record(1, "a"), made_record(1, "b")});
+  EXPECT_EQ(delivered.kinds(), (Kinds{OutcomeKind::delivered, OutcomeKind::duplicate, OutcomeKind::rejected}));
+  EXPECT_TRUE(delivered.outcomes[1].value_or(accepted()).harmless);
   EXPECT_EQ(disk.lines(), one_to(1));
 }
 

@@ -253,9 +253,9 @@ TEST_F(RealDirectory, OnExisting_DecidesOnlyAboutFilesWithOtherContent) {
   constexpr auto rejected = OutcomeKind::rejected;
   ASSERT_EQ(::symlink("nowhere", path("msg%3a3").c_str()), 0);
   ASSERT_EQ(::mkdir(path("msg%3a4").c_str(), 0700), 0);
-  for (const auto& [policy, outcome, left] : {std::tuple(FileOnExisting::fail, rejected, "old"),
-                                              {FileOnExisting::skip, duplicate, "old"},
-                                              {FileOnExisting::replace, delivered, "new"}}) {
+  for (const auto& [policy, outcome, left] : {std::tuple(OnExisting::fail, rejected, "old"),
+                                              {OnExisting::skip, duplicate, "old"},
+                                              {OnExisting::replace, delivered, "new"}}) {
     std::ofstream(path("msg%3a1")) << "old";
     std::ofstream(path("msg%3a2")) << "same";
     FileTarget files(directory_at(directory_ / "out"), {.on_existing = policy});
@@ -339,7 +339,7 @@ TEST(FileTarget, PowerCutAtEveryStep_NeverAPartialFile_AndWhatWasReportedIsThere
 }
 
 TEST(FileTarget, Replace_PowerCutAtEveryStep_LeavesTheOldOrTheNewFile) {
-  const FileTargetOptions options{.on_existing = FileOnExisting::replace};
+  const FileTargetOptions options{.on_existing = OnExisting::replace};
   for (const std::uint64_t count : {3U, 20U}) {  // with a sync per file, and with one for all
     const std::vector<DueRecord> older = some_records(count);
     std::vector<DueRecord> newer = older;
@@ -367,7 +367,7 @@ TEST(FileTarget, Replace_PowerCutAtEveryStep_LeavesTheOldOrTheNewFile) {
 }
 
 TEST(FileTarget, Skip_PowerCutAtEveryStep_ADuplicateHasItsFile) {
-  const FileTargetOptions options{.layout = FileLayout::subject, .on_existing = FileOnExisting::skip};
+  const FileTargetOptions options{.layout = FileLayout::subject, .on_existing = OnExisting::skip};
   for (const std::uint64_t count : {3U, 20U}) {  // with a sync per directory, and with one for all
     std::vector<DueRecord> records;
     for (std::uint64_t n = 1; n <= count; ++n) records.push_back(made_record(n, "ours", "s" + std::to_string(n)));

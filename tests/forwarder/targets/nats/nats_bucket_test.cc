@@ -104,7 +104,7 @@ class Bucket : public ::testing::Test {
     request.duplicate_window = milliseconds(100);
     client.make_stream(request);
   }
-  NatsTarget target(ExistingValue existing, std::string_view key = {}) {
+  NatsTarget target(OnExisting existing, std::string_view key = {}) {
     NatsTargetOptions options;
     options.site = "truck-07";
     options.nats.url = server.url();
@@ -129,7 +129,7 @@ class Bucket : public ::testing::Test {
 };
 
 TEST_F(Bucket, ARecordIsAValueOfItsKey_ByteForByte) {
-  NatsTarget bucket = target(ExistingValue::fail);
+  NatsTarget bucket = target(OnExisting::fail);
   DueRecord record = made_record(1, std::string("\0\r\n\xff", 4));
   record.envelope.headers = {{"KV-Operation", "DEL"}, {"Nats-TTL", "1s"}, {"X", "1"}};
   ASSERT_EQ(deliver(bucket, {record}).kinds(), (Kinds{OutcomeKind::delivered}));
@@ -146,7 +146,7 @@ TEST_F(Bucket, ARecordIsAValueOfItsKey_ByteForByte) {
 }
 
 TEST_F(Bucket, TheSameRecordLater_IsADuplicate_AndStaysOne) {
-  NatsTarget bucket = target(ExistingValue::fail);
+  NatsTarget bucket = target(OnExisting::fail);
   std::vector<DueRecord> records;
   for (std::uint64_t n = 1; n <= 300; ++n) records.push_back(made_record(n, "value " + std::to_string(n)));
   ASSERT_EQ(deliver(bucket, records).count(OutcomeKind::delivered), 300u);
@@ -157,20 +157,55 @@ TEST_F(Bucket, TheSameRecordLater_IsADuplicate_AndStaysOne) {
 
 TEST_F(Bucket, AnotherValue_IsRejected_OrSkipped_OrReplaced_AsThePolicySays) {
   client.publish("$KV.STATE.telemetry.a", "theirs");
-  NatsTarget fails = target(ExistingValue::fail, "{subject}");
+  NatsTarget fails = target(OnExisting::fail, "{subject}");
   const Delivered refused = deliver(fails, {made_record(1, "ours"), made_record(2, "b", "telemetry.b")});
   EXPECT_EQ(refused.kinds(), (Kinds{OutcomeKind::rejected, OutcomeKind::delivered}));
   EXPECT_EQ(refused.outcomes[0]->reason, Reason::exists_otherwise);
-  NatsTarget skips = target(ExistingValue::skip, "{subject}");
+  NatsTarget skips = target(OnExisting::skip, "{subject}");
   EXPECT_EQ(deliver(skips, {made_record(1, "ours")}).kinds(), (Kinds{OutcomeKind::duplicate}));
   EXPECT_EQ(values().size(), 2u);
-  NatsTarget replaces = target(ExistingValue::replace, "{subject}");
+  NatsTarget replaces = target(OnExisting::replace, "{subject}");
   EXPECT_EQ(deliver(replaces, {made_record(1, "ours")}).kinds(), (Kinds{OutcomeKind::delivered}));
   EXPECT_EQ(values().back().payload, "ours");
 }
 
+TEST_F(Bucket, OnlyEqualContent_IsAHarmlessDuplicate) {
+  NatsTarget skips = target(OnExisting::skip), fails = target(OnExisting::fail);
+  ASSERT_EQ(deliver(fails, {made_record(1, "first")}).kinds(), (Kinds{OutcomeKind::delivered}));
+  forget_ids();
+  for (NatsTarget* bucket : {&skips, &fails}) {
+    EXPECT_TRUE(deliver(*bucket, {made_record(1, "first")}).outcomes[0].value_or(accepted()).harmless);
+    EXPECT_FALSE(deliver(*bucket, {made_record(1, "second")}).outcomes[0].value_or(harmless_duplicate()).harmless);
+  }
+}
+
+TEST(BucketDuplicateWindow, NewRecordWithAKnownId_IsHarmlessOnlyWithEqualContent) {
+  const NatsServer server;
+  StreamRequest request;
+  request.name = "KV_STATE";
+  request.subjects = {"$KV.STATE.>"};
+  request.duplicate_window = std::chrono::hours(1);
+  JetStreamClient(server.url()).make_stream(request);
+  std::uint64_t number = 0;
+  for (const OnExisting policy : {OnExisting::fail, OnExisting::skip, OnExisting::replace}) {
+    NatsTargetOptions options;
+    options.site = "truck-07";
+    options.nats.url = server.url();
+    options.to.bucket = NatsBucket{"STATE", std::nullopt, policy};
+    NatsTarget bucket(std::move(options));
+    ASSERT_EQ(deliver(bucket, {made_record(++number, "first")}).kinds(), (Kinds{OutcomeKind::delivered}));
+    for (const std::string payload : {"first", "second"}) {
+      DueRecord record = made_record(number, payload);
+      record.surely_unsent = true;
+      const Outcome outcome = deliver(bucket, {record}).outcomes[0].value_or(accepted());
+      EXPECT_EQ(outcome.harmless, payload == "first") << number << payload;
+      EXPECT_NE(outcome.kind, OutcomeKind::delivered) << number << payload;
+    }
+  }
+}
+
 TEST_F(Bucket, OtherContentUnderItsOwnKey_IsRejected) {
-  NatsTarget bucket = target(ExistingValue::fail);
+  NatsTarget bucket = target(OnExisting::fail);
   ASSERT_EQ(deliver(bucket, {made_record(1, "first")}).kinds(), (Kinds{OutcomeKind::delivered}));
   forget_ids();
   const Delivered other = deliver(bucket, {made_record(1, "second")});
@@ -181,7 +216,7 @@ TEST_F(Bucket, OtherContentUnderItsOwnKey_IsRejected) {
 
 TEST_F(Bucket, AKeyThatWasDeletedOrPurged_IsCreatedAgain) {
   for (const char* operation : {"DEL", "PURGE"}) {
-    for (const ExistingValue existing : {ExistingValue::fail, ExistingValue::skip}) {
+    for (const OnExisting existing : {OnExisting::fail, OnExisting::skip}) {
       const std::string subject = std::string("deleted.") + operation + std::to_string(static_cast<int>(existing));
       client.publish("$KV.STATE." + subject, "", {{"KV-Operation", operation}});
       NatsTarget bucket = target(existing, "{subject}");
@@ -193,7 +228,7 @@ TEST_F(Bucket, AKeyThatWasDeletedOrPurged_IsCreatedAgain) {
 }
 
 TEST_F(Bucket, ARecordWithoutAKey_IsRejected_AndHoldsNobodyUp) {
-  NatsTarget bucket = target(ExistingValue::fail, "{3}");
+  NatsTarget bucket = target(OnExisting::fail, "{3}");
   const Delivered delivered = deliver(bucket, {made_record(1, "a"), made_record(2, "b", "x.y.z")});
   EXPECT_EQ(delivered.kinds(), (Kinds{OutcomeKind::rejected, OutcomeKind::delivered}));
   EXPECT_EQ(delivered.outcomes[0]->reason, Reason::unencodable);
@@ -201,7 +236,7 @@ TEST_F(Bucket, ARecordWithoutAKey_IsRejected_AndHoldsNobodyUp) {
 
 TEST_F(Bucket, WithoutTheBucket_RecordsWait) {
   client.delete_stream("KV_STATE");
-  NatsTarget bucket = target(ExistingValue::fail);
+  NatsTarget bucket = target(OnExisting::fail);
   const Delivered waits = deliver(bucket, {made_record(1, "a")});
   EXPECT_EQ(waits.kinds(), (Kinds{OutcomeKind::hold_lane}));
   EXPECT_STREQ(waits.outcomes[0]->state, "no_stream");
@@ -212,7 +247,7 @@ TEST_F(Bucket, WithoutTheBucket_RecordsWait) {
 TEST_F(Bucket, AStreamThatOnlyTakesItsSubjects_IsNotTheBucket) {
   client.delete_stream("KV_STATE");
   client.make_stream("OTHER", {"$KV.STATE.>"});
-  NatsTarget bucket = target(ExistingValue::fail);
+  NatsTarget bucket = target(OnExisting::fail);
   const Delivered waits = deliver(bucket, {made_record(1, "a")});
   EXPECT_EQ(waits.kinds(), (Kinds{OutcomeKind::hold_lane}));
   EXPECT_STREQ(waits.outcomes[0]->state, "wrong_stream");
@@ -231,7 +266,7 @@ TEST(BucketPermissions, AUserWhoMayNotLook_HoldsTheTarget) {
   client.publish("$KV.STATE.telemetry.a", "theirs");
   NatsTargetOptions options;
   options.nats.url = "nats://puts:p@" + place;
-  options.to.bucket = NatsBucket{"STATE", SubjectTemplate::parse("{subject}"), ExistingValue::fail};
+  options.to.bucket = NatsBucket{"STATE", SubjectTemplate::parse("{subject}"), OnExisting::fail};
   NatsTarget bucket(std::move(options));
   const Delivered waits = deliver(bucket, {made_record(1, "a"), made_record(2, "b", "telemetry.b")});
   ASSERT_EQ(waits.kinds(), (Kinds{OutcomeKind::hold_target, OutcomeKind::delivered}));
@@ -255,7 +290,7 @@ TEST(BucketRace, AnotherWriterAtTheKey_IsARetry) {
     NatsServer server({.jetstream = false});
     NatsTargetOptions options;
     options.nats.url = server.url();
-    options.to.bucket = NatsBucket{"STATE", SubjectTemplate::parse("{subject}"), ExistingValue::fail};
+    options.to.bucket = NatsBucket{"STATE", SubjectTemplate::parse("{subject}"), OnExisting::fail};
     auto writer = NatsConnection::connect(options.nats);
     ASSERT_TRUE(writer.ok());
     std::atomic<int> puts = 0;

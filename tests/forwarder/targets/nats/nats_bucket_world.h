@@ -18,7 +18,7 @@ class NatsBucketWorld : public TargetWorld {
     options.nats.url = server_.url();
     options.nats.connect_limit = std::chrono::minutes(2);  // a test that waits for it has failed
     options.progress_limit = std::chrono::minutes(2);
-    options.to.bucket = NatsBucket{"STATE", std::nullopt, ExistingValue::fail};
+    options.to.bucket = NatsBucket{"STATE", std::nullopt, OnExisting::fail};
     return std::make_unique<NatsTarget>(std::move(options));
   }
   std::multimap<std::string, std::string> upstream() override {

@@ -538,7 +538,7 @@ TEST_F(NatsHub, MirrorsAndSources_ReceiveEveryRecord) {
   client.make_stream("KV_B", {"$KV.B.>"});
   NatsTargetOptions stream = options_for(server.port()), bucket = stream;
   stream.to.stream = "HUB";
-  bucket.to.bucket = NatsBucket{"B", std::nullopt, ExistingValue::fail};
+  bucket.to.bucket = NatsBucket{"B", std::nullopt, OnExisting::fail};
   for (const std::string name : {"HUB", "KV_B"}) {
     create(client, "M" + name, R"("mirror":{"name":")" + name + "\"}");
     create(client, "S" + name, R"("sources":[{"name":")" + name + "\"}]");

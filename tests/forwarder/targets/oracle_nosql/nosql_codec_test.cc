@@ -87,8 +87,8 @@ DueRecord odd_record() {
 std::map<std::string, std::string> named_requests() {
   const DueRecord plain = plain_record(), odd = odd_record();
   const Delivery first{&plain, plain.key}, second{&odd, odd.key};
-  const NosqlRequests fail{{"", "records"}}, skip{fail.table, NosqlOnExisting::skip};
-  const NosqlRequests replace{{"fleet", "events", "id", "doc", "edge:"}, NosqlOnExisting::replace, true, 500};
+  const NosqlRequests fail{{"", "records"}}, skip{fail.table, OnExisting::skip};
+  const NosqlRequests replace{{"fleet", "events", "id", "doc", "edge:"}, OnExisting::replace, true, 500};
   return {{"fail", fail.put(first)}, {"skip", skip.put(first)},      {"replace", replace.put(second)},
           {"get", fail.get(first)},  {"delete", fail.remove(first)}, {"table", replace.describe_table()}};
 }
@@ -253,9 +253,9 @@ TEST_F(NosqlSdk, RequestsOfTheTarget_AreThoseOfItsClient) {
     files << as_text(FileContent(record, window.back().wire_key, FileFormat::json).bytes());
   }
   files.close();
-  for (const auto policy : {NosqlOnExisting::fail, NosqlOnExisting::skip, NosqlOnExisting::replace}) {
+  for (const auto policy : {OnExisting::fail, OnExisting::skip, OnExisting::replace}) {
     options.requests.on_existing = policy;
-    options.requests.sync_replicas = policy == NosqlOnExisting::skip;
+    options.requests.sync_replicas = policy == OnExisting::skip;
     NosqlTarget target(options);
     ASSERT_TRUE(target.contact().ok());
     clock.advance(NosqlSession::kRenewAfter);

@@ -74,9 +74,9 @@ class OracleNosql : public testing::Test {
 };
 
 TEST_F(OracleNosql, EachPolicy_CountsARepeatAsDuplicate_AndHandlesOtherContent) {
-  for (const auto& [policy, outcome, kept] : {std::tuple{NosqlOnExisting::fail, "rejected `exists_otherwise`", "b25l"},
-                                              {NosqlOnExisting::skip, "duplicate", "b25l"},
-                                              {NosqlOnExisting::replace, "delivered", "dHdv"}}) {
+  for (const auto& [policy, outcome, kept] : {std::tuple{OnExisting::fail, "rejected `exists_otherwise`", "b25l"},
+                                              {OnExisting::skip, "duplicate", "b25l"},
+                                              {OnExisting::replace, "delivered", "dHdv"}}) {
     SCOPED_TRACE(outcome);
     options_.requests.on_existing = policy;
     target_.reset();
@@ -88,6 +88,29 @@ TEST_F(OracleNosql, EachPolicy_CountsARepeatAsDuplicate_AndHandlesOtherContent) 
     EXPECT_EQ(send({made_record(sequence_, "two", "a.\xfe")}), (Tally{{outcome, 1}}));
     EXPECT_EQ(payload_of(record.key), kept);
   }
+}
+
+TEST_F(OracleNosql, OnlyEqualContent_IsAHarmlessDuplicate_WithEveryPolicy) {
+  for (const auto policy : {OnExisting::fail, OnExisting::skip, OnExisting::replace}) {
+    options_.requests.on_existing = policy;
+    target_.reset();
+    send_new(1);
+    send({made_record(sequence_, "21.5")});
+    EXPECT_TRUE(first_outcome().harmless) << static_cast<int>(policy);
+    send({made_record(sequence_, "other")});
+    EXPECT_FALSE(first_outcome().harmless) << static_cast<int>(policy);
+  }
+}
+
+TEST_F(OracleNosql, DeniedPut_InATableWithATtl_AsksForDeleteTable) {
+  proxy_.answer(kPutIfAbsent, nosql_error(12));
+  EXPECT_EQ(send_new(1), (Tally{{"hold the target `table_forbidden`", 1}}));
+  EXPECT_EQ(first_outcome().detail.find("the table has a TTL"), std::string::npos);
+  proxy_.change([](State& state) { state.more_schema = R"("ttl":"30 DAYS",)"; });
+  EXPECT_EQ(send_new(1), (Tally{{"hold the target `table_forbidden`", 1}}));
+  EXPECT_TRUE(
+      std::regex_search(first_outcome().detail, std::regex("the table has a TTL.*; grant the user DELETE_TABLE")))
+      << first_outcome().detail;
 }
 
 TEST_F(OracleNosql, RowOfAnotherWriter_IsNotTakenForTheRecord) {

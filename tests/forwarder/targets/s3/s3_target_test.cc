@@ -7,6 +7,7 @@
 #include <set>
 
 #include "crypto/digest.h"
+#include "forwarder/code.h"
 #include "forwarder/targets/s3/s3_error.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/s3/worlds_s3.h"
@@ -180,7 +181,7 @@ TEST_F(S3TargetTest, AnObjectWithoutOurMetadata_IsComparedByteForByte) {
 
 TEST_F(S3TargetTest, Replace_PutsItAnew_AndLooksAtNothing) {
   S3TargetOptions replacing = options();
-  replacing.on_existing = S3OnExisting::replace;
+  replacing.on_existing = OnExisting::replace;
   behave([](auto& manners) { manners.may_read = false, manners.condition = Condition::not_implemented; });
   S3Target target(replacing);
   EXPECT_EQ(deliver(target, {made_record(1, "first")}).kinds(), (Kinds{OutcomeKind::delivered}));
@@ -190,7 +191,7 @@ TEST_F(S3TargetTest, Replace_PutsItAnew_AndLooksAtNothing) {
 
 TEST_F(S3TargetTest, Fail_TakesItsOwnRepeatForADuplicate_AndNothingElse) {
   S3TargetOptions strict = options();
-  strict.on_existing = S3OnExisting::fail;
+  strict.on_existing = OnExisting::fail;
   S3Target target(strict);
   deliver(target, records(1));
   EXPECT_EQ(deliver(target, records(1)).kinds(), (Kinds{OutcomeKind::duplicate}));
@@ -669,7 +670,7 @@ TEST_F(S3TargetTest, LifecycleRule_IsReported_AndHoldsRecordsThatExpireOnArrival
                 ""});
   };
   S3TargetOptions with = options();
-  with.on_existing = S3OnExisting::replace;
+  with.on_existing = OnExisting::replace;
   S3Target target(with), allowed(with);
   allowed.retention().allow_discard(true);
   expire_on("Wed, 01 Jan 2020");
