@@ -74,7 +74,8 @@ bool NatsApi::wait(Nanoseconds limit) {
 void NatsApi::refused(const std::string& subject) {
   const std::lock_guard lock(mutex_);
   // The server removes its own domain from "$JS.<domain>.API..." before it checks the permission.
-  const bool same = subject.starts_with("$JS.") && subject_.ends_with(subject.substr(subject.find('.')));
+  const bool same =
+      subject == subject_ || (subject.starts_with("$JS.") && subject_.ends_with(subject.substr(subject.find('.'))));
   if (same && !response_)
     response_ = Response{.json = "", .failure = "the user may not publish to " + subject, .denied = true};
   answered_.notify_all();

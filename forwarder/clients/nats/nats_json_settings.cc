@@ -144,7 +144,31 @@ std::optional<ServerGreeting> parse_greeting(std::string_view line) {
   if (!line.starts_with(kVerb)) return std::nullopt;
   const Value root = parse(line.substr(kVerb.size()));
   if (!root.is_object()) return std::nullopt;
-  return ServerGreeting{flag(field(root, "jetstream")), text(field(root, "domain")), flag(field(root, "tls_verify"))};
+  return ServerGreeting{flag(field(root, "jetstream")), text(field(root, "domain")), flag(field(root, "tls_verify")),
+                        text(field(root, "server_id")), text(field(root, "server_name"))};
+}
+
+// A hub may have thousands of connections. A connection to a hub carries the subscriptions of the whole network, so it
+// is among the first in this order.
+std::string connections_request(const ServerGreeting& server) {
+  constexpr int kMaxConnections = 32;
+  return boost::json::serialize(boost::json::object{
+      {"server_name", server.name}, {"exact_match", true}, {"sort", "subs"}, {"limit", kMaxConnections}});
+}
+
+// A connection has the name that its peer sent in CONNECT, and only the leaf node's end sends one.
+LeafRole parse_leaf_role(std::string_view json, const ServerGreeting& server) {
+  const Value root = parse(json);
+  const Value& data = field(root, "data");
+  if (text(field(data, "server_id")) != server.id) return LeafRole::unknown;
+  const std::span<const Value> connections = elements(field(data, "connections"));
+  bool accepted = false;
+  for (const Value& connection : connections) {
+    if (text(field(connection, "kind")) != "Leafnode" || count(field(connection, "subscriptions")) == 0) continue;
+    if (text(field(connection, "name")).empty()) return LeafRole::leaf;
+    accepted = true;
+  }
+  return accepted && connections.size() >= count(field(data, "total")) ? LeafRole::hub : LeafRole::unknown;
 }
 
 }  // namespace holdfast

@@ -65,7 +65,20 @@ struct ServerGreeting {
   bool jetstream = false;
   std::string domain;
   bool wants_client_certificate = false;
+  std::string id = {};
+  std::string name = {};
 };
+
+// A server's end of its leaf connections, as far as one account's connections show it.
+enum class LeafRole : std::uint8_t {
+  unknown,
+  leaf,  // it has connected to a hub, and may have leaf nodes of its own
+  hub,   // it has only accepted leaf nodes
+};
+// Servers answer this request for any account, with the connections of that account.
+inline constexpr const char* kConnectionsSubject = "$SYS.REQ.ACCOUNT.PING.CONNZ";
+std::string connections_request(const ServerGreeting& server);
+LeafRole parse_leaf_role(std::string_view json, const ServerGreeting& server);
 
 // The stream that sent a response to a publish. Error responses have no domain, and some have no name.
 StreamId parse_responder(std::string_view json);

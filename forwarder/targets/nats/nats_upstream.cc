@@ -65,6 +65,8 @@ void NatsUpstream::connected(NatsApi& api) {
   api_ = &api;
   server_id_ = api.connection().server_id();
   greeting_.reset();
+  role_ = LeafRole::unknown;
+  role_valid_until_ = Nanoseconds(0);
   linked_.clear();
   ambiguous_.reset();
   overlap_checked_ = false;
@@ -211,9 +213,10 @@ Result<NatsUpstream::Route> NatsUpstream::admit(const StreamId& responder, const
       sources_, [&](const SourceStream& one) { return one.takes(subject) && one.settings->id == responder; });
   if (source != sources_.end() && !local) return Route{nullptr, own_stream()};
   if (relayed_ && !local && domain.empty()) return Route{nullptr, may_be_of_a_device(responder)};
-  // The sites of a fleet give their streams the same name, so that name does not identify the hub's.
-  if (!local && domain.empty() && (named_.empty() || source_name)) {
-    auto hold = hold_other_domain(responder, subject);
+  if (!local && domain.empty()) {
+    auto hold = hold_at_hub(responder);
+    // The sites of a fleet give their streams the same name, so that name does not identify the hub's.
+    if (hold.ok() && !*hold && (named_.empty() || source_name)) hold = hold_other_domain(responder, subject);
     if (!hold.ok()) return hold.error();
     if (*hold) return Route{nullptr, *std::move(hold)};
   }
@@ -235,10 +238,31 @@ Result<NatsUpstream::Route> NatsUpstream::admit(const StreamId& responder, const
   return Route{&stream};
 }
 
-// The responder is behind a leaf connection, and a client cannot see which end of that connection is the hub.
+// The responder is in another domain. Seen from a hub, that is a site, whatever its stream is called. A server that
+// does not show its role is taken for a hub, unless a source reads from it.
+Result<std::optional<Outcome>> NatsUpstream::hold_at_hub(const StreamId& responder) {
+  if (options_.via_edge || !greeting_->jetstream) return std::optional<Outcome>();
+  if (role_ != LeafRole::leaf && system_clock().monotonic() >= role_valid_until_) {
+    const auto response = api_->request(kConnectionsSubject, connections_request(*greeting_));
+    if (!response.ok()) return response.error();
+    role_ = parse_leaf_role(response->json, *greeting_);
+    role_valid_until_ = system_clock().monotonic() + retention_.interval();
+  }
+  if (role_ == LeafRole::leaf || (role_ == LeafRole::unknown && has_source_here())) return std::optional<Outcome>();
+  const std::string remedy = responder.domain.empty() || options_.to.bucket
+                                 ? "set url to that stream's server"
+                                 : fmt::format("set domain = \"{}\" on the target", responder.domain);
+  return std::optional(
+      with_detail(hold_lane("wrong_stream"),
+                  fmt::format("{} confirmed, but may belong to another site, because the server at url {}; create "
+                              "the upstream stream there; only if that stream is the upstream, {}",
+                              describe(responder),
+                              role_ == LeafRole::hub ? "is a hub" : "is not known to be a leaf node", remedy)));
+}
+
+// The responder is behind a leaf connection, and may be the hub's stream or another site's.
 Result<std::optional<Outcome>> NatsUpstream::hold_other_domain(const StreamId& responder, const std::string& subject) {
-  const bool passes_on = options_.via_edge || !greeting_->jetstream ||
-                         std::ranges::any_of(sources_, [&](const SourceStream& one) { return on_this_server(one); });
+  const bool passes_on = options_.via_edge || !greeting_->jetstream || has_source_here();
   const bool may_be_a_site =
       has_source_name(responder.name) ||
       std::ranges::any_of(sources_, [](const SourceStream& one) { return !one.settings || one.on_leaf(); });
@@ -381,6 +405,10 @@ bool NatsUpstream::is_source(const StreamSettings& stream) {
 bool NatsUpstream::on_this_server(const SourceStream& source) const {
   if (source.on_leaf() && greeting_) return source.settings->id.domain == greeting_->domain;
   return source.configured.domain.empty() && source.server_id == server_id_;
+}
+
+bool NatsUpstream::has_source_here() const {
+  return std::ranges::any_of(sources_, [&](const SourceStream& one) { return on_this_server(one); });
 }
 
 bool NatsUpstream::returns_to_source(const std::string& subject) const {

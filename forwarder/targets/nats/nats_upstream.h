@@ -54,6 +54,7 @@ class NatsUpstream {
   Result<NatsCatalog::Stream*> find_stream(const std::string& subject, const std::string& origin);
   Result<std::optional<Outcome>> hold_unrouted(const std::string& subject);
   Result<Route> admit(const StreamId& responder, const std::string& subject);
+  Result<std::optional<Outcome>> hold_at_hub(const StreamId& responder);
   Result<std::optional<Outcome>> hold_other_domain(const StreamId& responder, const std::string& subject);
   Result<void> warn_about_copies(const NatsCatalog::Stream* stream);
   Result<void> read_greeting();
@@ -62,6 +63,7 @@ class NatsUpstream {
   bool has_source_name(const std::string& name) const;
   bool is_source(const StreamSettings& stream);
   bool on_this_server(const SourceStream& source) const;
+  bool has_source_here() const;
   bool returns_to_source(const std::string& subject) const;
 
   const NatsTargetOptions& options_;
@@ -76,6 +78,8 @@ class NatsUpstream {
   NatsApi* api_ = nullptr;
   std::string server_id_;
   std::optional<ServerGreeting> greeting_;
+  LeafRole role_ = LeafRole::unknown;
+  Nanoseconds role_valid_until_{0};  // unless it is `leaf`: a server whose hub is away does not look like one
   std::optional<Outcome> ambiguous_;
   bool overlap_checked_ = false;
 

@@ -155,6 +155,79 @@ TEST_F(NatsLeaf, AnotherSitesStream_DoesNotConfirm) {
   }
 }
 
+TEST_F(NatsLeaf, NeighboursStreamOfTheConfiguredName_ConfirmsOnlyIfItsDomainIsNamed) {
+  NatsServer other(leaf_options("other", port));
+  JetStreamClient(other.url()).make_stream("HUB", {"up.>"});
+  await_interest(other, hub);
+  NatsTargetOptions named = via(hub, "", "up.{subject}"), restricted = via(hub, "writer:p", "up.{subject}");
+  named.progress_limit = restricted.progress_limit = 500ms;
+  named.to.stream = restricted.to.stream = "HUB";
+  restricted.sources.clear();
+  NatsTargetOptions unnamed = named, source_at_hub = named, by_domain = named;
+  unnamed.sources.clear();
+  unnamed.to.stream.clear();
+  at_hub.make_stream("LOCAL", {"local.>"});
+  source_at_hub.sources = {{named.nats, {"LOCAL", ""}}};
+  by_domain.to.domain = "other";
+  for (const NatsTargetOptions& options : {unnamed, source_at_hub, restricted}) {
+    NatsTarget target(options);
+    EXPECT_TRUE(held(deliver(target, records(1, 20)), "wrong_stream", "HUB in domain other"));
+  }
+  NatsTarget target(named), configured(by_domain);
+  EXPECT_TRUE(held(deliver(target, records(1, 20)), "wrong_stream", "is a hub"));
+  EXPECT_EQ(deliver(configured, records(21, 2)).count(kDelivered), 2u);
+  at_hub.make_stream("HUB", {"up.>"});
+  EXPECT_EQ(deliver(target, records(1, 20)).count(kDelivered), 20u);
+  EXPECT_EQ(at_hub.stream("HUB").messages, 20u);
+}
+
+// Servers keep "$KV.>" within a domain, so only a mapping can take a value to the neighbour.
+TEST(NatsLeafBucket, NeighboursBucketOfTheSameName_DoesNotConfirm) {
+  for (const char* mapping : {"", R"(mappings { "$KV.B.>": "values.>" })"}) {
+    const int port = free_port();
+    NatsServerOptions hub_options = leaf_hub_options(port);
+    hub_options.extra += mapping;
+    NatsServer hub(hub_options), other(leaf_options("other", port));
+    JetStreamClient(other.url()).make_stream("KV_B", {"$KV.B.>", "values.>"});
+    JetStreamClient at_hub(hub.url());
+    ASSERT_TRUE(eventually([&] {
+      const auto reply = at_hub.connection().request("values.probe", "", 20s);
+      return reply.ok() && parse_responder(reply->payload).domain == "other";
+    }));
+    NatsTargetOptions options = options_for(hub.port());
+    options.progress_limit = 500ms;
+    options.to.bucket = NatsBucket{"B", std::nullopt, OnExisting::replace};
+    NatsTarget target(options);
+    const Delivered delivered = deliver(target, records(1, 3));
+    EXPECT_TRUE(*mapping == '\0' ? held(delivered, "no_stream") : held(delivered, "wrong_stream", "set url"));
+  }
+}
+
+TEST_F(NatsLeaf, ThroughAnotherLeafWithJetStream_TheNamedStreamConfirms) {
+  at_hub.make_stream("HUB", {"up.>"});
+  NatsServer gateway(leaf_options("gateway", port));
+  await_interest(hub, gateway);
+  NatsTargetOptions options = via(gateway, "", "up.{subject}");
+  options.to.stream = "HUB";
+  NatsTarget target(options);
+  EXPECT_EQ(deliver(target, records(1, 2)).count(kDelivered), 2u);
+}
+
+TEST(NatsLeafRole, IsKnownOnlyFromTheServersOwnCompleteList) {
+  const auto role = [](const std::string& id, int total, const std::string& connection) {
+    const std::string json =
+        fmt::format(R"({{"data":{{"server_id":"{}","total":{},"connections":[{{{}}}]}}}})", id, total, connection);
+    return parse_leaf_role(json, {.domain = "", .id = "A"});
+  };
+  const std::string solicited = R"("kind":"Leafnode","subscriptions":9)", accepted = solicited + R"(,"name":"site")";
+  EXPECT_EQ(role("A", 99, solicited), LeafRole::leaf);
+  EXPECT_EQ(role("A", 1, accepted), LeafRole::hub);
+  EXPECT_EQ(role("A", 99, accepted), LeafRole::unknown);
+  EXPECT_EQ(role("B", 1, solicited), LeafRole::unknown);
+  EXPECT_EQ(role("A", 1, R"("kind":"Client","subscriptions":9)"), LeafRole::unknown);
+  EXPECT_EQ(role("A", 1, R"("kind":"Leafnode")"), LeafRole::unknown) << "it may not have sent its name yet";
+}
+
 TEST_F(NatsLeaf, ThroughTheEdgeServer_TheHubConfirms) {
   at_hub.make_stream("HUB", {"telemetry.>", "up.>"});
   await_interest(hub, edge);
