@@ -78,6 +78,9 @@ public class H2Bridge {
 
   Connection database;
   boolean latin1;  // the user of that name has a database that is not Unicode
+  boolean autonomous;  // the user of that name may not set COMMIT_WAIT, and starts with parallel DML
+  boolean parallel;
+  final Set<String> written = new HashSet<>();  // the tables that this transaction has changed in parallel
 
   void serve(Socket socket, String password) {
     try (socket; Connection opened = DriverManager.getConnection(URL)) {
@@ -93,6 +96,7 @@ public class H2Bridge {
 
   String respond(String[] words, String password) {
     try {
+      if (!words[0].equals("execute")) written.clear();
       switch (words[0]) {
         case "execute" -> {
           return execute((String) value(words[1]), Integer.parseInt(words[2]), Arrays.copyOfRange(words, 3, words.length));
@@ -100,6 +104,7 @@ public class H2Bridge {
         case "login" -> {
           log("LOGIN " + value(words[1]));
           latin1 = "latin1".equals(value(words[1]));
+          parallel = autonomous = "autonomous".equals(value(words[1]));
           if (!password.equals(value(words[2]))) throw ora(1017);
         }
         case "commit" -> database.commit();
@@ -159,9 +164,14 @@ public class H2Bridge {
   // Rows after one that fails are still executed.
   String execute(String sql, int rows, String[] values) throws SQLException {
     if (sql.startsWith("ALTER SESSION")) {
+      if (autonomous && sql.contains("COMMIT_WAIT")) throw ora(1031);
+      parallel &= !sql.endsWith("DISABLE PARALLEL DML");
       log(sql);
       return "0 x 0 - -";
     }
+    if (parallel && written.stream().anyMatch(sql::contains)) throw ora(12838);
+    if (parallel && (sql.startsWith("INSERT") || sql.startsWith("UPDATE")))
+      written.add('"' + sql.split("\"")[1] + '"');
     int width = values.length / rows, affected = 0;
     String error = null;
     StringBuilder failed = new StringBuilder("-"), result = new StringBuilder("-");

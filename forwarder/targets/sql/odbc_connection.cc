@@ -199,6 +199,7 @@ class OdbcConnection final : public SqlConnection {
   bool combines() const override { return database_ == OdbcDatabase::postgres; }
   bool always_begins() const override { return true; }
   bool binds_arrays() const override { return facts_.binds_arrays; }
+  const char* refused_commit_setting() const override { return facts_.refused_commit_setting; }
   bool read_only() const override { return facts_.read_only; }
   bool in_transaction() const override { return in_transaction_; }
 
@@ -286,7 +287,7 @@ Result<void> log_in(OdbcOpener& opener, OdbcDriver& driver, const SqlServer& ser
   const OdbcResult result = driver.connect(text);
   wipe_secret(text);
   if (result.ok) return {};
-  Error error = odbc_connect_error(database, server, result);
+  Error error = odbc_connect_error(opener.options, server, result);
   if (database != OdbcDatabase::oracle || !error.text.starts_with("credentials_refused")) return error;
   error.text += "; failed logins can lock the account, so this password is tried only every 15 minutes";
   lock.lock();

@@ -10,14 +10,17 @@
 namespace holdfast {
 namespace {
 
-// Numbers and times are bound as text, which Oracle reads by these settings. FORCE_WAIT makes each commit wait for the
-// redo log, whatever COMMIT_WAIT and COMMIT_LOGGING are for the instance. Source: Oracle, "Database Reference".
+// Numbers and times are bound as text, which Oracle reads by these settings. Some services of Autonomous Database
+// enable parallel DML, after which a transaction cannot touch the same table again (ORA-12838).
 constexpr const char* kOracleSession[] = {
     "ALTER SESSION SET NLS_NUMERIC_CHARACTERS = '.,' NLS_CALENDAR = 'GREGORIAN' NLS_COMP = BINARY NLS_SORT = BINARY"
     " NLS_DATE_FORMAT = 'YYYY-MM-DD HH24:MI:SS' NLS_TIMESTAMP_FORMAT = 'YYYY-MM-DD HH24:MI:SS.FF'"
     " NLS_TIMESTAMP_TZ_FORMAT = 'YYYY-MM-DD HH24:MI:SS.FF TZH:TZM'",
     "ALTER SESSION SET TIME_ZONE = '+00:00'", "ALTER SESSION SET ISOLATION_LEVEL = READ COMMITTED",
-    "ALTER SESSION SET COMMIT_WAIT = FORCE_WAIT"};
+    "ALTER SESSION DISABLE PARALLEL DML"};
+// Makes each commit wait for the redo log, whatever COMMIT_WAIT and COMMIT_LOGGING are for the instance. Source:
+// Oracle, "Database Reference". Autonomous Database does not permit it.
+constexpr const char* kOracleCommitWait = "ALTER SESSION SET COMMIT_WAIT = FORCE_WAIT";
 
 bool mentions(std::string_view text, std::string_view words) {
   return text.find(words) != std::string_view::npos;
@@ -39,11 +42,18 @@ Result<std::vector<std::string>> first_row(const SqlDialect& dialect, SqlConnect
 // Oracle replaces a character that the client's or the database's character set lacks, and reports no error.
 Result<OdbcSessionFacts> start_oracle_session(SqlConnection& connection) {
   for (const char* statement : kOracleSession) HOLDFAST_TRY(run_or_fail(oracle_dialect(), connection, statement));
+  const auto forced = connection.run(kOracleCommitWait, {});
+  if (!forced.ok()) return forced.error();
+  const auto* refusal = std::get_if<SqlRefusal>(&*forced);
+  if (refusal != nullptr && meaning_of(oracle_dialect(), *refusal, {}).outcome.kind == OutcomeKind::retry)
+    return session_error(oracle_dialect(), *refusal);
   const SqlValue sample = sql_text("\u00e4\u4e2d\U0001f69a");
   const auto row =
       first_row(oracle_dialect(), connection, "SELECT ASCIISTR(CAST(? AS VARCHAR2(40))) FROM dual", 1, {&sample, 1});
   if (!row.ok()) return row.error();
-  return OdbcSessionFacts{.binds_arrays = true, .keeps_unicode = row->at(0) == R"(\00E4\4E2D\D83D\DE9A)"};
+  return OdbcSessionFacts{.binds_arrays = true,
+                          .keeps_unicode = row->at(0) == R"(\00E4\4E2D\D83D\DE9A)",
+                          .refused_commit_setting = refusal != nullptr ? "COMMIT_WAIT" : nullptr};
 }
 
 // The driver would send an array as one statement per row, so the rows go into one statement as with libpq.
@@ -122,6 +132,14 @@ bool is_error(OdbcDatabase database, const OdbcDiagnostic& diagnostic) {
   return diagnostic.state >= "03" || (database == OdbcDatabase::mysql && diagnostic.number != 0);
 }
 
+// Older clients report a host name that does not resolve like an unknown alias, also if the address names no alias.
+bool is_unresolved_oracle_host(const SqlServer& server, const OdbcOptions& options, const SqlRefusal& refusal) {
+  constexpr int kUnknownIdentifier = 12154, kUnknownHost = 12262;
+  const auto is_address = [](const auto& one) { return one.first == "DBQ" && is_oracle_address(one.second); };
+  const bool names_host = !server.host.empty() || std::ranges::any_of(options.attributes, is_address);
+  return refusal.number == kUnknownHost || (refusal.number == kUnknownIdentifier && names_host);
+}
+
 // The driver reports one SQLSTATE for every failed connect.
 const char* postgres_connect_state(std::string_view text) {
   if (mentions(text, "database \"") && mentions(text, "does not exist")) return "3D000";
@@ -183,11 +201,16 @@ bool is_link_failure(OdbcDatabase database, const SqlRefusal& refusal) {
          refusal.number <= kLastMysqlClientError;
 }
 
-Error odbc_connect_error(OdbcDatabase database, const SqlServer& server, const OdbcResult& result) {
+Error odbc_connect_error(const OdbcOptions& options, const SqlServer& server, const OdbcResult& result) {
+  const OdbcDatabase database = options.database;
   SqlRefusal refusal = odbc_refusal(database, result);
   if (refusal.state.starts_with("IM") || mentions(refusal.words, "Can't open lib")) {
     return {ErrorKind::unavailable, "driver_missing: the ODBC driver does not load or start (SQLSTATE " +
                                         refusal.state + "); check its path in /etc/odbcinst.ini, or reinstall it"};
+  }
+  if (database == OdbcDatabase::oracle && is_unresolved_oracle_host(server, options, refusal)) {
+    return {ErrorKind::unavailable,
+            "cannot resolve the host name (ORA-" + std::to_string(refusal.number) + "); check the address and DNS"};
   }
   const char* const state = database == OdbcDatabase::postgres ? postgres_connect_state(refusal.words) : nullptr;
   if (state != nullptr) refusal.state = state;

@@ -13,7 +13,8 @@ struct OdbcSessionFacts {
   bool binds_arrays = false;  // the driver sends an array in one round trip
   bool keeps_unicode = true;  // text outside ASCII arrives unchanged
   std::size_t max_statement = 1U << 30;
-  std::size_t max_values = 32767;  // ODBC counts them in a signed 16-bit number
+  std::size_t max_values = 32767;                // ODBC counts them in a signed 16-bit number
+  const char* refused_commit_setting = nullptr;  // see SqlConnection
 };
 // Applies the settings that delivery depends on.
 Result<OdbcSessionFacts> start_odbc_session(OdbcDatabase database, SqlConnection& connection, const SqlServer& server);
@@ -25,7 +26,7 @@ SqlRefusal odbc_refusal(OdbcDatabase database, const OdbcResult& result);
 // Whether the driver, and not the server, reports that the connection failed.
 bool is_link_failure(OdbcDatabase database, const SqlRefusal& refusal);
 // Of a connect that failed. Its text quotes nothing from the driver.
-Error odbc_connect_error(OdbcDatabase database, const SqlServer& server, const OdbcResult& result);
+Error odbc_connect_error(const OdbcOptions& options, const SqlServer& server, const OdbcResult& result);
 // Of a call that succeeded: whether its warnings say that a commit may not have taken effect.
 bool is_commit_in_doubt(OdbcDatabase database, const OdbcResult& result, bool was_commit);
 

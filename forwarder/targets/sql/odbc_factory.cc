@@ -24,11 +24,6 @@ constexpr Code kOdbcCodes[] = {
      "Oracle would replace characters; set NLS_LANG=.AL32UTF8, and use a Unicode database or a BLOB"},
 };
 
-// Oracle's users call an Easy Connect string or a descriptor a DSN, too.
-bool is_oracle_address(std::string_view dsn) {
-  return dsn.find_first_of("/:(") != std::string_view::npos;
-}
-
 class OdbcTargetFactory final : public SqlTargetFactory {
  public:
   OdbcTargetFactory(ConfigTable& in, const TargetContext& context, OdbcDatabase database)

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -20,5 +21,10 @@ struct OdbcOptions {
   std::string wallet_location = {};  // Oracle: a directory
   OdbcAttributes attributes = {};    // added to the connection string
 };
+
+// Oracle's users call an Easy Connect string or a descriptor a DSN, too.
+inline bool is_oracle_address(std::string_view dsn) {
+  return dsn.find_first_of("/:(") != std::string_view::npos;
+}
 
 }  // namespace holdfast

@@ -97,8 +97,9 @@ OdbcAttributes postgres_attributes(const SqlServer& server) {
   const bool tls = server.tls == SqlTls::verify_full;
   std::string more = "gssencmode=disable application_name=" + libpq_value(server.client_name);
   if (tls) more += " sslrootcert=" + libpq_value(server.tls_ca.empty() ? kSystemCertificates : server.tls_ca);
-  if (tls && !server.tls_cert.empty())
-    more += " sslcert=" + libpq_value(server.tls_cert) + " sslkey=" + libpq_value(server.tls_key);
+  // Without these, libpq looks in the user's home directory, and fails if the service may not enter it.
+  const auto file = [](const std::string& path) { return libpq_value(path.empty() ? "/nonexistent" : path); };
+  if (tls) more += " sslcert=" + file(server.tls_cert) + " sslkey=" + file(server.tls_key);
   if (tls && place.host != server.host) more += " hostaddr=" + libpq_value(place.host);
   all.insert(all.end(), {{"Servername", tls ? server.host : place.host},
                          {"Port", std::to_string(place.port)},

@@ -30,13 +30,13 @@ std::vector<SqlRule> make_oracle_rules() {
   add(session, retry, "", {22,   28,   31,   45,   378,  602,   603,   609,   1012,  1041,  1043,  1089,  1092,
                            2396, 3113, 3114, 3122, 3135, 12153, 12537, 12547, 12570, 12583, 27146, 28511, 56600});
   add(session, retry, "", {25402, 25405, 25408, 3136, 3156, 12161});
-  add(session, retry, "", {1033, 1034, 1109, 12170, 12541, 12543, 12545});
+  add(session, retry, "", {1033, 1034, 1109, 12170, 12541, 12543, 12545, 12262});
   add(session, retry, "no_database", {12154, 12505, 12514});
   add(session, retry, "no_resources", {18, 20, 2391, 12516, 12519, 12520});
   add(session, retry, "credentials_refused", {1005, 1017, 1045, 28000, 28001});
   add(session, retry, "certificate_refused", {29002, 29003, 29024});
   add(session, retry, "file_unusable", {28759});
-  add(all, hold_target, "disk_full", {257, 1536, 1652, 1653, 1654, 1688, 1691, 1692});
+  add(all, hold_target, "disk_full", {257, 1536, 1652, 1653, 1654, 1658, 1683, 1688, 1691, 1692, 12954, 65114});
   add(all, hold_target, "read_only", {372, 16000});
   add(all, retry, "no_resources", {4030, 4031, 30036});
   add(all, retry, "contended", {54, 60, 4061, 4068, 8177});
@@ -202,7 +202,7 @@ class OracleDialect : public SqlDialect {
 
   bool is_exhausted_serial(const SqlRefusal&, const std::string&) const override { return false; }
 
-  // The session forces each commit to wait for the redo log.
+  // The session forces each commit to wait for the redo log, or reports that it may not.
   SqlDurability judge_durability(SqlSettings) const override { return {}; }
 };
 

@@ -89,6 +89,8 @@ class SqlConnection {
   virtual bool in_transaction() const = 0;
 
   virtual std::size_t max_values() const { return kMostValues; }
+  // The setting that would make each commit durable, if the server did not let the session change it.
+  virtual const char* refused_commit_setting() const { return nullptr; }
   // Call it when a column's type has changed: PostgreSQL keeps a prepared statement's parameter types.
   virtual void forget_prepared() {}
   // If true, every batch is an explicit transaction, and may hold rows of several tables.

@@ -27,6 +27,12 @@ RetentionFinding weak_setting(const char* name, std::string_view state, std::str
 }
 
 Result<SqlDurability> read_durability(const SqlDialect& dialect, SqlConnection& connection) {
+  if (const char* setting = connection.refused_commit_setting()) {
+    return SqlDurability{{{Risk::unverified, "durability",
+                           fmt::format("durability is not verified: the server does not let this user set {}, so its "
+                                       "own setting decides whether a commit waits for the disk",
+                                       setting)}}};
+  }
   if (dialect.traits().settings_query == nullptr) return dialect.judge_durability({});
   auto settings = read_settings(dialect, connection, dialect.traits().settings_query);
   if (!settings.ok()) return settings.error();

@@ -72,6 +72,28 @@ TEST_F(Oracle, EachMode_WritesNewRecordsBetweenRepeatedOnes) {
   EXPECT_NE(scene->query("SELECT entry FROM session_log").find("COMMIT_WAIT = FORCE_WAIT"), std::string::npos);
 }
 
+TEST_F(Oracle, AutonomousDatabase_DeliversWithoutParallelDml_AndDurabilityIsNotVerified) {
+  scene->use("state", SqlMode::upsert, {field_column("n")}).effect_key = field_key("device");
+  scene->create();
+  const auto usual = scene->target();
+  ASSERT_TRUE(usual->probe().ok());
+  EXPECT_TRUE(usual->retention().findings().empty());
+  scene->options.server.user = "autonomous";
+  const auto target = scene->target();
+  const std::vector records{made_record(1, R"({"device":"d","n":1})"), made_record(2, R"({"device":"d","n":2})")};
+  EXPECT_EQ(deliver(*target, records).kinds(), (Kinds{delivered, delivered}));
+  EXPECT_EQ(scene->query("SELECT n FROM @state"), "2\n");
+  const auto findings = target->retention().findings();
+  ASSERT_EQ(findings.size(), 1U);
+  EXPECT_EQ(findings[0].risk, Risk::unverified);
+  EXPECT_NE(findings[0].text.find("COMMIT_WAIT"), std::string::npos);
+  // Halving a refused batch would hide ORA-12838.
+  const auto session = *scene->opener()({});
+  for (const char* statement :
+       {"START TRANSACTION", R"(UPDATE "PUBLIC".@state SET n = '3')", R"(UPDATE "PUBLIC".@state SET n = '4')"})
+    EXPECT_TRUE(run_or_fail(oracle_dialect(), *session, scene->expand(statement)).ok()) << statement;
+}
+
 TEST_F(Oracle, Routes_HaveTheirOwnIdentity_AndARefusedRowLeavesNoClaim) {
   SqlTable refunds = scene->use("refunds", SqlMode::inbox, {typed_field("amount", "NUMBER(6,2) CHECK (amount > 0)")});
   refunds.subjects = {"pay.refund"};
@@ -387,6 +409,28 @@ TEST(OracleErrors, SomeDependOnTheirText) {
   EXPECT_STREQ(meaning_of_ora(2091, "ORA-02091: a\nORA-02291: b").outcome.state, "parent_missing");
   EXPECT_EQ(meaning_of_ora(1400, R"(ORA-01400: ("S"."T"."AMOUNT"))").outcome.kind, rejected);
   EXPECT_STREQ(meaning_of_ora(1400, R"(ORA-01400: ("S"."T"."OTHER"))").outcome.state, "column_mismatch");
+}
+
+TEST(OracleErrors, LackOfSpace_HoldsTheTarget) {
+  for (const int number : {1658, 1683, 12954, 65114})
+    EXPECT_EQ(words_of(meaning_of_ora(number)), "hold the target `disk_full`") << number;
+}
+
+TEST(OracleErrors, HostThatDoesNotResolve_IsUnreachable_AndAnUnknownAliasIsNot) {
+  const auto code = [](int number, const char* host, const OdbcAttributes& attributes = {}) {
+    SqlServer server;
+    server.host = host;
+    server.database = "ops_high";
+    OdbcOptions options;
+    options.attributes = attributes;
+    return code_of(odbc_connect_error(options, server, {false, {{"HY000", number, ""}}}));
+  };
+  for (const int number : {12154, 12262}) {
+    EXPECT_STREQ(code(number, "db.example"), "unreachable");
+    EXPECT_STREQ(code(number, "", {{"DBQ", "tcps://db.example:2484/ops"}}), "unreachable");
+  }
+  EXPECT_STREQ(code(12154, ""), "no_database");
+  EXPECT_STREQ(code(12514, "db.example"), "no_database");
 }
 
 TEST(OracleErrors, OfAnArray_AreThoseOfItsRows) {

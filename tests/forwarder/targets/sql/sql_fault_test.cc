@@ -452,6 +452,15 @@ TEST_P(SqlFaults, WithTls_TheNameAndTheAuthorityAreChecked) {
   EXPECT_EQ(code("localhost", ""), "certificate_refused");
   EXPECT_EQ(code("localhost", "/nonexistent/ca.pem"), "file_unusable");
   if (!scene->postgres()) return;
+  // libpq would fail on this file, as it does on a home directory that it may not enter.
+  const TemporaryDirectory home;
+  std::filesystem::create_directory(home / ".postgresql");
+  std::ofstream(home / ".postgresql/postgresql.crt") << "not a certificate";
+  const char* const variable = std::getenv("HOME");
+  const std::string real_home = variable == nullptr ? "" : variable;
+  ASSERT_EQ(::setenv("HOME", (home / "").c_str(), 1), 0);
+  EXPECT_EQ(code("localhost", ours.ca()), "taken");
+  ASSERT_EQ(::setenv("HOME", real_home.c_str(), 1), 0);
   options.server.connect_to = "127.0.0.1:" + std::to_string(own.port());
   EXPECT_EQ(code("localhost", ours.ca()), "taken");
   EXPECT_EQ(code("elsewhere.example", ours.ca()), "certificate_refused");
