@@ -36,10 +36,12 @@ struct Delivery {
   const std::string& site_or(const std::string& own) const { return site == nullptr ? own : *site; }
 };
 
-// What a target that sends bundles tells the gateway about this device.
+// What a target knows about this device, for example to tell a gateway.
 struct DeviceContext {
   std::string key_site;                  // the site in idempotency keys; empty: the configured one
   std::function<DeviceHealth()> health;  // may be empty; can wait for the spool's locks
+  // May be empty. Every record of the spool so far has a lower sequence.
+  std::function<Sequence()> next_sequence = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

@@ -267,8 +267,9 @@ const char* quarantine_meaning(Reason reason) {
       return "Too large for the spool or a target.";
     case Reason::not_json:
       return "The payload is not JSON, so its id cannot be read.";
-    case Reason::no_identity:
     case Reason::field_missing:
+      return "The payload lacks its id, or the fields that a target stores.";
+    case Reason::no_identity:
     case Reason::field_null:
     case Reason::field_empty:
       return "The message has no id.";

@@ -85,6 +85,11 @@ TEST_P(CertifyKeyedTable, SampleOfAnExistingRow_IsCertified_AndTheRowStays) {
   }
 }
 
+TEST_P(CertifyKeyedTable, TableOfFieldsOnly_IsCertifiedWithoutASample) {
+  create(std::string(kByRefund) + "columns = { amount = \"field:amount\" }");
+  expect_certified(certify(""));
+}
+
 TEST_P(CertifyKeyedTable, WithoutASample_IsCertified) {
   for (const std::string key : {kByRefund, "effect_key = \"message_id\"\n"}) {
     SCOPED_TRACE(key);

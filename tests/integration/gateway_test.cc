@@ -9,6 +9,7 @@
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/integration/scene.h"
 #include "tests/support/notify_socket.h"
+#include "tests/support/servers/database_server.h"
 #include "tests/support/servers/nats_cluster.h"
 #include "tests/support/web_client.h"
 
@@ -129,6 +130,43 @@ class GatewayTest : public testing::Test {
   Office office;
   GatewayProgram gateway{office, hub.url(), nats_target("hub", hub.url())};
 };
+
+TEST_F(GatewayTest, UpsertThatIgnoresAReplacedSpool_RaisesAnAlert_OnTheDeviceAndAtTheGateway) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  const DatabaseServer database({});
+  const auto upsert_into = [&](const std::string& table) {
+    database.query("CREATE TABLE " + table + " (effect_key text PRIMARY KEY, level int, version bigint)");
+    return fmt::format(
+        "[[target]]\nname = 'rows'\ntype = 'postgres'\nhost = '127.0.0.1'\nport = {}\ndatabase = '{}'\nuser = '{}'\n"
+        "password_file = '{}'\n[[target.table]]\ntable = '{}'\nmode = 'upsert'\nversion_column = 'version'\n"
+        "effect_key = {{ payload_field = 'device' }}\n"
+        "columns = {{ level = 'field:level', version = 'spool_sequence' }}",
+        database.port(), DatabaseServer::kDatabase, DatabaseServer::kUser, database.password_file(), table);
+  };
+  Truck truck(office, hub.url(), "truck-07", upsert_into("direct"));
+  office.enroll(truck.identity.line());
+  GatewayProgram relay(office, hub.url(), upsert_into("relayed"));
+  relay.start();
+  JetStreamClient edge(truck.edge.url());
+  const auto run_and_send = [&](int level, std::uint64_t in_this_spool) {
+    truck.box.start();
+    edge.publish(kSubject, fmt::format(R"({{"device":"pump","level":{}}})", level));
+    EXPECT_TRUE(delivered(truck.box, in_this_spool)) << truck.box.log();
+  };
+  run_and_send(1, 1);
+  ASSERT_EQ(truck.box.terminate(), 0);
+  run_and_send(2, 2);
+  EXPECT_FALSE(has(pretty_json_text(truck.box.status()) + relay.log(), "sequence_went_back"));
+  ASSERT_EQ(truck.box.terminate(), 0);
+  std::filesystem::remove_all(truck.box.state());
+  edge.delete_stream(kEdgeStream);
+  edge.make_stream(kEdgeStream, {"telemetry.>"});
+  run_and_send(3, 1);
+  EXPECT_EQ(database.query("SELECT direct.level, relayed.level FROM direct, relayed"), "2|2\n");
+  const auto is_raised = [&] { return has(pretty_json_text(truck.box.status()["attention"]), "sequence went back"); };
+  EXPECT_TRUE(eventually(is_raised, kPatience));
+  EXPECT_TRUE(relay.reaches(R"(alert{about="rows",code="sequence_went_back"})", 1)) << relay.get("/metrics").body;
+}
 
 TEST_F(GatewayTest, RejectedRecord_IsQuarantinedAloneOnItsDevice_WithTheReason) {
   const auto limited = client.connection().request(

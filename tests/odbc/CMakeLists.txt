@@ -8,7 +8,7 @@ target_include_directories(h2_driver SYSTEM PRIVATE ${odbc_INCLUDE_DIRS})
 add_dependencies(holdfast_test_support h2_driver)
 
 # These cases run a second time, through Debian's ODBC drivers.
-set(cases_target "*Inbox_Claims*:*.Insert*:*.Append*:*.Upsert*:*EveryKind*:*Poison*:*Altered*:*Beyond*")
+set(cases_target "*Inbox_Claims*:*.Insert*:*.Append*:*.Upsert*:*EveryKind*:*Poison*:*Altered*:*Beyond*:*NoColumn*")
 set(cases_value "*EverySource*")
 set(cases_fault "*AnswerIsLost*:*GaveUp*:*WithinTheLimit/Postgres:*WrongPassword*:*MissingDatabase*:*TheNameAnd*")
 set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Direct")

@@ -18,8 +18,8 @@ void add_message(const Envelope& envelope, std::vector<Header>& headers) {
   if (!envelope.origin.stream.empty()) {
     headers.push_back({"Holdfast-Stream", escaped_header_value(envelope.origin.stream)});
     headers.push_back({"Holdfast-Sequence", std::to_string(envelope.origin.sequence)});
-    headers.push_back({"Holdfast-Timestamp", std::to_string(envelope.origin.timestamp_ns)});
   }
+  headers.push_back({"Holdfast-Timestamp", std::to_string(envelope.origin.timestamp_ns)});
   if (envelope.payload_omitted) {
     headers.push_back({"Holdfast-Payload-Omitted", std::to_string(envelope.original_size)});
   }

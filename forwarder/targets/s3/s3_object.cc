@@ -54,8 +54,8 @@ std::vector<Header> metadata_of(const Delivery& delivery, std::string digest, co
   if (!envelope.origin.stream.empty()) {
     add("stream", encoded(envelope.origin.stream));
     add("sequence", std::to_string(envelope.origin.sequence));
-    add("timestamp", std::to_string(envelope.origin.timestamp_ns));
   }
+  add("timestamp", std::to_string(envelope.origin.timestamp_ns));
   if (record.sequence > 0) add("spool-sequence", std::to_string(record.sequence));
   add("accepted-at", format_time(record.accepted_wall_ns));
   add("clock", record.clock_trusted ? "trusted" : "untrusted");

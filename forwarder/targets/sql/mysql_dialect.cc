@@ -222,6 +222,7 @@ class MysqlDialect : public SqlDialect {
                     .numeric_booleans = true,
                     .combined_needs_rollback = true,
                     .upsert_matches_any_key = true,
+                    .affected_by_update = 2,
                     .types = {.key = "VARCHAR(200) CHARACTER SET ascii COLLATE ascii_bin",
                               .digest = "BINARY(32)",
                               .bytes = "LONGBLOB",

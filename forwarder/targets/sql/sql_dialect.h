@@ -30,6 +30,7 @@ struct SqlTraits {
   bool returns_new_keys = false;         // see insert_new_statement()
   bool combined_needs_rollback = false;  // a failed claim_and_write_statement() leaves its transaction open
   bool upsert_matches_any_key = false;   // an upsert acts on whichever unique constraint is violated first
+  std::size_t affected_by_update = 1;    // what SqlRows::affected counts for a row that an upsert has changed
   // An upsert locks the rows that exist, inserts the others, and runs upsert_statement() for the locked ones.
   bool upsert_only_updates = false;
   bool reads_payload_as_is = false;       // hexadecimal() cannot take a payload column, and an empty one is NULL

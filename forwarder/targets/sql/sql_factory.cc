@@ -294,6 +294,30 @@ void check_tables(const SourceTraits& source, const TargetConfig& target, const 
   }
 }
 
+void warn_of_stream_columns(const SourceTraits& source, const SqlTable& table, Findings& findings) {
+  if (std::ranges::none_of(table.subjects, [&](const auto& one) { return source.may_produce(one); })) return;
+  for (const SqlColumn& column : table.columns) {
+    if (column.source != ColumnSource::stream && column.source != ColumnSource::stream_sequence) continue;
+    findings.warning(table.line, "target.table.columns",
+                     "source \"" + source.name + "\" has no stream, so " +
+                         (column.required ? "its records will be quarantined for lack of \"" + column.name + '"'
+                                          : '"' + column.name + "\" will be NULL for its records") +
+                         "; use \"source\", \"timestamp\" or \"key\"");
+  }
+}
+
+void warn_of_sequence_version(const SqlTable& table, Findings& findings) {
+  for (const SqlColumn& column : table.columns) {
+    const bool of_spool = column.source == ColumnSource::spool_sequence;
+    if (column.name != table.version_column || (!of_spool && column.source != ColumnSource::stream_sequence)) continue;
+    findings.warning(table.line, "target.table.version_column",
+                     std::string(of_spool ? "\"spool_sequence\" goes back when the spool"
+                                          : "\"stream_sequence\" goes back when the stream") +
+                         " is replaced or restored, and the table then ignores new records; use \"timestamp\" or a "
+                         "field of the payload");
+  }
+}
+
 void make_no_text(DueRecord& record) {
   record.envelope.payload = {0xff, 0xfe, 0x00};
 }
@@ -354,6 +378,10 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
     });
     if (idle) findings.warning(table.line, "target.table.subjects", "table is unreachable: earlier tables match first");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
+    warn_of_sequence_version(table, findings);
+    for (const SourceTraits* source : inputs) {
+      if (source->stream.empty()) warn_of_stream_columns(*source, table, findings);
+    }
   }
   for (const SourceTraits* source : inputs) {
     if (source->omits_payload()) check_tables(*source, target, options_, findings);

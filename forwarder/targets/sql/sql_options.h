@@ -34,7 +34,7 @@ enum class ColumnSource : std::uint8_t {
   source,  // the name of the source
   stream,
   stream_sequence,
-  timestamp,     // the stream's own, as the database's kind of timestamp, UTC
+  timestamp,     // the stream's own, or else the time of receipt, as the database's kind of timestamp, UTC
   timestamp_ns,  // likewise, nanoseconds since 1970
   spool_sequence,
   accepted_at,  // when it was committed here, by a clock that may be wrong

@@ -6,6 +6,7 @@
 
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
+#include "forwarder/certification_mark.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "spool/record/payload_field.h"
 
@@ -73,7 +74,8 @@ Value payload_value(const Envelope& envelope, bool as_text_of_it) {
 }
 
 Value origin_value(const SqlDialect& dialect, ColumnSource source, const Origin& origin) {
-  if (origin.stream.empty()) return sql_null();
+  const bool of_stream = source == ColumnSource::stream || source == ColumnSource::stream_sequence;
+  if (of_stream && origin.stream.empty()) return sql_null();
   switch (source) {
     case ColumnSource::stream:
       return text_value(origin.stream);
@@ -139,6 +141,34 @@ bool survives_without_fields(const SqlTable& table, const Envelope& envelope) {
   });
 }
 
+bool is_empty_object(std::string_view json) {
+  const auto is_visible = [](char c) { return c != ' ' && c != '\t' && c != '\r' && c != '\n'; };
+  return std::ranges::count_if(json, is_visible) == 2 && json.find('{') < json.find('}') &&
+         json.find('}') != std::string_view::npos;
+}
+
+// The generated payload of `certify` has none of the user's fields.
+bool is_generated_test_record(const Envelope& envelope) {
+  const auto run = find_header(envelope, kCertificationHeader);
+  return run && as_text(envelope.payload).starts_with(certification_mark(*run, envelope.origin.sequence));
+}
+
+// The first `field:` column, if the row would keep nothing of the payload. A field that is JSON null counts as found.
+const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelope, const SqlRow& row) {
+  for (std::size_t i = 0; i < table.columns.size(); ++i) {
+    if (table.columns[i].needs_payload() && row.values[i].form != SqlValue::Form::null) return nullptr;
+  }
+  if (envelope.payload.empty() || is_empty_object(as_text(envelope.payload))) return nullptr;
+  const SqlColumn* first = nullptr;
+  for (const SqlColumn& column : table.columns) {
+    if (column.source != ColumnSource::field) continue;
+    const auto found = find_field(column.field, envelope.payload);
+    if (const Reason* why = std::get_if<Reason>(&found); why != nullptr && *why == Reason::field_null) return nullptr;
+    if (first == nullptr) first = &column;
+  }
+  return is_generated_test_record(envelope) ? nullptr : first;
+}
+
 // These two sources always have a time of day, so a date column is a deliberate choice.
 bool may_round(const SqlColumn& column) {
   return column.allow_rounding || column.source == ColumnSource::timestamp ||
@@ -187,6 +217,12 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
     }
     row.bytes += made.view().size() + kAroundValue;
     row.values.push_back(std::move(made));
+  }
+  if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
+    return rejected(Reason::field_missing,
+                    fmt::format("no field: column of table {} matches the payload (column {}: {}); correct `columns`, "
+                                "or add a \"payload\" column",
+                                table.name, column->name, explain_missing_field(column->field, envelope.payload)));
   }
   return row;
 }

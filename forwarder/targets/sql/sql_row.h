@@ -28,7 +28,8 @@ struct SqlRow {
 };
 
 // The row, or why the record can never be one: a value that is required and not there, a field that is no value, text
-// that is not UTF-8 or holds a NUL (PostgreSQL has no such text). A field that is missing or null is NULL.
+// that is not UTF-8 or holds a NUL (PostgreSQL has no such text). A field that is missing or null is NULL,
+// unless all fields are missing and no column keeps the payload: such a row would lose the record's content.
 // `types` has one entry per column, and a value that its type would alter is rejected. Empty: values are not checked.
 std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable& table, const std::string& site,
                                       const Delivery& delivery, std::size_t place, std::span<const SqlType> types = {});

@@ -81,6 +81,14 @@ std::string lock_statement(const SqlDialect& dialect, const SqlTable& table, con
   return out + " FOR UPDATE";
 }
 
+std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, std::size_t keys) {
+  const std::string key = quoted(dialect, table.effect_column);
+  std::string out = "SELECT " + key + ", " + quoted(dialect, table.version_column) + " FROM " +
+                    quoted(dialect, table.name) + " WHERE " + key + " IN ";
+  append_places(out, dialect, 1, keys);
+  return out;
+}
+
 std::string update_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout) {
   std::string out = "UPDATE " + quoted(dialect, table.name);
   std::size_t places = 0;

@@ -42,6 +42,8 @@ std::string existing_statement(const SqlDialect& dialect, const std::string& tab
                                std::size_t keys);
 // Locks the rows of so many effect keys. Returns the keys, and with SqlLayout::text_version their versions.
 std::string lock_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout, std::size_t keys);
+// Returns the keys and versions of so many effect keys.
+std::string versions_statement(const SqlDialect& dialect, const SqlTable& table, std::size_t keys);
 // Updates one row. Its values are the updated columns in column_order(), the effect key, and then the version, unless
 // that is text: the caller compares those.
 std::string update_statement(const SqlDialect& dialect, const SqlTable& table, const SqlLayout& layout);

@@ -234,7 +234,9 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   if (interrupted()) return interrupted_error();
   std::vector<SqlBatch> batches;
   batches.reserve(parts.size());
-  for (const auto& [lot, rows] : parts) batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows});
+  std::map<const Lot*, std::vector<Sequence>> stored;
+  for (const auto& [lot, rows] : parts)
+    batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows, &stored[lot]});
   Round& round = lots[0]->round;
   auto carrying = start(!round.known.empty(), [&] { return carry_together(*connection_, batches); });
   round.tell();
@@ -248,6 +250,7 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   std::size_t at = 0;
   for (const auto& [lot, rows] : parts) {
     if (outcomes != nullptr) {
+      watch_sequences(*lot, rows, stored[lot]);
       for (const SqlRow& row : rows) round.known.emplace_back(row.place, (*outcomes)[at++]);
       continue;
     }
@@ -304,8 +307,9 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
 Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   if (interrupted()) return interrupted_error();
   const bool more_to_do = !lot.round.known.empty() || lot.made < lot.places.size();
+  std::vector<Sequence> stored;
   auto carrying = start(more_to_do, [&, batch = SqlBatch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new,
-                                                         rows}] { return carry(*connection_, batch); });
+                                                         rows, &stored}] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));
   make_batch(lot, options_.batch, options_.batch_bytes);
@@ -316,6 +320,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   }
   if (const auto* outcomes = std::get_if<std::vector<Outcome>>(&*carried)) {
     lot.taken = true;
+    watch_sequences(lot, rows, stored);
     for (std::size_t i = 0; i < rows.size(); ++i) {
       all_new_ = all_new_ && (*outcomes)[i].kind == OutcomeKind::delivered;
       lot.round.known.emplace_back(rows[i].place, (*outcomes)[i]);
@@ -338,6 +343,19 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   }
   HOLDFAST_TRY(carry_part(lot, rows.first(rows.size() / 2)));
   return carry_part(lot, rows.subspan(rows.size() / 2));
+}
+
+// The finding stays until the target is recreated, because the ignored records do not come again.
+void SqlTarget::watch_sequences(const Lot& lot, std::span<const SqlRow> rows, std::span<const Sequence> stored) {
+  if (!is_versioned_by_sequence(lot.table)) return;
+  const Nanoseconds now = system_clock().wall().since_1970;
+  for (std::size_t i = 0; i < rows.size(); ++i) {
+    const Delivery& delivery = lot.round.window[rows[i].place];
+    if (!sequences_.went_back(lot.table.name, rows[i].effect, delivery, stored.empty() ? 0 : stored[i], now)) continue;
+    const std::string& site = delivery.site_or(options_.site);
+    (void)retention().verify("sequence " + lot.table.name + ' ' + site, system_clock(),
+                             [&] { return std::vector{sequence_went_back(lot.table, site)}; });
+  }
 }
 
 Result<std::optional<Outcome>> SqlTarget::check_server() {

@@ -18,6 +18,7 @@
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/sql/sql_batch.h"
+#include "forwarder/targets/sql/sql_sequence_watch.h"
 
 namespace holdfast {
 
@@ -34,6 +35,7 @@ class SqlTarget : public Target {
   // When no call is in progress, the next one returns at once.
   void interrupt() override;
   void disconnect() override;
+  void set_device(const DeviceContext& device) override { sequences_.set_spool(device.next_sequence); }
 
  private:
   struct Looked {  // at a table
@@ -53,6 +55,7 @@ class SqlTarget : public Target {
   void make_batch(Lot& lot, std::size_t max_rows, std::size_t max_bytes);
   std::optional<SqlRow> make_row(Lot& lot, std::size_t place);
   Result<void> carry_part(Lot& lot, std::span<const SqlRow> rows);
+  void watch_sequences(const Lot& lot, std::span<const SqlRow> rows, std::span<const Sequence> stored);
   Result<std::optional<Outcome>> look_at(std::size_t table);
   Result<std::optional<Outcome>> check_server();
   Result<std::optional<Outcome>> refresh(Lot& lot);
@@ -68,6 +71,7 @@ class SqlTarget : public Target {
   bool all_new_ = false;
   bool guard_ = false;                 // see SqlDurability
   bool refused_as_read_only_ = false;  // on this connection
+  SqlSequenceWatch sequences_;
 
   std::mutex mutex_;
   std::shared_ptr<SqlConnection> connection_;  // replaced by the calling thread only, under the mutex

@@ -41,7 +41,7 @@ table = "states"
 mode = "upsert"
 effect_key = "message_id"
 version_column = "version"
-columns = { version = "spool_sequence" }
+columns = { version = "timestamp" }
 )toml";
 
 std::string replaced(std::string text, const std::string& from, const std::string& to) {
@@ -196,6 +196,29 @@ TEST(ConfigSql, WhatWouldSurprise_IsAWarning) {
             "h.toml:17: target.tls: is off: traffic is unencrypted and the server unverified; use \"verify-full\"\n");
   EXPECT_EQ(said(parse_config(replaced(kGood, "[\"payments.refund\"]", "[\">\"]")).warnings),
             "h.toml:26: target.table.subjects: table is unreachable: earlier tables match first\n");
+}
+
+TEST(ConfigSql, SequenceAsTheVersion_IsAWarning_AlsoAtAGateway) {
+  const std::string text = replaced(kGood, "\"timestamp\"", "\"spool_sequence\"");
+  EXPECT_EQ(said(parse_config(text).warnings),
+            "h.toml:26: target.table.version_column: \"spool_sequence\" goes back when the spool is replaced or "
+            "restored, and the table then ignores new records; use \"timestamp\" or a field of the payload\n");
+  const std::string gateway = "[gateway]\nkey_files = '/k'\ndevices = '/d'\n" + text.substr(text.find("[[target]]"));
+  for (const auto& warnings :
+       {parse_gateway_config(gateway).warnings, parse_config(replaced(text, "spool_seq", "stream_seq")).warnings})
+    EXPECT_NE(said(warnings).find("_sequence\" goes back"), std::string::npos) << said(warnings);
+  EXPECT_EQ(said(parse_config(replaced(text, "version_column = \"version\"", "")).warnings), "");
+}
+
+TEST(ConfigSql, StreamColumnForASourceWithoutAStream_IsAWarning) {
+  const std::string http = kGood.substr(0, kGood.find("type = \"nats\"")) + "type = 'http'\n";
+  const auto warnings = [&](const std::string& head, const std::string& source, const std::string& keys = "") {
+    return said(parse_config(head + replaced(sql_target("one", kPostgres, keys), "payload", source)).warnings);
+  };
+  EXPECT_NE(warnings(http, "stream").find("\"body\" will be NULL"), std::string::npos);
+  EXPECT_NE(warnings(http, "stream_sequence", "required = ['body']").find("quarantined"), std::string::npos);
+  EXPECT_EQ(warnings(http, "timestamp"), "");
+  EXPECT_EQ(warnings(kGood.substr(0, kGood.find("[[target]]")), "stream"), "");
 }
 
 TEST(ConfigSql, Odbc_TakesEachKindOfAddress_AndRefusesWhatADriverWouldMisread) {

@@ -81,6 +81,11 @@ TEST(HttpTarget, ARawRequest_IsThePayload_AndAllElseIsInHeaders) {
   };
   for (const auto& [name, value] : wanted) EXPECT_EQ(seen.header(name), value) << name;
   EXPECT_FALSE(seen.headers.contains("injected"));
+
+  record.envelope.origin.stream.clear();  // as from an HTTP source
+  EXPECT_EQ(deliver(target, {record}).kinds(), (Kinds{OutcomeKind::delivered}));
+  EXPECT_EQ(seen.header("holdfast-timestamp"), "7");
+  EXPECT_FALSE(seen.headers.contains("holdfast-sequence"));
 }
 
 TEST(HttpTarget, AnEnvelope_IsALineOfJson) {

@@ -188,6 +188,11 @@ TEST(S3Object, HasAllThatTheDocumentSays) {
   EXPECT_EQ(value_of(object, "accepted-at"), "2023-11-14T22:13:20.000000000Z");
   EXPECT_EQ(value_of(object, "clock"), "untrusted");
   EXPECT_EQ(value_of(object, "payload-omitted"), "(none)");
+
+  record.envelope.origin.stream.clear();  // as from an HTTP source
+  const S3Object posted = object_of(record, {"in/", ".bin", FileFormat::raw, "truck-07"});
+  EXPECT_EQ(value_of(posted, "timestamp"), "7");
+  EXPECT_EQ(value_of(posted, "sequence"), "(none)");
 }
 
 TEST(S3Object, Compressed_IsKnownByWhatIsInIt) {

@@ -94,6 +94,25 @@ TEST_F(Oracle, AutonomousDatabase_DeliversWithoutParallelDml_AndDurabilityIsNotV
     EXPECT_TRUE(run_or_fail(oracle_dialect(), *session, scene->expand(statement)).ok()) << statement;
 }
 
+TEST_F(Oracle, MergeThatLosesContent_IsRejectedOrRaisesAnAlert) {
+  SqlTable& table =
+      scene->use("state", SqlMode::upsert, {field_column("n"), column_of("v", ColumnSource::spool_sequence)});
+  table.effect_key = field_key("device");
+  table.version_column = "v";
+  scene->create();
+  Sequence next = 10;
+  const auto target = scene->target();
+  target->set_device({.key_site = "", .health = {}, .next_sequence = [&] { return next; }});
+  const auto state = [](Sequence n) { return made_record(n, R"({"device":"d","n":1})"); };
+  EXPECT_EQ(deliver(*target, {state(9), state(1), made_record(2, R"({"device":"d","N":1})")}).kinds(),
+            (Kinds{delivered, delivered, rejected}));
+  EXPECT_TRUE(target->retention().findings().empty());
+  next = 2;
+  EXPECT_EQ(deliver(*target, {state(1)}).kinds(), Kinds{delivered});
+  ASSERT_EQ(target->retention().findings().size(), 1U);
+  EXPECT_STREQ(target->retention().findings()[0].code, "sequence_went_back");
+}
+
 TEST_F(Oracle, Routes_HaveTheirOwnIdentity_AndARefusedRowLeavesNoClaim) {
   SqlTable refunds = scene->use("refunds", SqlMode::inbox, {typed_field("amount", "NUMBER(6,2) CHECK (amount > 0)")});
   refunds.subjects = {"pay.refund"};

@@ -35,7 +35,7 @@ class SqlExamples : public SqlTest {
     refunds.effect_column = "refund_id";
     auto level = field_column("level");
     level.type = "integer";
-    auto states = scene->table("states", SqlMode::upsert, {level, column_of("version", ColumnSource::spool_sequence)});
+    auto states = scene->table("states", SqlMode::upsert, {level, column_of("version", ColumnSource::timestamp)});
     states.subjects = {"state.>"};
     states.effect_key = field_key("device");
     states.effect_column = "device";
@@ -60,12 +60,19 @@ TEST_P(SqlExamples, Replay_TheSameMessageAgain_HasNoSecondEffect) {
 TEST_P(SqlExamples, Snapshots_RunAgainInAnyOrder_AndTheNewestStands) {
   const auto target = scene->target();
   const auto snapshot = [](std::uint64_t n, int level) {
-    return made_record(n, R"({"device":"pump","level":)" + std::to_string(level) + "}", "state.pump");
+    DueRecord record = made_record(n, R"({"device":"pump","level":)" + std::to_string(level) + "}", "state.pump");
+    record.envelope.origin.timestamp_ns = static_cast<std::int64_t>(n) * 1'000'000'000;
+    return record;
   };
   EXPECT_EQ(deliver(*target, {snapshot(1, 30), snapshot(2, 20), snapshot(3, 10)}).count(delivered), 3u);
   EXPECT_EQ(deliver(*target, {snapshot(2, 20)}).count(delivered), 1u);
   EXPECT_EQ(deliver(*target, {snapshot(3, 10), snapshot(1, 30)}).count(delivered), 2u);
-  EXPECT_EQ(scene->query("SELECT device, level, version FROM @states"), "field:device:string:pump|10|3\n");
+  EXPECT_EQ(scene->query("SELECT device, level FROM @states WHERE version = '1970-01-01 00:00:03'"),
+            "field:device:string:pump|10\n");
+  DueRecord of_new_spool = snapshot(4, 5);
+  of_new_spool.sequence = 1;
+  EXPECT_EQ(deliver(*target, {of_new_spool}).count(delivered), 1u);
+  EXPECT_EQ(scene->query("SELECT level FROM @states"), "5\n");
 }
 
 TEST_P(SqlExamples, Rollback_LeavesTheClaimToBeMadeAgain) {

@@ -138,6 +138,89 @@ TEST_P(SqlTargetTest, UpsertWithAVersion_AnOlderRecordChangesNothing) {
   EXPECT_EQ(scene->query("SELECT spool_sequence, level FROM @state"), "10|at 10\n");
 }
 
+class SqlSequences : public SqlTargetTest {
+ protected:
+  void use_state(const std::string& name, const std::string& version_type) {
+    SqlColumn version = column_of("version", ColumnSource::spool_sequence);
+    version.type = version_type;
+    auto table = scene->table(name, SqlMode::upsert, {version, field_column("level")});
+    table.effect_key = field_key("device");
+    table.version_column = "version";
+    use(table);
+  }
+  // Accepted now.
+  static DueRecord state(Sequence sequence, const std::string& device = "d") {
+    DueRecord record = made_record(sequence, R"({"level":1,"device":")" + device + "\"}");
+    record.accepted_wall_ns = system_clock().wall().since_1970.count();
+    return record;
+  }
+  static void relay(Target& target, const DueRecord& record) {
+    const std::string site = "truck-09";
+    const Delivery delivery{&record, wire_key(record.key), &site};
+    const auto report = [](std::size_t, const Outcome& outcome) { EXPECT_EQ(outcome.kind, delivered); };
+    EXPECT_TRUE(target.deliver({&delivery, 1}, report).ok());
+  }
+  static std::string alert(Target& target) {
+    for (const RetentionFinding& finding : target.retention().findings()) {
+      if (finding.risk == Risk::weak && std::string_view(finding.code) == "sequence_went_back") return finding.text;
+    }
+    return "";
+  }
+
+  static constexpr Sequence kSecondRun = (Sequence{1} << 32) + 1;
+};
+HOLDFAST_BOTH_DATABASES(SqlSequences);
+
+TEST_P(SqlSequences, UpsertBelowAVersionThatTheSpoolNeverAssigned_RaisesAnAlert) {
+  int tables = 0;
+  for (const char* type : {"", "numeric(22,2)", "char(20)"}) {
+    use_state("state" + std::to_string(++tables), type);
+    Sequence next = kSecondRun + 1;
+    const auto target = scene->target();
+    target->set_device({.key_site = "", .health = {}, .next_sequence = [&] { return next; }});
+    EXPECT_EQ(deliver(*target, {state(kSecondRun), state(2)}).count(delivered), 2u);
+    EXPECT_EQ(deliver(*target, {state(1), state(kSecondRun)}).count(delivered), 2u);
+    EXPECT_EQ(alert(*target), "") << "retried and overtaken records are expected";
+    next = 4;
+    EXPECT_EQ(deliver(*target, {state(1, "new")}).count(delivered), 1u);
+    EXPECT_EQ(alert(*target), "") << "nothing was ignored";
+    EXPECT_EQ(deliver(*target, {state(2, "newer"), state(3)}).count(delivered), 2u);
+    target->disconnect();
+    EXPECT_EQ(deliver(*target, {state(3, "new")}).count(delivered), 1u);
+    EXPECT_NE(alert(*target).find("ignored new records of truck-07"), std::string::npos) << type;
+  }
+}
+
+TEST_P(SqlSequences, UpsertAtAGateway_RaisesAnAlertOnlyForARecordThatIsNewerThanTheRow) {
+  use_state("state", "");
+  const auto target = scene->target();
+  const DueRecord first = state(1), overtaken = state(2);
+  for (const DueRecord& record : {first, state(kSecondRun), overtaken, first}) relay(*target, record);
+  const auto other_gateway = scene->target();
+  for (const DueRecord& record : {first, overtaken}) relay(*other_gateway, record);
+  EXPECT_EQ(alert(*target) + alert(*other_gateway), "");
+  relay(*target, state(1));
+  EXPECT_NE(alert(*target).find("ignored new records of truck-09"), std::string::npos);
+}
+
+TEST(SqlSequenceWatch, AtAGateway_WrongClocksRaiseNoAlert_AndARestartOnlyDelaysIt) {
+  constexpr Nanoseconds kNow = 500'000h;
+  const std::string site = "truck-09";
+  SqlSequenceWatch watch;
+  const auto went_back = [&](Sequence sequence, Nanoseconds accepted, Sequence stored, Nanoseconds now) {
+    DueRecord record = made_record(sequence, "");
+    record.accepted_wall_ns = accepted.count();
+    return watch.went_back("state", "d", {&record, "", &site}, stored, now);
+  };
+  EXPECT_FALSE(went_back(9, 5s, 0, kNow));
+  EXPECT_FALSE(went_back(8, kNow - 1h, 9, kNow + 1s)) << "the device restarted in 1970";
+  EXPECT_FALSE(went_back(7, kNow + 24h, 9, kNow + 1s)) << "its clock was ahead";
+  watch = {};
+  EXPECT_FALSE(went_back(1, kNow, 9, kNow));
+  EXPECT_FALSE(went_back(2, kNow + 1s, 9, kNow + 1min));
+  EXPECT_TRUE(went_back(3, kNow + 1min, 9, kNow + 1min));
+}
+
 TEST_P(SqlTargetTest, UpsertWithUpdateColumns_KeepsTheFirstValueOfTheOthers) {
   for (const bool versioned : {false, true}) {
     const std::string name = versioned ? "versioned" : "plain";
@@ -291,6 +374,48 @@ TEST_P(SqlTargetTest, ARequiredFieldThatIsMissing_IsThatRecordsFault) {
   EXPECT_EQ(all.kinds(), (Kinds{delivered, rejected, rejected, rejected}));
   EXPECT_EQ(all.outcomes[1]->reason, Reason::field_missing);
   EXPECT_EQ(all.outcomes[3]->reason, Reason::field_array);
+}
+
+TEST_P(SqlTargetTest, PayloadThatMatchesNoColumn_IsRejectedInEveryMode) {
+  using enum SqlMode;
+  std::vector<DueRecord> records;
+  for (const char* payload : {"21.5", R"([{"temp":21.4},{"temp":21.3}])", R"({"Temp":21.5})", R"({"data":{"temp":1}})",
+                              "[]", R"({"hum":40})", R"({"temp":null,"x":1})", " { } "})
+    records.push_back(made_record(records.size(), payload));
+  records[0].envelope.headers = {{kCertificationHeader, "0f1e"}};
+  records.push_back(made_record(8, certification_mark("0f1e", 8) + R"("check":"repeat"})"));
+  records[8].envelope.headers = records[0].envelope.headers;
+  for (const SqlMode mode : {inbox, upsert, insert_ignore, insert, append}) {
+    const std::string name = "mode" + std::to_string(static_cast<int>(mode));
+    std::vector columns{column_of("device", ColumnSource::subject), field_column("temp"), field_column("hum")};
+    use(scene->table(name, mode, columns));
+    const Delivered all = deliver(*scene->target(), records);
+    EXPECT_EQ(all.kinds(),
+              (Kinds{rejected, rejected, rejected, rejected, rejected, delivered, delivered, delivered, delivered}));
+    const Outcome misspelt = all.outcomes[2].value_or(accepted());
+    EXPECT_EQ(misspelt.reason, Reason::field_missing);
+    EXPECT_NE(misspelt.words.find("Temp"), std::string::npos) << misspelt.words;
+    EXPECT_EQ(scene->query("SELECT count(*) FROM @" + name), "4\n");
+
+    columns.push_back(column_of("body", ColumnSource::payload));
+    SqlTable keeping = scene->table(name + "_body", mode, columns);
+    keeping.inbox += "_body";
+    use(keeping);
+    EXPECT_EQ(deliver(*scene->target(), records).count(delivered), records.size());
+  }
+}
+
+TEST_P(SqlTargetTest, RecordWithoutAStream_HasTheTimeOfReceiptAsItsTimestamp) {
+  using enum ColumnSource;
+  use(scene->table("times", SqlMode::inbox,
+                   {column_of("at", timestamp), column_of("at_ns", timestamp_ns), column_of("stream", stream),
+                    column_of("number", stream_sequence)}));
+  DueRecord record = made_record(1, "21.5");
+  record.envelope.origin = {"", 77, 1714564800000000001};
+  EXPECT_EQ(deliver(*scene->target(), {record}).kinds(), Kinds{delivered});
+  EXPECT_EQ(scene->query("SELECT at_ns FROM @times WHERE at = '2024-05-01 12:00:00' AND stream IS NULL"
+                         " AND number IS NULL"),
+            "1714564800000000001\n");
 }
 
 TEST_P(SqlTargetTest, TextThatIsNone_IsRejectedAndNotAltered) {
