@@ -36,7 +36,8 @@ RetentionFinding sequence_went_back(const SqlTable& table, const std::string& si
 bool SqlSequenceWatch::went_back(std::string_view table, std::string_view key, const Delivery& delivery,
                                  Sequence stored, Nanoseconds now) {
   const DueRecord& record = *delivery.record;
-  if (delivery.site == nullptr) return next_sequence_ && stored >= next_sequence_();
+  if (next_sequence_) return stored >= next_sequence_();
+  if (delivery.site == nullptr) return false;  // a test record of `certify`
 
   const std::size_t row = std::hash<std::string>()(fmt::format("{} {}", table, key));
   if (versions_.size() >= kMaxRows && !versions_.contains(row)) versions_.erase(versions_.begin());
