@@ -13,6 +13,7 @@
 
 namespace holdfast {
 
+// The values are the defaults for a large disk; scale_defaults() in spool/sizing.h fits them to a small one.
 struct SpoolLimits {
   std::uint64_t max_bytes = 10ull << 30;  // everything of ours on the disk, as allocated
   std::uint64_t max_records = 10'000'000;
@@ -20,6 +21,7 @@ struct SpoolLimits {
   double min_free_inodes_percent = 1.0;
   std::uint64_t quarantine_max_bytes = 1ull << 30;
   std::uint64_t max_record_bytes = 64ull << 20;  // payload and headers of one message
+  bool min_free_is_default = false;              // then min_free_bytes does not pause a nearly empty spool
 };
 
 // How many records that every required target has may wait for one optional target, and what their files may take.

@@ -75,6 +75,8 @@ struct SpoolStatus {
   std::uint64_t quarantined = 0;
   std::uint64_t quarantine_bytes = 0;
   std::map<Reason, std::uint64_t> quarantined_by_reason;  // only reasons that occur
+  bool quarantine_lacks_space = false;  // the last refused message was blocked by the spool's space, not by its limit
+  std::optional<Nanoseconds> ledger_shortened_to;  // how far back ids are known, if that is less than ledger_window
   std::uint64_t disk_bytes = 0;  // everything of ours, as allocated
   std::uint64_t free_bytes = 0;
   std::uint64_t free_inodes = 0;

@@ -216,6 +216,14 @@ std::string disk_line(const Json& disk) {
   return text;
 }
 
+// Nothing while the ledger covers ledger_window.
+std::string ledger_block(const Json& disk) {
+  const std::chrono::duration<double> known(disk["ledger_shortened_to_s"].number());
+  if (known.count() <= 0) return "";
+  const std::string time = duration_text(std::chrono::duration_cast<Nanoseconds>(known));
+  return block("ledger", {"full, so duplicates are recognised for only " + time});
+}
+
 std::string quarantine_line(const Json& quarantine) {
   const std::uint64_t records = quarantine["records"].count();
   if (records == 0) return "empty";
@@ -251,6 +259,7 @@ std::string status_report(const Json& status) {
   out += line("quarantine", quarantine_line(status["quarantine"]));
   out += dropped_block(status["accounting"]);
   out += line("disk", disk_line(status["disk"]));
+  out += ledger_block(status["disk"]);
   out += line("clock", clock_line(status["clock"]));
   out += line("process", since_line(status));
   std::vector<std::string> notices;

@@ -11,6 +11,7 @@
 
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
+#include "appliance/config/disk_limits.h"
 #include "appliance/config/installation.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
@@ -26,8 +27,6 @@ using namespace std::chrono_literals;
 constexpr Nanoseconds kYear = std::chrono::hours(24 * 365);
 constexpr std::size_t kMaxName = 64;         // fits a line of status
 constexpr std::size_t kMaxSocketPath = 107;  // sockaddr_un
-// What the spool needs beside its journal before it can take anything: the index, its reserve, a record.
-constexpr std::uint64_t kRoomBesideJournal = 16 * kMiB;
 
 bool is_name_character(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
@@ -78,10 +77,11 @@ void read_spool(ConfigTable& in, Config& config) {
   if (in.has("key_file") && in.has("credential"))
     in.complain("credential", "conflicts with key_file; keep one of them", "key_file");
 
-  in.bytes("journal_bytes", spool.journal_bytes, 4 * kMiB, 4 * kGiB);
+  in.bytes("journal_bytes", spool.journal_bytes, kSmallestJournal, 4 * kGiB);
   spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
-  in.bytes("max_bytes", spool.limits.max_bytes,
-           std::max<std::uint64_t>(32 * kMiB, spool.journal_bytes + kRoomBesideJournal), 1024 * kTiB,
+  const std::uint64_t least_journal = in.has("journal_bytes") ? spool.journal_bytes : kSmallestJournal;
+  in.bytes("max_bytes", spool.limits.max_bytes, std::max(kSmallestSpool, least_journal + kSpaceBesideJournal),
+           1024 * kTiB,
            "it includes journal_bytes and at least 16 MiB for records");
   in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
   in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
@@ -96,6 +96,7 @@ void read_spool(ConfigTable& in, Config& config) {
   in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
   in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
   in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
+  scale_defaults(spool, explicit_limits(config), {});
 }
 
 // Of a source, or of a route in its place; `identity` is the default.
@@ -302,7 +303,10 @@ LoadedConfig parse_config(std::string_view text, const std::string& directory) {
 
 LoadedConfig load_config(const std::string& path) {
   const auto file = read_config_text(path);
-  return file ? parse_config(file->text, file->directory) : failed(1, file.error().text);
+  if (!file) return failed(1, file.error().text);
+  LoadedConfig loaded = parse_config(file->text, file->directory);
+  if (loaded.ok()) fit_limits_to_disk(loaded.config);
+  return loaded;
 }
 
 }  // namespace holdfast

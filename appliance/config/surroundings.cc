@@ -7,9 +7,9 @@
 #include <cstdlib>
 #include <optional>
 
+#include "appliance/config/disk_limits.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/uplink_rules.h"
-#include "forwarder/settings/quantity.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
 #include "spool/stored_facts.h"
@@ -63,43 +63,12 @@ void check_directories(const Config& config, Findings& findings) {
   if (const auto why = why_not_creatable(directory)) findings.warning(config.control.lines, "socket", *why);
 }
 
-// The directory, or the nearest above it that is there.
-std::string nearest(std::string path) {
-  struct stat facts {};
-  while (path.size() > 1 && ::stat(path.c_str(), &facts) != 0) path = parent_path(path);
-  return path.empty() ? "/" : path;
-}
-
-void check_room(const Config& config, Findings& findings) {
-  const auto files = open_posix_file_system(nearest(spool_directory(config)));
-  if (!files) return;
-  const auto space = (*files)->space();
-  if (!space) return;
-  const SpoolLimits& limits = config.spool.limits;
-  const KeyLines& lines = config.spool_lines;
-  if (!space->safe && !config.spool.allow_unsafe_fs)
-    findings.warning(
-        config.appliance.lines, "state_dir",
-        "is on " + space->type +
-            ", which can lose synced data; move it, or set allow_unsafe_fs = true to let holdfast start anyway" +
-            lines.beside("allow_unsafe_fs"));
-  if (limits.max_bytes + limits.min_free_bytes > space->total_bytes)
-    findings.warning(lines, "max_bytes",
-                     "plus min_free_bytes exceeds the file system's size, " + bytes_text(space->total_bytes) +
-                         "; the disk will be full first");
-  const std::uint64_t records_per_inode = config.spool.pack ? 64 : 1;  // of small records, in full packs
-  if (space->total_inodes != 0 && limits.max_records / records_per_inode > space->total_inodes)
-    findings.warning(lines, "max_records",
-                     "is more than the file system's inode count, " + count_text(space->total_inodes) + ", allows; " +
-                         (config.spool.pack ? "they will run out first" : "with pack = false each record needs one"));
-}
-
 }  // namespace
 
 void check_surroundings(const Config& config, Findings& findings) {
   check_key(config, findings);
   check_directories(config, findings);
-  check_room(config, findings);
+  check_disk_limits(config, findings);
   check_uplink_environment(config, findings);
   for (const SourceConfig& source : config.sources) source.factory->check_environment(source.lines, findings);
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);

@@ -16,14 +16,14 @@
 #include "spool/base/ascii.h"
 #include "spool/fs/file_system.h"
 #include "spool/record/subject.h"
+#include "spool/sizing.h"
 
 namespace holdfast {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::uint64_t kSmallestSpool = 32 * kMiB;  // the lower limit of spool.max_bytes
-constexpr std::uint64_t kSmallestDisk = 40 * kMiB;   // that spool and its min_free_bytes
+constexpr std::uint64_t kSmallestDisk = 40 * kMiB;  // the smallest spool and its min_free_bytes
 
 Error bad_option(std::string_view option, std::string_view why) {
   return {ErrorKind::invalid, fmt::format("{} {}", option, why)};
@@ -170,14 +170,16 @@ Result<void> fit_to_disk(InitPlan& plan) {
     return Error{ErrorKind::full,
                  fmt::format("{} has {} free, but a spool needs {}; choose another disk", existing.string(),
                              bytes_text(space->free_bytes), bytes_text(kSmallestDisk))};
-  const auto fit = [](std::uint64_t share, std::uint64_t least, std::uint64_t most) {
-    return std::clamp(share / kMiB * kMiB, least, most);
-  };
+  SpoolOptions spool;
+  spool.limits.max_bytes = std::clamp(space->free_bytes / 2 / kMiB * kMiB, kSmallestSpool, spool.limits.max_bytes);
+  // These limits are written down, so they are shares of what is free now.
+  SpaceInfo unused = *space;
+  unused.total_bytes = space->free_bytes;
+  unused.total_inodes = space->free_inodes;
+  scale_defaults(spool, {}, unused);
+  plan.limits = spool.limits;
+  plan.journal_bytes = spool.journal_bytes;
   SpoolLimits& limits = plan.limits;
-  limits.max_bytes = fit(space->free_bytes / 2, kSmallestSpool, limits.max_bytes);
-  limits.min_free_bytes = fit(space->free_bytes / 10, kMiB, limits.min_free_bytes);
-  limits.quarantine_max_bytes = fit(limits.max_bytes / 8, kMiB, limits.quarantine_max_bytes);
-  plan.journal_bytes = fit(limits.max_bytes / 8, 4 * kMiB, SpoolOptions().journal_bytes);
   constexpr std::uint64_t kRecordsPerInode = 32;  // small records share files; for larger ones max_bytes comes first
   if (space->total_inodes != 0)
     limits.max_records = std::clamp<std::uint64_t>(space->free_inodes / 2 * kRecordsPerInode, 1, limits.max_records);

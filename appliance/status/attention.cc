@@ -54,7 +54,7 @@ std::string refusal_text(const ForwarderStatus& status, Nanoseconds lasted, cons
   return "keeps refusing " + records_text(window.stuck) + " but accepts others";
 }
 
-void look_at_source(const SourceView& source, std::vector<Attention>& out) {
+void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vector<Attention>& out) {
   const SourceStatus& status = source.status;
   const auto add = [&](const char* code, const std::string& text, bool on_hold = true) {
     out.push_back({code, status.name, "source " + status.name + text, on_hold});
@@ -66,9 +66,9 @@ void look_at_source(const SourceView& source, std::vector<Attention>& out) {
   if (status.state == SourceState::connecting) add("source_not_connected", " is not connected" + why);
   if (source.shut_out > 0)
     add("quarantine_full",
-        fmt::format("{}: the quarantine is full, which blocks {}; requeue or drop quarantined records, or raise "
-                    "spool.quarantine_max_bytes",
-                    source.held_by_quarantine ? " is on hold" : "", counted(source.shut_out, "message")));
+        fmt::format("{}: the quarantine is full, which blocks {}; requeue or drop quarantined records, or {}",
+                    source.held_by_quarantine ? " is on hold" : "", counted(source.shut_out, "message"),
+                    spool.quarantine_lacks_space ? "give the spool more space" : "raise spool.quarantine_max_bytes"));
   for (const SourceAlert& alert : status.alerts) add(alert.code, ": " + alert.text, alert.on_hold);
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
@@ -153,14 +153,26 @@ void look_at_uplink(const UplinkStatus& uplink, std::vector<Attention>& out) {
     out.push_back({"uplink_state", uplink.name, fmt::format("uplink {}: {}", uplink.name, uplink.state_error), true});
 }
 
+// Delivery helps only if queued records take the space.
+std::string pause_remedy(const SpoolStatus& spool) {
+  const PressureKind kind = spool.pressure.kind;
+  const bool at_limit = kind == PressureKind::max_bytes || kind == PressureKind::max_records;
+  const char* more_space = at_limit ? "raise the limit" : "free disk space";
+  if (kind != PressureKind::max_records && spool.quarantine_bytes > spool.disk_bytes / 4)
+    return fmt::format("requeue or drop quarantined records, which take {}, or {}", bytes_text(spool.quarantine_bytes),
+                       more_space);
+  if (spool.in_custody > 0) return fmt::format("restore delivery or {}", more_space);
+  if (kind == PressureKind::disk_bytes || kind == PressureKind::disk_inodes)
+    return "remove other files from the disk, or lower that limit";
+  return more_space;
+}
+
 std::string paused_text(const ApplianceStatus& status) {
   std::uint64_t pending = 0;
   for (const SourceView& source : status.sources) pending += source.status.pending;
-  const PressureKind kind = status.spool.pressure.kind;
-  const bool at_limit = kind == PressureKind::max_bytes || kind == PressureKind::max_records;
-  return fmt::format("intake is paused{}: {}; restore delivery or {}",
+  return fmt::format("intake is paused{}: {}; {}",
                      pending == 0 ? "" : ", with " + counted(pending, "message") + " waiting at the source",
-                     pressure_text(kind), at_limit ? "raise the limit" : "free disk space");
+                     pressure_text(status.spool.pressure.kind), pause_remedy(status.spool));
 }
 
 void look_at_disk(const ApplianceStatus& status, std::vector<Attention>& out) {
@@ -219,7 +231,7 @@ void look_at_records(const SpoolStatus& spool, std::vector<Attention>& out) {
 std::vector<Attention> attentions(const ApplianceStatus& status) {
   std::vector<Attention> out;
   look_at_disk(status, out);
-  for (const SourceView& source : status.sources) look_at_source(source, out);
+  for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
   for (const TargetView& target : status.targets) {
     const auto stored = std::ranges::find(status.spool.targets, target.status.target, &TargetStatus::name);
     const bool known = stored != status.spool.targets.end();

@@ -193,6 +193,7 @@ Json disk_fields(const SpoolStatus& spool, std::uint64_t max_bytes) {
   json.set("free_bytes", spool.free_bytes);
   json.set("free_inodes", spool.free_inodes);
   json.set("pressure", spool.pressure.paused() ? pressure_text(spool.pressure.kind) : "");
+  if (spool.ledger_shortened_to) json.set("ledger_shortened_to_s", seconds(*spool.ledger_shortened_to));
   json.set("slowest_sync_s", seconds(spool.slowest_sync));
   json.set("slow", spool.slow_disk);
   json.set("ignored_names", spool.ignored_names);

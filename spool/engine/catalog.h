@@ -33,6 +33,7 @@ struct MemoryState {
   DueCache due_cache;
   Lag lag{manifest, options.optional_targets};
   PressureGauge gauge{options.limits};
+  bool quarantine_lacks_space = false;  // see SpoolStatus
   VerdictCounts verdicts;
   std::map<std::tuple<DropCause, RouteNumber, Priority>, DroppedRecords> dropped;  // since Spool::take_dropped()
   std::optional<LastEviction> last_eviction;

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "spool/engine/commit.h"
+#include "spool/engine/quarantine.h"
 #include "spool/engine/search.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/derived_key.h"
@@ -278,8 +279,7 @@ FrameHeader Commit::header_of(const Prepared& prepared, Sequence sequence) const
 }
 
 bool Commit::quarantine_has_room(const Prepared& prepared) const {
-  return catalog_.lock_index()->quarantine_bytes() + prepared.frame_size <=
-         storage_.options.limits.quarantine_max_bytes;
+  return quarantine_admits(storage_, catalog_, prepared.frame_size);
 }
 
 // Set aside before anything may be acknowledged (R13): the file is on the medium, and remembered, when this returns.

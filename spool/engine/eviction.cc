@@ -1,12 +1,12 @@
 #include "spool/engine/eviction.h"
 
 #include <algorithm>
-#include <cmath>
 #include <set>
 #include <utility>
 
 #include "spool/engine/settle.h"
 #include "spool/fs/reserve.h"
+#include "spool/sizing.h"
 
 namespace holdfast {
 namespace {
@@ -14,17 +14,10 @@ namespace {
 // Eviction starts one margin before a limit, so that commits continue meanwhile. It then frees up to a second margin,
 // so that one transaction serves many commits.
 constexpr std::uint64_t kMarginShare = 100;
-constexpr std::uint64_t kLargestMarginBytes = std::uint64_t{16} << 20;
-constexpr std::uint64_t kSmallestDiskMargin = std::uint64_t{1} << 20;
-constexpr std::uint64_t kLargestMarginInodes = 256;
 // A disk that is full although it shows free space is retried about once a second.
 constexpr Nanoseconds kConfirmAfter = std::chrono::seconds(2);
 constexpr Nanoseconds kLongestGapInFailures = std::chrono::seconds(3);
 constexpr std::uint64_t kLargestCommitRecords = 4096;
-
-std::uint64_t margin_of(std::uint64_t limit, std::uint64_t smallest, std::uint64_t largest) {
-  return std::clamp(limit / kMarginShare, smallest, largest);
-}
 
 std::uint64_t excess_over(std::uint64_t value, std::uint64_t limit) {
   return value - std::min(value, limit);
@@ -86,8 +79,9 @@ Eviction::Reading Eviction::read() const {
 
   const std::uint64_t records = reading.filed_records + state->custody.counts().live;
   const std::uint64_t bytes = excess_over(gauge.bytes_against_limit(), leaving.bytes());
-  reading.records = shortage_of(records, limits.max_records, margin_of(limits.max_records, 1, kPage));
-  reading.bytes = shortage_of(bytes, limits.max_bytes, margin_of(limits.max_bytes, 1, kLargestMarginBytes));
+  const auto record_margin = std::clamp<std::uint64_t>(limits.max_records / kMarginShare, 1, kPage);
+  reading.records = shortage_of(records, limits.max_records, record_margin);
+  reading.bytes = shortage_of(bytes, limits.max_bytes, max_bytes_margin(limits));
 
   const bool reserve_spent = gauge.on_disk().reserve_spent;
   std::uint64_t needed = std::max(limits.min_free_bytes, reserve_spent ? kReserveBytes : 0);
@@ -96,13 +90,10 @@ Eviction::Reading Eviction::read() const {
                         (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
   if (reading.unexplained && is_confirmed(storage_.clock.monotonic()))
     needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
-  reading.disk_bytes =
-      shortage_of(needed, space.free_bytes + leaving.bytes(),
-                  margin_of(space.total_bytes, kSmallestDiskMargin, kLargestMarginBytes), unflushed_bytes);
+  reading.disk_bytes = shortage_of(needed, space.free_bytes + leaving.bytes(), disk_margin(space), unflushed_bytes);
   if (space.total_inodes != 0) {
-    const double inodes = std::ceil(limits.min_free_inodes_percent / 100 * static_cast<double>(space.total_inodes));
-    reading.inodes = shortage_of(static_cast<std::uint64_t>(inodes), space.free_inodes + leaving.files(),
-                                 margin_of(space.total_inodes, 1, kLargestMarginInodes), unflushed_inodes);
+    reading.inodes = shortage_of(min_free_inodes(limits, space), space.free_inodes + leaving.files(),
+                                 inode_margin(space), unflushed_inodes);
   }
   return reading;
 }

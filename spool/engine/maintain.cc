@@ -1,6 +1,7 @@
 // Housekeeping in rounds, and the last of them: a clean stop.
 
 #include "spool/engine/parts.h"
+#include "spool/engine/reclaim.h"
 
 namespace holdfast {
 namespace {
@@ -10,29 +11,6 @@ constexpr Nanoseconds kTidyPause = std::chrono::seconds(1);
 
 bool done_frames_are_due(const StateLock& state) {
   return state->unwritten.done_is_due(state->clock.monotonic());
-}
-
-// What may come again is remembered, whatever its age (R57), and so is what is still here (R61).
-Result<void> prune_ledger(const Storage& storage, Catalog& catalog, const IndexLock& index) {
-  const Nanoseconds now = catalog.running_time();
-  std::map<std::string, PositionFloor> floors;
-  Ledger::IdLimits ids{storage.options.ledger_window, storage.options.ledger_max};
-  {
-    const auto state = catalog.lock_state();
-    floors = state->told_floors.positions();
-    ids.needed_since = state->told_floors.ids_since();
-  }
-  const auto oldest = index->list(0, 1);
-  if (!oldest) return oldest.error();
-  if (!oldest->empty()) ids.oldest_record = oldest->front().sequence;
-  const Ledger::PositionLimits positions{storage.options.ledger_window, storage.options.ledger_max};
-  for (const auto& [stream, floor] : floors) {
-    for (const bool positional : {true, false}) {
-      HOLDFAST_TRY(index->ledger().prune_positions(storage.places.tag(stream, positional), floor, now, positions));
-    }
-  }
-  HOLDFAST_TRY(index->ledger().prune(now, ids));
-  return {};
 }
 
 // Once a second or so: what must be ready before it is needed, and what can be forgotten.
@@ -90,6 +68,9 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
     used.bytes = index->file_bytes() + index->quarantine_bytes() + index->disk_bytes();
     used.records = index->records();
     used.reserve_spent = index->reserve_spent();
+    used.file_bytes = index->file_bytes();
+    used.quarantine_bytes = index->quarantine_bytes();
+    used.quarantined = index->quarantined();
   }
   const auto state = catalog.lock_state();
   // With nothing in custody there is nothing to make room for: a small disk may never have any again.
@@ -101,6 +82,10 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
 }
 
 Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep) {
+  // Everything else gives way before a record does (R161).
+  auto reclaimed = reclaim_space(storage, catalog, upkeep->changes.leaving.bytes());
+  if (reclaimed && *reclaimed) HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
+  if (!reclaimed || *reclaimed) return reclaimed;
   return upkeep->eviction.step([&] { return update_pressure(storage, catalog, upkeep); });
 }
 

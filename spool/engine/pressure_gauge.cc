@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "spool/sizing.h"
+
 namespace holdfast {
 namespace {
 
@@ -12,6 +14,11 @@ constexpr double kRelease = 0.95;
 constexpr std::uint64_t kIndexGrowthBytes = 1u << 20;
 constexpr std::uint64_t kIndexBytesPerRecord = 256;
 constexpr std::uint64_t kHeadroomShare = 8;  // at most this fraction of max_bytes stays unused
+
+// Eviction starts one margin before a limit and frees a second one.
+constexpr std::uint64_t kClearMargins = 3;
+// Records in transit. A default min_free_bytes allows them, so that a disk that others have filled still forwards.
+constexpr std::uint64_t kNearlyEmptyBytes = std::uint64_t{1} << 20;
 
 }  // namespace
 
@@ -41,7 +48,9 @@ void PressureGauge::read(const SpaceInfo& space, const Used& used, const Used& j
   const double inodes_least = limits_.min_free_inodes_percent / 100.0 * static_cast<double>(space.total_inodes);
   const bool full = used.reserve_spent || no_room(RoomFor::commits).still(space, now);
   pressure_.kind = full ? PressureKind::disk_full : PressureKind::none;
-  if (under(static_cast<double>(space.free_bytes), static_cast<double>(limits_.min_free_bytes)))
+  const bool exempt = limits_.min_free_is_default && used.file_bytes + journal.bytes < kNearlyEmptyBytes &&
+                      used.quarantine_bytes <= limits_.quarantine_max_bytes;
+  if (!exempt && under(static_cast<double>(space.free_bytes), static_cast<double>(limits_.min_free_bytes)))
     pressure_.kind = PressureKind::disk_bytes;
   if (space.total_inodes != 0 && under(static_cast<double>(space.free_inodes), inodes_least))
     pressure_.kind = PressureKind::disk_inodes;
@@ -70,6 +79,17 @@ std::uint64_t PressureGauge::headroom() const {
       largest_commit_.records == 0 ? block : largest_commit_.bytes / largest_commit_.records;
   const std::uint64_t queued = journal_.bytes + used_.records * record_bytes;
   return std::min({wanted, queued, limits_.max_bytes / kHeadroomShare / block * block});
+}
+
+std::uint64_t PressureGauge::bytes_missing(std::uint64_t bytes) const {
+  const std::uint64_t in_spool = bytes_against_limit() + bytes + kClearMargins * max_bytes_margin(limits_);
+  const std::uint64_t on_disk = limits_.min_free_bytes + journal_.bytes + bytes + kClearMargins * disk_margin(space_);
+  return std::max(in_spool - std::min(in_spool, limits_.max_bytes), on_disk - std::min(on_disk, space_.free_bytes));
+}
+
+bool PressureGauge::can_spare_inodes(std::uint64_t inodes) const {
+  return space_.total_inodes == 0 ||
+         space_.free_inodes >= min_free_inodes(limits_, space_) + inodes + kClearMargins * inode_margin(space_);
 }
 
 void PressureGauge::weigh(const Used& journal, double slack) {

@@ -28,6 +28,8 @@ class PressureGauge {
     std::uint64_t bytes = 0;
     std::uint64_t records = 0;
     bool reserve_spent = false;
+    std::uint64_t file_bytes = 0, quarantine_bytes = 0;  // parts of `bytes`
+    std::uint64_t quarantined = 0;
   };
   // What is ours. What is in the journal only may have to go to files, and is counted as if it were there.
   void read(const SpaceInfo& space, const Used& used, const Used& journal, Nanoseconds now);
@@ -43,6 +45,9 @@ class PressureGauge {
   const SpaceInfo& space() const { return space_; }
   const Used& on_disk() const { return used_; }  // without the records that only the journal has
   std::uint64_t bytes_against_limit() const { return used_.bytes + journal_.bytes + headroom(); }
+  // How much would have to be freed for `bytes` more to stay well clear of max_bytes, min_free_bytes and eviction.
+  std::uint64_t bytes_missing(std::uint64_t bytes) const;
+  bool can_spare_inodes(std::uint64_t inodes) const;  // likewise, of min_free_inodes
   // While records can be evicted there is no hysteresis, which would cost records or prolong a pause.
   void set_can_evict(bool can_evict) { can_evict_ = can_evict; }
 

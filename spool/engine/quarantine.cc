@@ -10,6 +10,7 @@
 #include "spool/format/note.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/subject.h"
+#include "spool/sizing.h"
 
 namespace holdfast {
 namespace {
@@ -397,6 +398,25 @@ Result<Requeued> Quarantine::drop(const RecordFilter& filter, bool dry_run, cons
                                 HOLDFAST_TRY(drop_from_quarantine(record, std::move(change)));
                                 return true;
                               });
+}
+
+bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size) {
+  const SpoolOptions& options = storage.options;
+  const auto index = catalog.lock_index();
+  const auto state = catalog.lock_state();
+  const PressureGauge& gauge = state->gauge;
+  const std::uint64_t bytes = index->quarantine_bytes() + frame_size, files = index->quarantined() + 1;
+  state->quarantine_lacks_space = false;
+  if (bytes > options.limits.quarantine_max_bytes) return false;
+  // The gauge has not seen what came since its last reading, nor what these messages add to the index's log.
+  const std::uint64_t new_bytes = bytes - std::min(bytes, gauge.on_disk().quarantine_bytes);
+  const std::uint64_t new_files = files - std::min(files, gauge.on_disk().quarantined);
+  const SpaceInfo& space = gauge.space();
+  state->quarantine_lacks_space = bytes > quarantine_ceiling(options, space) ||
+                                  gauge.bytes_missing(new_bytes + wal_budget(options.limits, space)) > 0 ||
+                                  !gauge.can_spare_inodes(new_files) ||
+                                  (space.total_inodes != 0 && files > space.total_inodes / 2);
+  return !state->quarantine_lacks_space;
 }
 
 Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row) {

@@ -37,6 +37,9 @@ class Quarantine {
   const Manifest& manifest_;
 };
 
+// Whether a refused message of this size may be stored. It gets no space that records are about to need (R162).
+// Takes the index and state locks.
+bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t frame_size);
 // Decrypts as much of a quarantine file as is readable. Needs no lock.
 Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord& row);
 // Rebuilds the index row and the ledger entry of a quarantine file that has neither.

@@ -75,6 +75,11 @@ SpoolStatus Spool::status() const {
   status.total_inodes = state->gauge.space().total_inodes;
   status.packing = state->custody.packing();
   status.pressure = state->gauge.pressure();
+  status.quarantine_lacks_space = state->quarantine_lacks_space;
+  if (const auto until = index->ledger().forgotten_until()) {
+    const Nanoseconds known = parts.catalog.running_time() - *until;
+    if (known < parts.storage.options.ledger_window) status.ledger_shortened_to = known;
+  }
   status.ignored_names = state->ignored_names;
   status.bad_done_frames = state->bad_done_frames;
   status.last_eviction = state->last_eviction;

@@ -7,6 +7,7 @@
 #include "spool/files/older_files.h"
 #include "spool/fs/reserve.h"
 #include "spool/journal/unread_starts.h"
+#include "spool/sizing.h"
 
 namespace holdfast {
 namespace {
@@ -147,6 +148,9 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
   HOLDFAST_TRY(unless_full(with_the_reserve(fs, [&] { return move_older_files(fs, files, run.whole_sync); })));
   auto index = Index::open(fs, next.uuid, fmt::format("since boot {}", next.boot));
   if (!index) return index.error();
+  const auto space = fs.space();
+  if (!space) return space.error();
+  HOLDFAST_TRY((*index)->limit_wal(wal_budget(options.limits, *space)));
   auto catalog =
       std::make_unique<Catalog>(std::move(*index), std::make_unique<MemoryState>(clock, options, next), life_began);
 

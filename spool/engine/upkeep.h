@@ -39,7 +39,7 @@ using UpkeepLock = GuardedUpkeep::Locked;
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread);
 // Measures the disk and decides whether intake must pause.
 Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
-// One step of eviction. True: another may help.
+// One step of reclaiming space, or else of eviction. True: another may help.
 Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep);
 
 }  // namespace holdfast

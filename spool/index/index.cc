@@ -1,5 +1,7 @@
 #include "spool/index/index.h"
 
+#include <algorithm>
+
 #include "spool/fs/reserve.h"
 #include "spool/index/index_rows.h"
 #include "spool/index/retention_rows.h"
@@ -16,8 +18,7 @@ constexpr const char* kBadWalPath = "index.bad-wal";
 
 constexpr std::uint64_t kApplication = 0x686f6c64;  // "hold", in the database's header
 constexpr std::uint64_t kSchema = 4;
-constexpr std::uint64_t kTidyWalBytes = 4 << 20;    // tidy() checkpoints above it
-constexpr std::uint64_t kLargeWalBytes = 16 << 20;  // apply() does, before it adds to it
+constexpr std::uint64_t kLargestRewriteBytes = 32 << 20;  // a rewrite holds the whole index in memory
 
 using Uuid = std::array<std::uint8_t, 16>;
 
@@ -37,6 +38,18 @@ Result<void> set_aside(FileSystem& fs) {
   HOLDFAST_TRY(unless_missing(fs.rename(kWalPath, kBadWalPath, Rename::replace)));
   HOLDFAST_TRY(unless_missing(fs.remove(kJournalPath)));
   return fs.sync_directory("");
+}
+
+// False: there was none. It is only kept for diagnosis, so a name that cannot be removed is no error.
+Result<bool> remove_bad_index(FileSystem& fs) {
+  bool removed = false;
+  for (const char* path : {kBadWalPath, kBadPath}) {
+    const auto info = fs.inspect(path);
+    const auto gone = info.ok() ? fs.remove(path) : Result<void>(info.error());
+    if (!gone.ok() && gone.error().kind == ErrorKind::io) return gone.error();
+    removed = removed || gone.ok();
+  }
+  return removed;
 }
 
 // What an interrupted set_aside() left.
@@ -73,6 +86,9 @@ struct Index::Parts {
   std::vector<AgeMark> age_marks;
   std::string era;
   bool rebuilt = false;
+  std::uint64_t wal_limit = kLargestWalBytes;
+  std::uint64_t kept_wal = kKeptWalBytes;
+  NoRoom no_room_to_shrink;
 };
 
 Index::Index(std::unique_ptr<Parts> parts) : parts_(std::move(parts)) {}
@@ -82,6 +98,9 @@ template <typename Work>
 Result<void> Index::Parts::with_reserve(Work work) {
   auto done = work();
   if (done.ok() || done.error().kind != ErrorKind::full) return done;
+  const auto removed = remove_bad_index(fs);
+  if (!removed.ok()) return removed.error();
+  if (*removed) return with_reserve(work);
   const auto room = reserve.give_back();
   if (!room.ok()) return room.error();
   return *room ? work() : done;
@@ -148,6 +167,7 @@ Result<bool> Index::Parts::is_empty() {
 }
 
 Result<void> Index::Parts::make(const Uuid& uuid, const std::string& new_era) {
+  HOLDFAST_TRY(database->rewrite());  // so that it can return free pages
   HOLDFAST_TRY(database->begin(Durability::durable));
   const auto fill = [&]() -> Result<void> {
     HOLDFAST_TRY(database->execute("PRAGMA application_id=" + std::to_string(kApplication)));
@@ -200,7 +220,7 @@ void Index::give_reserve() {
 }
 
 Result<void> Index::Parts::apply(const IndexChange& change, Durability durability) {
-  if (database->wal_bytes() > kLargeWalBytes) HOLDFAST_TRY(database->checkpoint());
+  if (database->wal_bytes() > wal_limit) HOLDFAST_TRY(database->checkpoint());
   Tally next = tally;
   HOLDFAST_TRY(database->begin(durability));
   const auto write = [&]() -> Result<void> {
@@ -225,10 +245,49 @@ Result<void> Index::Parts::apply(const IndexChange& change, Durability durabilit
 }
 
 Result<void> Index::tidy(Nanoseconds now) {
-  if (parts_->database->wal_bytes() > kTidyWalBytes) {
+  if (parts_->database->wal_bytes() > parts_->kept_wal) {
     HOLDFAST_TRY(parts_->with_reserve([&] { return parts_->database->checkpoint(); }));
   }
   return parts_->reserve.make(now);
+}
+
+Result<void> Index::limit_wal(std::uint64_t bytes) {
+  parts_->wal_limit = bytes;
+  parts_->kept_wal = std::min(bytes / 2, kKeptWalBytes);
+  return parts_->database->keep_wal_bytes(parts_->kept_wal);
+}
+
+Result<bool> Index::remove_leftovers() {
+  auto removed = remove_bad_index(parts_->fs);
+  if (!removed.ok() || *removed) return removed;
+  const auto wal = parts_->fs.inspect(kWalPath);
+  if (!wal.ok() || wal->size <= parts_->wal_limit) return false;
+  HOLDFAST_TRY(parts_->database->close());
+  return true;
+}
+
+Result<bool> Index::return_free_pages(std::uint64_t least_bytes, Nanoseconds now) {
+  Database& database = *parts_->database;
+  const auto pages = database.pages();
+  if (!pages.ok()) return pages.error();
+  if (pages->free_bytes < least_bytes || (!pages->movable && pages->used_bytes > kLargestRewriteBytes)) return false;
+  const auto space = parts_->fs.space();
+  if (!space.ok()) return space.error();
+  // Pages move through the WAL. The reserve is for settlements, as long as there can be any (R75).
+  const std::uint64_t moved = pages->movable ? std::min(pages->free_bytes, parts_->kept_wal) : pages->used_bytes;
+  const bool may_take_reserve = records() == 0;
+  if (space->free_bytes + (may_take_reserve ? kReserveBytes : 0) < moved + moved / 8) return false;
+  if (parts_->no_room_to_shrink.still(*space, now)) return false;
+  const auto shrink = [&]() -> Result<void> {
+    HOLDFAST_TRY(database.checkpoint());
+    HOLDFAST_TRY(pages->movable ? database.release_pages(moved) : database.rewrite());
+    return database.close();
+  };
+  const auto shrunk = may_take_reserve ? parts_->with_reserve(shrink) : shrink();
+  if (shrunk.ok()) return true;
+  if (shrunk.error().kind != ErrorKind::full) return shrunk.error();
+  parts_->no_room_to_shrink.found(*space, now);
+  return false;
 }
 
 Result<void> Index::close() {

@@ -110,6 +110,13 @@ class Index {
   // Makes the reserve when it is not there and there is room (not open(): starting is quick). Checkpoints when the WAL
   // is above 4 MiB (apply() does above 16 MiB). `full` hurts nobody: the WAL stays until there is room.
   Result<void> tidy(Nanoseconds now);
+  // For a small spool: apply() checkpoints above `bytes`, and tidy() above half of that.
+  Result<void> limit_wal(std::uint64_t bytes);
+  // Removes index.bad, or else cuts a WAL that is larger than its limit. False: there was neither.
+  Result<bool> remove_leftovers();
+  // Gives some free pages back to the file system, if there are `least_bytes` of them. False: there are fewer, or it
+  // is not possible now. An index from a release that could not do this is rewritten once, when it is small enough.
+  Result<bool> return_free_pages(std::uint64_t least_bytes, Nanoseconds now);
 
   // Records in files that wait for the target, of one priority, above `after`, in order.
   Result<std::vector<DueRow>> due(TargetNumber target, Priority priority, Sequence after, std::size_t limit);

@@ -266,7 +266,7 @@ Result<void> IdLedger::remember(std::vector<IdEntry> entries, Nanoseconds now) {
   const auto fresh = only_new(std::move(entries));
   if (!fresh.ok()) return fresh.error();
   for (std::span<const IdEntry> rest(*fresh); !rest.empty();) {
-    const auto part = rest.first(std::min<std::size_t>(rest.size(), kLargestRun));
+    const auto part = rest.first(std::min<std::size_t>(rest.size(), static_cast<std::size_t>(largest_run_)));
     rest = rest.subspan(part.size());
     Writer writer(*this, now, part.size());
     for (const IdEntry& entry : part) HOLDFAST_TRY(writer.add(entry));
@@ -303,19 +303,19 @@ IdLedger::Runs IdLedger::merge_candidates(Nanoseconds now) const {
 }
 
 // The smallest runs that together make no more than one.
-IdLedger::Runs IdLedger::leftovers(std::span<const std::shared_ptr<const Run>> bucket) {
+IdLedger::Runs IdLedger::leftovers(std::span<const std::shared_ptr<const Run>> bucket) const {
   Runs found(bucket.begin(), bucket.end());
   std::sort(found.begin(), found.end(), [](const auto& a, const auto& b) { return a->ids < b->ids; });
   std::uint64_t total = 0;
   std::size_t count = 0;
-  while (count < found.size() && count < kMostToMerge && total + found[count]->ids <= kLargestRun)
+  while (count < found.size() && count < kMostToMerge && total + found[count]->ids <= largest_run_)
     total += found[count++]->ids;
   found.resize(count);
   return found;
 }
 
-IdLedger::Runs IdLedger::full_tier(std::span<const std::shared_ptr<const Run>> bucket) {
-  for (int tier = 0; tier <= tier_of(kLargestRun / kFewToMerge); ++tier) {
+IdLedger::Runs IdLedger::full_tier(std::span<const std::shared_ptr<const Run>> bucket) const {
+  for (int tier = 0; tier <= tier_of(largest_run_ / kFewToMerge); ++tier) {
     Runs found;
     std::copy_if(bucket.begin(), bucket.end(), std::back_inserter(found),
                  [&](const auto& run) { return tier_of(run->ids) == tier; });
@@ -405,6 +405,7 @@ bool IdLedger::has_old(const Limits& limits) const {
   if (runs_.empty()) return false;
   const Run& oldest = *runs_.front();
   const bool old = oldest.newest < limits.oldest && oldest.record < limits.oldest_record;
+  if (ids() > limits.fitting_ids && runs_.size() > 1) return true;
   return old || ids() - oldest.ids >= std::max<std::uint64_t>(limits.max_ids, 1);
 }
 
@@ -416,7 +417,13 @@ Result<bool> IdLedger::forget_oldest(const Limits& limits) {
   const auto is_oldest = [&](const auto& run) { return run->number == number; };
   if (merge_ && std::any_of(merge_->from.begin(), merge_->from.end(), is_oldest)) abandon_merge();
   HOLDFAST_TRY(remove(number));
+  HOLDFAST_TRY(remove_doomed());  // a paused intake brings no remember() that would
   return true;
+}
+
+std::optional<IdLedger::OldestRun> IdLedger::oldest_run() const {
+  if (runs_.empty()) return std::nullopt;
+  return OldestRun{runs_.front()->newest, runs_.front()->ids};
 }
 
 std::uint64_t IdLedger::ids() const {

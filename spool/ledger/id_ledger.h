@@ -53,10 +53,17 @@ class IdLedger {
 
   // How long ids are to be kept; ages within a sixteenth of it are one bucket.
   void set_window(Nanoseconds window) { window_ = window; }
+  void set_largest_run(std::uint64_t ids) { largest_run_ = std::clamp<std::uint64_t>(ids, 1, kLargestRun); }
+  struct OldestRun {
+    Nanoseconds newest{0};
+    std::uint64_t ids = 0;
+  };
+  std::optional<OldestRun> oldest_run() const;
   struct Limits {
     Nanoseconds oldest{0};            // what was remembered since is kept
     std::uint64_t oldest_record = 0;  // so are this record and all later ones
     std::uint64_t max_ids = 0;        // above it the oldest run goes, whatever the others say
+    std::uint64_t fitting_ids = UINT64_MAX;  // likewise, even if fewer remain; but never the only run
   };
   // Forgets the oldest run, if the limits let it go as a whole. False: they do not.
   Result<bool> forget_oldest(const Limits& limits);
@@ -84,8 +91,8 @@ class IdLedger {
   Result<std::optional<IdEntry>> find_in(const Run& run, const IdPrefix& id);
   Result<std::vector<IdEntry>> only_new(std::vector<IdEntry> entries);
   Runs merge_candidates(Nanoseconds now) const;
-  static Runs leftovers(std::span<const std::shared_ptr<const Run>> bucket);
-  static Runs full_tier(std::span<const std::shared_ptr<const Run>> bucket);
+  Runs leftovers(std::span<const std::shared_ptr<const Run>> bucket) const;
+  Runs full_tier(std::span<const std::shared_ptr<const Run>> bucket) const;
   Result<void> begin_merge(Runs from);
   Result<void> merge_piece(std::uint64_t ids);
   Result<void> end_merge();
@@ -100,6 +107,7 @@ class IdLedger {
   std::uint64_t forgotten_ = 0, kept_forgotten_ = 0;
   std::uint64_t next_number_ = 1;
   Nanoseconds window_ = std::chrono::hours(24 * 7);
+  std::uint64_t largest_run_ = kLargestRun;
 
   struct Merge;
   std::unique_ptr<Merge> merge_;          // under way; what it has written is not a run yet

@@ -12,6 +12,7 @@ struct Ledger::Parts {
   Database& database;
   std::unique_ptr<PositionLedger> positions;
   std::unique_ptr<IdLedger> ids;
+  std::optional<Nanoseconds> forgotten_until{};
 
   void keep() {
     positions->keep();
@@ -104,14 +105,24 @@ bool Ledger::may_have_forgotten(const std::optional<StreamPosition>& position, s
 Result<bool> Ledger::prune(Nanoseconds now, const IdLimits& limits) {
   IdLedger& ids = *parts_->ids;
   ids.set_window(limits.window);
+  ids.set_largest_run(limits.largest_run);
+  const std::optional<IdLedger::OldestRun> oldest = ids.oldest_run();
+  if (!oldest) return false;
+  const bool dispensable = ids.ids() - oldest->ids >= limits.enough_ids;
   // What was remembered since is as young as can be.
-  const IdLedger::Limits bounds{std::min(now - limits.window, limits.needed_since), limits.oldest_record,
-                                limits.max_ids};
+  const IdLedger::Limits bounds{std::min(dispensable ? Nanoseconds::max() : now - limits.window, limits.needed_since),
+                                limits.oldest_record, limits.max_ids, limits.fitting_ids};
   if (!ids.has_old(bounds)) return false;
-  return parts_->alone([&]() -> Result<bool> {
+  auto more = parts_->alone([&]() -> Result<bool> {
     HOLDFAST_TRY(ids.forget_oldest(bounds));
     return ids.has_old(bounds);
   });
+  if (more.ok()) parts_->forgotten_until = oldest->newest;
+  return more;
+}
+
+std::optional<Nanoseconds> Ledger::forgotten_until() const {
+  return parts_->forgotten_until;
 }
 
 Result<bool> Ledger::prune_positions(std::uint64_t stream_tag, const PositionFloor& floor, Nanoseconds now,

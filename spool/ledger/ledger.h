@@ -74,8 +74,13 @@ class Ledger {
     std::uint64_t max_ids = 0;
     Nanoseconds needed_since = Nanoseconds::max();                            // running time
     std::uint64_t oldest_record = std::numeric_limits<std::uint64_t>::max();  // that is here
+    // For a spool that is short of space. Above `fitting_ids` the oldest run goes in any case. While `enough_ids`
+    // remain, it goes as if it were old. New runs have at most `largest_run` ids.
+    std::uint64_t fitting_ids = UINT64_MAX, enough_ids = UINT64_MAX, largest_run = UINT64_MAX;
   };
   Result<bool> prune(Nanoseconds now, const IdLimits& limits);
+  // The running time of the newest id that prune() has forgotten since the ledger was opened.
+  std::optional<Nanoseconds> forgotten_until() const;
   // What a source has just been told of its stream. Positions below `floor.gone` are forgotten when they have been gone
   // for a window; while the stream has more than `max_positions`, the oldest below `floor.acknowledged` go, too (and
   // are not recognised if they come again all the same). In rows of some hundreds, at most kPrunedRows a call, in a

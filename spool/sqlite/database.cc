@@ -146,7 +146,7 @@ Result<void> Database::connect() {
               "PRAGMA synchronous=FULL;"
               "PRAGMA journal_mode=WAL;"
               "PRAGMA wal_autocheckpoint=0;"));
-  HOLDFAST_TRY(execute("PRAGMA journal_size_limit=" + std::to_string(kKeptWalBytes)));
+  HOLDFAST_TRY(keep_wal_bytes(kKeptWalBytes));
   full_sync_ = true;
   HOLDFAST_TRY(checkpoint_as(SQLITE_CHECKPOINT_TRUNCATE));
   return check_size();
@@ -204,19 +204,28 @@ std::uint64_t Database::changes() const {
   return static_cast<std::uint64_t>(sqlite3_changes64(handle_));
 }
 
-Result<void> Database::begin(Durability durability) {
+Result<void> Database::set_durability(Durability durability) {
   durable_ = durability == Durability::durable;
   if (durable_ != full_sync_) {  // cannot be changed inside a transaction
     HOLDFAST_TRY(execute(durable_ ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL"));
     full_sync_ = durable_;
   }
   seam_->transaction_begin.reset();
+  return {};
+}
+
+Result<void> Database::begin(Durability durability) {
+  HOLDFAST_TRY(set_durability(durability));
   return execute("BEGIN IMMEDIATE");
 }
 
 Result<void> Database::commit() {
+  return end_transaction("COMMIT");
+}
+
+Result<void> Database::end_transaction(const char* sql) {
   const std::uint64_t syncs_before = seam_->wal_syncs;
-  auto committed = execute("COMMIT");
+  auto committed = execute(sql);
   if (!committed.ok()) {
     rollback();
     if (seam_->broken) return committed.error();
@@ -270,6 +279,36 @@ Result<void> Database::checkpoint_as(int mode) {
 
 std::uint64_t Database::wal_bytes() const {
   return seam_->wal_end;
+}
+
+Result<void> Database::keep_wal_bytes(std::uint64_t bytes) {
+  return execute("PRAGMA journal_size_limit=" + std::to_string(bytes));
+}
+
+Result<Database::Pages> Database::pages() {
+  std::uint64_t all = 0, free = 0, vacuum_mode = 0;
+  for (const auto& [sql, value] : {std::pair("PRAGMA page_count", &all), std::pair("PRAGMA freelist_count", &free),
+                                   std::pair("PRAGMA auto_vacuum", &vacuum_mode)}) {
+    Statement pragma;
+    HOLDFAST_TRY(prepare(pragma, sql));
+    HOLDFAST_TRY(pragma.step());
+    *value = pragma.u64(0);
+  }
+  return Pages{(all - free) * kPageBytes, free * kPageBytes, vacuum_mode != 0};
+}
+
+Result<void> Database::release_pages(std::uint64_t bytes) {
+  HOLDFAST_TRY(begin(Durability::lazy));
+  auto released = execute("PRAGMA incremental_vacuum(" + std::to_string(bytes / kPageBytes + 1) + ")");
+  if (released.ok()) return commit();
+  rollback();
+  return released;
+}
+
+// VACUUM is a transaction of its own, and goes through the WAL like any other (R163).
+Result<void> Database::rewrite() {
+  HOLDFAST_TRY(set_durability(Durability::lazy));
+  return end_transaction("PRAGMA auto_vacuum=INCREMENTAL; VACUUM");
 }
 
 Result<void> Database::check_integrity() {

@@ -94,8 +94,22 @@ class Database {
   // Moves the WAL into the database file, synced, and starts it anew; the file keeps its blocks, up to kKeptWalBytes.
   Result<void> checkpoint();
   std::uint64_t wal_bytes() const;  // since the last checkpoint
-  // Moves the WAL into the database file, synced, and cuts it to nothing.
+  // Moves the WAL into the database file, synced, and cuts it to nothing. The database stays usable.
   Result<void> close();
+  // How much of the WAL a checkpoint leaves allocated, in place of kKeptWalBytes.
+  Result<void> keep_wal_bytes(std::uint64_t bytes);
+
+  struct Pages {
+    std::uint64_t used_bytes = 0, free_bytes = 0;
+    bool movable = false;  // release_pages() works
+  };
+  Result<Pages> pages();
+  // Both are one lazy transaction that changes no row. The file shrinks with the next checkpoint.
+  // Drops up to this much of the free pages.
+  Result<void> release_pages(std::uint64_t bytes);
+  // Drops all free pages and makes the others movable. Needs their size in memory, and again in the WAL.
+  Result<void> rewrite();
+
   // A sound b-tree, page by page; slow.
   Result<void> check_integrity();
 
@@ -113,6 +127,8 @@ class Database {
   Result<void> connect();
   Result<void> check_size();
   Result<void> checkpoint_as(int mode);
+  Result<void> set_durability(Durability durability);
+  Result<void> end_transaction(const char* sql);
   Result<void> forget_refused();
   Error error(int code, std::string_view what);
 
@@ -129,5 +145,7 @@ class Database {
 // What a checkpoint leaves allocated of the WAL, so that a durable commit overwrites blocks instead of asking for new
 // ones.
 inline constexpr std::uint64_t kKeptWalBytes = 4 << 20;
+// The size at which a WAL is checkpointed at the latest.
+inline constexpr std::uint64_t kLargestWalBytes = 16 << 20;
 
 }  // namespace holdfast

@@ -129,6 +129,25 @@ TEST(Report, AGoodNight_FitsOneGlance) {
             "process     running for 1 h 6 min, start 3, version 0.1.0\n");
 }
 
+TEST(Report, PauseWithoutABacklog_NamesWhatTakesTheSpace) {
+  ApplianceStatus status = good_status();
+  status.spool.pressure.kind = PressureKind::disk_bytes;
+  EXPECT_TRUE(attentions(status).at(0).text.ends_with("; remove other files from the disk, or lower that limit"));
+  status.spool.pressure.kind = PressureKind::max_bytes;
+  EXPECT_TRUE(attentions(status).at(0).text.ends_with("is reached; raise the limit"));
+  status.spool.quarantine_bytes = 50U << 20;
+  EXPECT_TRUE(attentions(status).at(0).text.ends_with("quarantined records, which take 50.0 MiB, or raise the limit"));
+}
+
+TEST(Report, ShortenedLedger_SaysHowLongDuplicatesAreRecognised) {
+  ApplianceStatus status = good_status();
+  status.spool.slowest_sync = 0s;
+  status.spool.ledger_shortened_to = 5h;
+  const std::string text = status_text(status);
+  expect_fits(text);
+  EXPECT_NE(text.find("duplicates are recognised for only 5 h"), std::string::npos) << text;
+}
+
 TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
   const std::string text = status_text(bad_status());
   expect_fits(text);

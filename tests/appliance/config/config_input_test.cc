@@ -19,6 +19,7 @@
 #include "forwarder/targets/s3/s3_credentials.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "tests/appliance/config/factory_of.h"
+#include "tests/support/loop_disk.h"
 #include "tests/support/saved_forms.h"
 #include "tests/support/temporary_directory.h"
 
@@ -85,6 +86,35 @@ class TypedInput : public ::testing::Test {
   std::string site_ = "site = 'truck'", state_ = "state_dir = 'state/'", spool_, source_ = "url = 'nats://edge'";
   std::string target_ = "type = 'file'\ndirectory = '.'";
 };
+
+TEST_F(TypedInput, DefaultLimits_FollowMaxBytes) {
+  spool_ = "max_bytes = '100MiB'";
+  const LoadedConfig loaded = parse_config(text(), root_);
+  EXPECT_EQ(listed(loaded.errors) + listed(loaded.warnings), "");
+  EXPECT_EQ(loaded.config.spool.journal_bytes, 12 * kMiB);
+  EXPECT_EQ(loaded.config.spool.limits.quarantine_max_bytes, 10 * kMiB);
+}
+
+TEST_F(TypedInput, SmallDisk_GetsDefaultsThatFit_AndAWarningForLimitsThatDoNot) {
+  const LoopDisk disk(64);
+  if (!disk.mounted()) GTEST_SKIP() << disk.trouble();
+  state_ = "state_dir = '" + disk.path() + "/state'";
+  EXPECT_EQ(listed(surroundings().warnings()), "");
+  EXPECT_EQ(good().spool.limits.min_free_bytes, 5 * kMiB);
+  EXPECT_LE(good().spool.journal_bytes, 6 * kMiB);
+  EXPECT_LE(good().spool.limits.quarantine_max_bytes, 5 * kMiB);
+  for (const auto& [line, warning] : {std::pair("min_free_bytes = '256MiB'", "min_free_bytes: the file system has"),
+                                      std::pair("journal_bytes = '64MiB'", "journal_bytes: the file system has"),
+                                      std::pair("quarantine_max_bytes = '1GiB'", "refused messages get only"),
+                                      std::pair("ledger_window = '30d'", "ledger_window: may not be reached"),
+                                      std::pair("min_free_inodes = '100%'", "free inodes, so intake is paused")}) {
+    spool_ = line;
+    EXPECT_TRUE(mentions(surroundings().warnings(), warning));
+  }
+  spool_ = "";
+  target_ += "\n[[target]]\nname = 'copy'\ntype = 'file'\ndirectory = 'copy'\nrequired = false";
+  EXPECT_LT(good().targets.at(1).backlog.bytes, 20 * kMiB);
+}
 
 TEST_F(TypedInput, Paths_AreRelativeToTheFile) {
   target_ = "type = 'file'\ndirectory = 'a/../out'\n[control]\nsocket = 'control.sock'";

@@ -268,17 +268,17 @@ const BadFile kBadFiles[] = {
     {"CredentialIsDots", kKeyLine, "credential = \"..\"",
      "h.toml:5: spool.credential: must be the name of a systemd credential, like \"spool.key\", not a path\n"},
     {"SizeWithoutUnit", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"10\"",
-     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "h.toml:6: spool.max_bytes: must be from 32.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
      "records\n"},
     {"SizeIsNumber", kKeyLine, "key_file = \"/k\"\nmax_bytes = 10",
-     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "h.toml:6: spool.max_bytes: must be from 32.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
      "records\n"},
     {"SizeThatWraps", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"16777216TiB\"",
      "h.toml:6: spool.max_bytes: \"16777216TiB\" is not a size like \"64MiB\" or \"1.5 GB\"\n"},
     {"SizeTooSmall", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"1KiB\"",
-     "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
+     "h.toml:6: spool.max_bytes: must be from 32.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
      "records\n"},
-    {"NoRoomBesideJournal", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"64MiB\"",
+    {"NoRoomBesideJournal", kKeyLine, "key_file = \"/k\"\nmax_bytes = \"64MiB\"\njournal_bytes = \"64MiB\"",
      "h.toml:6: spool.max_bytes: must be from 80.0 MiB to 1024 TiB; it includes journal_bytes and at least 16 MiB for "
      "records\n"},
     {"JournalTiny", kKeyLine, "key_file = \"/k\"\njournal_bytes = \"16KiB\"",

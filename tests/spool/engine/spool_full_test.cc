@@ -216,11 +216,11 @@ TEST(SpoolFull, LimitOfBytes_HoldsWhenTheJournalGoesToFiles) {
   ASSERT_TRUE(world.open());
   ASSERT_TRUE(world.maintain());
   std::uint64_t number = 1;
-  while (number < 5000 && world.put(number, 20)) {
+  while (number < 10000 && world.put(number, 20)) {
     number += 20;
     ASSERT_TRUE(world.maintain());
   }
-  EXPECT_LT(number, 5000u);
+  EXPECT_LT(number, 10000u);
   world.clock.advance(std::chrono::seconds(2));
   ASSERT_TRUE(world.settle_down());
   const SpoolStatus status = world.spool->status();
