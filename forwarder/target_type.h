@@ -101,7 +101,7 @@ class TargetFactory {
 
 // Valid only during TargetType::parse.
 struct TargetContext {
-  std::string site;    // as configured, which may differ from the site in keys
+  std::string site;    // as configured; see Delivery::site_or
   std::string name;    // of the target
   SourceList sources;  // all of them
 };

@@ -61,6 +61,8 @@ struct Verdict {
   Reason reason = Reason::none;
   RecordId id;
   Sequence sequence = 0;  // of the new record; 0: there is none
+  // Of a duplicate: the site in the earlier record's key, if that is not the current one. The spool owns the string.
+  const std::string* former_site = nullptr;
 
   bool taken() const { return kind != VerdictKind::not_taken; }
 };

@@ -31,6 +31,8 @@ struct DueRecord {
   bool clock_trusted = false;
   bool surely_unsent = false;  // taken in this life and handed out for this target for the first time
   std::size_t bytes = 0;       // what it costs in a window
+  // The site that accepted it, if the device has been renamed since. The spool owns the string.
+  const std::string* former_site = nullptr;
 };
 
 enum class Fate : std::uint8_t { delivered, duplicate, duplicate_unexpected, rejected };

@@ -54,7 +54,9 @@ class Spool {
   // Which routes the configuration has. Records expire only if one of these has an expiry, and only in maintain().
   void set_configured_routes(const std::vector<RouteNumber>& routes);
   std::string target_name(TargetNumber target) const;
-  const std::string& site() const;  // the one in keys
+  const std::string& site() const;  // the one in the keys of new records
+  // The names under which a repeated message is still recognised, newest first.
+  const std::vector<std::string>& former_sites() const;
 
   // One verdict an arrival, in their order, once all of them are durable together; or one error, and nothing of these
   // arrivals may be acknowledged: some may be there, and are then found to be duplicates when they come again (I1, I5).

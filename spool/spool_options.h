@@ -35,7 +35,7 @@ enum class SyncMode : std::uint8_t { automatic, files };
 inline constexpr unsigned kRemovers = 3;
 
 struct SpoolOptions {
-  std::string site;
+  std::string site;  // another than the stored one renames the spool; empty keeps the stored one
   SpoolLimits limits;
   std::vector<Priority> evict;  // when the spool is full, the oldest records of these priorities are dropped
   Nanoseconds linger = std::chrono::seconds(1);  // 0: every record is in its own file before its verdict

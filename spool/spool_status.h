@@ -92,7 +92,7 @@ struct SpoolStatus {
   bool reconciling = false;     // files and index are still being compared after the start
   bool packing = false;  // small records share files
   bool unsafe_file_system = false;
-  bool site_changed = false;  // the configuration names another site than the manifest
+  bool site_changed = false;  // records that were accepted under a former site are in custody
   std::uint32_t boot = 0;
   std::uint64_t next_sequence = 0;
   std::vector<std::string> notices;  // what recovery found and did, bounded

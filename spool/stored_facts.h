@@ -9,7 +9,7 @@
 
 namespace holdfast {
 
-// The site in idempotency keys. It is not authenticated until the spool is opened.
+// The site with which the spool was last opened. It is not authenticated until the spool is opened.
 Result<std::string> stored_site(FileSystem& fs);
 
 // Succeeds if `key` opens the spool. `invalid` names both key ids.

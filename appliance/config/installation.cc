@@ -48,9 +48,10 @@ std::optional<std::string> site_to_keep(ConfigTable& in, const std::string& stat
   auto stored = site_of_spool(state_dir);
   if (!stored) return std::nullopt;
   if (*stored == written) {
-    in.warn("site", "stays \"" + written +
-                        "\", without expanding variables, because the spool was created with that name; devices that "
-                        "share a site can lose each other's messages as duplicates, so drain the spool and remove it");
+    in.warn("site",
+            "stays \"" + written +
+                "\", without expanding variables, because the spool was created with that name; devices that "
+                "share a site can lose each other's messages as duplicates, so write this device's own name here");
     return stored;
   }
   const Expansion expansion = expand_environment(written);

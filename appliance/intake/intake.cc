@@ -6,6 +6,8 @@
 #include <utility>
 #include <variant>
 
+#include "spool/record/site_component.h"
+
 namespace holdfast {
 namespace {
 
@@ -117,7 +119,9 @@ bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {
   auto original = source_.stored(claim->stream_sequence);
   if (!original || original->subject != claim->subject || original->payload != message.payload) return false;
   if (std::ranges::count(*committed, original->origin.timestamp_ns, &StreamPosition::timestamp_ns) == 0) return false;
-  return wire_key(make_arrival(rules_, router_, *std::move(original), Reason::none).identity.key) == claim->key;
+  const std::string key = make_arrival(rules_, router_, *std::move(original), Reason::none).identity.key;
+  const auto has_key_at = [&](const std::string& site) { return wire_key(key_with_site(key, site)) == claim->key; };
+  return wire_key(key) == claim->key || std::ranges::any_of(spool_.former_sites(), has_key_at);
 }
 
 Result<void> Intake::skip_own_output(Nanoseconds now) {
@@ -260,6 +264,7 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts) {
     one.envelope = std::move(arrivals_[place].envelope);
     one.verdict = verdicts[place];
     one.key = std::move(arrivals_[place].identity.key);
+    if (one.verdict.former_site != nullptr) one.key = key_with_site(one.key, *one.verdict.former_site);
     if (!verdicts[place].taken()) {
       if (!source_.decline({&one, 1}, "the message is invalid and the quarantine is full")) keep(std::move(one));
     } else if (const std::size_t to = taken++; to != place) {

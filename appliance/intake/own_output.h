@@ -17,11 +17,11 @@ class OwnOutput {
  public:
   // The record that a message's headers say it was published from. Views into the message.
   struct Claim {
-    std::string_view key, subject, stream;
+    std::string_view key, subject, stream, site;
     std::uint64_t stream_sequence = 0;
     Sequence spool_sequence = 0;
     std::int64_t accepted_wall_ns = 0;
-    std::size_t passes = 0;  // how often it has left an appliance with this site name
+    std::size_t passes = 0;  // how often it has left an appliance with one of this device's names
   };
 
   virtual ~OwnOutput() = default;

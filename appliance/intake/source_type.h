@@ -67,7 +67,8 @@ struct SourceType {
   std::unique_ptr<SourceFactory> (*parse)(ConfigTable& in, SourceTraits& traits);
   IdentityRule default_identity;
   // Optional. All sources of the type share the result, which is null if no target can deliver to them.
-  std::unique_ptr<OwnOutput> (*make_own_output)(const std::string& site,
+  // `sites` are the current and former names of this device.
+  std::unique_ptr<OwnOutput> (*make_own_output)(std::vector<std::string> sites,
                                                 std::span<const TargetConfig> targets) = nullptr;
 };
 

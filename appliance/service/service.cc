@@ -64,12 +64,13 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
   web_ = start_web_service(config_, {[this] { return view(); }, live}, log_);
 }
 
-Service::OwnOutputs Service::make_own_outputs(const Config& config) {
+Service::OwnOutputs Service::make_own_outputs(const Config& config, const Spool& spool) {
+  std::vector<std::string> sites = spool.former_sites();
+  sites.push_back(spool.site());
   OwnOutputs outputs;
   for (const SourceConfig& source : config.sources) {
     auto& output = outputs[source.type];
-    if (!output && source.type->make_own_output)
-      output = source.type->make_own_output(config.appliance.site, config.targets);
+    if (!output && source.type->make_own_output) output = source.type->make_own_output(sites, config.targets);
   }
   return outputs;
 }

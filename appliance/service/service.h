@@ -63,7 +63,7 @@ class Service {
  private:
   // One entry for each source type in use; it may be null.
   using OwnOutputs = std::map<const SourceType*, std::unique_ptr<OwnOutput>>;
-  static OwnOutputs make_own_outputs(const Config& config);
+  static OwnOutputs make_own_outputs(const Config& config, const Spool& spool);
 
   // Starting.
   void start_loops(const std::set<std::string>& paused);
@@ -93,7 +93,7 @@ class Service {
   std::set<std::string> paused_;
   Forecast forecast_;
 
-  const OwnOutputs own_outputs_ = make_own_outputs(config_);
+  const OwnOutputs own_outputs_ = make_own_outputs(config_, spool_);
   std::vector<std::unique_ptr<SourceLoop>> sources_;
   std::unique_ptr<Deliveries> deliveries_;
   Progress upkeep_progress_, watch_progress_;

@@ -222,7 +222,8 @@ void look_at_records(const SpoolStatus& spool, std::vector<Attention>& out) {
                    false});
   if (spool.site_changed)
     out.push_back({"site_changed", "",
-                   "appliance.site has changed since the spool was created; idempotency keys keep the old name",
+                   "appliance.site has changed, and records that were accepted under a former name are still queued; "
+                   "they are sent under that name",
                    false});
 }
 

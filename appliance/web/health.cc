@@ -31,7 +31,7 @@ constexpr auto kDeliveryAlerts =
 // For alerts whose text does not end in a remedy.
 constexpr auto kAlertActions = std::to_array<std::pair<std::string_view, std::string_view>>({
     {"source_not_connected", "check the source's server, address and credentials. holdfast keeps trying"},
-    {"site_changed", "restore the previous `site` unless the change was intended"},
+    {"site_changed", "nothing, if the rename was intended. The warning ends when those records are delivered"},
 });
 
 std::string_view failure_code(const ForwarderStatus& target) {

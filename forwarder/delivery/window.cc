@@ -331,7 +331,7 @@ std::span<const Delivery> Window::take(Nanoseconds now, const Admit& admit) {
 void Window::board(WindowRecord& entry) {
   entry.flying = true;
   flight_.push_back({&entry, std::nullopt, 0});
-  deliveries_.push_back({&entry.record, wire_key(entry.record.key)});
+  deliveries_.push_back({&entry.record, wire_key(entry.record.key), entry.record.former_site});
 }
 
 // Not for ever, and not once something failed: other tries, lanes and the operator wait for the landing.

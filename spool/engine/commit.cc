@@ -9,6 +9,7 @@
 #include "spool/engine/search.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/derived_key.h"
+#include "spool/record/site_component.h"
 
 namespace holdfast {
 namespace {
@@ -55,20 +56,23 @@ Result<void> Commit::look_ahead(std::span<Prepared> all) {
   if (!looked_ahead_) return {};
   {
     const auto state = catalog_.lock_state();
-    for (Prepared& one : all) one.fresh = state->custody.records().find(one.id) == nullptr;
+    const auto journalled = [&](const RecordId& id) { return state->custody.records().find(id) != nullptr; };
+    for (Prepared& one : all) one.fresh = !journalled(one.id) && std::ranges::none_of(one.former_ids, journalled);
   }
   const auto index = catalog_.lock_index();
   const auto oldest = index->list(0, 1);
   if (!oldest) return oldest.error();
   oldest_filed_ = oldest->empty() ? std::numeric_limits<Sequence>::max() : oldest->front().sequence;
   const Ledger& ledger = index->ledger();
+  const auto maybe_seen = [&](const RecordId& id) { return ledger.maybe_seen(id, std::nullopt); };
   for (Prepared& one : all) {
     if (one.position) {
       StreamPosition other = *one.position;
       other.stream_tag = one.other_tag;
       one.fresh = one.fresh && !ledger.maybe_seen(one.id, one.position) && !ledger.maybe_seen(one.id, other);
     }
-    one.fresh = one.fresh && (one.positional || !ledger.maybe_seen(one.id, std::nullopt)) &&
+    one.fresh = one.fresh &&
+                (one.positional || (!maybe_seen(one.id) && std::ranges::none_of(one.former_ids, maybe_seen))) &&
                 !ledger.may_have_forgotten(one.looked_up_by(), oldest_filed_);
   }
   return {};
@@ -91,8 +95,11 @@ Result<void> Commit::decide_all(CommitRequest& request) {
 
 Result<Verdict> Commit::decide(Prepared& prepared) {
   if (!is_fresh(prepared)) {
-    const auto found = look_up(prepared);
+    auto found = look_up(prepared);
     if (!found) return found.error();
+    const auto repeated = decide_under_former_sites(prepared, *found);
+    if (!repeated) return repeated.error();
+    if (*repeated) return **repeated;
     if (found->where != SeenIn::nowhere) return decide_known(prepared, *found);
     const auto known = was_at_place(prepared);
     if (!known) return known.error();
@@ -108,6 +115,38 @@ Result<Verdict> Commit::decide(Prepared& prepared) {
     if (*waited) return decide(prepared);  // it may be known by now (R83)
   }
   return take_in(prepared, {VerdictKind::accepted, SeenIn::nowhere, Reason::none, {}, 0});
+}
+
+// The verdict for a message that was accepted before a rename (R104). `found` is the result for its current key.
+// Other content under a former key is a new message: the spool may be a copy of another device's. It is a conflict only
+// at the same stream position, and `found` then says so.
+Result<std::optional<Verdict>> Commit::decide_under_former_sites(Prepared& prepared, Found& found) {
+  if (found.where != SeenIn::nowhere && found.same_content) return std::optional<Verdict>();
+  const Arrival& arrival = *prepared.arrival;
+  for (std::size_t i = 0; i < prepared.former_ids.size(); ++i) {
+    const std::string& site = storage_.run.sites.former()[i];
+    const auto under_site = [&](Result<Verdict> verdict) -> Result<std::optional<Verdict>> {
+      if (!verdict) return verdict.error();
+      verdict->former_site = &site;
+      return std::optional(*verdict);
+    };
+    Prepared former = prepared;
+    former.id = prepared.former_ids[i];
+    former.content = content_of(storage_.keyring.namer(), former.id, arrival.envelope);
+    const auto earlier = look_up(former);
+    if (!earlier) return earlier.error();
+    if (earlier->where == SeenIn::nowhere) continue;
+    if (earlier->same_content) {
+      prepared = std::move(former);
+      return under_site(decide_known(prepared, *earlier));
+    }
+    const auto again = rename(former, conflict_key(key_with_site(arrival.identity.key, site), arrival.envelope));
+    if (!again) return again.error();
+    if (*again != SeenIn::nowhere)
+      return under_site(kept_before(former, {VerdictKind::duplicate, *again, Reason::conflict, {}, 0}));
+    if (prepared.positional) found = *earlier;
+  }
+  return std::optional<Verdict>();
 }
 
 // Other content under a known identity is never dropped (R16); the same, when the source asks for it, kept once.

@@ -24,6 +24,8 @@ struct Prepared {
   std::size_t frame_size = 0;
   bool fresh = false;   // unknown to custody and ledger when its request was looked at
   std::string own_key;  // not the arrival's: of a conflict, of a duplicate that is kept
+  // Its id under each of SiteHistory::former(). Empty if the key has no site, or cannot be repeated.
+  std::vector<RecordId> former_ids;
 
   const std::string& key() const { return own_key.empty() ? arrival->identity.key : own_key; }
   std::optional<StreamPosition> looked_up_by() const { return positional ? position : std::nullopt; }
@@ -73,6 +75,7 @@ class Commit {
   Result<void> look_ahead(std::span<Prepared> all);
   bool is_fresh(const Prepared& prepared) const;
   Result<Verdict> decide(Prepared& prepared);
+  Result<std::optional<Verdict>> decide_under_former_sites(Prepared& prepared, Found& found);
   Result<Verdict> decide_known(Prepared& prepared, const Found& found);
   Result<Verdict> kept_before(const Prepared& prepared, Verdict verdict);
   // Known by another key from here on. Returns where that is known from.

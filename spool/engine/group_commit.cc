@@ -3,11 +3,21 @@
 #include <utility>
 
 #include "spool/record/compared_payload.h"
+#include "spool/record/site_component.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::size_t kNameTogether = 32;  // arrivals: what a helper of the crew takes at most
+
+std::vector<RecordId> ids_under_former_sites(const Storage& storage, std::string_view key) {
+  const std::vector<std::string>& sites = storage.run.sites.former();
+  std::vector<RecordId> ids;
+  if (sites.empty() || key.starts_with("gen:") || !site_component(key)) return ids;  // a generated key is random
+  ids.reserve(sites.size());
+  for (const std::string& site : sites) ids.push_back(storage.keyring.namer().record_id(key_with_site(key, site)));
+  return ids;
+}
 
 void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::span<Prepared> prepared) {
   const Namer& namer = storage.keyring.namer();
@@ -18,6 +28,7 @@ void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::spa
     Prepared& one = prepared[i];
     one.arrival = &arrival;
     one.id = namer.record_id(arrival.identity.key);
+    one.former_ids = ids_under_former_sites(storage, arrival.identity.key);
     one.content = content_of(namer, one.id, arrival.envelope);
     one.positional = arrival.identity.strategy == Strategy::stream_sequence && arrival.refused == Reason::none;
     const Origin& origin = arrival.envelope.origin;

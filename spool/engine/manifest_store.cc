@@ -42,7 +42,7 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
   Manifest changed = manifest_;
   changed.routes.push_back(route);
   if (expire_after.count() > 0) {
-    changed.version = FormatVersion::v2;
+    changed.version = std::max(changed.version, FormatVersion::v2);
     changed.expiries.resize(changed.routes.size());
     changed.expiries.back() = expire_after;
   }

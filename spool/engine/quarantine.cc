@@ -9,6 +9,7 @@
 #include "spool/files/unread_file.h"
 #include "spool/format/note.h"
 #include "spool/record/compared_payload.h"
+#include "spool/record/site_component.h"
 #include "spool/record/subject.h"
 #include "spool/sizing.h"
 
@@ -134,7 +135,8 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
   LedgerEntry entry{id, {}, false, opened.header.content};
   RecordBody& body = opened.body;
   if (identity && is_refused_key(body.key)) {
-    body.key = identity->key;
+    const std::string* former_site = storage.run.sites.former_site_of(opened.header.sequence, body.key);
+    body.key = former_site == nullptr ? identity->key : key_with_site(identity->key, *former_site);
     entry.id = storage.keyring.namer().record_id(body.key);
     entry.content = content_of(storage.keyring.namer(), entry.id, body.envelope);
   }
@@ -330,6 +332,21 @@ Result<bool> Quarantine::is_taken(const CommitLock&, const LedgerEntry& identity
   return header.ok();
 }
 
+// Whether the same message has, or had, a record under another name of this device (R104).
+Result<bool> Quarantine::is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity,
+                                                const std::string& key) {
+  std::vector<std::string> sites = storage_.run.sites.former();
+  sites.push_back(storage_.run.sites.current());
+  for (const std::string& site : sites) {
+    const std::string other = key_with_site(key, site);
+    if (other == key) continue;
+    identity.id = storage_.keyring.namer().record_id(other);
+    auto taken = is_taken(commit_lock, identity, /*renamed=*/true);
+    if (!taken || *taken) return taken;
+  }
+  return false;
+}
+
 // Sealed again under a sequence of its own, into a file that is on the medium before the quarantine loses it.
 Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
                                      std::map<RequeueFailure, std::uint64_t>& failures) {
@@ -351,7 +368,8 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   // With the commit lock: records become due in the order of their sequences.
   const auto commit_lock = storage_.lock_commit();
   const bool renamed = identity.id != record.id;
-  const auto taken = is_taken(commit_lock, identity, renamed);
+  auto taken = is_taken(commit_lock, identity, renamed);
+  if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, identity, body.key);
   if (!taken) return taken.error();
   if (*taken) return stays(RequeueFailure::duplicate_identity);
   FrameHeader header = storage_.sealer.header(storage_.sealer.now(), storage_.take_sequence(commit_lock), identity.id,

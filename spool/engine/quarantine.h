@@ -28,6 +28,7 @@ class Quarantine {
   Result<bool> set_aside(Rejection& rejection, bool only_rejected_remain);  // false: it has to wait for space
   Result<void> drop_from_quarantine(const QuarantinedRecord& record, IndexChange change);
   Result<bool> is_taken(const CommitLock&, const LedgerEntry& identity, bool renamed);
+  Result<bool> is_taken_at_other_site(const CommitLock& commit_lock, LedgerEntry identity, const std::string& key);
   Result<bool> requeue_one(const QuarantinedRecord& record, const Spool::Reroute& reroute,
                            std::map<RequeueFailure, std::uint64_t>& failures);
 

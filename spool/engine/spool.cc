@@ -66,7 +66,11 @@ std::string Spool::target_name(TargetNumber target) const {
 }
 
 const std::string& Spool::site() const {
-  return parts_->storage.run.site;
+  return parts_->storage.run.sites.current();
+}
+
+const std::vector<std::string>& Spool::former_sites() const {
+  return parts_->storage.run.sites.former();
 }
 
 void Spool::on_due(std::function<void()> wake) {

@@ -51,6 +51,31 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
   }
 }
 
+// The lowest sequence in custody, from `first` up to but excluding `end`. Returns `end` if there is none.
+Sequence lowest_in_custody(const IndexLock& index, const StateLock& state, Sequence first, Sequence end) {
+  const auto filed = index->list(std::max<Sequence>(first, 1) - 1, 1);
+  if (filed && !filed->empty()) end = std::min(end, filed->front().sequence);
+  for (Priority priority = 0; priority < kPriorities; ++priority) {
+    state->custody.records().for_each_above(priority, std::max<Sequence>(first, 1) - 1, [&](const JournalRecord& one) {
+      if (one.sequence < end && state->custody.in_custody(one)) end = one.sequence;
+      return one.sequence < end;
+    });
+  }
+  return end;
+}
+
+bool holds_records_of_former_site(const IndexLock& index, const StateLock& state, const SiteHistory& sites) {
+  const std::vector<SitePeriod>& periods = sites.periods();
+  const Sequence end = periods.back().first_sequence;
+  for (Sequence first = 0; first < end;) {
+    const Sequence lowest = lowest_in_custody(index, state, first, end);
+    if (lowest == end) return false;
+    if (sites.former_site_of(lowest, "") != nullptr) return true;
+    first = std::ranges::upper_bound(periods, lowest, {}, &SitePeriod::first_sequence)->first_sequence;
+  }
+  return false;
+}
+
 }  // namespace
 
 SpoolStatus Spool::status() const {
@@ -84,7 +109,7 @@ SpoolStatus Spool::status() const {
   status.bad_done_frames = state->bad_done_frames;
   status.last_eviction = state->last_eviction;
   status.verdicts = state->verdicts;
-  status.site_changed = parts.storage.run.site != parts.storage.options.site;
+  status.site_changed = holds_records_of_former_site(index, state, parts.storage.run.sites);
   status.unsafe_file_system = parts.storage.run.unsafe_fs;
   status.reconciling = !parts.catalog.reconciled();
   status.boot = parts.storage.run.boot;

@@ -135,13 +135,14 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
   const bool rotating = has_several_keys(next);  // the other key could not open a new data key (R95)
   if (next.data_key_bytes >= options.data_key_bytes && !rotating) keyring.add_data_key(next, key);
   run.boot = ++next.boot;
-  run.site = next.site;
   // Durable before the first sequence is given (R5).
   const Sequence first_sequence = next.sequence_floor;
   next.sequence_floor += kFloorStep;
+  note_site(next, options.site, first_sequence);  // durable before a key has the new site (R103)
   sign_manifest(next, keyring.namer());
   HOLDFAST_TRY(with_the_reserve(fs, [&] { return save_manifest(fs, next, known->loaded.generation); }));
   keyring.use_current(next);
+  run.sites = SiteHistory(next);
 
   RecordFiles files(fs, keyring.namer());  // the namer keeps its address when the keyring is moved
   HOLDFAST_TRY(files.prepare());
@@ -167,6 +168,10 @@ Result<OpenedStorage> open_storage(FileSystem& fs, const Clock& clock, const Spo
   storage->start_at(first_sequence);
   if (known->loaded.one_was_bad)
     storage->life.notice("one copy of the manifest was missing or corrupt; it was restored from the other");
+  if (const SiteHistory& sites = storage->run.sites; sites.periods().back().first_sequence == first_sequence)
+    storage->life.notice(
+        fmt::format("the site was renamed from {} to {}; queued records keep their keys and their site",
+                    sites.former().front(), sites.current()));
   if (rotating)
     storage->life.notice(
         "a key rotation is unfinished, so more than one key opens the spool; stop the service and finish it with "

@@ -12,6 +12,7 @@
 #include "spool/engine/stream_places.h"
 #include "spool/files/file_lot.h"
 #include "spool/format/sealer.h"
+#include "spool/format/site_history.h"
 #include "spool/journal/journal.h"
 
 namespace holdfast {
@@ -31,7 +32,7 @@ using CommitLock = Guarded<CommitBuffers>::Locked;
 // What is fixed from the start of a run to its end.
 struct RunInfo {
   std::unique_ptr<File> lock_file;
-  std::string site;  // the one in keys
+  SiteHistory sites;
   std::uint32_t boot = 0;
   bool unsafe_fs = false;
   bool whole_sync = false;  // sync_all may stand for the sync of each file
@@ -62,7 +63,7 @@ class Storage {
   Life life;
   Keyring keyring;
   Sealer sealer{keyring, clock, run.boot};
-  const StreamPlaces places{keyring, run.site};
+  const StreamPlaces places{keyring, run.sites.first()};
   RecordFiles files;
   const std::unique_ptr<Journal> journal;
 

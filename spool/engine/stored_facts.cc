@@ -2,6 +2,7 @@
 
 #include "spool/format/keyring.h"
 #include "spool/format/manifest.h"
+#include "spool/format/site_history.h"
 
 namespace holdfast {
 namespace {
@@ -24,7 +25,7 @@ Result<LoadedManifest> peek_at_manifest(FileSystem& fs) {
 Result<std::string> stored_site(FileSystem& fs) {
   const auto loaded = peek_at_manifest(fs);
   if (!loaded) return loaded.error();
-  return loaded->manifest.site;
+  return current_site(loaded->manifest);
 }
 
 Result<void> check_spool_key(FileSystem& fs, const SecretKey& key) {

@@ -1,5 +1,7 @@
 #include "spool/engine/stream_places.h"
 
+#include "spool/record/site_component.h"
+
 namespace holdfast {
 
 std::uint64_t StreamPlaces::tag(const std::string& stream, bool positional) const {
@@ -19,7 +21,7 @@ void StreamPlaces::note(ByteView frame, LedgerEntry& entry) const {
 void StreamPlaces::note(const RecordBody& body, LedgerEntry& entry) const {
   const auto of_place = identify({Strategy::stream_sequence, {}}, site_, body.envelope);
   const Identity* identity = std::get_if<Identity>(&of_place);
-  entry.positional = identity != nullptr && identity->key == body.key;
+  entry.positional = identity != nullptr && identity->key == key_with_site(body.key, site_);
   entry.position = of_record(body.envelope.origin, entry.positional);
 }
 

@@ -11,7 +11,7 @@ namespace holdfast {
 
 class StreamPlaces {
  public:
-  // `site`: the one in keys.
+  // `site`: the spool's first, so that a rename does not change the tags.
   StreamPlaces(const Keyring& keyring, std::string site) : keyring_(keyring), site_(std::move(site)) {}
 
   // A place that is no identity is kept apart from those that are: it answers for the stream, not for a message.

@@ -16,7 +16,7 @@ namespace {
 constexpr std::array<std::string_view, 2> kNames{"manifest.0", "manifest.1"};
 constexpr std::string_view kTemporaryName = "manifest.tmp";
 constexpr std::string_view kMagic = "HFM1";
-constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v2);
+constexpr auto kNewestVersion = static_cast<std::uint8_t>(FormatVersion::v3);
 constexpr std::size_t kMacSize = 16;
 constexpr std::size_t kChecksumSize = 32;
 // Magic, version, zeros: the same in every version, as is the checksum at the end.
@@ -95,6 +95,17 @@ Result<void> read_expiries(ByteReader& in, std::size_t routes, std::vector<Nanos
   if (bad_count(in, count, 8) || count > routes) return refuse("invalid expiry count");
   for (std::uint32_t i = 0; i < count; ++i) {
     if (expiries.emplace_back(static_cast<std::int64_t>(in.u64())).count() < 0) return refuse("invalid expiry");
+  }
+  return {};
+}
+
+Result<void> read_renames(ByteReader& in, std::vector<SitePeriod>& renames) {
+  const std::uint32_t count = in.u32();
+  if (bad_count(in, count, 8 + 4)) return refuse("invalid rename count");
+  for (std::uint32_t i = 0; i < count; ++i) {
+    const Sequence first = in.u64();
+    if (first <= (renames.empty() ? 0 : renames.back().first_sequence)) return refuse("renames are out of order");
+    renames.push_back({first, std::string(as_text(in.prefixed()))});
   }
   return {};
 }
@@ -238,9 +249,16 @@ void write_facts(const Manifest& manifest, Bytes& bytes) {
     }
   }
   CHECK(manifest.expiries.size() <= (manifest.version == FormatVersion::v1 ? 0 : manifest.routes.size()));
+  CHECK(manifest.renames.empty() || manifest.version >= FormatVersion::v3);
   if (manifest.version == FormatVersion::v1) return;
   out.u32(count_of(manifest.expiries.size()));
   for (const Nanoseconds expiry : manifest.expiries) out.u64(static_cast<std::uint64_t>(expiry.count()));
+  if (manifest.version == FormatVersion::v2) return;
+  out.u32(count_of(manifest.renames.size()));
+  for (const SitePeriod& rename : manifest.renames) {
+    out.u64(rename.first_sequence);
+    out.prefixed(as_bytes(rename.site));
+  }
 }
 
 Mac mac_of(const Manifest& manifest, const Namer& namer) {
@@ -291,6 +309,7 @@ Result<LoadedManifest> decode_manifest(ByteView bytes) {
   HOLDFAST_TRY(read_targets(in, manifest.targets));
   HOLDFAST_TRY(read_routes(in, manifest.targets.size(), manifest.routes));
   if (manifest.version != FormatVersion::v1) HOLDFAST_TRY(read_expiries(in, manifest.routes.size(), manifest.expiries));
+  if (manifest.version >= FormatVersion::v3) HOLDFAST_TRY(read_renames(in, manifest.renames));
   const ByteView mac = in.raw(kMacSize);
   std::copy(mac.begin(), mac.end(), manifest.mac.bytes.begin());
   if (!in.done()) return refuse("invalid length");

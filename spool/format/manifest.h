@@ -21,12 +21,20 @@
 
 namespace holdfast {
 
-// Version 2 allows packs and routes that expire. A spool stays at version 1 until it needs one of them.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2 };
+// Version 2 allows packs and routes that expire, and version 3 a change of site. A spool keeps the lowest version that
+// it needs.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3 };
+
+// The site under which records were accepted from a sequence on.
+struct SitePeriod {
+  Sequence first_sequence = 0;
+  std::string site;
+  bool operator==(const SitePeriod&) const = default;
+};
 
 struct Manifest {
   std::array<std::uint8_t, 16> uuid{};
-  std::string site;                    // the site in keys: fixed at first start
+  std::string site;                    // the site at the first start
   std::uint64_t sequence_floor = 0;    // no sequence at or above it was ever given
   std::uint32_t boot = 0;              // lives so far
   std::uint32_t current_data_key = 0;  // 0: none yet
@@ -37,6 +45,7 @@ struct Manifest {
   Mac mac;                                       // over all of the above, see sign_manifest
   FormatVersion version = FormatVersion::v1;
   std::vector<Nanoseconds> expiries{};  // version 2, under the MAC: of the first routes, in their order; 0: never
+  std::vector<SitePeriod> renames{};    // version 3, under the MAC: append-only, with rising sequences
 };
 
 // How long the records of a route may wait; 0: for ever.

@@ -204,7 +204,7 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
   ASSERT_EQ(schema.code, 0) << schema.err;
   for (const char* table : {"direct", "relayed", "direct_odbc", "relayed_odbc"})
     database.query(std::regex_replace(schema.out, std::regex("direct"), table));
-  renamed.start();  // its spool keeps the first name for idempotency keys
+  renamed.start();  // it accepts nothing under this name, so no key may have it
   ASSERT_EQ(renamed.terminate(), 0);
   renamed.configure(setup("new-name", "B", "b.key"));
   publish_varied(edge, "A", "a");
@@ -228,12 +228,12 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
     ASSERT_EQ(actual[type].size(), 2 * kRecordsPerDevice);
     const auto [sent, relayed_text] = std::ranges::mismatch(expected[type], actual[type]);
     EXPECT_TRUE(sent == expected[type].end()) << sent->substr(0, 1000) << "\nbut:\n" << relayed_text->substr(0, 1000);
-    const auto has_both_names = [](const std::string& text) {
-      return text.find("new-name") != std::string::npos && text.find("old-name") != std::string::npos;
+    const auto has_only_new_name = [](const std::string& text) {
+      return text.find("new-name") != std::string::npos && text.find("old-name") == std::string::npos;
     };
     // A file, a NoSQL row or a cache entry has only the key.
     if (std::set<std::string>{"file", "oracle_nosql", "coherence"}.contains(type)) continue;
-    EXPECT_EQ(std::ranges::count_if(actual[type], has_both_names), kRecordsPerDevice);
+    EXPECT_EQ(std::ranges::count_if(actual[type], has_only_new_name), kRecordsPerDevice);
   }
 }
 

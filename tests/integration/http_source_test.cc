@@ -3,8 +3,11 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <filesystem>
 #include <fstream>
+#include <map>
 #include <random>
+#include <set>
 #include <thread>
 
 #include "tests/integration/scene.h"
@@ -36,6 +39,72 @@ void produce(int port, std::atomic<std::uint64_t>& last, const std::atomic<bool>
         },
         kPatience));
   }
+}
+
+HttpReply post_reading(int port, int id, const std::string& reading) {
+  return HttpConnection(port).exchange(
+      post_request("/telemetry/a", fmt::format("{} {}", reading, id), fmt::format("Idempotency-Key: {}\r\n", id)));
+}
+
+TEST(HttpSource, TwoDevicesFromOneImage_DeliverEveryRecord) {
+  const NatsServer hub;
+  JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
+  const int port = free_port();
+  const std::string tables = http_source(port) + nats_target("hub", hub.url());
+  const auto setup = [&](const char* site) {
+    return ApplianceSetup{.tables = tables, .spool = "journal_bytes = \"4MiB\"", .site = site};
+  };
+  Appliance image(holdfast_binary(), setup("image"));
+  image.start();
+  ASSERT_EQ(post_reading(port, 1, "factory test").status, 201);
+  ASSERT_EQ(image.terminate(), 0);
+  for (const char* site : {"truck-01", "truck-02"}) {
+    Appliance truck(holdfast_binary(), setup(site));
+    namespace fs = std::filesystem;
+    fs::copy(image.state(), truck.state(), fs::copy_options::recursive);
+    fs::copy_file(image.key_file(), truck.key_file(), fs::copy_options::overwrite_existing);
+    truck.start();
+    for (int id = 1; id <= 20; ++id) EXPECT_EQ(post_reading(port, id, site).status, 201);
+    EXPECT_TRUE(eventually(
+        [&] {
+          const Json status = truck.status();
+          return status["backlog"]["records"].count() == 0 &&
+                 json_text(status["attention"]).find("site_changed") == std::string::npos;
+        },
+        kPatience));
+  }
+  std::map<std::string, int> by_site;
+  for (const SeenMessage& message : JetStreamClient(hub.url()).read_all(kHubStream))
+    ++by_site[message.header("Holdfast-Site")];
+  EXPECT_EQ(by_site, (std::map<std::string, int>{{"image", 1}, {"truck-01", 20}, {"truck-02", 20}}));
+}
+
+TEST(HttpSource, RenameByReload_RetryGetsItsFirstAnswer_AndRecordsKeepTheirSite) {
+  NatsServer hub;
+  JetStreamClient(hub.url()).make_stream(kHubStream, {"site.>"});
+  const int port = free_port();
+  ApplianceSetup setup{.tables = http_source(port) + nats_target("hub", hub.url(), "subject = \"site.{site}\""),
+                       .site = "truck-07"};
+  hub.stop();
+  Appliance box(holdfast_binary(), setup);
+  box.start();
+  ASSERT_EQ(post_reading(port, 1, "level").status, 201);
+  setup.site = "truck-12";
+  box.configure(setup);
+  ASSERT_EQ(box.command({"reload"}).code, 0);
+  const HttpReply retry = post_reading(port, 1, "level");
+  EXPECT_EQ(retry.status, 200);
+  EXPECT_NE(retry.body.find("req:truck-07:"), std::string::npos) << retry.body;
+  ASSERT_EQ(post_reading(port, 2, "level").status, 201);
+  const auto warns = [&] { return json_text(box.status()["attention"]).find("site_changed") != std::string::npos; };
+  EXPECT_TRUE(warns());
+  hub.start();
+  ASSERT_TRUE(eventually([&] { return box.status()["backlog"]["records"].count() == 0 && !warns(); }, kPatience));
+  std::set<std::string> seen;
+  for (const SeenMessage& one : JetStreamClient(hub.url()).read_all(kHubStream))
+    seen.insert(fmt::format("{} {} {}", one.subject, one.header("Holdfast-Site"), one.header("Nats-Msg-Id")));
+  EXPECT_EQ(seen, (std::set<std::string>{"site.truck-07 truck-07 req:truck-07:devices::/telemetry/a:1",
+                                         "site.truck-12 truck-12 req:truck-12:devices::/telemetry/a:2"}));
 }
 
 // The 4 MiB journal turns over several times, so most messages arrive after the ledger has entries.

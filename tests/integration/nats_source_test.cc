@@ -164,6 +164,109 @@ TEST_F(Leaves, LostSpoolAndRenamedServer_KeepTheConsumer) {
   EXPECT_TRUE(site.accepts(3));
 }
 
+void start_as(Site& site, const std::string& name, const NatsServer& server) {
+  site.box.configure({.tables = nats_source(server.url(), kStream) + site.files(), .site = name});
+  ASSERT_TRUE(site.starts());
+}
+
+void copy_spool(const Appliance& from, const Appliance& to) {
+  namespace fs = std::filesystem;
+  fs::copy(from.state(), to.state(), fs::copy_options::recursive);
+  fs::copy_file(from.key_file(), to.key_file(), fs::copy_options::overwrite_existing);
+}
+
+// Leaves the appliance stopped. Returns its consumer.
+std::string accept_five(Site& site) {
+  site.publish(5);
+  EXPECT_TRUE(site.starts() && site.accepts(5));
+  std::string name = site.consumer();
+  EXPECT_EQ(site.box.terminate(), 0);
+  return name;
+}
+
+TEST_F(Leaves, RenamedSite_KeepsItsConsumerAndPosition_AlsoAfterALostSpool) {
+  Site site(leaf("a"));
+  const std::string name = accept_five(site);
+  std::uint64_t taken = 5;
+  for (const std::string renamed : {"truck-12", "test", "truck-30", "truck-40", ""}) {
+    SCOPED_TRACE(renamed);
+    if (renamed.empty()) {
+      std::filesystem::remove_all(site.box.spool());
+      taken = 0;
+    }
+    site.publish(3);
+    ASSERT_NO_FATAL_FAILURE(start_as(site, renamed.empty() ? "truck-40" : renamed, site.edge));
+    EXPECT_TRUE(site.accepts(taken += 3));
+    EXPECT_EQ(site.consumer(), name);
+    EXPECT_EQ(site.source()["pulled"].count(), 3u);
+    EXPECT_EQ(site.source()["last_find"].text(), "");
+    EXPECT_TRUE(site.has_no_source_alert());
+    ASSERT_EQ(site.box.terminate(), 0);
+  }
+}
+
+// A copy of the server's store would have the same consumer name, and acknowledgements would cross.
+TEST_F(Leaves, RenamedSite_WhoseServerMayBeACopy_RenamesTheConsumerAtItsPosition) {
+  for (const char* domain : {"other", ""}) {
+    SCOPED_TRACE(domain);
+    Site site(leaf("a"), retention("interest"));
+    ASSERT_TRUE(site.starts());
+    const std::string name = site.consumer();
+    site.publish(5);
+    ASSERT_TRUE(site.accepts(5));
+    ASSERT_EQ(site.box.terminate(), 0);
+    site.edge.options().domain = domain;
+    site.restart_edge();
+    site.publish(3);
+    ASSERT_NO_FATAL_FAILURE(start_as(site, "truck-12", site.edge));
+    EXPECT_TRUE(site.accepts(8));
+    EXPECT_EQ(site.source()["pulled"].count(), 3u);
+    EXPECT_TRUE(site.consumer().starts_with("holdfast-truck-12-")) << site.consumer();
+    EXPECT_FALSE(site.client().consumer(kStream, name));
+    EXPECT_TRUE(site.has_no_source_alert());
+  }
+}
+
+void expect_each_reads_everything(Site& server, Site& a, Site& b, std::uint64_t earlier) {
+  ASSERT_TRUE(a.reaches([&] { return a.consumer() != b.consumer() && a.source()["state"].text() == "flowing"; }));
+  server.publish(20);
+  for (Site* device : {&a, &b}) {
+    EXPECT_TRUE(device->reaches([&] { return device->box.status()["accounting"]["taken"].count() == earlier + 20; }));
+    EXPECT_TRUE(device->has_no_source_alert());
+  }
+}
+
+TEST_F(Leaves, CopiesOfAnImageOnOneStream_GetAConsumerEach) {
+  for (const bool used : {false, true}) {
+    SCOPED_TRACE(used);
+    Site image(leaf("a")), a, b;
+    if (used) {
+      accept_five(image);
+    } else {
+      ASSERT_TRUE(image.starts());
+      ASSERT_EQ(image.box.terminate(), 0);
+    }
+    copy_spool(image.box, a.box);
+    copy_spool(image.box, b.box);
+    ASSERT_NO_FATAL_FAILURE(start_as(a, "truck-01", image.edge));
+    ASSERT_NO_FATAL_FAILURE(start_as(b, "truck-02", image.edge));
+    EXPECT_TRUE(b.consumer().starts_with("holdfast-truck-02-")) << b.consumer();
+    EXPECT_EQ(a.consumer().starts_with("holdfast-test-"), used) << a.consumer();
+    expect_each_reads_everything(image, a, b, used ? 5 : 0);
+  }
+}
+
+TEST_F(Leaves, CopyOfARunningDeviceOnOneStream_EndsWithAConsumerEach) {
+  Site original(leaf("a")), copy;
+  accept_five(original);
+  copy_spool(original.box, copy.box);
+  ASSERT_TRUE(original.starts());
+  ASSERT_NO_FATAL_FAILURE(start_as(copy, "truck-02", original.edge));
+  expect_each_reads_everything(original, original, copy, 5);
+  const std::string found = original.source()["last_find"].text();
+  EXPECT_NE(found.find("is now used by another site"), std::string::npos) << found;
+}
+
 TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
   for (const std::string& settings :
        {retention("limits"), retention("workqueue"), retention("interest"), std::string(R"("max_consumers":1,)")}) {
@@ -521,6 +624,17 @@ TEST_F(ReturnedOutput, OfAnEarlierRun_IsSkippedForGood) {
   ASSERT_EQ(site.box.terminate(), 0);
   ASSERT_TRUE(site.starts());
   EXPECT_EQ(site.source()["last_find"].text(), "");
+}
+
+TEST_F(ReturnedOutput, OfAFormerSite_IsSkipped) {
+  Site site;
+  const SeenMessage output = forward_one(site);
+  ASSERT_EQ(site.box.terminate(), 0);
+  publish(site, output);
+  site.box.configure(
+      {.tables = nats_source(site.edge.url(), kStream) + nats_target("hub", hub_.edge.url()), .site = "truck-12"});
+  ASSERT_TRUE(site.starts());
+  expect_skipped(site);
 }
 
 TEST_F(ReturnedOutput, HeadersCopiedToANewMessage_AreForwarded) {

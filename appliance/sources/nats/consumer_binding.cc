@@ -96,7 +96,8 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
   }
   found.stream = std::get<StreamInfo>(*stream);
   HOLDFAST_TRY(recall(found.stream));
-  const auto chosen = naming_.choose_consumer(connection, found.stream, consumer_, owner_.name_is_shared());
+  const auto chosen =
+      naming_.choose_consumer(connection, found.stream, consumer_, owner_.name_is_shared(), bound_name_.empty());
   if (!chosen.ok()) return failed(chosen.error());
   use_consumer(*chosen);
 
@@ -108,6 +109,7 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
   if (info != nullptr) {
     found.consumer = *info;
     owner_.note_pending(info->pending);  // also shown while the source is on hold
+    if (naming_.must_mark(info->config)) HOLDFAST_TRY(mark_consumer(connection, found));
     return found;
   }
   const ApiError& error = std::get<ApiError>(*consumer);
@@ -125,8 +127,9 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
     // After a restart, the earlier name is not known if holdfast chose it.
     const std::string& earlier = bound_name_.empty() && consumer_ == options_.consumer.name ? consumer_ : bound_name_;
     owner_.note_find(
-        fmt::format("{} no longer existed; created consumer {}, which reads {}{}",
-                    earlier.empty() ? "the previous consumer" : "consumer " + earlier, consumer_,
+        fmt::format("{} {}; created consumer {}, which reads {}{}",
+                    earlier.empty() ? "the previous consumer" : "consumer " + earlier,
+                    naming_.lost_to_other_site() ? "is now used by another site" : "no longer existed", consumer_,
                     found.stream.work_queue ? "the messages that remain in the work queue"
                                             : "the stream " + start_text(start.value_or(0)),
                     found.stream.by_interest
@@ -232,6 +235,7 @@ Result<void> ConsumerBinding::make_consumer(NatsConnection& connection, Found& f
   ConsumerConfig config = asked_;
   config.name = consumer_;
   if (!options_.site.empty() && consumer_ == kDefaultConsumer) config.description = kRenamableDescription;
+  if (naming_.is_inherited(consumer_)) config.description = naming_.kept_description();
   if (start) {
     config.deliver_policy = *start > 1 ? "by_start_sequence" : "all";
     config.start_sequence = *start > 1 ? *start : 0;
@@ -333,11 +337,29 @@ Result<void> ConsumerBinding::remove_spare(NatsConnection& connection) {
   return remove(connection, spare.name);
 }
 
+// Tells other devices that this site uses the consumer now. One that is bound to it notices the edit and binds again.
+Result<void> ConsumerBinding::mark_consumer(NatsConnection& connection, Found& found) {
+  ConsumerConfig marked = found.consumer.config;
+  marked.description = naming_.kept_description();
+  const auto reply = ask(connection, options_.domain, create_consumer_subject(options_.stream, consumer_),
+                         update_consumer_request(options_.stream, marked), parse_consumer_info);
+  if (!reply.ok()) return unanswered(reply.error());
+  if (const auto* info = std::get_if<ConsumerInfo>(&*reply)) {
+    found.consumer = *info;
+  } else if (!naming_.is_inherited(consumer_) || !naming_.rename_instead()) {
+    return held(fmt::format("cannot record the new site in consumer {} ({}); set `consumer` to that name, unless "
+                            "another device uses it",
+                            consumer_, error_name(std::get<ApiError>(*reply))));
+  }
+  return {};
+}
+
 // The old consumer holds the position, so it is removed last: after an interruption, the next bind starts over. Where
 // the stream allows no second consumer, the old one goes first, unless the stream would then discard its messages.
 Result<void> ConsumerBinding::rename_consumer(NatsConnection& connection, Found& found) {
   const std::uint64_t start = found.stream.work_queue ? 0 : first_unacknowledged(found);
   note_beginning(found);  // if both consumers are gone, the next one must not start at deliver_policy
+  const std::string old_name = consumer_;
   use_consumer(naming_.rename_to());
   bool made = false;
   if (!found.stream.work_queue) {
@@ -346,11 +368,12 @@ Result<void> ConsumerBinding::rename_consumer(NatsConnection& connection, Found&
     made = attempt.ok();
     if (!made && (found.stream.by_interest || attempt.error().kind == ErrorKind::unavailable)) return attempt;
   }
-  HOLDFAST_TRY(remove(connection, kDefaultConsumer));
+  HOLDFAST_TRY(remove(connection, old_name));
   if (!made) HOLDFAST_TRY(make_consumer(connection, found, start));
   owner_.note_find(
-      fmt::format("the server joined a leaf node network; consumer {} was renamed to {} and keeps its position",
-                  kDefaultConsumer, consumer_),
+      fmt::format("{}; consumer {} was renamed to {} and keeps its position",
+                  old_name == kDefaultConsumer ? "the server joined a leaf node network" : "the site has changed",
+                  old_name, consumer_),
       /*went_back=*/false);
   return {};
 }
@@ -452,6 +475,11 @@ Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
   if (!naming_.rename_to().empty()) {
     HOLDFAST_TRY(rename_consumer(connection, *found));
     fit = fit_of(asked_, found->consumer.config, found->stream);
+  }
+  if (naming_.is_inherited(consumer_) && !is_ours(found->consumer.config)) {
+    fit.drift += fmt::format("{}it is named after a former site, so a copy of this device would use it too; set "
+                             "`consumer` on each device",
+                             fit.drift.empty() ? "" : "; ");
   }
   const bool may_be_spare = found->stream.by_interest && !options_.bind_only && is_ours(found->consumer.config);
   if (may_be_spare) HOLDFAST_TRY(remove_spare(connection));

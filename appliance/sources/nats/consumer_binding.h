@@ -83,6 +83,7 @@ class ConsumerBinding {
   Result<void> remove(NatsConnection& connection, const std::string& consumer);
   Result<void> make_again(NatsConnection& connection, Found& found, std::uint64_t start);
   Result<void> remove_spare(NatsConnection& connection);
+  Result<void> mark_consumer(NatsConnection& connection, Found& found);
   Result<void> rename_consumer(NatsConnection& connection, Found& found);
 
   StreamQuestions questions(NatsConnection& connection);

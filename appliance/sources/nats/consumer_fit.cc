@@ -109,7 +109,8 @@ ConsumerConfig asked_consumer(const ConsumerWish& wish) {
 }
 
 bool is_ours(const ConsumerConfig& made) {
-  return made.description == kDescription || made.description == kRenamableDescription;
+  return made.description == kDescription || made.description == kRenamableDescription ||
+         made.description.starts_with(kKeptByDescription);
 }
 
 ConsumerConfig spare_consumer(const std::string& name) {

@@ -393,7 +393,9 @@ void NatsSource::probe_answered(const NatsMessage& message) {
   if (message.status() != 0 || !message.payload().empty()) return;
   const auto number = number_of(message);
   const std::lock_guard lock(mutex_);
-  if (health_.probe_answered(number, steady_clock::now()) && known_.config.description == kRenamableDescription) {
+  const bool renamable =
+      known_.config.description == kRenamableDescription || consumer_binding_.naming().is_inherited(consumer_);
+  if (health_.probe_answered(number, steady_clock::now()) && renamable) {
     rebind_ = true;
     attention_.notify_all();
   }

@@ -121,13 +121,13 @@ void note_beginning(Spool& spool, const std::string& kept_as, const Beginning& b
   (void)spool.remember_places(std::vector<const Arrival*>{&place});
 }
 
-std::unique_ptr<OwnOutput> make_own_output(const std::string& site, std::span<const TargetConfig> targets) {
+std::unique_ptr<OwnOutput> make_own_output(std::vector<std::string> sites, std::span<const TargetConfig> targets) {
   std::vector<NatsDestination> destinations;
   for (const TargetConfig& target : targets) {
     if (const auto* nats = dynamic_cast<const NatsTargetFactory*>(target.factory.get()))
       destinations.push_back(nats->options().to);
   }
-  return destinations.empty() ? nullptr : std::make_unique<NatsOwnOutput>(site, std::move(destinations));
+  return destinations.empty() ? nullptr : std::make_unique<NatsOwnOutput>(std::move(sites), std::move(destinations));
 }
 
 std::unique_ptr<SourceFactory> parse_nats_source(ConfigTable& in, SourceTraits& traits) {
@@ -179,6 +179,7 @@ void NatsSourceFactory::check_environment(const KeyLines& lines, Findings& findi
 std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, Spool& spool) const {
   NatsSourceOptions options = options_;
   if (!consumer_named_ && !options.bind_only) options.site = spool.site();
+  options.former_sites = spool.former_sites();
   options.batch = source.batch;
   StreamMemory memory;
   memory.last_committed = [&spool, stream = options.stream](std::uint64_t at_or_below) {

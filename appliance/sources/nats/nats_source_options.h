@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "appliance/sources/nats/consumer_fit.h"
 #include "forwarder/clients/nats/nats_connection.h"
@@ -16,6 +17,7 @@ struct NatsSourceOptions {
   ConsumerWish consumer;
   std::string site;        // not empty: the source may replace the default consumer name with one unique to this site
   bool bind_only = false;  // a consumer that is not there is waited for
+  std::vector<std::string> former_sites{};  // newest first; a consumer that is named after one may be taken over
   // Waits until the server says that it has each acknowledgement.
   bool confirmed = false;
   std::size_t batch = 256;

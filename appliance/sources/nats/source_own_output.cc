@@ -32,8 +32,12 @@ std::optional<RouteNumber> route_of(const Router& router, std::string_view subje
 
 }  // namespace
 
-NatsOwnOutput::NatsOwnOutput(std::string site, std::vector<NatsDestination> destinations)
-    : site_(std::move(site)), destinations_(std::move(destinations)), fingerprints_(kRemembered) {}
+NatsOwnOutput::NatsOwnOutput(std::vector<std::string> sites, std::vector<NatsDestination> destinations)
+    : sites_(std::move(sites)), destinations_(std::move(destinations)), fingerprints_(kRemembered) {}
+
+bool NatsOwnOutput::names_this_device(const Header& header) const {
+  return header.name == kSiteHeader && std::ranges::count(sites_, header.value) > 0;
+}
 
 void NatsOwnOutput::note(const DueRecord& record) {
   fingerprints_[record.sequence % kRemembered] =
@@ -44,19 +48,21 @@ void NatsOwnOutput::note(const DueRecord& record) {
 std::optional<OwnOutput::Claim> NatsOwnOutput::claim(const Envelope& message) const {
   const auto& headers = message.headers;
   const auto site = std::ranges::find(headers, kSiteHeader, &Header::name);
-  if (site == headers.end() || site->value != site_) return std::nullopt;
+  if (site == headers.end() || !names_this_device(*site)) return std::nullopt;
   const auto value = [&](std::string_view name) { return find_header(message, name).value_or(""); };
   const auto spool_sequence = parse_decimal<Sequence>(value("Holdfast-Spool-Sequence"));  // a dead letter has none
   const auto accepted = parse_time(value("Holdfast-Accepted-At"));
   if (!spool_sequence || !accepted) return std::nullopt;
   const auto subject = std::ranges::find(headers.begin(), site, kSubjectHeader, &Header::name);
+  const auto passes = std::ranges::count_if(headers, [&](const Header& one) { return names_this_device(one); });
   return Claim{.key = value(kIdHeader),
                .subject = subject == site ? message.subject : subject->value,
                .stream = value("Holdfast-Stream"),
+               .site = site->value,
                .stream_sequence = parse_decimal<std::uint64_t>(value("Holdfast-Sequence")).value_or(0),
                .spool_sequence = *spool_sequence,
                .accepted_wall_ns = *accepted,
-               .passes = static_cast<std::size_t>(std::ranges::count(headers, *site))};
+               .passes = static_cast<std::size_t>(passes)};
 }
 
 bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, const Router& router) const {
@@ -66,7 +72,7 @@ bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, cons
   record.envelope.origin.stream = claim.stream;
   const Delivery delivery{&record, std::string(claim.key)};
   const bool our_subject = std::ranges::any_of(destinations_, [&](const NatsDestination& to) {
-    const auto wire = wire_for(delivery, to, site_);
+    const auto wire = wire_for(delivery, to, std::string(claim.site));
     return wire && wire->subject == message.subject;
   });
   const auto route = route_of(router, message.subject);
@@ -77,7 +83,7 @@ bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, cons
   for (std::size_t i = 1; i < message.headers.size(); ++i) {
     const Header& subject = message.headers[i - 1];
     const Header& site = message.headers[i];
-    const bool ours = subject.name == kSubjectHeader && site.name == kSiteHeader && site.value == site_;
+    const bool ours = subject.name == kSubjectHeader && names_this_device(site);
     if (ours && route_of(router, subject.value) == route) ++earlier;
   }
   return earlier > 1;

@@ -18,8 +18,8 @@ namespace holdfast {
 
 class NatsOwnOutput : public OwnOutput {
  public:
-  // `site` as in the headers; `destinations` of all NATS targets.
-  NatsOwnOutput(std::string site, std::vector<NatsDestination> destinations);
+  // `sites` as in the headers; `destinations` of all NATS targets.
+  NatsOwnOutput(std::vector<std::string> sites, std::vector<NatsDestination> destinations);
 
   void note(const DueRecord& record) override;
   std::optional<Claim> claim(const Envelope& message) const override;
@@ -30,7 +30,9 @@ class NatsOwnOutput : public OwnOutput {
   }
 
  private:
-  const std::string site_;
+  bool names_this_device(const Header& header) const;
+
+  const std::vector<std::string> sites_;
   const std::vector<NatsDestination> destinations_;
   std::vector<std::atomic<std::uint64_t>> fingerprints_;  // indexed by spool sequence
 };

@@ -323,7 +323,7 @@ std::optional<ApiError> parse_api_error(std::string_view text) {
   return error_in(root);
 }
 
-std::string create_consumer_request(std::string_view stream, const ConsumerConfig& config) {
+static json::object consumer_json(const ConsumerConfig& config) {
   json::object wanted{{"durable_name", config.name},          {"deliver_policy", config.deliver_policy},
                       {"ack_policy", config.ack_policy},      {"ack_wait", config.ack_wait.count()},
                       {"max_deliver", config.max_deliver},    {"max_ack_pending", config.max_ack_pending},
@@ -339,9 +339,28 @@ std::string create_consumer_request(std::string_view stream, const ConsumerConfi
   }
   if (config.filters.size() == 1) wanted["filter_subject"] = config.filters.front();
   if (config.filters.size() > 1) wanted["filter_subjects"] = json::value_from(config.filters);
+  return wanted;
+}
+
+std::string create_consumer_request(std::string_view stream, const ConsumerConfig& config) {
   // Only if it is not there; a server before 2.10 does not know the action and does not mind.
   return json::serialize(
-      json::object{{"stream_name", json::string(stream)}, {"config", std::move(wanted)}, {"action", "create"}});
+      json::object{{"stream_name", json::string(stream)}, {"config", consumer_json(config)}, {"action", "create"}});
+}
+
+std::string update_consumer_request(std::string_view stream, const ConsumerConfig& config) {
+  json::object wanted = consumer_json(config);
+  if (config.max_batch > 0) wanted["max_batch"] = config.max_batch;
+  if (config.max_bytes > 0) wanted["max_bytes"] = config.max_bytes;
+  if (config.max_waiting > 0) wanted["max_waiting"] = config.max_waiting;
+  if (config.max_expires.count() > 0) wanted["max_expires"] = config.max_expires.count();
+  if (config.inactive_threshold.count() > 0) wanted["inactive_threshold"] = config.inactive_threshold.count();
+  if (!config.priority_groups.empty()) {
+    wanted["priority_groups"] = json::value_from(config.priority_groups);
+    wanted["priority_policy"] = config.priority_policy;
+  }
+  return json::serialize(
+      json::object{{"stream_name", json::string(stream)}, {"config", std::move(wanted)}, {"action", "update"}});
 }
 
 std::string pull_request(const PullRequest& request) {

@@ -149,6 +149,8 @@ std::string create_consumer_subject(std::string_view stream, std::string_view co
 std::string delete_consumer_subject(std::string_view stream, std::string_view consumer);
 std::string pull_subject(std::string_view stream, std::string_view consumer);
 std::string create_consumer_request(std::string_view stream, const ConsumerConfig& config);
+// For the same subject. Changes an existing consumer, and repeats the limits that were read from it.
+std::string update_consumer_request(std::string_view stream, const ConsumerConfig& config);
 std::string get_message_request(std::uint64_t sequence);
 // The first at or above a sequence whose subject matches a filter.
 std::string next_message_request(std::uint64_t at_or_above, std::string_view filter);

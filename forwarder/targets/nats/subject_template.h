@@ -1,6 +1,6 @@
 // A subject or key that is made of what a record is: "site.{site}.{subject}". Pure.
 //
-// Variables: {subject} as it came, {site} of the configuration, {stream} of the source, {key} the wire key, {1} to {99}
+// Variables: {subject} as it came, {site} that accepted it, {stream} of the source, {key} the wire key, {1} to {99}
 // the tokens of the subject. Everything else stands for itself; a brace stands in no text. Values are put in as they
 // are: a {subject} of three tokens makes three, and two records may well get one name ("all.{1}" of any two with one
 // first token), which is what a template is for.

@@ -167,9 +167,22 @@ TEST(ManifestBytes, OfVersionTwo_AreThoseOfTheDocument_AndKeepTheExpiries) {
   }
 }
 
+TEST(ManifestBytes, OfVersionThree_AreThoseOfTheDocument_AndKeepTheRenamesInOrder) {
+  Manifest manifest = document_manifest();
+  manifest.version = FormatVersion::v3;
+  manifest.renames = {{1ull << 32, "truck-12"}};
+  const Bytes bytes = encode_manifest(manifest, 7);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-3"));
+  EXPECT_EQ(decode_manifest(bytes)->manifest.renames, manifest.renames);
+  manifest.renames.push_back({1ull << 32, "truck-30"});
+  EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
+  manifest.renames = {{0, "truck-12"}};
+  EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 3;
+  bytes[4] = 4;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -429,7 +442,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 3;
+    newer[4] = 4;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();
