@@ -59,6 +59,21 @@ Result<Bytes> frame_to_keep(Storage& storage, Catalog& catalog, Sequence sequenc
   return file;
 }
 
+bool is_all_zeros(ByteView bytes) {
+  return std::ranges::all_of(bytes, [](std::uint8_t byte) { return byte == 0; });
+}
+
+// A pack that is cut to the size of one frame looks like a file of one record, and yields its first frame.
+bool belongs_to_neighbour(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
+  const auto header = read_header(frame, keyring.namer());
+  return row.packed.is_packed() && header && header->id != row.id;
+}
+
+// Part of the frame is not on the disk at all, so nothing can decrypt it.
+bool is_destroyed(const Keyring& keyring, const IndexedRecord& row, ByteView frame) {
+  return frame.size() < row.size || is_all_zeros(frame) || belongs_to_neighbour(keyring, row, frame);
+}
+
 // Why, in the end. None: it is sound after all.
 Reason reason_of(const Keyring& keyring, const Rejection& rejection, ByteView frame) {
   const bool unreadable = rejection.target == TargetNumber{} && rejection.reason >= Reason::damaged &&
@@ -186,10 +201,31 @@ Result<void> Quarantine::set_aside_file(const Rejection& rejection, const Indexe
   return moved;
 }
 
+// Counts the record as lost and saves what is left of it. The tombstone stays until the unlink is synced (R150).
+Result<void> Quarantine::declare_destroyed(const IndexedRecord& row, ByteView remains) {
+  if (!is_all_zeros(remains) && !belongs_to_neighbour(storage_.keyring, row, remains))
+    HOLDFAST_TRY(storage_.files.write_damaged(remains));
+  IndexChange change;
+  change.left.push_back(row.sequence);
+  change.add.lost = 1;
+  HOLDFAST_TRY(catalog_.apply(change, Durability::durable,
+                              [&](const StateLock& state) { give_up_place(state, row.sequence); }));
+  storage_.life.notice(
+      fmt::format("LOST: a file in {} was truncated or zeroed; check the disk", record_directory(row.sequence)));
+  // unlink() leaves a file without a header that it knows. Here the row has shown whose file it is.
+  const auto header = storage_.files.peek(row.id, row.sequence);
+  if (!header && header.error().kind == ErrorKind::io) return header.error();
+  if (!header && header.error().kind == ErrorKind::corrupt) {
+    const auto removed = storage_.fs.remove(record_path(row.id, row.sequence));
+    if (!removed && removed.error().kind == ErrorKind::io) return removed;
+  }
+  return changes_.unlink(std::vector{LeavingFile{row.id, row.sequence}});
+}
+
 // Whether it was begun is noted in the rejection, for the next try.
 Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Row& row) {
   const Sequence sequence = rejection.sequence;
-  const auto frame = frame_to_keep(storage_, catalog_, sequence, row);
+  auto frame = frame_to_keep(storage_, catalog_, sequence, row);
   if (!frame && frame.error().kind == ErrorKind::not_found) return declare_lost(sequence, id);
   if (!frame && frame.error().kind == ErrorKind::out_of_reach) return stay(storage_, catalog_, sequence);
   if (!frame && frame.error().kind == ErrorKind::corrupt && row) {
@@ -197,6 +233,12 @@ Result<void> Quarantine::keep(Rejection& rejection, const RecordId& id, const Ro
     return !moved && moved.error().kind == ErrorKind::out_of_reach ? stay(storage_, catalog_, sequence) : moved;
   }
   if (!frame) return frame.error();
+  if (row && is_destroyed(storage_.keyring, *row, *frame)) {
+    Bytes elsewhere;  // the row's offset is only a cache
+    const auto found = storage_.files.read(id, sequence, elsewhere);
+    if (!found) return is_no_record(found.error().kind) ? declare_destroyed(*row, *frame) : found;
+    *frame = std::move(elsewhere);
+  }
   const auto header = read_header(*frame, storage_.keyring.namer());
   const Reason reason = reason_of(storage_.keyring, rejection, *frame);
   if (reason == Reason::none) {

@@ -23,6 +23,7 @@ class Quarantine {
   Result<void> remove_begun(const Rejection& rejection);
   Result<void> move_to_quarantine(const QuarantinedRecord& record, bool has_row);
   Result<void> set_aside_file(const Rejection& rejection, const IndexedRecord& row);
+  Result<void> declare_destroyed(const IndexedRecord& row, ByteView remains);
   Result<void> keep(Rejection& rejection, const RecordId& id, const std::optional<IndexedRecord>& row);
   bool may_copy_from_pack(bool only_rejected_remain);
   Result<bool> set_aside(Rejection& rejection, bool only_rejected_remain);  // false: it has to wait for space

@@ -263,8 +263,78 @@ TEST(Pack, Truncated_CostsOnlyTheFramesThatAreCut) {
   world.fs.cut_to(world.path(0), world.offset(3) + 200);
   world.drain();
   EXPECT_EQ(world.delivered.size(), 3U);
-  EXPECT_EQ(world.spool->audit()->quarantined, 3U);
+  EXPECT_EQ(world.spool->audit()->lost, 3U);
   EXPECT_EQ(world.names(), 0U);
+}
+
+void expect_only_losses(PackWorld& world, std::uint64_t lost) {
+  const AuditReport audit = *world.spool->audit();
+  EXPECT_TRUE(audit.balanced());
+  EXPECT_EQ(audit.taken, world.records.size());
+  EXPECT_EQ(audit.lost, lost);
+  EXPECT_EQ(audit.quarantined, 0U);
+  EXPECT_EQ(world.delivered.size(), world.records.size() - lost);
+}
+
+TEST(Pack, TruncatedAnywhere_CountsTheCutRecordsAsLost_AndSavesTheirRemains) {
+  for (const std::size_t whole : {0U, 1U, 3U}) {
+    for (const std::size_t rest : {std::size_t{0}, std::size_t{1}, kFrameHeaderSize, std::size_t{600}}) {
+      SCOPED_TRACE(testing::Message() << whole << " frames and " << rest << " bytes");
+      PackWorld world;
+      world.fill(4);
+      world.fs.cut_to(world.path(0), world.offset(whole) + rest);
+      const Bytes pack = world.fs.bytes(world.path(0));
+      world.drain();
+      expect_only_losses(world, 4 - whole);
+      EXPECT_EQ(world.names(), 0U);
+      EXPECT_TRUE(world.spool->status().notices.at(0).starts_with("LOST"));
+      const std::vector<std::string> saved = world.fs.files("quarantine/");
+      ASSERT_EQ(saved.size(), rest > 0 ? 1U : 0U);
+      if (saved.empty()) continue;
+      EXPECT_TRUE(std::ranges::equal(world.fs.bytes(saved[0]), ByteView(pack).last(rest)));
+    }
+  }
+}
+
+TEST(Pack, Zeroed_CountsItsRecordsAsLost) {
+  PackWorld world;
+  world.fill(4);
+  world.fs.overwrite(world.path(0), 0, Bytes(world.offset(4)));
+  world.drain();
+  expect_only_losses(world, 4);
+  EXPECT_EQ(world.names(), 0U);
+}
+
+TEST(Pack, TruncatedWhileTheJournalHasItsRecords_LosesNothing) {
+  PackWorld world;
+  ASSERT_TRUE(world.open() && world.put(1, 4));
+  world.pass(2s);
+  world.records = *world.spool->list(0, 4);
+  world.fs.cut_to(world.path(0), 0);
+  world.drain();
+  expect_only_losses(world, 0);
+}
+
+TEST(Pack, Truncated_PowerLossAtEveryStep_CountsEachLossOnce) {
+  for (const bool packed : {true, false}) {
+    for (std::uint64_t step = 1;; ++step) {
+      SCOPED_TRACE(testing::Message() << "packed " << packed << ", step " << step);
+      PackWorld world(step);
+      world.options.pack = packed;
+      world.fill(3);
+      world.fs.cut_to(world.path(1), (packed ? world.offset(1) : 0) + 300);
+      world.fs.fail_at(world.fs.steps() + step, {FaultKind::power_cut, true, false});
+      const bool finished = world.deliver(world.hub) >= 0 && world.maintain(3);
+      world.forget();
+      world.fs.clear_faults();
+      world.fs.lose_power(step);
+      ASSERT_TRUE(world.open() && world.settle_down()) << world.last_error;
+      world.drain();
+      expect_only_losses(world, packed ? 2 : 1);
+      EXPECT_FALSE(world.fs.files("quarantine/damaged-").empty());
+      if (finished || HasFailure()) break;
+    }
+  }
 }
 
 // The messages, numbered from 1, whose frames touch that block of the first pack.

@@ -151,7 +151,7 @@ TEST(SpoolRot, BlankFileOfNobody_Goes_AndOneWithARowStays) {
     EXPECT_EQ(world.spool->audit()->files_without_row, 0u);
     EXPECT_EQ(world.due_count(world.hub), 2u);
     ASSERT_TRUE(world.settle_down());
-    EXPECT_EQ(world.spool->list_quarantine(0, 10)->size(), 1u);
+    EXPECT_EQ(world.spool->status().totals.lost, 1u);
     EXPECT_TRUE(world.spool->audit()->balanced());
   }
 }

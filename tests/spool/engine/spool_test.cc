@@ -448,7 +448,8 @@ TEST(Spool, FlippedTruncatedZeroAndForeignFiles_TheRestFlows) {
   for (int some = 1; some > 0; got += some) some = world.deliver(world.hub, 7);
   EXPECT_EQ(got, 35);
   ASSERT_TRUE(world.settle_down());
-  EXPECT_EQ(world.spool->status().quarantined, 5u);
+  EXPECT_EQ(world.spool->status().quarantined, 2u);
+  EXPECT_EQ(world.spool->status().totals.lost, 3u);
   EXPECT_GT(world.spool->status().ignored_names, 0u);
   auto audit = world.spool->audit();
   EXPECT_TRUE(audit->balanced());
