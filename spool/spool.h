@@ -98,6 +98,11 @@ class Spool {
   // listener.
   void on_due(std::function<void()> wake);
 
+  // For a caller that reads records without calling maintain(). Indexes the record files that have no row, either
+  // always or only if the index was rebuilt, and applies recovered settlements. Counts nothing as lost.
+  enum class FileScan : std::uint8_t { after_rebuild, always };
+  Result<void> update_index(FileScan scan);
+
   // One bounded round; returns how long nothing will be urgent.
   Result<Nanoseconds> maintain();
   // Flushes what it can until the deadline (monotonic), syncs, closes. What is left stays in the journal and costs

@@ -12,6 +12,8 @@
 #include "appliance/config/key_file.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/commands.h"
+#include "spool/fs/block_store.h"
+#include "spool/spool_view.h"
 
 namespace holdfast {
 namespace {
@@ -28,6 +30,13 @@ Result<void> no_orders(const std::string&, TargetOrder) {
   return Error{ErrorKind::unavailable, "the service is not running; start it to pause, resume or retry a target"};
 }
 
+// The right does not tell, because decrypting a record needs the right to change it.
+bool only_reads(std::string_view command, const Json& arguments) {
+  if (command == "spool discard" || command == "quarantine drop") return arguments["dry_run"].flag();
+  return right_of(command) == Right::read || command == "spool verify" || command.ends_with(" search") ||
+         command.ends_with(" show") || command.ends_with(" export");
+}
+
 }  // namespace
 
 Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const std::string& key_file) {
@@ -39,14 +48,30 @@ Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const
 }
 
 Respondent::~Respondent() {
-  if (custody_) (void)custody_->spool->close(system_clock().monotonic() + std::chrono::seconds(20));
+  if (custody_ && !view_) (void)custody_->spool->close(system_clock().monotonic() + std::chrono::seconds(20));
 }
 
 Result<Json> Respondent::ask(const std::string& command, const Json& arguments) {
   if (running_) return ask_service(config_.control.socket, command, arguments);
   if (command.starts_with("target ")) return no_orders("", {}).error();
-  if (!custody_ && opened_) opened_ = open_spool();
+  const SpoolAccess needed = only_reads(command, arguments) ? SpoolAccess::view : SpoolAccess::write;
+  if (access_ < needed && opened_) opened_ = open_spool(needed);
+  Result<Json> answer = run_offline(command, arguments);
+  // The service would exit here, and rebuild the index at its next start.
+  if (answer || (answer.error().kind != ErrorKind::io && answer.error().kind != ErrorKind::corrupt)) return answer;
+  if (!view_ || !index_needs_rebuild(*view_->spool_files) || std::exchange(index_rebuilt_, true)) return answer;
+  opened_ = take_custody();
+  return run_offline(command, arguments);
+}
+
+Result<Json> Respondent::run_offline(const std::string& command, const Json& arguments) {
   HOLDFAST_TRY(opened_);
+  // Scanning a large backlog takes long, and a starting service waits only briefly for the lock. On a full disk, a
+  // command that frees space must still run.
+  const bool on_records = command.starts_with("spool ");
+  const auto updated =
+      custody_->spool->update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
+  HOLDFAST_TRY(view_ ? updated : unless_full(updated));
   const auto status = [this] { return idle_status(config_, *custody_); };
   return run_command({*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
                       carry_commands(*custody_)},
@@ -81,12 +106,30 @@ Result<SecretKey> take_key_and_become_owner(const Config& config, const std::str
   return key;
 }
 
-Result<void> Respondent::open_spool() {
-  if (::access(spool_directory(config_).c_str(), F_OK) == 0)
-    say("holdfast: the service is not running; reading the spool from disk");
-  const auto key = take_key_and_become_owner(config_, key_file_);
-  if (!key) return key.error();
-  auto custody = open_custody(config_, *key);
+Result<void> Respondent::open_spool(SpoolAccess access) {
+  access_ = access;
+  // Before the switch to the spool's owner, who may not be allowed to write to TMPDIR.
+  std::unique_ptr<File> scratch = access == SpoolAccess::view ? open_scratch_file() : nullptr;
+  if (!key_) {
+    if (::access(spool_directory(config_).c_str(), F_OK) == 0)
+      say("holdfast: the service is not running; reading the spool from disk");
+    auto key = take_key_and_become_owner(config_, key_file_);
+    if (!key) return key.error();
+    key_ = std::move(*key);
+  }
+  custody_.reset();
+  view_.reset();
+  if (access == SpoolAccess::view) {
+    auto view = open_state_view(config_, std::move(scratch));
+    if (!view) return view.error();
+    view_ = std::move(*view);
+  }
+  return take_custody();
+}
+
+Result<void> Respondent::take_custody() {
+  custody_.reset();
+  auto custody = view_ ? open_custody_in_view(config_, *key_, *view_) : open_custody(config_, *key_);
   if (!custody) return custody.error();
   custody_ = std::move(*custody);
   return {};

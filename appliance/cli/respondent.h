@@ -1,5 +1,6 @@
 // Whoever answers an operator's command: the running appliance through its control socket, or, where none runs, the
-// spool itself, opened under its lock.
+// spool itself, opened under its lock. A command that only reads gets a view of the spool, so it changes nothing on the
+// disk and also works on a read-only one.
 //
 // As root, this process becomes the owner of the spool before it opens it, so that no file of root's is left behind;
 // the key is read before that.
@@ -33,12 +34,19 @@ class Respondent {
 
  private:
   Respondent(const Config& config, std::string key_file) : config_(config), key_file_(std::move(key_file)) {}
-  Result<void> open_spool();
+  enum class SpoolAccess : std::uint8_t { none, view, write };
+  Result<void> open_spool(SpoolAccess access);
+  Result<void> take_custody();
+  Result<Json> run_offline(const std::string& command, const Json& arguments);
 
   const Config& config_;
   const std::string key_file_;
   bool running_ = false;
+  std::optional<SecretKey> key_;  // read once, before the switch to the spool's owner
+  SpoolAccess access_ = SpoolAccess::none;
+  std::optional<StateView> view_;
   std::optional<Custody> custody_;
+  bool index_rebuilt_ = false;  // in the view, after a failure
   Result<void> opened_;  // a failure to open the spool is not retried
 };
 

@@ -1,15 +1,18 @@
 #include "appliance/service/custody.h"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
 
+#include "spool/fs/overlay_file_system.h"
 #include "spool/fs/path.h"
-#include "spool/fs/posix_file.h"
+#include "spool/spool_view.h"
 
 namespace holdfast {
 namespace {
@@ -72,13 +75,20 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   return {};
 }
 
+Result<std::unique_ptr<FileSystem>> open_state_directory(const Config& config) {
+  return open_posix_file_system(config.appliance.state_dir + "/.");  // it may be a symbolic link
+}
+
+// Opens the state directory unless the custody has a view of it already.
 Result<void> load_state(const Config& config, const SecretKey& key, Custody& custody) {
   const bool carries = std::ranges::any_of(
       config.targets, [](const TargetConfig& target) { return target.factory->bundle_settings() != nullptr; });
   if (config.uplinks.empty() && !carries) return {};
-  auto files = open_posix_file_system(config.appliance.state_dir + "/.");  // it may be a symbolic link
-  if (!files) return files.error();
-  custody.state_files = std::move(*files);
+  if (!custody.state_files) {
+    auto files = open_state_directory(config);
+    if (!files) return files.error();
+    custody.state_files = std::move(*files);
+  }
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, *custody.spool, *custody.state_files,
                                                    system_clock(), key);
@@ -89,16 +99,33 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   return {};
 }
 
-}  // namespace
+// Since Linux 6.15, an ext4 that has stopped writing after an error is no longer flagged as read-only.
+Result<void> check_writable(const std::string& directory) {
+  struct statvfs about {};
+  const bool flagged = ::statvfs(directory.c_str(), &about) == 0 && (about.f_flag & ST_RDONLY) != 0;
+  const Descriptor probe(::open((directory + "/LOCK").c_str(), O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (!flagged && (probe || errno != EROFS)) return {};
+  return Error{ErrorKind::io,
+               directory + ": Read-only file system, so the spool cannot be changed; save its records to another disk "
+                           "with `holdfast spool export -o FILE`, then repair or replace this one"};
+}
 
-Result<Custody> open_custody(const Config& config, const SecretKey& key) {
-  NewDirectories directories;
-  HOLDFAST_TRY(directories.make(config.appliance.state_dir));
-  HOLDFAST_TRY(directories.make(spool_directory(config)));
-  Custody custody;
-  auto files = open_posix_file_system(spool_directory(config));
-  if (!files) return files.error();
-  custody.files = std::move(*files);
+// Shared, and without write access. If the file is missing and cannot be created, no writer can lock it either.
+Result<Descriptor> lock_for_reading(const std::string& directory) {
+  const std::string path = directory + "/LOCK";
+  constexpr int kFlags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+  Descriptor lock(::open(path.c_str(), kFlags));
+  if (!lock && errno == ENOENT) {
+    lock = Descriptor(::open(path.c_str(), kFlags | O_CREAT, 0600));
+    if (!lock) return lock;
+  }
+  if (lock && ::flock(lock.get(), LOCK_SH | LOCK_NB) == 0) return lock;
+  if (errno != EWOULDBLOCK) return Error{ErrorKind::invalid, "cannot lock " + path + ": " + std::strerror(errno)};
+  return Error{ErrorKind::unavailable,
+               directory + ": the spool is locked by another process (LOCK); is holdfast already running?"};
+}
+
+Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& files, Custody& custody) {
   SpoolOptions options = config.spool;
   options.helpers = helpers_of_this_machine();
   options.removers = kRemovers;
@@ -108,11 +135,13 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   for (const SourceConfig& source : config.sources) {
     if (!source.stream.empty()) options.source_streams.push_back(source.stream);
   }
-  auto spool = Spool::open(*custody.files, system_clock(), options, key);
+  auto spool = Spool::open(files, system_clock(), options, key);
   if (!spool) return Error{spool.error().kind, spool_directory(config) + ": " + spool.error().text};
   custody.spool = std::move(*spool);
-  directories.keep();
+  return {};
+}
 
+Result<void> apply_config(const Config& config, const SecretKey& key, Custody& custody) {
   for (const TargetConfig& target : config.targets) {
     const auto number = custody.spool->target_number(target.name);
     if (!number) return number.error();
@@ -120,7 +149,47 @@ Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   }
   custody.spool->set_active_targets(custody.targets);
   HOLDFAST_TRY(number_routes(config, custody));
-  HOLDFAST_TRY(load_state(config, key, custody));
+  return load_state(config, key, custody);
+}
+
+}  // namespace
+
+Result<Custody> open_custody(const Config& config, const SecretKey& key) {
+  NewDirectories directories;
+  HOLDFAST_TRY(directories.make(config.appliance.state_dir));
+  HOLDFAST_TRY(directories.make(spool_directory(config)));
+  HOLDFAST_TRY(check_writable(spool_directory(config)));
+  Custody custody;
+  auto files = open_posix_file_system(spool_directory(config));
+  if (!files) return files.error();
+  custody.files = std::move(*files);
+  HOLDFAST_TRY(load_spool(config, key, *custody.files, custody));
+  directories.keep();
+  HOLDFAST_TRY(apply_config(config, key, custody));
+  return custody;
+}
+
+Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> scratch) {
+  auto spool_disk = open_posix_file_system(spool_directory(config));
+  if (!spool_disk) return spool_disk.error();
+  auto state_disk = open_state_directory(config);
+  if (!state_disk) return state_disk.error();
+  auto lock = lock_for_reading(spool_directory(config));
+  if (!lock) return lock.error();
+  StateView view;
+  view.lock = std::move(*lock);
+  view.spool_disk = std::move(*spool_disk);
+  view.spool_files = make_overlay_file_system(*view.spool_disk, std::move(scratch));
+  view.state_disk = std::move(*state_disk);
+  return view;
+}
+
+Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view) {
+  Custody custody;
+  HOLDFAST_TRY(skip_unreadable_journal(*view.spool_files));
+  HOLDFAST_TRY(load_spool(config, key, *view.spool_files, custody));
+  custody.state_files = make_overlay_file_system(*view.state_disk, nullptr);
+  HOLDFAST_TRY(apply_config(config, key, custody));
   return custody;
 }
 
@@ -141,6 +210,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.max_records = config.spool.limits.max_records;
   status.evicts = !config.spool.evict.empty();
   status.spool = spool.status();
+  status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);
   return status;
 }

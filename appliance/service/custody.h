@@ -11,6 +11,7 @@
 #include "appliance/status/appliance_status.h"
 #include "crypto/secret.h"
 #include "forwarder/uplink/uplinks.h"
+#include "spool/fs/posix_file.h"
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -27,8 +28,20 @@ struct Custody {
 };
 
 // Makes the directories when they are missing (0700), and takes them back when there will be no spool in them.
-// `unavailable`: another process holds the spool. Others as Spool::open.
+// `unavailable`: another process holds the spool. `io`: its file system is read-only. Others as Spool::open.
 Result<Custody> open_custody(const Config& config, const SecretKey& key);
+
+// The state directory, with every change kept in memory or in a scratch file (spool/spool_view.h). While it exists, the
+// spool is locked against the service and against commands that change it.
+struct StateView {
+  Descriptor lock;
+  std::unique_ptr<FileSystem> spool_disk, spool_files;
+  std::unique_ptr<FileSystem> state_disk;
+};
+// `unavailable`: another process holds the spool. `scratch` may be null.
+Result<StateView> open_state_view(const Config& config, std::unique_ptr<File> scratch);
+// As open_custody, but writes nothing to the disk. `view` must outlive the result.
+Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key, StateView& view);
 
 // For Premises::carry.
 decltype(Premises::carry) carry_commands(const Custody& custody);

@@ -40,6 +40,7 @@ struct ApplianceStatus {
   Nanoseconds monotonic{0};
   Nanoseconds uptime{0};
   SpoolStatus spool;
+  std::string spool_directory;
   std::uint64_t max_bytes = 0;  // the limits of the configuration
   std::uint64_t max_records = 0;
   bool evicts = false;  // spool.evict lists a priority

@@ -40,8 +40,13 @@ Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_pag
 // what has rotted in the one place may be sound in the other. Else from its file; errors as RecordFiles::read.
 Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
   const auto spot = catalog.lock_state()->custody.records().spot_of(summary.sequence);
+  const bool journal_outranks_file = [&] {  // (R42)
+    const auto state = catalog.lock_state();
+    const JournalRecord* record = state->custody.records().find(summary.sequence);
+    return record != nullptr && record->unproven;
+  }();
   Bytes frame;
-  if (spot && !summary.in_file) {
+  if (spot && (!summary.in_file || journal_outranks_file)) {
     HOLDFAST_TRY(storage.journal->read(*spot, frame));
     if (is_frame_of(frame, summary.sequence, storage.keyring)) return frame;
   }

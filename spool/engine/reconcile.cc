@@ -153,12 +153,8 @@ Result<std::uint64_t> Reconciler::adopt(Sequence first, std::span<const RecordId
   return files.ignored;
 }
 
-// Where there is no room for the rows of what is found, it is looked at again.
-Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
-  const auto compared = compare_directory(storage_, catalog_, first);
-  if (!compared) return compared.error();
-  ignored = compared->ignored;
-  for (std::span<const RecordId> rest(compared->without_row); !rest.empty();) {
+Result<void> Reconciler::adopt_in_pages(Sequence first, std::span<const RecordId> ids, std::uint64_t& ignored) {
+  for (std::span<const RecordId> rest = ids; !rest.empty();) {
     const auto some = rest.first(std::min(rest.size(), kPage));
     rest = rest.subspan(some.size());
     HOLDFAST_TRY(catalog_.where_room_may_be(RoomFor::what_has_files, [&]() -> Result<void> {
@@ -168,6 +164,30 @@ Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
       return {};
     }));
   }
+  return {};
+}
+
+Result<void> Reconciler::adopt_all() {
+  std::uint64_t ignored = 0;  // compare_next() reports these
+  for (Sequence from = compared_below_; !all_adopted_ && !catalog_.reconciled();) {
+    const auto next = next_directory(storage_, catalog_, from);
+    if (!next) return next.error();
+    if (!*next || **next >= first_in_directory(storage_.first_sequence())) break;
+    const auto compared = compare_directory(storage_, catalog_, **next);
+    if (!compared) return compared.error();
+    HOLDFAST_TRY(adopt_in_pages(**next, compared->without_row, ignored));
+    from = **next + kDirectorySequences;
+  }
+  all_adopted_ = true;
+  return {};
+}
+
+// Where there is no room for the rows of what is found, it is looked at again.
+Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
+  const auto compared = compare_directory(storage_, catalog_, first);
+  if (!compared) return compared.error();
+  ignored = compared->ignored;
+  HOLDFAST_TRY(adopt_in_pages(first, compared->without_row, ignored));
   for (const IndexedRecord& row : compared->rows) look_at_released(catalog_.lock_state(), row);
   for (const IndexedRecord& row : compared->without_file) HOLDFAST_TRY(declare_lost_unless_in_journal(row));
   if (compared->rows.size() == compared->without_file.size()) changes_.lot.note_thinned(first);

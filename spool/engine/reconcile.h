@@ -18,6 +18,8 @@ class Reconciler {
 
   Result<void> begin_reconcile();  // finished at once where no record is in a file
   Result<bool> reconcile_step();   // true: there is more to compare
+  // Gives a row to every record file of an earlier run that has none, in one call. Rows without a file stay.
+  Result<void> adopt_all();
 
  private:
   struct Rowless;
@@ -26,6 +28,7 @@ class Reconciler {
   Result<void> judge(Sequence first, const RecordId& id, Rowless& files);
   Result<void> judge_unreadable(Sequence first, Rowless& files);
   Result<std::uint64_t> adopt(Sequence first, std::span<const RecordId> ids);
+  Result<void> adopt_in_pages(Sequence first, std::span<const RecordId> ids, std::uint64_t& ignored);
   Result<void> compare(Sequence first, std::uint64_t& ignored);
   Result<void> compare_next();
 
@@ -35,6 +38,7 @@ class Reconciler {
   Quarantine& quarantine_;
   const Manifest& manifest_;
   bool tombstones_done_ = false;
+  bool all_adopted_ = false;
   Sequence unlinks_finished_ = 0, compared_below_ = 0;
 };
 
