@@ -81,6 +81,8 @@ struct SpoolStatus {
   std::uint64_t free_bytes = 0;
   std::uint64_t free_inodes = 0;
   std::uint64_t total_inodes = 0;  // 0 if the file system creates them on demand
+  // With less free space or fewer free inodes than this, eviction may begin or the intake may pause.
+  std::uint64_t keep_free_bytes = 0, keep_free_inodes = 0;
   std::uint64_t ignored_names = 0;  // names in our directories that are not ours
   std::uint64_t bad_done_frames = 0;
   Pressure pressure;

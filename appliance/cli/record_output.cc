@@ -1,94 +1,45 @@
 #include "appliance/cli/record_output.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <csignal>
-#include <cstring>
-#include <filesystem>
 
 #include "appliance/cli/console.h"
+#include "appliance/cli/data_output.h"
 #include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/terminal_text.h"
+#include "appliance/control/disk_guard.h"
 #include "appliance/control/record_filter.h"
 #include "crypto/text.h"
-#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
 
-// Standard output or a file.
-class DataOutput {
- public:
-  static Result<DataOutput> open(const std::string& file) {
-    // A closed pipe must end the command in order, because it may have the spool open.
-    (void)std::signal(SIGPIPE, SIG_IGN);
-    DataOutput output;
-    if (file.empty() || file == "-") return output;
-    output.name_ = file;
-    output.file_ = Descriptor(::open(file.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | O_NOCTTY, 0600));
-    struct stat facts {};
-    if (!output.file_ || ::fstat(output.file_.get(), &facts) != 0)
-      return Error{ErrorKind::invalid, fmt::format("cannot create {}: {}", file, std::strerror(errno))};
-    if (S_ISBLK(facts.st_mode) || (S_ISREG(facts.st_mode) && facts.st_size > 0))
-      return Error{ErrorKind::exists, file + " already exists; remove it or choose another name"};
-    output.needs_sync_ = S_ISREG(facts.st_mode);
-    const std::filesystem::path parent = std::filesystem::path(file).parent_path();
-    output.directory_ = Descriptor(::open(parent.empty() ? "." : parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-    return output;
-  }
-
-  const std::string& name() const { return name_; }
-  bool is_terminal() const { return ::isatty(descriptor()) != 0; }
-  // As after `| head`, which is not worth a message.
-  bool reader_left() const { return reader_left_; }
-
-  Result<void> write(std::string_view data) {
-    while (!data.empty()) {
-      const ssize_t written = uninterrupted([&] { return ::write(descriptor(), data.data(), data.size()); });
-      if (written < 0) return write_error();
-      data.remove_prefix(static_cast<std::size_t>(written));
-    }
-    return {};
-  }
-
-  // The operator may delete the records next.
-  Result<void> sync() {
-    if (!needs_sync_) return {};
-    if (::fsync(file_.get()) != 0) return write_error();
-    if (directory_ && ::fsync(directory_.get()) != 0 && errno != EINVAL) return write_error();
-    return {};
-  }
-
- private:
-  int descriptor() const { return file_ ? file_.get() : STDOUT_FILENO; }
-
-  Error write_error() {
-    const int cause = errno;
-    reader_left_ = cause == EPIPE;
-    // Not a kind that exit_code() takes for temporary.
-    return {ErrorKind::out_of_reach, fmt::format("cannot write to {}: {}", name_, std::strerror(cause))};
-  }
-
-  std::string name_ = "standard output";
-  Descriptor file_, directory_;
-  bool needs_sync_ = false;
-  bool reader_left_ = false;
-};
+// Fits in the margin above min_free_bytes, so one record of this size can be shown however full the disk is.
+constexpr std::size_t kSmallOutputBytes = std::size_t{64} << 10;
 
 struct ExportCounts {
   std::uint64_t written = 0;
   std::uint64_t unreadable = 0;
+  std::uint64_t lost = 0;
 };
 
-Result<void> export_pages(Respondent& respondent, const std::string& command, Json arguments, DataOutput& output,
-                          ExportCounts& counts) {
+// In JSON a record takes at least as much as in the spool. A filtered export has no such lower bound.
+std::uint64_t least_export_bytes(const std::string& command, const Json& arguments, const Json& status) {
+  const auto is_all = [](const Json& word) { return word.text() == "all"; };
+  const bool whole_backlog = command == "spool export" && std::ranges::all_of(arguments["filter"].list(), is_all);
+  return whole_backlog ? status["backlog"]["bytes"].count() : 0;
+}
+
+Result<void> export_pages(Respondent& respondent, const Config& config, const std::string& command, Json arguments,
+                          DataOutput& output, ExportCounts& counts) {
+  auto status = respondent.ask("status", Json());
+  if (!status) return status.error();
+  const DiskGuard guard(output.descriptor(), config, *status);
+  HOLDFAST_TRY(guard.check(least_export_bytes(command, arguments, *status), *status));
   ProgressBar bar("Exporting", output.is_terminal() ? 0 : records_to_examine(respondent, command));
   std::uint64_t examined = 0;
   do {
@@ -96,6 +47,9 @@ Result<void> export_pages(Respondent& respondent, const std::string& command, Js
     if (!page) return page.error();
     std::string lines;
     for (const Json& record : (*page)["records"].list()) lines.append(escape_json(json_text(record))).push_back('\n');
+    if (guard.applies()) status = respondent.ask("status", Json());
+    if (!status) return status.error();
+    HOLDFAST_TRY(guard.check(lines.size(), *status));
     HOLDFAST_TRY(output.write(lines));
     counts.written += (*page)["records"].list().size();
     for (const Json& bad : (*page)["bad"].list()) {
@@ -108,7 +62,8 @@ Result<void> export_pages(Respondent& respondent, const std::string& command, Js
     arguments.set("after", (*page)["next"]);
     arguments.set("through", (*page)["through"]);
   } while (arguments["after"].count() != 0);
-  return output.sync();
+  counts.lost = (*status)["accounting"]["lost"].count();
+  return {};
 }
 
 bool names_one_record(const Json& filter) {
@@ -122,20 +77,25 @@ bool names_one_record(const Json& filter) {
 
 int run_export(const CommonOptions& options, const std::string& command, const Json& arguments,
                const std::string& file) {
-  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     // Before the first question, with which root becomes the owner of the spool.
-    auto output = DataOutput::open(file);
-    if (!output) return fail(output.error(), exit_code(output.error()));
+    DataOutput output;
+    if (const auto opened = output.open(file); !opened) return fail(opened.error(), exit_code(opened.error()));
     ExportCounts counts;
-    if (const auto done = export_pages(respondent, command, arguments, *output, counts); !done) {
-      if (output->reader_left()) return kExitFailed;
+    auto done = export_pages(respondent, config, command, arguments, output, counts);
+    if (done && counts.written + counts.unreadable == 0 && names_one_record(arguments["filter"]))
+      done = Error{ErrorKind::not_found, "no record matches the filter"};
+    if (done) done = output.finish();
+    if (!done) {
+      if (output.reader_left()) return kExitFailed;
       Error error = done.error();
-      if (counts.written > 0) error.text += "; the export is incomplete";
+      error.text += output.discard() ? "; nothing was exported" : "; the export is incomplete";
       return fail(error, exit_code(error));
     }
-    if (counts.written + counts.unreadable == 0 && names_one_record(arguments["filter"]))
-      return fail({ErrorKind::not_found, "no record matches the filter"}, kExitFailed);
-    say(fmt::format("{} exported to {}", records_text(counts.written), output->name()));
+    say(fmt::format("{} exported to {}", records_text(counts.written), output.name()));
+    if (counts.lost > 0)
+      say(fmt::format("holdfast: warning: the spool counts {} as lost; see `holdfast status`",
+                      records_text(counts.lost)));
     if (counts.unreadable == 0) return kExitGood;
     say(records_text(counts.unreadable) + " could not be read; check the disk and run `holdfast audit`");
     return kExitFailed;
@@ -143,7 +103,7 @@ int run_export(const CommonOptions& options, const std::string& command, const J
 }
 
 int show_raw(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     Json compact = arguments;
     compact.set("compact", true);
     const auto record = respondent.ask(command, compact);
@@ -157,17 +117,27 @@ int show_raw(const CommonOptions& options, const std::string& command, const Jso
       return fail({ErrorKind::unavailable, "invalid response from the service"}, kExitTemporary);
     if (!(*record)["payload_omitted_bytes"].is_null())
       say("holdfast: the source delivered only this message's headers");
-    auto output = DataOutput::open("");
-    if (output->is_terminal() && escape_text(payload) != payload) {
+    DataOutput output;
+    if (output.is_terminal() && escape_text(payload) != payload) {
       return fail(
           {ErrorKind::invalid,
            "the payload is not plain text and could disturb the terminal; redirect the output to a file or a pipe"},
           kExitUsage);
     }
-    const auto written = output->write(payload);
+    auto written = check_standard_output(respondent, config, payload.size());
+    if (written) written = output.write(payload);
+    if (written) written = output.finish();
     if (written) return kExitGood;
-    return output->reader_left() ? kExitFailed : fail(written.error(), kExitFailed);
+    output.discard();
+    return output.reader_left() ? kExitFailed : fail(written.error(), kExitFailed);
   });
+}
+
+Result<void> check_standard_output(Respondent& respondent, const Config& config, std::size_t bytes) {
+  if (bytes <= kSmallOutputBytes) return {};
+  const auto status = respondent.ask("status", Json());
+  if (!status) return status.error();
+  return DiskGuard(STDOUT_FILENO, config, *status).check(bytes, *status);
 }
 
 }  // namespace holdfast

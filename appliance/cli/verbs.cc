@@ -10,6 +10,7 @@
 #include "appliance/base/systemd.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/progress_bar.h"
+#include "appliance/cli/record_output.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/terminal.h"
@@ -80,8 +81,8 @@ int verify(Respondent& respondent, const CommonOptions& options) {
   }
   say(
       fmt::format("{} of {} cannot be read. Check the disk, then run `holdfast audit`.\n"
-                  "When their turn for delivery comes, missing records are counted as lost and\n"
-                  "the others are quarantined.",
+                  "When their turn for delivery comes, missing or truncated records are counted as\n"
+                  "lost, and the others are quarantined.",
                   count_text(bad), records_text(examined)));
   return kExitFailed;
 }
@@ -194,7 +195,7 @@ int target_list(const CommonOptions& options) {
 }
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     if (command == "spool verify") return verify(respondent, options);
     Json confirmed = arguments;
     const bool deletes = (command == "spool discard" || command == "quarantine drop") && !arguments["dry_run"].flag();
@@ -206,6 +207,10 @@ int operate(const CommonOptions& options, const std::string& command, const Json
     const bool running = respondent.is_running();
     const auto answer = carry_out(respondent, command, confirmed);
     if (answer.ok() && !running) note_offline(command, arguments, *answer);
+    if (answer.ok() && command.ends_with(" show")) {
+      const auto fits = check_standard_output(respondent, config, json_text(*answer).size());
+      if (!fits) return fail(fits.error(), kExitFailed);
+    }
     if (answer.ok()) return print_answer(options, command, *answer);
     return fail(answer.error(), command == "status" && !running ? kExitTemporary : exit_code(answer.error()));
   });

@@ -192,6 +192,8 @@ Json disk_fields(const SpoolStatus& spool, std::uint64_t max_bytes) {
   json.set("max_bytes", max_bytes);
   json.set("free_bytes", spool.free_bytes);
   json.set("free_inodes", spool.free_inodes);
+  json.set("keep_free_bytes", spool.keep_free_bytes);
+  json.set("keep_free_inodes", spool.keep_free_inodes);
   json.set("pressure", spool.pressure.paused() ? pressure_text(spool.pressure.kind) : "");
   if (spool.ledger_shortened_to) json.set("ledger_shortened_to_s", seconds(*spool.ledger_shortened_to));
   json.set("slowest_sync_s", seconds(spool.slowest_sync));
@@ -269,6 +271,7 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("uplinks", json_list(status.uplinks, [&](const auto& one) { return uplink_answer(one, status.wall); }));
   json.set("quarantine", quarantine_fields(status.spool));
   json.set("disk", disk_fields(status.spool, status.max_bytes));
+  json.set("spool_directory", status.spool_directory);
   json.set("verdicts", verdict_fields(status.spool.verdicts));
   json.set("accounting", accounting_fields(status.spool));
   json.set("reconciling", status.spool.reconciling);

@@ -274,4 +274,15 @@ Result<std::vector<PendingRecord>> Eviction::load(std::span<const Candidate> cho
   return records;
 }
 
+// Eviction starts one margin before the limit, and the ledger and the quarantine give way at three.
+void report_disk_floor(const SpoolLimits& limits, const StateLock& state, SpoolStatus& status) {
+  const SpaceInfo& space = state->gauge.space();
+  const std::uint64_t unflushed = state->custody.bytes_to_flush();
+  status.keep_free_bytes = std::max(limits.min_free_bytes, state->gauge.on_disk().reserve_spent ? kReserveBytes : 0) +
+                           unflushed + 3 * disk_margin(space);
+  if (space.total_inodes == 0) return;
+  status.keep_free_inodes = min_free_inodes(limits, space) + inode_margin(space) +
+                            (state->custody.packing() ? unflushed / kPackBytes : state->custody.counts().live);
+}
+
 }  // namespace holdfast

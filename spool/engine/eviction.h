@@ -79,4 +79,7 @@ class Eviction {
   std::uint64_t refused_bytes_ = 0;
 };
 
+// Sets the status's keep_free_bytes and keep_free_inodes.
+void report_disk_floor(const SpoolLimits& limits, const StateLock& state, SpoolStatus& status);
+
 }  // namespace holdfast

@@ -98,6 +98,7 @@ SpoolStatus Spool::status() const {
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;
   status.total_inodes = state->gauge.space().total_inodes;
+  report_disk_floor(parts.storage.options.limits, state, status);
   status.packing = state->custody.packing();
   status.pressure = state->gauge.pressure();
   status.quarantine_lacks_space = state->quarantine_lacks_space;
