@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <optional>
 
 #include "spool/fs/path.h"
 #include "spool/fs/posix_directory.h"
@@ -40,17 +41,38 @@ int open_beneath(int root, const char* path, int flags, mode_t mode) {
   return uninterrupted([&] { return static_cast<int>(::syscall(SYS_openat2, root, path, &how, sizeof how)); });
 }
 
-// The same for kernels before 5.6, one directory at a time (mounts are crossed).
-int open_by_steps(int root, std::string_view path, int flags, mode_t mode) {
+// Empty before Linux 5.8, and on failure. A device number would not do: a bind mount shares it, and a btrfs subvolume
+// has its own.
+std::optional<std::uint64_t> mount_id_of(int descriptor) {
+  struct statx about {};
+  if (::statx(descriptor, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_MNT_ID, &about) != 0) return std::nullopt;
+  if ((about.stx_mask & STATX_MNT_ID) != 0) return about.stx_mnt_id;
+  errno = ENOSYS;
+  return std::nullopt;
+}
+
+// Like open_at(), but fails with EXDEV if the name is on another mount than `mount`.
+int open_on_mount(int directory, const std::string& name, int flags, mode_t mode, std::optional<std::uint64_t> mount) {
+  Descriptor opened(open_at(directory, name.c_str(), flags, mode));
+  if (!opened || !mount || (flags & O_EXCL) != 0) return opened.release();  // a new file is no mount point
+  const auto found = mount_id_of(opened.get());
+  if (found == mount) return opened.release();
+  if (found) errno = EXDEV;
+  return -1;
+}
+
+// open_beneath() without openat2, one directory at a time. Kernels before 5.6 lack that call, and systemd refuses it
+// under RestrictSUIDSGID=. Mounts are crossed only if `mount`, the root's, is unknown.
+int open_by_steps(int root, std::string_view path, int flags, mode_t mode, std::optional<std::uint64_t> mount) {
   Descriptor step;
   int directory = root;
   for (std::size_t slash = path.find('/'); slash != std::string_view::npos; slash = path.find('/')) {
-    step = Descriptor(open_at(directory, std::string(path.substr(0, slash)).c_str(), O_PATH | O_DIRECTORY, 0));
+    step = Descriptor(open_on_mount(directory, std::string(path.substr(0, slash)), O_PATH | O_DIRECTORY, 0, mount));
     if (!step) return -1;
     directory = step.get();
     path.remove_prefix(slash + 1);
   }
-  return open_at(directory, std::string(path).c_str(), flags, mode);
+  return open_on_mount(directory, std::string(path), flags, mode, mount);
 }
 
 // Of a new file: what is written over is written in place, and needs no room. Only btrfs would do otherwise, and knows
@@ -109,7 +131,8 @@ class PosixFileSystem : public FileSystem {
   PosixFileSystem(Descriptor root, std::string name)
       : root_(std::make_shared<const Descriptor>(std::move(root))),
         name_(std::move(name)),
-        whole_paths_(Descriptor(open_beneath(root_->get(), ".", O_PATH, 0))) {}
+        whole_paths_(Descriptor(open_beneath(root_->get(), ".", O_PATH, 0))),
+        mount_(mount_id_of(root_->get())) {}
 
   Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
   Result<void> make_directory(const std::string& path) override;
@@ -131,7 +154,7 @@ class PosixFileSystem : public FileSystem {
   Descriptor open_path(const std::string& path, int flags, mode_t mode) const {
     if (path.empty()) return Descriptor(open_at(root_->get(), ".", flags, mode));
     return Descriptor(whole_paths_ ? open_beneath(root_->get(), path.c_str(), flags, mode)
-                                   : open_by_steps(root_->get(), path, flags, mode));
+                                   : open_by_steps(root_->get(), path, flags, mode, mount_));
   }
   Descriptor open_parent(const std::string& path) const {
     return open_path(parent_path(path), O_PATH | O_DIRECTORY, 0);
@@ -149,7 +172,8 @@ class PosixFileSystem : public FileSystem {
   // Opened before anything is written: syncfs reports what was lost since then.
   const std::shared_ptr<const Descriptor> root_;
   const std::string name_;
-  const bool whole_paths_;  // the kernel has openat2
+  const bool whole_paths_;  // openat2 is available
+  const std::optional<std::uint64_t> mount_;
   SyncPoint sync_point_;
 };
 
@@ -353,7 +377,8 @@ Result<SpaceInfo> PosixFileSystem::space() {
     info.type = known.name;
     info.safe = known.safe;
   }
-  info.syncs_whole = info.safe && whole_paths_ && kernel_syncs_whole();
+  const bool stays_on_one_mount = whole_paths_ || mount_.has_value();
+  info.syncs_whole = info.safe && stays_on_one_mount && kernel_syncs_whole();
   return info;
 }
 

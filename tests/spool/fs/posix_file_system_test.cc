@@ -75,6 +75,11 @@ bool pretend_old_kernel() {
   return refuse_calls({{SYS_openat2, ENOSYS}, {SYS_renameat2, EINVAL}});
 }
 
+bool kernel_reports_mount_ids() {
+  struct statx about {};
+  return ::statx(AT_FDCWD, "/", 0, STATX_MNT_ID, &about) == 0 && (about.stx_mask & STATX_MNT_ID) != 0;
+}
+
 // Ends a story as failed.
 #define STORY_EXPECT(condition)                                             \
   do {                                                                      \
@@ -227,7 +232,7 @@ TEST(PosixFileSystem, AnotherDiskBeneathTheRoot_IsNotEntered) {
   std::filesystem::create_directory(directory / "records");
   const int code = exit_code_of([&] {
     if (!mount_small_disk(directory / "records")) return kCannotMount;
-    if (std::getenv("HOLDFAST_TEST_OLD_KERNEL") != nullptr) return kCannotMount;
+    if (std::getenv("HOLDFAST_TEST_OLD_KERNEL") != nullptr && !kernel_reports_mount_ids()) return kCannotMount;
     const auto fs = opened(directory.path());
     STORY_EXPECT(fs->open("records/a", OpenMode::create_new).error().kind == ErrorKind::invalid);
     STORY_EXPECT(fs->sync_directory("records").error().kind == ErrorKind::invalid);
@@ -477,11 +482,34 @@ TEST(PosixFileSystem, OnAnOldKernel_TheSameContractHolds) {
 TEST(PosixFileSystem, OnAnOldKernel_OneSyncForAllIsNotBelieved) {
   const TemporaryDirectory directory;
   EXPECT_EQ(exit_code_of([&] {
-              if (!pretend_old_kernel()) return kGood;
+              if (!pretend_old_kernel() || !refuse_calls({{SYS_statx, ENOSYS}})) return kGood;
               STORY_EXPECT(!opened(directory.path())->space()->syncs_whole);
               return kGood;
             }),
             kGood);
+}
+
+// A bind mount has the root's device number, so only its mount id gives it away.
+TEST(PosixFileSystem, WithoutOpenat2_BindMountsAreNotEntered) {
+  if (!kernel_reports_mount_ids()) GTEST_SKIP() << "the kernel reports no mount ids";
+  const TemporaryDirectory directory;
+  for (const char* name : {"other", "d/bound", "small"}) std::filesystem::create_directories(directory / name);
+  for (const char* name : {"other/a", "d/file", "d/plain"}) std::ofstream(directory / name) << "x";
+  const auto bind = [&](const char* from, const char* to) {
+    return ::mount((directory / from).c_str(), (directory / to).c_str(), nullptr, MS_BIND, nullptr) == 0;
+  };
+  const int code = exit_code_of([&] {
+    if (!mount_small_disk(directory / "small") || !refuse_calls({{SYS_openat2, ENOSYS}})) return kCannotMount;
+    STORY_EXPECT(bind("other", "d/bound") && bind("other/a", "d/file"));
+    const auto fs = opened(directory.path());
+    for (const char* name : {"d/bound/a", "d/file", "small/a"})
+      STORY_EXPECT(fs->open(name, OpenMode::create).error().kind == ErrorKind::invalid);
+    STORY_EXPECT(fs->open_directory("d/bound").error().kind == ErrorKind::invalid);
+    STORY_EXPECT(fs->open("d/plain", OpenMode::write).ok());
+    return kGood;
+  });
+  if (code == kCannotMount) GTEST_SKIP() << "may not mount";
+  EXPECT_EQ(code, kGood);
 }
 
 }  // namespace
