@@ -16,6 +16,7 @@
 #include "appliance/cli/terminal.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/config_file.h"
+#include "appliance/config/packaged_unit.h"
 #include "appliance/config/surroundings.h"
 #include "appliance/control/commands.h"
 #include "appliance/gateway/gateway_check.h"
@@ -144,6 +145,7 @@ int check(const CommonOptions& options) {
     } else {
       check_surroundings(loaded.config, around);
     }
+    check_against_packaged_unit(options.config, around);
     loaded.errors = around.errors();
     for (Finding& finding : around.warnings()) loaded.warnings.push_back(std::move(finding));
   }

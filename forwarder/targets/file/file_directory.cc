@@ -2,6 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "forwarder/code.h"
+#include "spool/fs/transient_path.h"
+
 namespace holdfast {
 namespace {
 
@@ -25,6 +28,7 @@ std::optional<Outcome> outcome_of_disk(const Error& error) {
     case ErrorKind::not_found:
       return hold_target("directory_missing");
     case ErrorKind::invalid:
+      if (code_of(error) == std::string_view("directory_transient")) return hold_target("directory_transient");
       return hold_target("directory_refused");
     default:
       return std::nullopt;
@@ -35,6 +39,12 @@ Error disk_failed(const char* verb, const Error& error) {
   const std::size_t colon = error.text.rfind(": ");
   const std::string why = colon == std::string::npos ? error_kind_text(error.kind) : error.text.substr(colon + 2);
   return {ErrorKind::unavailable, std::string("cannot ") + verb + " the target's directory: " + why};
+}
+
+Result<void> refuse_transient(const std::string& path) {
+  const auto why = why_transient(path);
+  if (!why) return {};
+  return Error{ErrorKind::invalid, "directory_transient: it " + *why};
 }
 
 Result<void> contact_directory(const OpenDirectory& open) {

@@ -5,6 +5,7 @@
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/file/file_readback.h"
+#include "spool/fs/transient_path.h"
 
 namespace holdfast {
 namespace {
@@ -12,6 +13,8 @@ namespace {
 constexpr Code kCodes[] = {
     {"directory_missing", "directory not found; create it or mount its disk", CodeKind::of_error},
     {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths",
+     CodeKind::of_error},
+    {"directory_transient", "systemd empties the directory when the service stops; use one below /srv, /mnt or /media",
      CodeKind::of_error},
     {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
     {"name_taken", "another process is writing the file; if this persists, stop that process"},
@@ -51,6 +54,8 @@ void FileTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
 }
 
 void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  if (const auto why = why_transient(directory_))
+    return findings.error(lines, "directory", directory_ + ' ' + *why + "; use a directory below /srv, /mnt or /media");
   check_file(directory_, "directory", lines, findings);
 }
 

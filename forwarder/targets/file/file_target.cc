@@ -250,6 +250,7 @@ OpenDirectory directory_at(std::string path) {
   return [path = std::move(path)]() -> Result<std::unique_ptr<FileSystem>> {
     if (::access(path.c_str(), W_OK) != 0 && errno == EROFS)
       return Error{ErrorKind::invalid, "cannot write to " + path + ": read-only file system"};
+    HOLDFAST_TRY(refuse_transient(path));
     return open_posix_file_system(path);
   };
 }
