@@ -22,6 +22,7 @@ add_custom_target(package_documents ALL DEPENDS ${compressed})
 install(FILES holdfast.toml DESTINATION /etc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-gateway.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-first-boot.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-carry@.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 # Not in udev's own directory: the rule is opt-in.
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/90-holdfast-carry.rules DESTINATION share/holdfast COMPONENT debian EXCLUDE_FROM_ALL)

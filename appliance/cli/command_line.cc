@@ -21,6 +21,7 @@ class CommandLine : public CommandTree {
     add_setup_commands(*this);
     add_demo_command(*this);
     add_key_commands(*this);
+    add_image_commands(*this);
     add_check();
     add_service_commands(*this);
     add_gateway_command(*this);

@@ -50,6 +50,7 @@ void add_help_commands(CommandTree& tree);
 void add_setup_commands(CommandTree& tree);
 void add_demo_command(CommandTree& tree);
 void add_key_commands(CommandTree& tree);
+void add_image_commands(CommandTree& tree);
 void add_service_commands(CommandTree& tree);
 void add_gateway_command(CommandTree& tree);
 void add_fleet_command(CommandTree& tree);

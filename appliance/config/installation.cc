@@ -6,7 +6,10 @@
 #include <optional>
 #include <string>
 
+#include "appliance/config/config_file.h"
+#include "forwarder/net/secret_file.h"
 #include "forwarder/settings/environment.h"
+#include "spool/fs/transient_path.h"
 #include "spool/stored_facts.h"
 
 namespace holdfast {
@@ -61,12 +64,45 @@ std::optional<std::string> site_to_keep(ConfigTable& in, const std::string& stat
   return stored;
 }
 
+// The spool's site is no substitute for a missing file: the spool may have been copied from another device.
+void read_site_file(ConfigTable& in, ApplianceConfig& appliance, TextRule rule) {
+  appliance.site = "unnamed";  // so that the rest of the file can be checked
+  if (in.has("site")) return in.complain("site", "conflicts with site_file; keep one of them", "site_file");
+  std::string path;
+  if (!in.text("site_file", path, path_rule) || path_rule(path) != nullptr) return;
+  if (struct stat facts{}; ::stat(path.c_str(), &facts) != 0 && errno == ENOENT)
+    return in.complain("site_file", path +
+                                        " does not exist; write this device's name into it. In an image, run `holdfast "
+                                        "image prepare`, and the first boot creates it");
+  SecretFile file(path);
+  const auto site = file.read();
+  if (!site) return in.complain("site_file", secret_problem(site.error()));
+  if (const char* wanted = rule(*site)) return in.complain("site_file", "the name in " + path + ' ' + wanted);
+  appliance.site = *site;
+}
+
 }  // namespace
+
+std::string site_file_of(const std::string& config_file) {
+  std::string path;
+  const auto file = read_config_text(config_file);
+  if (!file || file->text.size() > kMaxConfigBytes) return path;
+  Findings ignored;
+  const auto read = [&](ConfigTable& top) {
+    top.section("appliance", false, [&](ConfigTable& in) { in.text("site_file", path, path_rule); });
+  };
+  (void)ConfigTable::parse(file->text, ignored, read, file->directory);
+  return path_rule(path) == nullptr && !mentions_variable(path) ? path : "";
+}
 
 void read_installation(ConfigTable& in, ApplianceConfig& appliance, TextRule site_rule) {
   read_state_dir(in, appliance.state_dir);
-  if (holds_spool(appliance.state_dir)) {
-    in.keep_unset_variables();
+  if (const auto why = why_transient(appliance.state_dir))
+    in.complain("state_dir", appliance.state_dir + ' ' + *why + "; remove the key to use /var/lib/holdfast");
+  const bool has_spool = holds_spool(appliance.state_dir);
+  if (has_spool) in.keep_unset_variables();
+  if (in.has("site_file")) return read_site_file(in, appliance, site_rule);
+  if (has_spool) {
     const auto site = site_to_keep(in, appliance.state_dir);
     if (site && site_rule(*site) == nullptr) {
       appliance.site = *site;

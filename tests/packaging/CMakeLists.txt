@@ -1,6 +1,9 @@
 # What is installed on a box: the unit and the Debian package. Shell, because what is under test is what the system's own tools say.
 # Exit status 77 is a skip, and its reason is printed.
 add_test(NAME packaging_unit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_unit.sh $<TARGET_FILE:holdfast>)
+foreach(check image private_tmp)
+  add_test(NAME packaging_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
+endforeach()
 # The package of a sanitized build would be no package.
 if(NOT HOLDFAST_SANITIZE)
   add_test(NAME packaging_deb COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_deb.sh ${CMAKE_BINARY_DIR})

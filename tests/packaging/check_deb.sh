@@ -40,6 +40,7 @@ complete() {
 -rwxr-xr-x root/root .* ./usr/bin/holdfast
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-gateway.service
+-rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-first-boot.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-carry@.service
 -rw-r--r-- root/root .* ./usr/share/holdfast/90-holdfast-carry.rules
 -rw-r--r-- root/root .* ./usr/lib/sysusers.d/holdfast.conf

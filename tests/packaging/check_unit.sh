@@ -31,6 +31,12 @@ while read -r directory; do
   is_writable "$directory" || fail "the example has a target write to $directory, and the sandbox does not let it"
 done < <(sed -nE 's/^#*directory = "([^"]*)".*/\1/p' "$(dirname "$0")/../../packaging/holdfast.toml")
 
+first_boot=$(dirname "$unit")/holdfast-first-boot.service
+for line in Wants=holdfast-first-boot.service After=holdfast-first-boot.service; do
+  grep -qx "$line" "$unit" || fail "holdfast.service lost the line $line"
+done
+grep -qx ConditionPathExists=/etc/holdfast/image "$first_boot" || fail "the first boot must run only in a prepared image"
+
 command -v systemd-analyze >/dev/null || skip "systemd-analyze is not installed (package systemd), so the sandbox was not measured"
 
 scratch=$(mktemp -d)
@@ -46,6 +52,10 @@ for name in holdfast.service holdfast-gateway.service; do
   awk -v exposure="$exposure" 'BEGIN { exit !(exposure <= 2.0) }' || fail "exposure $exposure is above 2.0"
   echo "$name: exposure $exposure (at most 2.0)"
 done
+
+sed -e "s,=/usr/bin/holdfast,=$program," -e '/^Documentation=/d' "$first_boot" >"$scratch/holdfast-first-boot.service"
+complaints=$(systemd-analyze verify "$scratch/holdfast-first-boot.service" 2>&1) || fail "the first-boot unit: $complaints"
+[ -z "$complaints" ] || fail "the first-boot unit: $complaints"
 
 sed '/^Documentation=/d' "$(dirname "$unit")/holdfast-carry@.service" >"$scratch/holdfast-carry@.service"
 complaints=$(systemd-analyze verify "$scratch/holdfast-carry@sdb1.service" 2>&1) || fail "the carry unit: $complaints"

@@ -1,0 +1,27 @@
+// Where a configuration keeps a device's identity. `image prepare` removes these files, and `image first-boot` creates
+// them.
+#pragma once
+
+#include <string>
+
+#include "appliance/config/config.h"
+#include "appliance/setup/device_identity.h"
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+
+struct ImageLayout {
+  IdentityFiles identity;
+  FilePlace settings;  // "image", beside the configuration; holdfast-first-boot.service runs only if it exists
+  Descriptor lock;     // keeps out another image command
+};
+
+// Follows symbolic links, also those whose target does not exist yet. `invalid` if the configuration does not suit an
+// image. `unavailable` if another image command is running.
+Result<ImageLayout> open_image_layout(const Config& config, const std::string& config_file);
+
+// Gives the service's user what it must read. An empty `user` means "holdfast" if root calls and that user exists, and
+// otherwise the caller.
+Result<SetAccess> access_for_service(const Config& config, const std::string& user);
+
+}  // namespace holdfast
