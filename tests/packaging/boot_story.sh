@@ -8,7 +8,7 @@ export PATH=/usr/sbin:/usr/bin
 holds() {
   local what=$1
   shift
-  if "$@"; then echo "ok: $what"; else echo "FAIL: $what"; fi
+  if "$@"; then echo "ok: $what"; else echo "FAIL: $what" && journalctl --no-pager -n 20; fi
 }
 service() { systemctl show --value -p "$1" holdfast; }
 says() { holdfast status 2>&1 | tr -s ' \n' ' ' | grep -qF "$1"; }
@@ -18,10 +18,24 @@ publish() { printf 'PUB %s %d\r\n%s\r\n' "$1" "${#2}" "$2" >&3; }
 restarts() { [ "$(service NRestarts)" -eq "$1" ]; }
 as() { quietly setpriv --reuid "$1" --regid nogroup --init-groups holdfast "${@:2}"; }
 fails() { if "$@"; then return 1; fi; }
-files() { [ "$(find /media/shelf -type f | wc -l)" -eq "$1" ]; }
+files() { [ "$(find "${2:-/media/shelf}" -type f -not -name '.*' | wc -l)" -eq "$1" ]; }
 live() { (exec 4<>/dev/tcp/127.0.0.1/8480 && printf 'GET /live HTTP/1.0\r\nHost: 127.0.0.1:8480\r\n\r\n' >&4 && grep -q '^HTTP/1.. 200' <&4); }
 quietly() { "$@" >/dev/null 2>&1; }
+queued() { says "backlog $1 record"; }
+warns() { holdfast check "${@:2}" 2>&1 | grep -qF "$1"; }
+# syncs_in_batches TARGET FILES DIRECTORY MOST: resumes a target until the directory has so many files, and counts the
+# whole machine's syncs meanwhile.
+syncs_in_batches() {
+  local trace=/sys/kernel/tracing syncs
+  printf 'syscalls:sys_enter_%s\n' fsync fdatasync syncfs >$trace/set_event
+  : >$trace/trace
+  quietly holdfast target resume "$1" && eventually files "$2" "$3" && eventually says "backlog empty" || return 1
+  syncs=$(grep -cE ': sys_(fsync|fdatasync|syncfs)\(' $trace/trace)
+  echo "ok: counted $syncs syncs"
+  grep -q ': sys_syncfs(' $trace/trace && [ "$syncs" -le "$4" ]
+}
 
+mountpoint -q /sys/kernel/tracing || mount -t tracefs tracefs /sys/kernel/tracing
 mount /dev/vdb /media
 systemd-sysusers holdfast.conf
 install -d -o holdfast -g holdfast /media/shelf
@@ -67,6 +81,10 @@ publish '$JS.API.STREAM.CREATE.TELEMETRY' '{"name":"TELEMETRY","subjects":["tele
 holds "and found" eventually says "flowing"
 for number in {1..20}; do publish telemetry.a "$number"; done
 holds "what is published lies on the medium" eventually files 20
+quietly holdfast target hold shelf
+for number in {1..200}; do publish telemetry.a "$number"; done
+eventually queued 200
+holds "200 records cost at most 50 syncs" syncs_in_batches shelf 220 /media/shelf 50
 
 pid=$(service MainPID)
 printf '[web]\nlisten = "127.0.0.1:8480"\n' >>/etc/holdfast/holdfast.toml
@@ -97,11 +115,101 @@ holds "what root does then leaves every file to the service" test -z "$(find /va
 cp /etc/holdfast/spool.key /root/old.key
 holds "root can rotate the key" quietly holdfast key rotate
 holds "the old key no longer opens the spool" fails quietly holdfast audit --key-file /root/old.key
-holds "the service starts with the new one" systemctl start holdfast
+deliver_to() { sed -i "s,^directory.*,directory = '$1'," "${2:-/etc/holdfast/holdfast.toml}"; }
+deliver_to /var/tmp
+holds "check warns of a target in /var/tmp" warns "which the packaged unit empties"
+holds "the service starts with the new key" systemctl start holdfast
+echo kept | quietly holdfast send telemetry.a
+holds "it does not deliver to its private /var/tmp" eventually says directory_transient
+holds "and the record stays queued" eventually queued 1
+ln -s /tmp /srv/link
+refuses_reload() { holdfast reload 2>&1 | grep -qF "$1"; }
+for case in /srv/link/out:PrivateTmp /dev/shm:RemoveIPC /run/holdfast:RuntimeDirectory; do
+  deliver_to "${case%:*}"
+  holds "nor does it accept ${case%:*}" refuses_reload "(${case#*:})"
+done
+deliver_to /media/shelf
+systemctl restart holdfast
+holds "after a restart the record reaches a real directory" eventually files 221
+eventually says "backlog empty"
 systemctl stop holdfast
+sed -i '/^site/a state_dir = "/var/tmp/state"' /etc/holdfast/holdfast.toml
+quietly systemctl start holdfast
+holds "a spool in /var/tmp is refused" eventually errors "appliance.state_dir: /var/tmp/state is in /var/tmp"
 sed -i 's/^site/sight/' /etc/holdfast/holdfast.toml
 quietly systemctl start holdfast
 holds "a mistake in the configuration is an error in the journal, with line and key" eventually errors 'configuration what="/etc/holdfast/holdfast.toml:2: appliance.sight'
 holds "and no reason to try again" test "$(service ActiveState) $(service NRestarts)" = "failed 0"
-echo "ok: the end"
+holds "so far the first-boot unit was skipped" test "$(systemctl show --value -p ConditionResult holdfast-first-boot)" = no
+
+# This machine becomes an image, by the commands of docs/cloning.md, and then a device and its own hub.
+block() { sed -n "/^\`\`\`$1\$/,/^\`\`\`\$/p" /root/cloning.md | sed -n "/^\`\`\`/!p"; }
+# shellcheck disable=SC2317  # called by the page's commands
+sudo() { "$@"; }
+quietly holdfast keygen --pair /etc/holdfast/office.key
+chgrp holdfast /etc/holdfast/office.key && chmod 0640 /etc/holdfast/office.key
+cat >/etc/holdfast/holdfast.toml <<TOML
+[appliance]
+$(block toml)
+[spool]
+credential = "spool.key"
+[[source]]
+name = "devices"
+type = "http"
+[[target]]
+name = "office"
+type = "gateway"
+url = "nats://127.0.0.1:4222"
+gateway_key = "office.key.pub"
+key_file = "device.key"
+TOML
+cp /etc/holdfast/spool.key /root/old.key
+follow_page() { (eval "$(block sh | sed -n "/$1/p" | sed 's/$/ || exit 1/')") </dev/null; }
+holds "the page's commands prepare an image" follow_page '^sudo'
+holds "without a key or a spool" test ! -e /etc/holdfast/spool.key -a ! -e /var/lib/holdfast/spool
+holds "its first start succeeds" systemctl start holdfast
+site=$(cat /etc/holdfast/site)
+holds "with a site of its own" grep -qxE 'truck-[0-9a-f]{16}' /etc/holdfast/site
+holds "and a key of its own" test "$(cat /etc/holdfast/spool.key)" != "$(cat /root/old.key)"
+logged_line() { journalctl -t holdfast-first-boot -o cat | grep -qxFf /etc/holdfast/device.key.enrol; }
+holds "the journal has its line for the gateway" eventually logged_line
+
+mkdir /root/lines && cp /etc/holdfast/device.key.enrol "/root/lines/$site.enrol" && cd /root/lines || echo "FAIL: no line"
+holds "the page's command enrols it" follow_page '^cat'
+install -d -o holdfast -g holdfast /media/hub
+cat >/etc/holdfast/gateway.toml <<'TOML'
+[gateway]
+url = "nats://127.0.0.1:4222"
+key_files = ["office.key"]
+devices = "devices"
+[[target]]
+name = "hub"
+type = "file"
+directory = "/media/hub"
+TOML
+holds "the gateway starts" systemctl start holdfast-gateway
+holds "behind a filter of system calls" grep -q '^Seccomp:.2' "/proc/$(systemctl show --value -p MainPID holdfast-gateway)/status"
+quietly holdfast target hold office
+seq 400 | quietly holdfast send telemetry.a --lines
+# The first bundles are small, and the device syncs too. Without batches, each record would cost one.
+holds "400 records through the gateway cost at most 200 syncs" syncs_in_batches office 400 /media/hub 200
+deliver_to /var/tmp /etc/holdfast/gateway.toml
+holds "the gateway does not accept its private /var/tmp" fails quietly systemctl reload holdfast-gateway
+gateway_logs() { journalctl -u holdfast-gateway -o cat | grep -qF "$1"; }
+holds "and the journal says why" eventually gateway_logs "(PrivateTmp)"
+deliver_to /media/hub /etc/holdfast/gateway.toml
+holds "with a real directory it reloads" systemctl reload holdfast-gateway
+systemctl stop holdfast-gateway
+
+mount /dev/vdc /mnt && quietly holdfast carry prepare /mnt && umount /mnt
+seq 5 | quietly holdfast send telemetry.b --lines
+udevadm trigger --action=add /dev/vdc
+carried() { journalctl -t holdfast-carry -o cat | grep -qF "Loaded 5 records"; }
+unmounted() { ! grep -q '^/dev/vdc ' /proc/mounts; }
+holds "a stick that is plugged in is loaded" eventually carried
+holds "and unmounted" eventually unmounted
+mount /dev/vdc /mnt
+quietly holdfast carry unload /mnt
+holds "its records arrive at the hub" files 405 /media/hub
+echo "ok: the end, after $SECONDS s"
 systemctl poweroff --force

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The unit on a machine that boots: Debian's own systemd, under qemu, starts the service, hands it its key, shuts it in, starts
-# it again, and stops it. What it must do there is boot_story.sh, which that machine runs; its system is made of the packages
+# The units on a machine that boots: Debian's own systemd, under qemu, starts the service, hands it its key, shuts it in, starts
+# it again, and stops it; then the first-boot, gateway and carry units. What they must do there is boot_story.sh, which that machine runs; its system is made of the packages
 # that are installed here.
 #     check_boot.sh PROGRAM WORK_DIR       77 = skipped
 set -euo pipefail
@@ -16,10 +16,17 @@ fail() { echo "FAIL: $*"; exit 1; }
 skip() { echo "SKIP: boot: $*"; exit 77; }
 [ "$(id -u)" -eq 0 ] || skip "making a system for it takes root"
 [ "$(uname -m)" = x86_64 ] || skip "it knows x86_64 machines only"
-for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 systemctl nats-server; do
-  command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, systemd, nats-server)"
+for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 mkfs.vfat systemctl nats-server; do
+  command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, dosfstools, systemd, nats-server)"
 done
 unpack_kernel "$(cache_dir)/kernel" || skip "$why_no_kernel"
+
+# The carry unit needs udev. Like the kernel, it is only unpacked.
+udev=$(cache_dir)/udev
+if [ ! -e "$udev/udev.deb" ]; then
+  mkdir -p "$udev"
+  (cd "$udev" && apt-get download udev >/dev/null 2>&1 && mv udev_*.deb udev.deb) || skip "udev cannot be fetched"
+fi
 
 run=$(mktemp -d "$work/boot.XXXXXX")
 trap 'rm -rf "$run"' EXIT
@@ -29,10 +36,15 @@ root=$run/root
 mkdir -p "$root"/usr/{bin,sbin,lib,lib64} "$root"/{dev,proc,sys,run,tmp,media,mnt,srv,root,var/tmp}
 for merged in bin sbin lib lib64; do ln -s "usr/$merged" "$root/$merged"; done
 mapfile -t packages < <(apt-cache depends --recurse --installed --no-recommends --no-suggests --no-conflicts --no-breaks \
-  --no-replaces --no-enhances bash coreutils findutils grep sed util-linux mount passwd systemd nats-server | grep '^[a-z]' | sort -u)
+  --no-replaces --no-enhances bash dash coreutils findutils grep sed util-linux mount passwd systemd nats-server | grep '^[a-z]' | sort -u)
 # Of some of them there is only a part, or another package in their place.
 { dpkg -L "${packages[@]}" 2>/dev/null || true; } | grep -vE '^/(\.|usr/share/(doc|man|locale|info)/.*)?$' | sort -u |
   { tar -C / --no-recursion -cf - -T - 2>/dev/null || true; } | tar -C "$root" --keep-directory-symlink -xf -
+dpkg-deb --fsys-tarfile "$udev/udev.deb" | tar -C "$root" --keep-directory-symlink -xf -
+# Examining every device would take long here; the story announces the stick alone.
+ln -s /dev/null "$root/etc/systemd/system/systemd-udev-trigger.service"
+# This kernel has no USB.
+sed 's/SUBSYSTEMS=="usb"/SUBSYSTEMS=="virtio"/' systemd/90-holdfast-carry.rules >"$root/etc/udev/rules.d/90-holdfast-carry.rules"
 ldd "$program" | sed -n 's/.*=> \(\/[^ ]*\).*/\1/p' | while read -r library; do
   mkdir -p "$root$(dirname "$library")"
   cp -L "$library" "$root$library"
@@ -42,7 +54,8 @@ tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"  # or it asks its 
 install "$program" "$root/usr/bin/holdfast"
 install -D -m 644 packaging/debian/sysusers.conf "$root/usr/lib/sysusers.d/holdfast.conf"
 install -D -m 644 packaging/holdfast.toml "$root/etc/holdfast/holdfast.toml"
-install -m 644 systemd/holdfast.service "$root/usr/lib/systemd/system/holdfast.service"
+install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
+install -m 644 docs/cloning.md "$root/root"
 install tests/packaging/boot_story.sh "$root/root/story.sh"
 install tests/support/eventually.sh "$root/root/eventually.sh"
 printf '[Unit]\nRequires=basic.target\nAfter=basic.target\n[Service]\nExecStart=/root/story.sh\nStandardOutput=tty\nTTYPath=/dev/ttyS0\n' \
@@ -51,12 +64,15 @@ truncate -s 1G "$run/system.img"
 mkfs.ext4 -q -d "$root" "$run/system.img"
 truncate -s 32M "$run/medium.img"
 mkfs.ext4 -q "$run/medium.img"
+truncate -s 16M "$run/stick.img"
+mkfs.vfat "$run/stick.img" >/dev/null
 
 # What finds that system's disk.
 first=$run/first
 mkdir -p "$first"/{bin,dev,proc,sys,modules,system}
 cp "$(command -v busybox)" "$first/bin/busybox"
-copy_modules "$(cache_dir)/kernel" "$first/modules" virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk
+copy_modules "$(cache_dir)/kernel" "$first/modules" virtio_ring virtio virtio_pci_legacy_dev virtio_pci_modern_dev virtio_pci virtio_blk \
+  fat vfat nls_cp437 nls_ascii nls_utf8
 cat >"$first/init" <<'INIT'
 #!/bin/busybox sh
 /bin/busybox mount -t devtmpfs dev /dev
@@ -69,10 +85,11 @@ INIT
 chmod +x "$first/init"
 (cd "$first" && find . | cpio -o -H newc 2>/dev/null) | gzip -1 >"$run/initrd"
 
-timeout 400 qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 768 -nodefaults -display none -no-reboot \
+timeout "${HOLDFAST_BOOT_SECONDS:-540}" qemu-system-x86_64 -accel tcg,thread=multi -cpu max -smp 2 -m 768 -nodefaults -display none -no-reboot \
   -serial "file:$run/console" -kernel "$kernel" -initrd "$run/initrd" \
   -append "console=ttyS0 quiet panic=-1 cryptomgr.notests systemd.show_status=0 systemd.unit=story.service" \
-  -drive "file=$run/system.img,format=raw,if=virtio,cache=unsafe" -drive "file=$run/medium.img,format=raw,if=virtio,cache=unsafe" ||
+  -drive "file=$run/system.img,format=raw,if=virtio,cache=unsafe" -drive "file=$run/medium.img,format=raw,if=virtio,cache=unsafe" \
+  -drive "file=$run/stick.img,format=raw,if=virtio,cache=unsafe" ||
   echo "qemu ended with $?"
 grep -a -E '^(ok|FAIL): ' "$run/console" || true
 if grep -aq '^FAIL: ' "$run/console" || ! grep -aq '^ok: the end' "$run/console"; then
