@@ -11,6 +11,7 @@
 #include "appliance/cli/console.h"
 #include "appliance/cli/image_prepare.h"
 #include "appliance/cli/terminal.h"
+#include "appliance/config/disk_limits.h"
 
 namespace holdfast {
 namespace {
@@ -31,10 +32,14 @@ bool blocks_first_boot(const Finding& error) {
 
 std::optional<Config> image_config(const std::string& file, bool (*blocks)(const Finding&)) {
   LoadedConfig loaded = load_config(file);
+  if (loaded.ok()) return std::move(loaded.config);
   std::erase_if(loaded.errors, [&](const Finding& error) { return !blocks(error); });
-  if (loaded.ok() && loaded.errors_left_out == 0) return std::move(loaded.config);
-  tell_errors(file, loaded);
-  return std::nullopt;
+  if (!loaded.ok() || loaded.errors_left_out > 0) {
+    tell_errors(file, loaded);
+    return std::nullopt;
+  }
+  fit_limits_to_disk(loaded.config);  // load_config() does so only for a file without errors
+  return std::move(loaded.config);
 }
 
 int run_image_prepare(const CommonOptions& common, PrepareOptions options) {
