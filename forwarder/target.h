@@ -39,7 +39,6 @@ struct Delivery {
 
 // What a target knows about this device, for example to tell a gateway.
 struct DeviceContext {
-  std::string key_site;                  // the site in idempotency keys; empty: the configured one
   std::function<DeviceHealth()> health;  // may be empty; can wait for the spool's locks
   // May be empty. Every record of the spool so far has a lower sequence.
   std::function<Sequence()> next_sequence = {};
@@ -50,6 +49,9 @@ using Report = std::function<void(std::size_t place, Outcome outcome)>;
 
 // The window that is being delivered, with what can join it at its end; what was in it stays where it is.
 using Grow = std::function<std::span<const Delivery>()>;
+
+// The record at this place has certainly not been stored by this attempt.
+using Unsent = std::function<void(std::size_t place)>;
 
 class Target {
  public:
@@ -64,15 +66,22 @@ class Target {
   virtual void disconnect() {}
   // Before the first deliver. Called inside of deliver only, by the same thread.
   void let_grow(Grow grow) { grow_ = std::move(grow); }
+  // Likewise.
+  void on_unsent(Unsent unsent) { unsent_ = std::move(unsent); }
   // Before the first call.
   virtual void set_device(const DeviceContext&) {}
   RetentionCheck& retention() { return retention_; }
 
  protected:
   std::span<const Delivery> grown(std::span<const Delivery> window) const { return grow_ ? grow_() : window; }
+  // Optional, for `count` records from `place` on. A duplicate at their next attempt is then known to be unexpected.
+  void note_unsent(std::size_t place, std::size_t count = 1) const {
+    for (; unsent_ && count > 0; --count) unsent_(place++);
+  }
 
  private:
   Grow grow_;
+  Unsent unsent_;
   RetentionCheck retention_;
 };
 

@@ -93,6 +93,8 @@ class TargetFactory {
   virtual std::optional<std::string> schema() const { return std::nullopt; }
   // False if it writes locally, so that uplinks do not apply.
   virtual bool uses_network() const { return true; }
+  // Where it creates files; empty if it does not.
+  virtual std::string local_directory() const { return {}; }
   // Null unless it sends bundles. If it does and uses no network, its records travel only by stick.
   virtual const BundleSettings* bundle_settings() const { return nullptr; }
   // Whether a delivered record can come back through one of this appliance's sources.

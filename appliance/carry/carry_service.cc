@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 #include <utility>
 
 #include "appliance/status/device_report.h"
@@ -9,6 +10,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -98,19 +100,26 @@ struct CarryService::Selection {
   std::vector<DueRecord> records;
   Priority priority = 0;
   Sequence after = 0;
-  std::uint64_t already_carried = 0, too_large = 0;
+  std::uint64_t already_carried = 0, too_large = 0, of_other_sites = 0;
+  std::set<std::string> other_sites{};
   bool done = false;
 };
 
-CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers, Spool& spool,
-                           FileSystem& state_files, const Clock& clock, const SecretKey& spool_key)
+struct CarryService::Matches {
+  std::vector<bool> matching;  // for each listed record
+  std::string site{};          // under which they were accepted
+};
+
+CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
+                           const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
+                           const Clock& clock, const SecretKey& spool_key)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       gateways_([&] {
         std::vector<Gateway> gateways;
         for (std::size_t place = 0; place < config.targets.size(); ++place) {
           if (config.targets[place].factory->bundle_settings() != nullptr)
-            gateways.push_back({config.targets[place], numbers[place]});
+            gateways.push_back({config.targets[place], numbers[place], sent.at(place)});
         }
         return gateways;
       }()),
@@ -158,6 +167,10 @@ ContentDigest CarryService::digest_of(const DueRecord& record) const {
   Bytes body;
   encode_body(record.key, record.envelope, body);
   return namer_.content_digest(record.id, "", body);
+}
+
+std::string CarryService::site_of(const DueRecord& record) const {
+  return accepting_site({&record, {}, record.former_site}, site_);
 }
 
 bool CarryService::is_marked(const std::string& target, const DueRecord& record) {
@@ -232,8 +245,9 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
   Selection chosen{{}, static_cast<Priority>(arguments["priority"].count()), arguments["after"].count()};
   const Sequence end = arguments["end"].count();
   const bool again = arguments["again"].flag();
+  const std::string& wanted = arguments["former_site"].text().empty() ? site_ : arguments["former_site"].text();
   DueCursor cursor = cursor_after(chosen.priority, chosen.after);
-  for (std::size_t bytes = 0; chosen.already_carried < kMostSkippedPerCall;) {
+  for (std::size_t bytes = 0; chosen.already_carried + chosen.of_other_sites < kMostSkippedPerCall;) {
     const auto before = cursor.after;
     auto due = spool_.due(gateway.number, Drain::priority, cursor, kRecordsPerRead, kCarriedBundleBytes);
     if (!due) return due.error();
@@ -244,6 +258,13 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
       // A record that arrived during the load must not take the position back to a more urgent priority.
       if (record.sequence >= end) {
         cursor.after.at(record.priority) = kPastAllSequences;
+        continue;
+      }
+      if (std::string site = site_of(record); site != wanted) {
+        chosen.priority = record.priority;
+        chosen.after = record.sequence;
+        ++chosen.of_other_sites;
+        chosen.other_sites.insert(std::move(site));
         continue;
       }
       const std::size_t size = bundled_size(record);
@@ -272,12 +293,10 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   (void)lists_.releases();
   auto chosen = select(**gateway, arguments);
   if (!chosen) return chosen.error();
-  Json answer = Json::Fields{{"priority", std::uint64_t{chosen->priority}},
-                             {"after", chosen->after},
-                             {"already_carried", chosen->already_carried},
-                             {"too_large", chosen->too_large},
-                             {"done", chosen->done}};
-  BundleOrigin origin{site_, spool_.site()};
+  Json answer = Json::Fields{{"priority", std::uint64_t{chosen->priority}},   {"after", chosen->after},
+                             {"already_carried", chosen->already_carried},    {"too_large", chosen->too_large},
+                             {"other_sites", json_list(chosen->other_sites)}, {"done", chosen->done}};
+  BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front())};
   if (arguments["health"].flag()) origin.health = device_report(premises.status(), target, uplinks_, ReportPath::stick);
   std::span<const DueRecord> records = chosen->records;
   Bytes message;
@@ -290,11 +309,15 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   BundleList list{{target.name, static_cast<std::int64_t>(arguments["began"].count()), clock_.wall().trusted, run_,
                    channel->device(), channel->gateway()},
                   {}};
+  std::vector<Mark> marks;
+  marks.reserve(records.size());
   for (const DueRecord& record : records) {
+    marks.push_back({record.sequence, record.priority});
     list.records.push_back({record.priority, record.sequence, record.id, digest_of(record)});
     highest_loaded_ = std::max(highest_loaded_.load(), record.sequence);
   }
   HOLDFAST_TRY(lists_.add(short_digest(message), list));
+  (*gateway)->sent->add(marks, SentRecords::Reserve::none);
   answer.set("records", std::uint64_t{records.size()});
   answer.set("data", to_base64(message));
   return answer;
@@ -334,7 +357,7 @@ Result<Json> CarryService::apply_receipt(ByteView message) {
     std::vector<Outcome> outcomes = receipt.outcomes;
     if (receipt.refusal) outcomes.assign(list->records.size(), hold_target(refusal_code(*receipt.refusal).code));
     if (outcomes.size() != list->records.size()) return refused_receipt(Refusal::receipt_malformed);
-    auto settled = settle(gateway, *list, outcomes);
+    auto settled = settle(gateway, *list, outcomes, lists_.state_of(receipt.bundle) == ListState::carried);
     if (settled) HOLDFAST_TRY(lists_.unmark(receipt.bundle));
     return settled;
   }
@@ -342,8 +365,9 @@ Result<Json> CarryService::apply_receipt(ByteView message) {
 }
 
 // Whether each record is still pending with the same id and content. A cloned or restored spool reuses sequences.
-Result<std::vector<bool>> CarryService::still_matching(const Gateway& gateway, std::span<const ListedRecord> records) {
-  std::vector<bool> matching(records.size());
+Result<CarryService::Matches> CarryService::still_matching(const Gateway& gateway,
+                                                           std::span<const ListedRecord> records) {
+  Matches matches{std::vector<bool>(records.size())};
   for (std::size_t next = 0; next < records.size();) {
     const ListedRecord& first = records[next];
     DueCursor cursor = cursor_after(first.priority, first.sequence - 1);
@@ -357,28 +381,36 @@ Result<std::vector<bool>> CarryService::still_matching(const Gateway& gateway, s
       const std::pair position(record.priority, record.sequence);
       for (; next < records.size() && std::pair(records[next].priority, records[next].sequence) <= position; ++next) {
         const ListedRecord& listed = records[next];
-        matching[next] =
+        matches.matching[next] =
             listed.sequence == record.sequence && listed.id == record.id && listed.digest == digest_of(record);
+        if (matches.matching[next] && matches.site.empty()) matches.site = site_of(record);
       }
     }
   }
-  return matching;
+  return matches;
 }
 
-Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list, std::span<const Outcome> outcomes) {
-  const auto matching = still_matching(gateway, list.records);
-  if (!matching) return matching.error();
+Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list, std::span<const Outcome> outcomes,
+                                  bool is_first_receipt) {
+  const auto matches = still_matching(gateway, list.records);
+  if (!matches) return matches.error();
+  std::vector<Mark> attempted;
+  std::uint64_t discarded = 0;
   std::vector<Settlement> settlements;
   std::vector<ListedRecord> returned;
   std::map<std::string, Json::List> sequences;  // by state
   for (std::size_t place = 0; place < outcomes.size(); ++place) {
     const Outcome& outcome = outcomes[place];
     const Sequence sequence = list.records[place].sequence;
-    if (!(*matching)[place]) {
+    const Mark mark{sequence, list.records[place].priority};
+    if (!matches->matching[place]) {
       sequences["unmatched"].emplace_back(sequence);
     } else if (is_accepted(outcome)) {
-      // A stick can be unloaded twice, so no duplicate is unexpected.
-      const Fate fate = outcome.kind == OutcomeKind::duplicate ? Fate::duplicate : Fate::delivered;
+      // The hub reports no duplicates when it unloads a file again.
+      Fate fate = Fate::delivered;
+      if (outcome.kind == OutcomeKind::duplicate)
+        fate = gateway.sent->is_first(mark) ? Fate::duplicate_unexpected : Fate::duplicate;
+      discarded += fate == Fate::duplicate_unexpected ? 1U : 0U;
       settlements.push_back({sequence, fate, Reason::none, {}});
       sequences["delivered"].emplace_back(sequence);
     } else if (outcome.kind == OutcomeKind::rejected) {
@@ -387,8 +419,14 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
     } else {
       returned.push_back(list.records[place]);
       sequences[outcome.state].emplace_back(sequence);
+      if (!is_refused_on_arrival(outcome.state)) {
+        attempted.push_back(mark);  // an earlier receipt may have withdrawn it
+      } else if (is_first_receipt) {
+        gateway.sent->withdraw(mark);
+      }
     }
   }
+  gateway.sent->add(attempted, SentRecords::Reserve::none);
   const Result<void> settled = spool_.settle(gateway.number, settlements);
   ++receipts_;
   if (!settled) return settled.error();
@@ -398,6 +436,9 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
   for (auto& [state, some] : sequences) states.emplace_back(state, std::move(some));
   return Json(Json::Fields{{"changed", std::uint64_t{settlements.size()}},
                            {"target", gateway.config.name},
+                           {"discarded", discarded},
+                           {"site", site_},
+                           {"former_site", matches->site == site_ ? "" : matches->site},
                            {"sequences", std::move(states)}});
 }
 

@@ -4,7 +4,8 @@
 //     carry begin     returns the targets, the key ids and the end of the backlog; can prune the lists
 //     carry lookup    the ListState of bundles
 //     carry receipt   takes a receipt in parts, and settles the listed records that still match
-//     carry bundle    returns the next bundle after a position, once its list is durable
+//     carry bundle    returns the next bundle after a position, once its list is durable. It has the records of one
+//                     site, `former_site` or else the configured one; `other_sites` names those that it passed over
 //     carry confirm   the bundles were read back from a stick: their records count as carried
 //     carry list      the loads that have no receipt yet
 //
@@ -18,6 +19,7 @@
 #include "appliance/carry/carried_lists.h"
 #include "appliance/control/commands.h"
 #include "forwarder/delivery/carried_records.h"
+#include "forwarder/delivery/sent_records.h"
 
 namespace holdfast {
 
@@ -28,9 +30,10 @@ inline constexpr std::size_t kMaxCarriedReceiptBytes = std::size_t{1} << 20;
 
 class CarryService {
  public:
-  // `numbers` are those of config.targets. The spool, the file system (rooted in state_dir) and the clock outlive it.
-  // The lists' content digests are keyed with `spool_key`, so they confirm no guess about a payload.
-  CarryService(const Config& config, const std::vector<TargetNumber>& numbers, Spool& spool, FileSystem& state_files,
+  // `numbers` and `sent` are those of config.targets. The spool, the file system (rooted in state_dir) and the clock
+  // outlive it. The lists' content digests are keyed with `spool_key`, so they confirm no guess about a payload.
+  CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
+               const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
                const Clock& clock, const SecretKey& spool_key);
 
   Result<Json> run(const Premises& premises, std::string_view command, const Json& arguments);
@@ -44,8 +47,10 @@ class CarryService {
   struct Gateway {
     TargetConfig config;
     TargetNumber number{};
+    std::shared_ptr<SentRecords> sent;
   };
   struct Selection;
+  struct Matches;
   // Spool::oldest_due() by target, for one pass over the lists. It can be slow after large receipts.
   using OldestPending = std::map<TargetNumber, Sequence>;
 
@@ -60,8 +65,10 @@ class CarryService {
   bool is_marked(const std::string& target, const DueRecord& record);
   Result<Selection> select(const Gateway& gateway, const Json& arguments);
   Result<Json> apply_receipt(ByteView message);
-  Result<Json> settle(const Gateway& gateway, const BundleList& list, std::span<const Outcome> outcomes);
-  Result<std::vector<bool>> still_matching(const Gateway& gateway, std::span<const ListedRecord> records);
+  Result<Json> settle(const Gateway& gateway, const BundleList& list, std::span<const Outcome> outcomes,
+                      bool is_first_receipt);
+  std::string site_of(const DueRecord& record) const;
+  Result<Matches> still_matching(const Gateway& gateway, std::span<const ListedRecord> records);
   bool is_gone(const ListSummary& list, bool thorough, OldestPending& oldest);
   void prune_lists(bool thorough, std::uint64_t most_records);
 

@@ -65,6 +65,13 @@ Result<void> sync_stick_directory(int directory) {
   return stick_error("sync", kStickDirectory);
 }
 
+// Otherwise a later command without sudo could not use it. FAT refuses, and does not need it.
+void give_to_owner_of(int directory, int made) {
+  struct stat owner {};
+  if (::geteuid() != 0 || ::fstat(directory, &owner) != 0 || owner.st_uid == 0) return;
+  [[maybe_unused]] const int ignored = ::fchown(made, owner.st_uid, owner.st_gid);
+}
+
 // One bad sector must not end the reading of a file.
 void read_or_zero(int file, std::uint64_t offset, std::span<std::uint8_t> out) {
   while (!out.empty()) {
@@ -121,6 +128,10 @@ class BlockReader {
 
 }  // namespace
 
+std::string StickFile::bundle() const {
+  return in_lower_case(name.substr(0, name.find_first_of(".-")));
+}
+
 Result<void> StickWriter::append(ByteView message) {
   std::uint64_t offset = size();
   for (ByteView rest = message; !rest.empty();) {
@@ -149,10 +160,11 @@ Result<void> StickWriter::finish() {
 Result<void> Stick::prepare(const std::string& directory) {
   const auto root = open_stick_root(directory);
   if (!root) return root.error();
-  if (::mkdirat(root->get(), kStickDirectory, 0777) != 0 && errno != EEXIST)
-    return stick_error("create", directory + '/' + kStickDirectory);
+  const bool is_new = ::mkdirat(root->get(), kStickDirectory, 0777) == 0;
+  if (!is_new && errno != EEXIST) return stick_error("create", directory + '/' + kStickDirectory);
   auto stick = open(directory);
   if (!stick) return stick.error();
+  if (is_new) give_to_owner_of(root->get(), stick->directory_.get());
   HOLDFAST_TRY(stick->remove(kStickReadmeName));
   auto readme = stick->create(kStickReadmeName);
   if (!readme) return readme.error();
@@ -244,6 +256,7 @@ Result<StickWriter> Stick::create(const std::string& name) {
   // The content is encrypted, and the user who unloads it is usually another one.
   Descriptor file(::openat(directory_.get(), name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
   if (!file) return stick_error("create", name);
+  give_to_owner_of(directory_.get(), file.get());
   return StickWriter(std::move(file), name);
 }
 

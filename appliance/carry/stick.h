@@ -5,7 +5,8 @@
 //     holdfast-carry/<digest>-<random>.receipts  the receipts for one such file
 //
 // The digests are of encrypted bundles, so the names are random. FAT and exFAT have no journal: a file is written once
-// under its final name and never renamed. Symbolic links are not followed.
+// under its final name and never renamed. Symbolic links are not followed. What root creates belongs to the owner of
+// the directory, where the file system has owners.
 //
 // An error's text begins with its code: stick_not_prepared (`invalid`), stick_full (`full`), stick_busy or stick_error
 // (`unavailable`). Threads: one.
@@ -28,6 +29,9 @@ struct StickFile {
   std::string name;
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
+
+  // The digest in its name, in lower case.
+  std::string bundle() const;
 };
 
 // A new file, and the messages that it should hold.

@@ -9,6 +9,7 @@
 #include "appliance/carry/receipt_tally.h"
 #include "crypto/text.h"
 #include "forwarder/code.h"
+#include "forwarder/former_site.h"
 
 namespace holdfast {
 namespace {
@@ -29,6 +30,7 @@ class StickLoader {
     const auto plan = ask_("carry begin", Json::Fields{{"target", options_.target}, {"prune", true}});
     if (!plan) return plan.error();
     HOLDFAST_TRY(remove_superseded_bundles());
+    HOLDFAST_TRY(remove_used_receipts());
     // What was written before a failure is still worth carrying.
     const Result<void> wrote = write_bundles(*plan);
     if (!wrote) report_.add(wrote.error());
@@ -54,7 +56,7 @@ class StickLoader {
 
   // Of the bundle after which the file is named.
   Result<std::string> state_of(const StickFile& file) {
-    const auto bundle = parse_short_digest(std::string_view(file.name).substr(0, file.name.find_first_of(".-")));
+    const auto bundle = parse_short_digest(file.bundle());
     if (!bundle) return std::string("unknown");
     const auto states = ask_states("carry lookup", {&*bundle, 1});
     if (!states) return states.error();
@@ -96,7 +98,7 @@ class StickLoader {
     if (!scan || !failure) return failure;
     // A damaged file is of no more use once the records that it was written for had gone before this load.
     if ((used_up && scan->is_whole()) || *state == "finished") {
-      HOLDFAST_TRY(stick_.remove_if_unchanged(file));
+      used_receipts_.push_back(file);
     } else if (is_own || !is_foreign) {
       report_.add_scan(file.name, *scan, "receipt_forged", "receipt_truncated");
     }
@@ -140,13 +142,25 @@ class StickLoader {
 
   void note_settlements(const Json& answer) {
     report_.count("receipts");
+    report_.add(CarrySeverity::failure, "duplicate_unexpected",
+                "discarded at the hub as already received, but never sent before, so data may be lost; check whether "
+                "another device uses the same site name or message ids",
+                answer["discarded"].count(), "record");
+    std::string refusal = kSiteRefused;
+    if (const std::string& former = answer["former_site"].text();
+        !former.empty() && !answer["sequences"][kSiteRefused].is_null()) {
+      refusal += ' ' + former;
+      refused_sites_[former] = answer["site"].text();
+    }
     for (const auto& [state, sequences] : answer["sequences"].fields()) {
-      for (const Json& sequence : sequences.list()) tally_.note(answer["target"].text(), sequence.count(), state);
+      for (const Json& sequence : sequences.list())
+        tally_.note(answer["target"].text(), sequence.count(), state == kSiteRefused ? refusal : state);
     }
   }
 
   void report_settlements() {
-    for (const auto& [state, records] : tally_.counts()) {
+    const std::map<std::string, std::uint64_t> counts = tally_.counts();
+    for (const auto& [state, records] : counts) {
       if (state == "delivered") {
         report_.count("delivered_records", records);
       } else if (state == "rejected") {
@@ -159,8 +173,13 @@ class StickLoader {
                     "record");
       } else {
         report_.count("returned_records", records);
-        report_.add(CarrySeverity::note, state, "not accepted at the hub: " + std::string(code_text(state)), records,
-                    "record");
+        const std::string code = state.substr(0, state.find(' '));
+        // If the configured site is refused too, a former one is not the cause.
+        const auto former = refused_sites_.find(state.substr(std::min(state.size(), code.size() + 1)));
+        const std::string why = former == refused_sites_.end() || counts.contains(kSiteRefused)
+                                    ? std::string(code_text(code))
+                                    : former_site_refusal(former->second, former->first);
+        report_.add(CarrySeverity::note, code, "not accepted at the hub: " + why, records, "record");
       }
     }
   }
@@ -187,27 +206,54 @@ class StickLoader {
     return {};
   }
 
-  // With several targets, the one whose next record is the most urgent goes next.
+  // While their bundles are on the stick, receipts show the hub that it has unloaded those before.
+  Result<void> remove_used_receipts() {
+    const auto files = stick_.files(kBundlesSuffix);
+    if (!files) return files.error();
+    std::set<std::string> kept;
+    for (const StickFile& file : *files) kept.insert(file.bundle());
+    for (const StickFile& file : used_receipts_) {
+      if (!kept.contains(file.bundle())) HOLDFAST_TRY(stick_.remove_if_unchanged(file));
+    }
+    return {};
+  }
+
+  // The hub may refuse the records of a former site, so they must not take the space of others. Each site has its own
+  // files, because the hub delivers a file that it has kept again in full.
   Result<void> write_bundles(const Json& plan) {
+    HOLDFAST_TRY(write_site(plan, ""));
+    std::vector<std::string> sites(other_sites_.begin(), other_sites_.end());
+    std::ranges::stable_sort(sites, {}, [this](const std::string& site) { return refused_sites_.contains(site); });
+    for (const std::string& site : sites) {
+      HOLDFAST_TRY(close_file());
+      HOLDFAST_TRY(write_site(plan, site));
+    }
+    return {};
+  }
+
+  // With several targets, the one whose next record is the most urgent goes next.
+  Result<void> write_site(const Json& plan, const std::string& former_site) {
     std::vector<Json> requests;
-    std::uint64_t total = 0, examined = 0;
+    std::uint64_t total = 0;
     for (const Json& target : plan["targets"].list()) {
       total += target["waiting_records"].count();
       requests.emplace_back(Json::Fields{{"target", target["name"]},
                                          {"end", plan["end"]},
                                          {"began", plan["began"]},
                                          {"again", options_.again},
+                                         {"former_site", former_site},
                                          {"health", true}});
     }
     while (!requests.empty()) {
-      progress_("Loading", examined, total);
+      progress_("Loading", examined_, total);
       const auto request =
           std::ranges::min_element(requests, {}, [](const Json& one) { return one["priority"].count(); });
       request->set("max_bytes", std::min(options_.max_bytes - bytes_, stick_.space_for_bundles().value_or(UINT64_MAX)));
       const auto answer = ask_("carry bundle", *request);
       if (!answer) return answer.error();
       const Json& bundle = *answer;
-      examined += bundle["records"].count() + bundle["already_carried"].count();
+      examined_ += bundle["records"].count() + bundle["already_carried"].count();
+      for (const Json& site : bundle["other_sites"].list()) other_sites_.insert(site.text());
       HOLDFAST_TRY(take_bundle(bundle));
       request->set("priority", bundle["priority"]);
       request->set("after", bundle["after"]);
@@ -294,7 +340,10 @@ class StickLoader {
   std::unique_ptr<StickWriter> file_;
   std::vector<StickWriter> written_;
   std::map<ShortDigest, std::uint64_t> records_;  // by bundle
-  std::uint64_t bytes_ = 0;
+  std::uint64_t bytes_ = 0, examined_ = 0;
+  std::vector<StickFile> used_receipts_;
+  std::set<std::string> other_sites_;
+  std::map<std::string, std::string> refused_sites_;  // the configured site, by each former one that receipts refuse
 };
 
 }  // namespace

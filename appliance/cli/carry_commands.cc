@@ -22,7 +22,7 @@ namespace holdfast {
 namespace {
 
 struct CarryArguments {
-  std::string directory, max_size;
+  std::string directory, max_size, user;
   LoadOptions load;
 };
 
@@ -94,9 +94,11 @@ std::string load_summary(const Json& report) {
 std::string unload_summary(const Json& report) {
   std::string text;
   if (report["bundles"].count() > 0) {
+    const bool any_duplicate = report["duplicate_records"].count() > 0;
     text +=
-        fmt::format("Delivered {} from {}. Take the stick back to the device for the receipts to count.\n",
-                    counted_field(report, "delivered_records", "record"), counted_field(report, "bundles", "bundle"));
+        fmt::format("Delivered {} from {}{}. Take the stick back to the device for the receipts to count.\n",
+                    counted_field(report, "delivered_records", "record"), counted_field(report, "bundles", "bundle"),
+                    any_duplicate ? ", including " + counted_field(report, "duplicate_records", "duplicate") : "");
   } else if (report["safe_to_remove"].flag()) {
     text += "Delivered nothing.\n";
   }
@@ -155,15 +157,16 @@ int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
   });
 }
 
-int carry_unload(const CommonOptions& options, const std::string& directory) {
+int carry_unload(const CommonOptions& options, const CarryArguments& arguments) {
   const LoadedGatewayConfig loaded = load_gateway_config(options.config);
   tell_unset_variables(options.config, loaded.warnings);
   for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
   if (!loaded.ok()) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   (void)std::signal(SIGPIPE, SIG_IGN);
-  const CarryReport report = with_progress_bars(
-      [&](const CarryProgress& progress) { return unload_stick(directory, loaded.config, progress); });
+  const CarryReport report = with_progress_bars([&](const CarryProgress& progress) {
+    return unload_stick(arguments.directory, loaded.config, arguments.user, progress);
+  });
   ::_exit(print_carry_report(options, report, unload_summary));  // a target's thread may hang
 }
 
@@ -210,8 +213,9 @@ void add_carry_commands(CommandTree& tree) {
   CLI::App* load = add("load", "On a device: apply the stick's receipts, then load records",
                        "  holdfast carry load /media/stick\n  holdfast carry load /media/stick --again\n\n"
                        "Records stay on the device until their receipts come back.\n"
-                       "Exit codes: 0 success, 1 damaged receipts or an unreliable stick, 2 usage error\n"
-                       "or not prepared, 75 the stick is full or cannot be written.");
+                       "Exit codes: 0 success, 1 damaged receipts, an unreliable stick or records that the\n"
+                       "hub discarded, 2 usage error or not prepared, 75 the stick is full or cannot\n"
+                       "be written.");
   load->add_flag("--again", arguments->load.again, "Also load records that are on another stick");
   load->add_option("--target", arguments->load.target, "Only this gateway target")->type_name(kTargetType);
   load->add_option("--max-size", arguments->max_size, "Write at most this much")->type_name("SIZE");
@@ -221,10 +225,9 @@ void add_carry_commands(CommandTree& tree) {
                          "  holdfast carry unload /media/stick\n  holdfast carry unload /media/stick -c hub.toml\n\n"
                          "Exit codes: 0 success, 1 refused or damaged bundles, 2 usage error or not\n"
                          "prepared, 75 records are left: unload again once the cause is fixed.");
+  unload->add_option("--user", arguments->user, "User that the gateway runs as, for file targets")->type_name("USER");
   default_to_gateway_config(*unload);
-  tree.on_run(unload, [&tree, arguments, unload] {
-    return carry_unload(gateway_options(tree, *unload), arguments->directory);
-  });
+  tree.on_run(unload, [&tree, arguments, unload] { return carry_unload(gateway_options(tree, *unload), *arguments); });
   CLI::App* list = add("list", "On a device: list the loads that await receipts", "  holdfast carry list");
   tree.add_key_file(list);
   tree.on_run(list, [&tree] { return carry_list(tree.common()); });

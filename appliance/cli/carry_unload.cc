@@ -10,9 +10,11 @@
 #include <utility>
 
 #include "appliance/carry/stick.h"
+#include "appliance/cli/carry_user.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/relay.h"
+#include "appliance/gateway/shared_key_sites.h"
 #include "forwarder/delivery/forwarder_status.h"
 #include "spool/record/subject.h"
 
@@ -41,6 +43,13 @@ std::uint64_t accepted_by(const RelayTargetStatus& target) {
   return target.delivered + target.duplicates;
 }
 
+// Of records that this command, or an earlier one, may have delivered already. The device cannot know that.
+void expect_duplicates(std::vector<Outcome>& outcomes) {
+  for (Outcome& outcome : outcomes) {
+    if (outcome.kind == OutcomeKind::duplicate) outcome = harmless_duplicate();
+  }
+}
+
 class StickUnloader {
  public:
   StickUnloader(Stick& stick, const Config& config, const Authenticator& authenticator, Relay& relay,
@@ -50,6 +59,9 @@ class StickUnloader {
   Result<void> run(const CarryProgress& progress) {
     const auto files = stick_.files(kBundlesSuffix);
     if (!files) return files.error();
+    auto receipts = stick_.files(kReceiptsSuffix);
+    if (!receipts) return receipts.error();
+    earlier_receipts_ = *std::move(receipts);
     std::uint64_t total = 0, done = 0;
     for (const StickFile& file : *files) total += file.size;
     for (const StickFile& file : *files) {
@@ -60,6 +72,8 @@ class StickUnloader {
     }
     if (failed_bundles_ >= kMostFailedBundles)
       report_.add(CarrySeverity::temporary, "unload_stopped", "a target keeps failing; fix it, and unload again");
+    for (std::string& text : key_sites_.alerts(Nanoseconds(0)))
+      report_.add(CarrySeverity::note, kSharedKeySite, std::move(text));
     HOLDFAST_TRY(stick_.sync());
     const auto left = stick_.files(kBundlesSuffix);
     if (!left) return left.error();
@@ -106,8 +120,11 @@ class StickUnloader {
     const OpenedBundle opened = authenticator_.open(message);
     if (const auto* refused = std::get_if<RefusedBundle>(&opened)) return refuse(message, *refused);
     const auto& bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
-    HOLDFAST_TRY(open_receipts(bundle->digest));  // first, so that a read-only stick causes no duplicates
+    HOLDFAST_TRY(open_receipts(
+        bundle->digest,
+        bundle->refusal(Refusal::site_refused).size()));  // first, so that a read-only stick causes no duplicates
     if (fleet_ != nullptr) fleet_->note_bundle(bundle->device.key, bundle->device.site, bundle->content.origin.health);
+    key_sites_.note(*bundle, *authenticator_.devices(), Nanoseconds(0));
     unproven_.push_back(deliver(bundle));
     HOLDFAST_TRY(conclude_unproven(kMostUnprovenBundles));
     return MessageCheck::authentic;
@@ -122,10 +139,11 @@ class StickUnloader {
     std::string device = !refused.site.empty() ? refused.site : to_hex(refused.device.value_or(KeyId{}));
     if (!refused.claimed_site.empty()) device += " (as enrolled), which claims site " + refused.claimed_site;
     report_.count("refused_bundles");
-    const std::string_view text = refused.refusal == Refusal::gateway_key_unknown ? kUnloadOtherKeyText : code.text;
+    std::string_view text = refused.why.empty() ? code.text : std::string_view(refused.why);
+    if (refused.refusal == Refusal::gateway_key_unknown) text = kUnloadOtherKeyText;
     report_.add(CarrySeverity::failure, code.code, fmt::format("from device {}: {}", device, text), 1, "bundle");
     if (!refused.authentic) return MessageCheck::unchecked;
-    HOLDFAST_TRY(open_receipts(short_digest(message)));
+    HOLDFAST_TRY(open_receipts(short_digest(message), refused.reply.size()));
     HOLDFAST_TRY(receipts_->append(refused.reply));
     return MessageCheck::authentic;
   }
@@ -141,6 +159,7 @@ class StickUnloader {
     if (places.empty() || pause > kLongestUnloadPause) return false;
     std::this_thread::sleep_for(pause);
     std::vector<Outcome> outcomes = relay_.deliver(delivered.bundle, places);
+    expect_duplicates(outcomes);
     for (std::size_t at = 0; at < places.size(); ++at) delivered.outcomes[places[at]] = std::move(outcomes[at]);
     return true;
   }
@@ -159,6 +178,7 @@ class StickUnloader {
   Delivered deliver(const std::shared_ptr<const AuthenticBundle>& bundle) {
     const std::vector<RelayTargetStatus> before = relay_.status();
     Delivered delivered{bundle, relay_.deliver(bundle)};
+    if (is_repeat_) expect_duplicates(delivered.outcomes);
     Nanoseconds pause = kFirstUnloadPause;
     int retries = 0;
     for (; retries < kUnloadRetries && deliver_again(delivered, OutcomeKind::retry, pause); ++retries) pause *= 3;
@@ -240,11 +260,21 @@ class StickUnloader {
                        code_text(state));
   }
 
+  void note_duplicate(const std::string& site, const Outcome& outcome) {
+    report_.count("duplicate_records");
+    if (outcome.harmless) return;
+    report_.add(CarrySeverity::note, "duplicate",
+                fmt::format("from device {} discarded by a target as already received; unless that device has sent "
+                            "them before, check whether another uses the same site name or message ids",
+                            site),
+                1, "record");
+  }
+
   void note_outcome(const Delivered& delivered, std::size_t place) {
     const Outcome& outcome = delivered.outcomes[place];
     if (is_accepted(outcome)) {
       report_.count("delivered_records");
-      if (outcome.kind == OutcomeKind::duplicate) report_.count("duplicate_records");
+      if (outcome.kind == OutcomeKind::duplicate) note_duplicate(delivered.bundle->device.site, outcome);
     } else if (outcome.kind == OutcomeKind::rejected) {
       report_.count("rejected_records");
       report_.add(CarrySeverity::note, "rejected",
@@ -257,14 +287,27 @@ class StickUnloader {
     }
   }
 
-  Result<void> open_receipts(const ShortDigest& first) {
+  // Whether an earlier unload may have passed records of this file to a target. The hub cannot decrypt its own
+  // receipts, but a refusal is shorter than any receipt with outcomes.
+  bool was_unloaded(const ShortDigest& first, std::size_t refusal_bytes) const {
+    return std::ranges::any_of(earlier_receipts_, [&, name = to_hex(first)](const StickFile& file) {
+      if (file.bundle() != name) return false;
+      const auto scan = stick_.scan(file, [&](const MessageHeader&, ByteView message, std::uint64_t) {
+        return message.size() == refusal_bytes ? MessageCheck::unchecked : MessageCheck::stop;
+      });
+      return !scan || !scan->is_whole();
+    });
+  }
+
+  Result<void> open_receipts(const ShortDigest& first, std::size_t refusal_bytes) {
     if (receipts_) return {};
+    is_repeat_ = was_unloaded(first, refusal_bytes);
     const Nonce random = fresh_nonce();
     auto created =
         stick_.create(fmt::format("{}-{}{}", to_hex(first), to_hex(ByteView(random).first(4)), kReceiptsSuffix));
     if (!created) return created.error();
     receipts_ = std::make_unique<StickWriter>(*std::move(created));
-    return {};
+    return stick_.sync();  // for was_unloaded(), should this command be cut short
   }
 
   Result<void> close_receipts() {
@@ -287,24 +330,31 @@ class StickUnloader {
   int failed_bundles_ = 0;
   std::map<std::size_t, AcceptedRecord> last_accepted_;                        // by target
   std::map<std::pair<std::string, std::string>, std::string> first_subjects_;  // by site and code
+  std::vector<StickFile> earlier_receipts_;
+  SharedKeySites key_sites_;
   // Of the current file.
-  bool finished_ = true;
+  bool finished_ = true, is_repeat_ = false;
   std::unique_ptr<StickWriter> receipts_;
   std::deque<Delivered> unproven_;
 };
 
-Result<void> unload_into(const std::string& directory, const GatewayConfig& config, const CarryProgress& progress,
-                         CarryReport& report) {
+Result<void> unload_into(const std::string& directory, const GatewayConfig& config, const std::string& user,
+                         const CarryProgress& progress, CarryReport& report) {
   auto stick = Stick::open(directory);
   if (!stick) return stick.error();
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
   if (!authenticator) return Error{ErrorKind::invalid, authenticator.error().text};
   for (const Finding& problem : (*authenticator)->devices()->problems())
     report.add(CarrySeverity::note, "devices_file", finding_text(config.devices, problem));
+  const auto file_user = prepare_file_user(config, user);
+  if (!file_user) return file_user.error();
+  const auto prepare_thread = [writer = *file_user](const TargetConfig& target) {
+    if (writer && !target.factory->local_directory().empty()) access_files_as(*writer);
+  };
   Log log(LogLevel::warning, config.appliance.log_format);
   std::unique_ptr<FleetService> fleet;
   if (config.nats) fleet = std::make_unique<FleetService>(FleetOptions{*config.nats, config.fleet_bucket, false}, log);
-  auto relay = std::make_unique<Relay>(config);
+  auto relay = std::make_unique<Relay>(config, RelayMode::plain, make_target, prepare_thread);
   Result<void> unloaded = StickUnloader(*stick, config, **authenticator, *relay, fleet.get(), report).run(progress);
   (void)relay->drain(kOptionalTargetWait);
   for (const RelayTargetStatus& target : relay->status()) {
@@ -323,10 +373,11 @@ Result<void> unload_into(const std::string& directory, const GatewayConfig& conf
 
 }  // namespace
 
-CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const CarryProgress& progress) {
+CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const std::string& user,
+                         const CarryProgress& progress) {
   CarryReport report({"bundles", "refused_bundles", "delivered_records", "duplicate_records", "rejected_records",
                       "returned_records", "files_left"});
-  if (const Result<void> unloaded = unload_into(directory, config, progress, report); !unloaded)
+  if (const Result<void> unloaded = unload_into(directory, config, user, progress, report); !unloaded)
     report.add(unloaded.error());
   return report;
 }

@@ -10,7 +10,9 @@ namespace holdfast {
 
 struct GatewayConfig;
 
-// A target that hangs is left behind, so the process must end without running destructors.
-CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const CarryProgress& progress);
+// A target that hangs is left behind, so the process must end without running destructors. `user` is that of the
+// gateway, or empty (carry_user.h).
+CarryReport unload_stick(const std::string& directory, const GatewayConfig& config, const std::string& user,
+                         const CarryProgress& progress);
 
 }  // namespace holdfast

@@ -55,6 +55,8 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});
+  for (const TargetConfig& target : config.targets)
+    places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
   std::erase_if(places, [](const FilePlace& place) { return !place_is_taken(place); });
   return places;
 }

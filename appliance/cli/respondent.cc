@@ -74,7 +74,7 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
   HOLDFAST_TRY(view_ ? updated : unless_full(updated));
   const auto status = [this] { return idle_status(config_, *custody_); };
   return run_command({*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
-                      carry_commands(*custody_)},
+                      carry_commands(*custody_), custody_->sent},
                      command, arguments);
 }
 

@@ -7,6 +7,7 @@
 #include "appliance/control/record_queries.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/status/status_answer.h"
+#include "forwarder/delivery/sent_records.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -139,7 +140,9 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
     if (way == nullptr) return std::nullopt;
     return NewWay(way->route, identity_now(premises, envelope));
   };
+  for (const auto& sent : premises.sent) sent->begin_requeue();
   const auto done = premises.spool.requeue(*filter, reroute, CommandProgress(arguments).callback());
+  for (const auto& sent : premises.sent) sent->end_requeue();
   if (!done) return done.error();
   HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, Place::quarantine));
   Json causes{Json::Fields()};

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -25,6 +26,7 @@ namespace holdfast {
 // holds up records.
 enum class Right : std::uint8_t { read, change };
 
+class SentRecords;
 class Uplinks;
 
 enum class TargetOrder : std::uint8_t { hold, resume, kick };
@@ -39,6 +41,7 @@ struct Premises {
   Uplinks* uplinks = nullptr;
   // Runs the commands that begin with "carry " (appliance/carry/carry_service.h).
   std::function<Result<Json>(const Premises&, std::string_view command, const Json& arguments)> carry{};
+  std::vector<std::shared_ptr<SentRecords>> sent{};  // of each target
 };
 
 inline constexpr std::size_t kMaxPage = 1000;  // records in one answer; the caller asks again with "after"

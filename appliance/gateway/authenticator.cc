@@ -1,13 +1,17 @@
 #include "appliance/gateway/authenticator.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <utility>
 
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/varint.h"
+#include "forwarder/former_site.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/record/identity.h"
+#include "spool/record/site_component.h"
 
 namespace holdfast {
 namespace {
@@ -27,28 +31,27 @@ std::size_t declared_bytes(ByteView body) {
   return in.good() ? total : 0;
 }
 
-// Still escaped. Empty if the key names no site.
-std::string_view site_in_key(std::string_view key) {
-  for (const std::string_view prefix : {"seq:", "gen:", "req:", "msg:", "refused:"}) {
-    if (!key.starts_with(prefix)) continue;
-    key.remove_prefix(prefix.size());
-    const std::size_t end = key.find(':');
-    return end == std::string_view::npos ? std::string_view() : key.substr(0, end);
-  }
-  return {};
-}
+struct ForeignSite {
+  std::string claimed, why;
+};
 
-// Empty if there is none. A key with another device's site would make the target drop that device's record as a
-// duplicate.
-std::string foreign_site(const Bundle& bundle, const EnrolledDevice& device, const DeviceTable& table) {
-  const std::string own = escape_component(device.site);
-  const auto is_foreign = [&](std::string_view site) { return site != own && table.has_key_site(site); };
-  if (bundle.origin.site != device.site) return bundle.origin.site;
-  if (is_foreign(escape_component(bundle.origin.key_site))) return bundle.origin.key_site;
+// A key with another device's site would make the target drop that device's record as a duplicate.
+std::optional<ForeignSite> foreign_site(const Bundle& bundle, const EnrolledDevice& device, const DeviceTable& table) {
+  const BundleOrigin& origin = bundle.origin;
+  if (origin.site != device.site)
+    return ForeignSite{origin.site, fmt::format("the device's key is enrolled as {}, but its `site` is {}; correct "
+                                                "`site` on the device, or its line in the gateway's devices file",
+                                                device.site, origin.site)};
+  const std::string own = escape_component(device.site), key_site = escape_component(origin.key_site);
+  if (key_site != own && table.has_key_site(key_site) && !device.was_named(origin.key_site))
+    return ForeignSite{origin.key_site, former_site_refusal(device.site, origin.key_site)};
   for (const DueRecord& record : bundle.records) {
-    if (const std::string_view site = site_in_key(record.key); is_foreign(site)) return std::string(site);
+    const std::string_view escaped = site_component(record.key).value_or("");
+    if (escaped == own || escaped == key_site || !table.has_key_site(escaped)) continue;
+    if (const std::string site = site_named_by_key(record.key); !device.was_named(site))
+      return ForeignSite{std::string(escaped), former_site_refusal(device.site, site)};
   }
-  return {};
+  return std::nullopt;
 }
 
 // Only wire_key() makes this form, which would hide the site.
@@ -58,6 +61,10 @@ bool has_hashed_key(const DueRecord& record) {
 }
 
 }  // namespace
+
+const std::string& AuthenticBundle::site() const {
+  return device.was_named(content.origin.key_site) ? content.origin.key_site : content.origin.site;
+}
 
 Bytes AuthenticBundle::receipt(std::vector<Outcome> outcomes) const {
   CHECK(outcomes.size() == content.records.size());
@@ -186,19 +193,23 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
     return refused_in_clear(*refusal, parties.device_id, device.site);
 
   auto bundle = std::make_shared<AuthenticBundle>(AuthenticBundle{channel, short_digest(message), device, {}});
-  const auto refuse = [&](Refusal refusal, std::string claimed_site = {}) {
-    return RefusedBundle{refusal,           true,        bundle->refusal(refusal),
-                         parties.device_id, device.site, std::move(claimed_site)};
+  const auto refuse = [&](Refusal refusal, const ForeignSite& foreign = {}) {
+    return RefusedBundle{refusal,         true,       bundle->refusal(refusal), parties.device_id, device.site,
+                         foreign.claimed, foreign.why};
   };
   if (declared_bytes(std::get<Bytes>(body)) > most_bytes) return refuse(Refusal::gateway_busy);
   auto decoded = decode_bundle(std::get<Bytes>(body));
   if (const auto* refusal = std::get_if<Refusal>(&decoded)) return refuse(*refusal);
   bundle->content = std::get<Bundle>(std::move(decoded));
-  if (std::string site = foreign_site(bundle->content, device, *parties.table); !site.empty())
-    return refuse(Refusal::site_refused, std::move(site));
+  if (const auto foreign = foreign_site(bundle->content, device, *parties.table))
+    return refuse(Refusal::site_refused, *foreign);
   if (std::ranges::any_of(bundle->content.records, has_hashed_key)) return refuse(Refusal::bundle_malformed);
   bundle->bytes = kBundleBookkeeping;
-  for (const DueRecord& record : bundle->content.records) bundle->bytes += record.bytes + kRecordBookkeeping;
+  for (DueRecord& record : bundle->content.records) {
+    bundle->bytes += record.bytes + kRecordBookkeeping;
+    // Only the device knows. A target that can tell a harmless duplicate by its content must therefore always do so.
+    record.surely_unsent = true;
+  }
   return bundle;
 }
 

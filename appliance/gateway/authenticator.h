@@ -25,6 +25,8 @@ struct AuthenticBundle {
   Bundle content;
   std::size_t bytes = 0;  // about what it takes in memory
 
+  // The site under which targets store the records: a former one only if the devices file grants it.
+  const std::string& site() const;
   // The message for the device. `outcomes` has one entry for each record.
   Bytes receipt(std::vector<Outcome> outcomes) const;
   Bytes refusal(Refusal refusal) const;
@@ -37,6 +39,7 @@ struct RefusedBundle {
   std::optional<KeyId> device;  // as the header claims
   std::string site;             // of that key's line in the devices file, if it has one
   std::string claimed_site{};   // site_refused: the other site that the bundle or one of its keys names
+  std::string why{};            // site_refused: the cause and the remedy
 };
 
 using OpenedBundle = std::variant<std::shared_ptr<AuthenticBundle>, RefusedBundle>;

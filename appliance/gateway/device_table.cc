@@ -16,6 +16,8 @@ namespace {
 
 constexpr std::size_t kLongestEnrolledSite = 64;
 constexpr std::size_t kMostSubjectsPerDevice = 256;  // each record is compared with them
+constexpr std::size_t kMostFormerSites = 16;         // likewise
+constexpr std::string_view kFormerly = "formerly";
 
 // Up to the first word that begins with '#'.
 std::vector<std::string_view> words_of_line(std::string_view line) {
@@ -31,6 +33,17 @@ std::vector<std::string_view> words_of_line(std::string_view line) {
 bool is_wildcard_pattern(std::string_view word) {
   if (word.ends_with(',')) word.remove_suffix(1);
   return word.find_first_of("*>") != std::string_view::npos && valid_pattern(word);
+}
+
+// A grant has a line of its own. On the device's line, an older gateway would take it for subjects or skip the device.
+bool is_grant(std::span<const std::string_view> words) {
+  const bool has_key = words[0].starts_with("holdfast-public") || words[0].starts_with("holdfast-private");
+  return !has_key && words.size() > 1 && words[1] == kFormerly;
+}
+
+bool is_valid_grant(std::span<const std::string_view> words) {
+  const auto is_site = [](std::string_view word) { return is_printable_word(word, kLongestEnrolledSite, "/"); };
+  return words.size() > 2 && words.size() - 2 <= kMostFormerSites && std::ranges::all_of(words, is_site);
 }
 
 Result<EnrolledDevice> parse_device(std::span<const std::string_view> words) {
@@ -67,8 +80,36 @@ bool EnrolledDevice::may_send(std::string_view subject) const {
   });
 }
 
+bool EnrolledDevice::was_named(std::string_view former_site) const {
+  return std::ranges::find(former_sites, former_site) != former_sites.end();
+}
+
+struct DeviceTable::Grant {
+  int line = 0;
+  std::string_view site;
+  std::vector<std::string_view> names;
+};
+
+void DeviceTable::warn(int line, std::string text) {
+  if (warnings_.size() < kMaxProblems) warnings_.push_back({line, "", std::move(text)});
+}
+
+void DeviceTable::apply(const std::vector<Grant>& grants) {
+  std::map<std::string_view, std::set<std::string_view>> names;  // by site
+  for (const Grant& grant : grants) {
+    names[grant.site].insert(grant.names.begin(), grant.names.end());
+    if (!has_key_site(escape_component(grant.site)))
+      warn(grant.line, "grants a former name to a site that is not enrolled; begin the line with the current site");
+  }
+  for (EnrolledDevice& device : devices_) {
+    const auto found = names.find(device.site);
+    if (found != names.end()) device.former_sites = {found->second.begin(), found->second.end()};
+  }
+}
+
 DeviceTable DeviceTable::parse(std::string_view text) {
   DeviceTable table;
+  std::vector<Grant> grants;
   const auto skip = [&table](int line, const std::string& why) {
     if (++table.bad_lines_ <= kMaxProblems) table.problems_.push_back({line, "", "line skipped: " + why});
   };
@@ -77,6 +118,16 @@ DeviceTable DeviceTable::parse(std::string_view text) {
     text.remove_prefix(std::min(content.size() + 1, text.size()));
     const std::vector<std::string_view> words = words_of_line(content);
     if (words.empty()) continue;
+    const auto has_comma = [](std::string_view word) { return word.find(',') != std::string_view::npos; };
+    if (is_grant(words)) {
+      if (!is_valid_grant(words)) {
+        skip(line, "needs the device's site, the word formerly, and 1 to 16 former sites");
+        continue;
+      }
+      if (std::ranges::any_of(words, has_comma)) table.warn(line, "has a comma; separate the sites with spaces only");
+      grants.push_back({line, words[0], {words.begin() + 2, words.end()}});
+      continue;
+    }
     auto device = parse_device(words);
     if (!device) {
       skip(line, device.error().text);
@@ -88,13 +139,15 @@ DeviceTable DeviceTable::parse(std::string_view text) {
            fmt::format("the key is already on line {}; give each key one line", table.devices_[entry->second].line));
       continue;
     }
-    const auto has_comma = [](std::string_view word) { return word.find(',') != std::string_view::npos; };
-    if (std::ranges::any_of(words, has_comma) && table.warnings_.size() < kMaxProblems)
-      table.warnings_.push_back({line, "", "has a comma; separate the site and the subjects with spaces only"});
+    if (std::ranges::any_of(words, has_comma))
+      table.warn(line, "has a comma; separate the site and the subjects with spaces only");
+    if (std::ranges::count(device->subjects, kFormerly) > 0)
+      table.warn(line, "has the subject formerly; to grant a former name, write SITE formerly NAME on another line");
     device->line = line;
     table.key_sites_.insert(escape_component(device->site));
     table.devices_.push_back(*std::move(device));
   }
+  table.apply(grants);
   return table;
 }
 

@@ -1,4 +1,5 @@
-// The devices file: a line per device, `PUBLIC_KEY SITE SUBJECT...` (docs/gateway.md). A table is immutable.
+// The devices file: a line per device, `PUBLIC_KEY SITE SUBJECT...`, and grants of former names,
+// `SITE formerly NAME...` (docs/gateway.md). A table is immutable.
 #pragma once
 
 #include <map>
@@ -22,8 +23,10 @@ struct EnrolledDevice {
   std::string site;                   // several keys may have the same
   std::vector<std::string> subjects;  // patterns; at least one
   int line = 0;
+  std::vector<std::string> former_sites{};  // under which it may deliver too
 
   bool may_send(std::string_view subject) const;
+  bool was_named(std::string_view former_site) const;
 };
 
 class DeviceTable {
@@ -48,6 +51,11 @@ class DeviceTable {
   const std::vector<Finding>& warnings() const { return warnings_; }
 
  private:
+  struct Grant;
+
+  void apply(const std::vector<Grant>& grants);
+  void warn(int line, std::string text);
+
   std::vector<EnrolledDevice> devices_;
   std::map<KeyId, std::size_t> by_id_;
   std::set<std::string, std::less<>> key_sites_;

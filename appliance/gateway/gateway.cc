@@ -57,7 +57,7 @@ bool Gateway::stop() {
 }
 
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
-  refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site);
+  refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
   requests_.reply(request, std::move(refused.reply));
 }
 
@@ -86,6 +86,7 @@ void Gateway::open(ReceivedBundle received) {
   if (auto* refused = std::get_if<RefusedBundle>(&opened)) return refuse(request, std::move(*refused));
   const std::shared_ptr<const AuthenticBundle> bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
   fleet_.note_bundle(bundle->device.key, bundle->device.site, bundle->content.origin.health);
+  key_sites_.note(*bundle, *authenticator_.devices(), Progress::now());
   if (!received.memory->resize(bundle->bytes))
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
                             bundle->device.site});
@@ -136,6 +137,7 @@ GatewayStatus Gateway::status() const {
         {"devices_file_bad_lines", "",
          fmt::format("the devices file has bad lines ({}), the first at line {}; `holdfast check` lists them",
                      status.bad_lines, table->problems().front().line)});
+  for (std::string& text : key_sites_.alerts(Progress::now())) alerts.push_back({kSharedKeySite, "", std::move(text)});
   if (std::string problem = fleet_.problem(); !problem.empty())
     alerts.push_back({kFleetBucketAlert, "", std::move(problem)});
   for (const RelayTargetStatus& target : status.targets) add_target_alerts(target, alerts);

@@ -17,6 +17,7 @@
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay.h"
 #include "appliance/gateway/request_server.h"
+#include "appliance/gateway/shared_key_sites.h"
 
 namespace holdfast {
 
@@ -73,6 +74,7 @@ class Gateway {
   Progress opening_;
   // Each uses only those above it.
   RefusalLog refusals_;
+  SharedKeySites key_sites_;
   MemoryBudget memory_{kGatewayMemoryBytes};
   BundleQueue queue_;
   FleetService fleet_;

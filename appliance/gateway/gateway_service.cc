@@ -105,7 +105,7 @@ class GatewayProcess {
     std::set<std::pair<std::string, std::string>> active;
     for (const GatewayAlert& alert : alerts) {
       // The others are logged where they arise.
-      if (alert.about.empty() && alert.code != "file_unusable") continue;
+      if (alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite) continue;
       if (!active.emplace(alert.code, alert.about).second || logged_.contains({alert.code, alert.about})) continue;
       log_.warning(
           "alert raised",

@@ -22,7 +22,7 @@ RefusalLog::RefusalLog(Log& log) : log_(log) {
 }
 
 void RefusalLog::note(const char* code, const std::optional<KeyId>& device, const std::string& site,
-                      const std::string& claimed_site) {
+                      const std::string& claimed_site, std::string_view why) {
   std::uint64_t unlogged = 0;
   {
     const std::lock_guard lock(mutex_);
@@ -43,7 +43,7 @@ void RefusalLog::note(const char* code, const std::optional<KeyId>& device, cons
                                               {"site", ConfigName{site}},
                                               {"bundle_site", ConfigName{claimed_site}},
                                               {"key", OwnWords{key}},
-                                              {"why", OwnWords{code_text(code)}},
+                                              {"why", OwnWords{why.empty() ? code_text(code) : why}},
                                               {"not_logged", unlogged}});
 }
 

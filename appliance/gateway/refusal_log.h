@@ -20,9 +20,10 @@ class RefusalLog {
  public:
   explicit RefusalLog(Log& log);
 
-  // `code` is one of bundle_codes(). `site` is empty for a device that is not enrolled.
+  // `code` is one of bundle_codes(). `site` is empty for a device that is not enrolled. `why` replaces the code's
+  // text.
   void note(const char* code, const std::optional<KeyId>& device, const std::string& site,
-            const std::string& claimed_site = {});
+            const std::string& claimed_site = {}, std::string_view why = {});
   // Of bundles, for every code.
   RefusalCounts counts() const;
 

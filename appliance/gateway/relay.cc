@@ -20,7 +20,7 @@ std::vector<std::size_t> first_indexes(std::size_t count) {
 
 }  // namespace
 
-Relay::Relay(const Config& config, RelayMode mode, const MakeTarget& make) {
+Relay::Relay(const Config& config, RelayMode mode, const MakeTarget& make, const PrepareThread& prepare) {
   for (const RouteConfig& route : config.routes) {
     Route& added = routes_.emplace_back(Route{route.subjects, {}});
     for (std::size_t index = 0; index < config.targets.size(); ++index) {
@@ -32,7 +32,7 @@ Relay::Relay(const Config& config, RelayMode mode, const MakeTarget& make) {
     const auto uses_it = [index](const Route& route) { return std::ranges::count(route.targets, index) > 0; };
     const TargetConfig& target = config.targets[index];
     targets_.push_back(
-        std::make_unique<RelayTarget>(target, make(target), mode, std::ranges::all_of(routes_, uses_it)));
+        std::make_unique<RelayTarget>(target, make(target), mode, std::ranges::all_of(routes_, uses_it), prepare));
   }
 }
 
@@ -49,7 +49,7 @@ const Relay::Route* Relay::route_of(std::string_view subject) const {
 
 void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
                    Done done) {
-  std::vector<Outcome> outcomes(places.size(), accepted(OutcomeKind::duplicate));
+  std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
   std::vector<std::vector<RelayWork::Item>> items(targets_.size());
   const auto is_required = [this](std::size_t target) { return targets_[target]->is_required(); };
   std::size_t reports = 0;

@@ -43,10 +43,13 @@ enum class RelayMode : std::uint8_t {
 class Relay {
  public:
   using MakeTarget = std::function<std::unique_ptr<Target>(const TargetConfig&)>;
+  // Called first on each target's thread.
+  using PrepareThread = std::function<void(const TargetConfig&)>;
   using Done = std::function<void(std::vector<Outcome>)>;
 
   // Uses config.targets and config.routes. Each target connects in the background.
-  explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, const MakeTarget& make = make_target);
+  explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, const MakeTarget& make = make_target,
+                 const PrepareThread& prepare = {});
   // Calls stop() and waits for the threads.
   ~Relay();
 

@@ -5,23 +5,24 @@
 namespace holdfast {
 namespace {
 
-// A rejection ends the record's delivery, so it must wait until no other target still needs the record.
-int precedence_of(OutcomeKind kind) {
-  switch (kind) {
+// A rejection ends the record's delivery, so it must wait until no other target still needs the record. One target's
+// duplicate may be a loss there, so another's success must not hide it.
+int precedence_of(const Outcome& outcome) {
+  switch (outcome.kind) {
     case OutcomeKind::duplicate:
-      return 0;
+      return outcome.harmless ? 0 : 2;
     case OutcomeKind::delivered:
       return 1;
     case OutcomeKind::rejected:
-      return 2;
-    case OutcomeKind::retry:
       return 3;
-    case OutcomeKind::hold_lane:
+    case OutcomeKind::retry:
       return 4;
+    case OutcomeKind::hold_lane:
+      return 5;
     case OutcomeKind::hold_target:
       break;
   }
-  return 5;
+  return 6;
 }
 
 }  // namespace
@@ -34,7 +35,7 @@ void RelayJob::report(std::size_t index, Outcome outcome) {
     const std::lock_guard lock(mutex_);
     CHECK(awaited_ > 0);
     Outcome& combined = outcomes_.at(index);
-    if (precedence_of(outcome.kind) > precedence_of(combined.kind)) combined = std::move(outcome);
+    if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
     if (--awaited_ > 0) return;
   }
   done_(std::move(outcomes_));

@@ -11,8 +11,8 @@ namespace holdfast {
 
 class RelayJob {
  public:
-  // A record that targets will report starts as `duplicate`, which any other outcome replaces. `done` is called by the
-  // last of `reports` calls of report().
+  // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `done` is
+  // called by the last of `reports` calls of report().
   RelayJob(std::vector<Outcome> outcomes, std::size_t reports, Relay::Done done);
 
   void report(std::size_t index, Outcome outcome);

@@ -23,7 +23,7 @@ Outcome stopping_outcome() {
 }  // namespace
 
 RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode,
-                         bool on_every_route)
+                         bool on_every_route, const Relay::PrepareThread& prepare)
     : name_(config.name),
       required_(config.required),
       pauses_lanes_(mode == RelayMode::live && required_),
@@ -38,7 +38,10 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
     take_offers();
     return window_.grow(Progress::now());
   });
-  thread_ = std::thread([this] { run(); });
+  thread_ = std::thread([this, config, prepare] {
+    if (prepare) prepare(config);
+    run();
+  });
   (void)::pthread_setname_np(thread_.native_handle(), ("to " + name_).substr(0, 15).c_str());
 }
 

@@ -22,7 +22,8 @@ namespace holdfast {
 
 class RelayTarget {
  public:
-  RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode, bool on_every_route);
+  RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode, bool on_every_route,
+              const Relay::PrepareThread& prepare);
   ~RelayTarget();
   RelayTarget(const RelayTarget&) = delete;
   RelayTarget& operator=(const RelayTarget&) = delete;

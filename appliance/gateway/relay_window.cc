@@ -48,7 +48,7 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
         runs_.push_back({sender.waiting.front(), &sender, deliveries_.size(), sender.next_item, 0, 0, now});
         ++sender.runs;
       }
-      deliveries_.push_back({&record, wire_key(record.key), &content.origin.site});
+      deliveries_.push_back({&record, wire_key(record.key), &work.bundle->site()});
       run_of_.push_back(runs_.size() - 1);
       open_keys_.insert(record.key);
       ++runs_.back().size;

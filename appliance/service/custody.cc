@@ -83,15 +83,19 @@ Result<std::unique_ptr<FileSystem>> open_state_directory(const Config& config) {
 Result<void> load_state(const Config& config, const SecretKey& key, Custody& custody) {
   const bool carries = std::ranges::any_of(
       config.targets, [](const TargetConfig& target) { return target.factory->bundle_settings() != nullptr; });
-  if (config.uplinks.empty() && !carries) return {};
   if (!custody.state_files) {
     auto files = open_state_directory(config);
-    if (!files) return files.error();
+    if (!files) return config.uplinks.empty() && !carries ? Result<void>() : files.error();
     custody.state_files = std::move(*files);
   }
+  const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
+  for (const TargetConfig& target : config.targets) {
+    custody.sent.push_back(
+        std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(), next_sequence));
+  }
   if (carries)
-    custody.carry = std::make_shared<CarryService>(config, custody.targets, *custody.spool, *custody.state_files,
-                                                   system_clock(), key);
+    custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
+                                                   *custody.state_files, system_clock(), key);
   if (config.uplinks.empty()) return {};
   const UplinkEnvironment environment{*custody.state_files, system_clock(), system_network(),
                                       stagger_of(config.appliance.site)};

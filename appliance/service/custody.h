@@ -10,6 +10,7 @@
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "crypto/secret.h"
+#include "forwarder/delivery/sent_records.h"
 #include "forwarder/uplink/uplinks.h"
 #include "spool/fs/posix_file.h"
 #include "spool/spool.h"
@@ -22,7 +23,8 @@ struct Custody {
   std::vector<TargetNumber> targets;  // as config.targets
   std::vector<RouteNumber> routes;    // as config.routes; the default route if there are none
   Router router{{}};
-  std::unique_ptr<FileSystem> state_files;  // null without uplinks and gateway targets
+  std::unique_ptr<FileSystem> state_files;  // null if it cannot be opened, and no uplink or stick needs it
+  std::vector<std::shared_ptr<SentRecords>> sent;  // as config.targets; empty without state_files
   std::unique_ptr<Uplinks> uplinks = std::make_unique<Uplinks>();  // after the spool, whose lock protects their files
   std::shared_ptr<CarryService> carry;  // null without gateway targets
 };

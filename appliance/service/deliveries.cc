@@ -24,9 +24,10 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
       forwarder.heartbeat = kHeartbeatEvery;
     if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
     forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
+    if (!custody.sent.empty()) forwarder.sent = custody.sent[place];
     auto made = make_target(target);
-    made->set_device({custody.spool->site(), [this, &target] { return health_for(target); },
-                      [&spool = *custody.spool] { return spool.next_sequence(); }});
+    made->set_device(
+        {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end));
   }

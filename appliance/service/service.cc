@@ -236,7 +236,7 @@ ApplianceStatus Service::view() const {
 Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   const Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
                           [this](const std::string& name, TargetOrder what) { return order(name, what); },
-                          custody_.uplinks.get(), carry_commands(custody_)};
+                          custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
   Result<Json> result = run_command(premises, call.command, call.arguments);
   if (right_of(call.command) == Right::change) note_command(call, peer, result);
   if (!result.ok() && result.error().kind == ErrorKind::io) end_of_life(result.error());

@@ -6,6 +6,7 @@
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
+#include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -75,8 +76,10 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
     add("source_differs", " works, but differs from its configuration" + why, false);
 }
 
-void look_at_target(const TargetView& target, std::uint64_t queued, Nanoseconds now, std::vector<Attention>& out) {
+void look_at_target(const TargetView& target, const TargetStatus& stored, Nanoseconds now,
+                    std::vector<Attention>& out) {
   const ForwarderStatus& status = target.status;
+  const std::uint64_t queued = stored.waiting_records;
   const WindowStatus& window = status.window;
   const auto add = [&](const char* code, const std::string& text, bool on_hold = true) {
     out.push_back({code, status.target, fmt::format("target {} {}", status.target, text), on_hold});
@@ -93,7 +96,9 @@ void look_at_target(const TargetView& target, std::uint64_t queued, Nanoseconds 
     const bool caused_by_lanes = window.lanes_held > 0 && !whole_target_fails(window);
     add("target_on_hold", refusal + next_try(status, now) + (caused_by_lanes ? "" : cause()));
   }
-  if (window.lanes_held > 0)
+  if (window.lanes_held > 0 && window.code == std::string_view(kSiteRefused))
+    add("lane_on_hold", "refuses the records of a former site" + cause());
+  else if (window.lanes_held > 0)
     add("lane_on_hold",
         fmt::format("refuses {} (see `holdfast spool list target={}`, then `spool show ID`), with {} queued{}",
                     counted(window.lanes_held, "subject"), status.target, records_text(window.lane_records), cause()));
@@ -108,11 +113,12 @@ void look_at_target(const TargetView& target, std::uint64_t queued, Nanoseconds 
                     "or run `holdfast uplink open {} --bytes {}`",
                     status.link.uplink.empty() ? "NAME" : status.link.uplink,
                     status.link.needed_bytes == 0 ? "SIZE" : needed_bytes_text(status.link.needed_bytes)));
-  if (window.fates.duplicates_unexpected > 0)
+  // The spool also counts those in a stick's receipts.
+  if (const auto discarded = std::max(window.fates.duplicates_unexpected, stored.duplicates_unexpected); discarded > 0)
     add("duplicate_unexpected",
         fmt::format("discarded {} as already received, so data may be lost; check whether another device uses the same "
                     "site name or message ids",
-                    counted(window.fates.duplicates_unexpected, "new record")),
+                    counted(discarded, "new record")),
         false);
 }
 
@@ -236,7 +242,7 @@ std::vector<Attention> attentions(const ApplianceStatus& status) {
   for (const TargetView& target : status.targets) {
     const auto stored = std::ranges::find(status.spool.targets, target.status.target, &TargetStatus::name);
     const bool known = stored != status.spool.targets.end();
-    look_at_target(target, known ? stored->waiting_records : 0, status.monotonic, out);
+    look_at_target(target, known ? *stored : TargetStatus(), status.monotonic, out);
     look_at_upstream(target.status, known && stored->optional, out);
   }
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);

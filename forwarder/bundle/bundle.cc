@@ -7,6 +7,7 @@
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/bundle/varint.h"
 #include "forwarder/encoding/compression.h"
+#include "forwarder/former_site.h"
 #include "forwarder/settings/rules.h"
 #include "spool/record/identity.h"
 #include "spool/record/subject.h"
@@ -238,6 +239,11 @@ std::size_t bundled_size(const DueRecord& record) {
   for (const Header& header : envelope.headers)
     size += kBundledHeaderOverhead + header.name.size() + header.value.size();
   return size;
+}
+
+std::string accepting_site(const Delivery& delivery, const std::string& own) {
+  std::string site = site_named_by_key(delivery.record->key);
+  return site.empty() ? delivery.site_or(own) : site;
 }
 
 Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress) {

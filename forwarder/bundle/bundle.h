@@ -20,8 +20,8 @@ std::size_t bundled_size(const DueRecord& record);
 inline constexpr std::size_t kMaxBundledRecordBytes = kMaxBundleBytes - 4096;
 
 struct BundleOrigin {
-  std::string site;      // as configured; targets put it into headers and columns
-  std::string key_site;  // the one in idempotency keys, which differs after the device was renamed
+  std::string site;      // as configured
+  std::string key_site;  // under which the records were accepted; it differs after the device was renamed
   std::optional<DeviceHealth> health{};
 };
 
@@ -30,6 +30,9 @@ struct Bundle {
   // Without `id` and `surely_unsent`, which only the device needs. `bytes` is bundled_size().
   std::vector<DueRecord> records;
 };
+
+// The `key_site` of the bundle in which a device that is configured as `own` sends this record.
+std::string accepting_site(const Delivery& delivery, const std::string& own);
 
 // The caller keeps within kMaxBundleRecords and kMaxBundledRecordBytes. No records make an empty bundle.
 Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress);

@@ -15,15 +15,21 @@ constexpr std::array kWireOutcomes{OutcomeKind::delivered, OutcomeKind::duplicat
 constexpr std::size_t kLongestCode = 64, kLongestOutcomeText = 1024, kMostReceiptText = std::size_t{64} << 10;
 constexpr std::int64_t kLongestRetryMilliseconds = std::int64_t{1} << 32;
 
+// The format has no flag for a harmless duplicate, and the device would report it as a possible loss.
+OutcomeKind kind_on_wire(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::duplicate && outcome.harmless ? OutcomeKind::delivered : outcome.kind;
+}
+
 bool is_same_outcome(const Outcome& first, const Outcome& second) {
-  if (first.kind != second.kind) return false;
+  if (kind_on_wire(first) != kind_on_wire(second)) return false;
   return is_accepted(first) ||
          (first.reason == second.reason && std::string_view(first.state) == second.state &&
           first.retry_after == second.retry_after && first.words == second.words && first.detail == second.detail);
 }
 
 void write_outcome(const Outcome& outcome, VarintWriter& out) {
-  out.number(static_cast<std::uint64_t>(std::ranges::find(kWireOutcomes, outcome.kind) - kWireOutcomes.begin()));
+  out.number(
+      static_cast<std::uint64_t>(std::ranges::find(kWireOutcomes, kind_on_wire(outcome)) - kWireOutcomes.begin()));
   if (is_accepted(outcome)) return;
   const std::size_t longest = out.bytes().size() < kMostReceiptText ? kLongestOutcomeText : 0;
   if (outcome.kind == OutcomeKind::rejected) {

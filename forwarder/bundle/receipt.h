@@ -15,7 +15,7 @@ struct Receipt {
   std::vector<Outcome> outcomes;   // by position
 };
 
-// Texts are shortened, and left out once they would take more than 64 KiB.
+// Texts are shortened, and left out once they would take more than 64 KiB. A harmless duplicate becomes `delivered`.
 Bytes encode_receipt(const Receipt& receipt);
 // A code that this version does not know becomes "unknown_error". A detail is printable ASCII.
 OrRefusal<Receipt> decode_receipt(ByteView body);

@@ -1,5 +1,7 @@
 #include "forwarder/bundle/refusal.h"
 
+#include "forwarder/former_site.h"
+
 namespace holdfast {
 namespace {
 
@@ -19,7 +21,9 @@ constexpr Code kBundleCodes[] = {
      CodeKind::of_error},
     {"device_unknown", "the gateway does not know this device's key; add it to the gateway's devices file",
      CodeKind::of_error},
-    {"site_refused", "the device's key is not enrolled for its site; correct `site` or the gateway's devices file",
+    {kSiteRefused,
+     "the device's key is not enrolled for its site, or its records have another device's site; the gateway's log "
+     "names both sites and the remedy",
      CodeKind::of_error},
     {"gateway_busy", "the gateway is overloaded; if this persists, add gateways or check their targets",
      CodeKind::of_error},
@@ -41,6 +45,13 @@ const Code& refusal_code(Refusal refusal) {
 
 std::optional<Refusal> refusal_from_number(std::uint64_t number) {
   return number >= 1 && number <= kLastRefusal ? std::optional(static_cast<Refusal>(number)) : std::nullopt;
+}
+
+bool is_refused_on_arrival(std::string_view code) {
+  for (const Refusal refusal : {Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::site_refused}) {
+    if (code == refusal_code(refusal).code) return true;
+  }
+  return code == kSubjectForbidden || code == kGatewayNoRoute;
 }
 
 std::span<const Code> bundle_codes() {

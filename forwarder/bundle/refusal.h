@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string_view>
 #include <utility>
 #include <variant>
 
@@ -37,6 +38,9 @@ std::span<const Code> bundle_codes();
 
 inline constexpr const char* kSubjectForbidden = "subject_forbidden";
 inline constexpr const char* kGatewayNoRoute = "gateway_no_route";
+
+// Whether a gateway gives this code only for records that it has passed to none of its targets.
+bool is_refused_on_arrival(std::string_view code);
 
 template <typename Value>
 using OrRefusal = std::variant<Value, Refusal>;

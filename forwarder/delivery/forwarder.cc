@@ -59,8 +59,9 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       random_(seed) {
   target_.let_grow([this] {
     admitting_at_ = clock_.monotonic();
-    return window_.grow(admitting_at_, admit_, flight_may_last());
+    return note_sent(window_.grow(admitting_at_, admit_, flight_may_last()));
   });
+  if (options_.sent) target_.on_unsent([this](std::size_t place) { options_.sent->withdraw(window_.mark_at(place)); });
   if (options_.fresh_share > 0) window_.share_with_fresh(options_.fresh_share, spool_.next_sequence());
   if (options_.by_stick_only) {
     status_.link.wait = LinkWait::stick;
@@ -70,6 +71,10 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
   status_.target = options_.name;
   status_.reached = reached_;
   status_.since = clock_.monotonic();
+}
+
+Forwarder::~Forwarder() {
+  if (options_.sent) options_.sent->close();
 }
 
 // Reads no record. It polls, because neither a receipt nor a new record needs to wake it.
@@ -87,6 +92,7 @@ Result<Nanoseconds> Forwarder::wait_for_stick() {
 }
 
 Result<Nanoseconds> Forwarder::step() {
+  if (options_.sent) HOLDFAST_TRY(options_.sent->open());
   if (options_.by_stick_only) return wait_for_stick();
   const ConnectScope scope(options_.link);
   window_full_ = false;
@@ -112,6 +118,7 @@ Result<Nanoseconds> Forwarder::step() {
     gate_->end_step(sent_ || rate_wait_);
     sleep = std::min(sleep, LinkGate::kPollEvery);
   }
+  HOLDFAST_TRY(note_stall());
   publish();
   window_full_ = window_.room().records == 0;
   const std::lock_guard lock(mutex_);
@@ -280,8 +287,33 @@ void Forwarder::note_report(std::size_t place, bool accepted, Nanoseconds now) {
   const std::size_t bytes = std::exchange(in_flight_.at(place).bytes, 0);
   if (bytes == 0) return;
   if (accepted) heard_at_ = now;
+  if (accepted) none_accepted_ = stalled_ = false;
   flight_limit_.reported(bytes, accepted, now - in_flight_[place].at, now);
   if (options_.link) options_.link->reported(bytes, accepted);
+}
+
+// Before the target sees the records that have joined the flight.
+std::span<const Delivery> Forwarder::note_sent(std::span<const Delivery> flight) {
+  if (!options_.sent || noted_ == flight.size()) return flight;
+  std::vector<Mark> records;
+  records.reserve(flight.size() - noted_);
+  for (std::size_t place = noted_; place < flight.size(); ++place) records.push_back(window_.mark_at(place));
+  options_.sent->add(records, stalled_ ? SentRecords::Reserve::retries : SentRecords::Reserve::ahead);
+  for (const Mark& record : records) {
+    if (options_.sent->is_first(record)) window_.expect_new(noted_);
+    ++noted_;
+  }
+  return flight;
+}
+
+// The records that now pile up should be known to be unsent after a power cut.
+Result<void> Forwarder::note_stall() {
+  if (!options_.sent) return {};
+  const ForwarderState state = state_of(window_.status());
+  stalled_ = none_accepted_ && state == ForwarderState::holding;
+  const bool pauses = state == ForwarderState::waiting || state == ForwarderState::held_by_operator;
+  if (stalled_ || pauses) options_.sent->narrow();
+  return options_.sent->open();
 }
 
 // Commands and removed records take effect only between flights.
@@ -295,8 +327,10 @@ Result<void> Forwarder::deliver() {
   admitting_at_ = clock_.monotonic();
   const std::span<const Delivery> flight = window_.take(admitting_at_, admit_);
   if (flight.empty()) return {};
-  sent_ = true;
+  sent_ = none_accepted_ = true;
   publish();
+  noted_ = 0;
+  note_sent(flight);
   Result<void> spool_goes_on;
   Nanoseconds went_on = clock_.monotonic();
   const Report report = [&](std::size_t place, Outcome outcome) {

@@ -17,6 +17,7 @@
 
 #include "forwarder/delivery/flight_limit.h"
 #include "forwarder/delivery/link_gate.h"
+#include "forwarder/delivery/sent_records.h"
 #include "forwarder/delivery/window.h"
 
 namespace holdfast {
@@ -33,12 +34,14 @@ struct ForwarderOptions {
   std::optional<Nanoseconds> heartbeat{};  // Target::contact() is called after so long without a response
   std::shared_ptr<CarriedRecords> carried{};  // null unless its records can travel by stick
   bool by_stick_only = false;                 // the target is never called
+  std::shared_ptr<SentRecords> sent{};        // null: only records of this run's journal are known to be unsent
 };
 
 class Forwarder {
  public:
   // `seed` is that of the jitter: another for every box and target.
   Forwarder(Spool& spool, Target& target, const Clock& clock, ForwarderOptions options, std::uint64_t seed);
+  ~Forwarder();
 
   // One round. Returns how long nothing will be to do, at most a minute; the caller sleeps no longer, and not on when
   // the spool's on_due or on_wake calls: a call that comes while a step runs is for the next sleep. Only the spool
@@ -76,6 +79,8 @@ class Forwarder {
   Result<void> read_fresh();
   Admission admit(const DueRecord& record, bool scout);
   void note_report(std::size_t place, bool accepted, Nanoseconds now);
+  std::span<const Delivery> note_sent(std::span<const Delivery> flight);
+  Result<void> note_stall();
   bool flight_may_last() const;
   Nanoseconds until_contact() const;
   void contact();
@@ -102,6 +107,9 @@ class Forwarder {
   std::vector<Sent> in_flight_;           // by place
   std::optional<Nanoseconds> rate_wait_;  // that the uplink last asked for, in this step
   bool sent_ = false;                     // anything, in this step
+  std::size_t noted_ = 0;                 // the records of the flight that options_.sent knows of
+  bool none_accepted_ = false;            // since the last flight began
+  bool stalled_ = false;                  // likewise, and nothing else can be sent
   std::atomic<bool> finishing_ = false;
   bool held_ = false;
   bool settled_ = false;                      // something, in this step

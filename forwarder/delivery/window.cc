@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "forwarder/code.h"
+#include "forwarder/former_site.h"
 #include "forwarder/uplink/target_link.h"
 
 namespace holdfast {
@@ -26,6 +27,19 @@ constexpr const char* kUnreported = "unreported";  // it said that all was well,
 const char* code_of(const Outcome& outcome) {
   if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
   return outcome.state != nullptr && *outcome.state != '\0' ? outcome.state : "refused";
+}
+
+// The blank keeps the name apart from every subject. Empty if the record's site is not known.
+std::string site_lane(const DueRecord& record) {
+  std::string site = site_named_by_key(record.key);
+  if (site.empty() && record.former_site != nullptr) site = *record.former_site;
+  return site.empty() ? site : ' ' + site;
+}
+
+// The lane that the outcome is about.
+std::string lane_name(const DueRecord& record, const Outcome& outcome) {
+  std::string name = outcome.state == std::string_view(kSiteRefused) ? site_lane(record) : std::string();
+  return name.empty() ? record.envelope.subject : name;
 }
 
 Answers hear(const std::vector<Flown>& flight) {
@@ -85,7 +99,9 @@ void Window::forget(const WindowRecord& entry) {
 
 void Window::offer(DueRecord record) {
   if (entries_.contains(place_of(record)) || outside_.is_apart(record.sequence)) return;
-  if (Lane* lane = outside_.find_lane(record.envelope.subject)) return outside_.set_aside(*lane, record);
+  Lane* lane = outside_.lanes() > 0 ? outside_.find_lane(site_lane(record)) : nullptr;
+  if (lane == nullptr) lane = outside_.find_lane(record.envelope.subject);
+  if (lane != nullptr) return outside_.set_aside(*lane, record);
   take_in(std::move(record));
 }
 
@@ -102,7 +118,7 @@ void Window::defer(const std::function<bool(const WindowRecord&)>& must_wait, Na
     entry.wait.tried_at = now;
     // A lane that is probed with such a record would keep back its other records, which may be urgent.
     const bool probes = entry.probe;
-    if (probes) release(entry.record.envelope.subject);
+    if (probes) release(entry.lane);
     if (probes || !entry.refused) forget(entry);
   }
 }
@@ -168,7 +184,7 @@ void Window::remove(std::span<const Sequence> gone) {
   for (auto next = entries_.begin(); next != entries_.end();) {
     const WindowRecord& entry = (next++)->second;
     if (!std::ranges::binary_search(gone, entry.record.sequence)) continue;
-    if (Lane* lane = entry.probe ? outside_.find_lane(entry.record.envelope.subject) : nullptr) lane->probe.reset();
+    if (Lane* lane = entry.probe ? outside_.find_lane(entry.lane) : nullptr) lane->probe.reset();
     forget(entry);
   }
   for (const std::string& subject : outside_.remove(gone)) release(subject);
@@ -217,6 +233,7 @@ void Window::recalled(const Recall& recall, std::optional<DueRecord> found) {
   set_refused(entry);
   if (lane == nullptr) return;
   entry.probe = true;
+  entry.lane = recall.lane.value_or("");
   lane->probe = recall.mark;
   ++lane->probes;
 }
@@ -475,6 +492,7 @@ void Window::release_accepted() {
     const std::string& subject = flown.entry->record.envelope.subject;
     accepted_lanes_.insert(subject);
     release(subject);
+    release(site_lane(flown.entry->record));
   }
 }
 
@@ -484,6 +502,9 @@ void Window::judge_record(const Flown& flown, Nanoseconds now) {
   entry.flying = false;
   entry.record.surely_unsent = false;
   if (!flown.outcome) return;
+  // It has got past the refusal that it was testing, and has met another.
+  const bool about_record = flown.outcome->kind == OutcomeKind::retry || flown.outcome->kind == OutcomeKind::hold_lane;
+  if (entry.probe && about_record && lane_name(entry.record, *flown.outcome) != entry.lane) release(entry.lane);
   switch (flown.outcome->kind) {
     case OutcomeKind::delivered:
     case OutcomeKind::duplicate:
@@ -536,7 +557,7 @@ void Window::charge(Wait& wait, const Outcome& outcome, Nanoseconds now) {
 void Window::blame(const WindowRecord& entry, const Outcome& outcome) {
   if (flight_accepted_) return;
   const bool lane = outcome.kind == OutcomeKind::hold_lane;
-  standing_.failed(entry.record.sequence, entry.record.envelope.subject, lane, code_of(outcome));
+  standing_.failed(entry.record.sequence, lane_name(entry.record, outcome), lane, code_of(outcome));
 }
 
 void Window::refuse(WindowRecord& entry, const Outcome& outcome, Nanoseconds now) {
@@ -551,22 +572,22 @@ void Window::refuse(WindowRecord& entry, const Outcome& outcome, Nanoseconds now
 
 // Where another of the lane was accepted in the same flight, the lane is well and the record has failed alone.
 void Window::refuse_lane(WindowRecord& entry, const Outcome& outcome, Nanoseconds now) {
-  const std::string subject = entry.record.envelope.subject;
-  Lane* lane = accepted_lanes_.contains(subject) ? nullptr : outside_.hold_lane(subject);
+  const std::string name = lane_name(entry.record, outcome);
+  Lane* lane = accepted_lanes_.contains(name) ? nullptr : outside_.hold_lane(name);
   if (lane == nullptr) return refuse(entry, outcome, now);
   blame(entry, outcome);
   const bool is_new = lane->failed_in == 0;
   if (lane->failed_in != flights_) charge(lane->wait, outcome, now);
   lane->failed_in = flights_;
   set_aside(*lane, entry);
-  if (is_new) set_aside_others(*lane, subject);
+  if (is_new) set_aside_others(*lane, name);
 }
 
 // The rest of its lane goes on: that the target refuses this record says that it would look at another.
 void Window::reject(WindowRecord& entry, const Flown& flown, Nanoseconds now) {
   blame(entry, *flown.outcome);
   if (entry.probe) {
-    release(entry.record.envelope.subject);
+    release(entry.lane);
     entry.wait = {};
   }
   charge(entry.wait, *flown.outcome, now);
@@ -582,10 +603,11 @@ void Window::set_aside(Lane& lane, WindowRecord& entry) {
 }
 
 // Those that fly have their own outcome, or none and go on as they are.
-void Window::set_aside_others(Lane& lane, const std::string& subject) {
+void Window::set_aside_others(Lane& lane, const std::string& name) {
   for (auto next = entries_.begin(); next != entries_.end();) {
     WindowRecord& entry = (next++)->second;
-    if (!entry.flying && entry.record.envelope.subject == subject) set_aside(lane, entry);
+    if (entry.flying || entry.probe) continue;
+    if (entry.record.envelope.subject == name || site_lane(entry.record) == name) set_aside(lane, entry);
   }
 }
 

@@ -11,7 +11,8 @@
 // - retry: waits with its own backoff, in the window; those that would fill more than half of it wait outside.
 // - hold_lane: its lane waits outside, with all that is read of it later. One record at a time finds out; when it is
 //   accepted, or refused for itself, reading goes back to the lane's first. Where another of the lane was accepted in
-//   the same flight the lane is well, and it is a retry.
+//   the same flight the lane is well, and it is a retry. A lane is a subject; with kSiteRefused it is all the records
+//   that were accepted under the same site.
 // - hold_target, and an error: nothing goes until a probe has succeeded, and then one record. One that went alone and
 //   was not answered for itself waits with its own backoff: should it be what cuts the target off, others go before it,
 //   however many there are of its kind.
@@ -55,6 +56,7 @@ struct WindowRecord {
   bool probe = false;    // of its lane
   bool suspect = false;  // it went alone, and nothing was heard: it may be what cuts the target off
   bool flying = false;
+  std::string lane;  // that it probes
 };
 
 // One record of a flight (the records that are with the target), and its outcome.
@@ -144,6 +146,9 @@ class Window {
   // With `may_last`, a flight that `admit` limits grows for longer, so that a slow link does not idle between flights.
   std::span<const Delivery> grow(Nanoseconds now, const Admit& admit = {}, bool may_last = false);
   Sequence sequence_at(std::size_t place) const { return flight_.at(place).entry->record.sequence; }
+  Mark mark_at(std::size_t place) const { return {sequence_at(place), flight_.at(place).entry->record.priority}; }
+  // Before the target sees it: no earlier attempt, in any run, can have reached the target.
+  void expect_new(std::size_t place) { flight_.at(place).entry->record.surely_unsent = true; }
   // Before its report: the record may have reached the target by another way.
   void expect_duplicate(std::size_t place) { flight_.at(place).entry->record.surely_unsent = false; }
   void report(std::size_t place, Outcome outcome);  // a second one for a place changes nothing
@@ -200,7 +205,7 @@ class Window {
   void refuse_lane(WindowRecord& entry, const Outcome& outcome, Nanoseconds now);
   void reject(WindowRecord& entry, const Flown& flown, Nanoseconds now);
   void set_aside(Lane& lane, WindowRecord& entry);
-  void set_aside_others(Lane& lane, const std::string& subject);
+  void set_aside_others(Lane& lane, const std::string& name);
   void release(const std::string& subject);
   void make_way();
 

@@ -121,15 +121,18 @@ class Hub {
 
 struct Device {
   explicit Device(const Hub& hub, const std::string& site = "lighthouse", const std::string& more = "")
-      : box(holdfast_binary(),
-            {.tables = fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
-                                   "split = \"lines\"\n\n[[target]]\nname = \"office\"\ntype = \"gateway\"\n"
-                                   "gateway_key = \"{}\"\nkey_file = \"{}\"\n{}\n\n",
-                                   port, keys / "office.pub", keys / "device.key", more),
-             .spool = "journal_bytes = \"8MiB\"",
-             .site = site}) {
+      : box(holdfast_binary(), setup(site, more)) {
     write_file(keys / "office.pub", hub.key.public_key().text());
     box.start();
+  }
+
+  ApplianceSetup setup(const std::string& site, const std::string& more = "") const {
+    return {.tables = fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
+                                  "split = \"lines\"\n\n[[target]]\nname = \"office\"\ntype = \"gateway\"\n"
+                                  "gateway_key = \"{}\"\nkey_file = \"{}\"\n{}\n\n",
+                                  port, keys / "office.pub", keys / "device.key", more),
+            .spool = "journal_bytes = \"8MiB\"",
+            .site = site};
   }
 
   void post(const std::string& lines, const std::string& headers = "") const {
@@ -510,6 +513,143 @@ TEST_F(Carry, SeveralUnloads_NameTheCauses_AndLoadReportsEachRecordOnce) {
   EXPECT_EQ(loaded["delivered_records"], 3U);
   EXPECT_EQ(loaded["returned_records"], 1U);
   EXPECT_EQ(loaded.findings, Codes{"subject_forbidden"}) << loaded.text;
+}
+
+TEST_F(Carry, RecordsOfAFormerSite_TakeNoSpaceFromNewOnes_AndArriveUnderThatSiteOnceGranted) {
+  device.post_records(3, kLarge);
+  ASSERT_EQ(device.box.terminate(), 0);
+  ApplianceSetup renamed = device.setup("buoy");
+  renamed.tables.insert(renamed.tables.find("[[target]]"), "identity = \"payload_hash\"\n");  // keys without a site
+  device.box.configure(renamed);
+  device.box.start();
+  device.post_records(2);
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "buoy");
+  hub.enrol(KeyPair::random(), "lighthouse");
+  EXPECT_EQ(device.load(stick, {"--max-size", "500kB"})["loaded_records"], 2U + 1);
+  const std::string remedy = "add the line `buoy formerly lighthouse`";
+  const Printed unloaded = hub.unload(stick);
+  EXPECT_EQ(unloaded.findings, Codes{"site_refused"});
+  EXPECT_NE(unloaded.text.find(remedy), std::string::npos) << unloaded.text;
+  EXPECT_EQ(hub.received(), (Codes{"buoy r4", "buoy r5"}));
+  const Printed loaded = device.load(stick);
+  EXPECT_EQ(loaded.findings, Codes{"site_refused"});
+  EXPECT_NE(loaded.text.find(remedy), std::string::npos) << loaded.text;
+  EXPECT_EQ(loaded["loaded_records"], 3U);
+  std::ofstream(hub.directory / "devices", std::ios::app) << "buoy formerly lighthouse\n";
+  expect_all_delivered_by(stick);
+  EXPECT_TRUE(hub.received().contains("lighthouse r3"));
+}
+
+// The hub's stream discards a record whose key it has, whatever the content.
+class CarryToStream : public Carry {
+ protected:
+  CarryToStream() {
+    JetStreamClient(server.url()).make_stream(kHubStream, {"turbine.>"});
+    const std::string config = file_text(hub.config());
+    write_file(hub.config(), config.substr(0, config.find("[[target]]")) + nats_target("hub", server.url()));
+  }
+  void expect_no_alarm(const std::string& path, std::uint64_t delivered) {
+    const Printed loaded = device.load(path);
+    EXPECT_EQ(loaded.code, 0) << loaded.text;
+    EXPECT_EQ(loaded["delivered_records"], delivered);
+    EXPECT_FALSE(needs_attention(device.box, "duplicate_unexpected"));
+  }
+
+  NatsServer server;
+};
+
+TEST_F(CarryToStream, RecordsDiscardedAtTheirFirstDelivery_AreReportedAtTheHubAndOnTheDevice) {
+  Device twin(hub);
+  device.post("a\nb\nc", "Idempotency-Key: 1\r\n");
+  twin.post("d\ne\nf", "Idempotency-Key: 1\r\n");
+  hub.enrol(twin.key, "elsewhere");
+  twin.box.kill9();
+  twin.box.start();
+  // Refused bundles are no delivery.
+  EXPECT_EQ(device.load(stick).code + twin.load(stick).code, 0);
+  EXPECT_EQ(hub.unload(stick).findings, Codes{"site_refused"});
+  EXPECT_EQ(twin.load(stick)["loaded_records"], 3U);
+  EXPECT_EQ(hub.unload(stick).findings, Codes{"site_refused"});
+  write_file(hub.directory / "devices", "");
+  hub.enrol(twin.key, "lighthouse");
+  const ProgramAnswer unloaded = run_program({holdfast_binary(), "carry", "unload", stick, "--config", hub.config()});
+  EXPECT_NE(unloaded.out.find("including 3 duplicates"), std::string::npos) << unloaded.out;
+  EXPECT_NE(unloaded.err.find("3 records from device lighthouse discarded"), std::string::npos) << unloaded.err;
+  twin.box.kill9();
+  twin.box.start();
+  const Printed loaded = twin.load(stick);
+  EXPECT_EQ(loaded.code, 1);
+  EXPECT_TRUE(loaded.findings.contains("duplicate_unexpected")) << loaded.text;
+  EXPECT_EQ(twin.box.target("office")["duplicates_unexpected"].count(), 3U);
+  EXPECT_TRUE(needs_attention(twin.box, "duplicate_unexpected"));
+  expect_no_alarm(stick, 3);
+}
+
+TEST_F(CarryToStream, RecordsLoadedAgain_RaiseNoAlarm) {
+  device.post_records(3);
+  const std::string second = new_stick();
+  EXPECT_EQ(device.load(stick).code + hub.unload(stick).code, 0);
+  device.box.kill9();
+  device.box.start();
+  EXPECT_EQ(device.load(second, {"--again"}).code, 0);
+  EXPECT_EQ(hub.unload(second)["duplicate_records"], 3U);
+  expect_no_alarm(second, 3);
+}
+
+TEST_F(CarryToStream, UnloadThatWasCutShortAndRepeated_RaisesNoAlarm) {
+  device.post_records(3);
+  EXPECT_EQ(device.load(stick).code, 0);
+  const std::string copy = copy_of(stick);
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  fs::resize_file(files_on(stick, ".receipts").at(0), 0);
+  fs::copy(copy, stick, fs::copy_options::recursive | fs::copy_options::skip_existing);
+  EXPECT_EQ(device.load(stick)["already_carried_records"], 3U);
+  const Printed unloaded = hub.unload(stick);
+  EXPECT_EQ(unloaded["duplicate_records"], 3U);
+  EXPECT_TRUE(unloaded.findings.empty()) << unloaded.text;
+  EXPECT_EQ(device.load(stick)["delivered_records"], 3U);
+  EXPECT_FALSE(needs_attention(device.box, "duplicate_unexpected"));
+}
+
+TEST_F(Carry, UnloadByRoot_LeavesEveryFileToTheGatewaysUser_OrRefuses) {
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can act as another user";
+  const TemporaryDirectory out;
+  fs::permissions(out.path(), fs::perms::others_exec, fs::perm_options::add);
+  for (const std::string name : {"date", "subject", "archive"}) {
+    fs::create_directory(out / name);
+    ASSERT_EQ(::chown((out / name).c_str(), 4321, 4321), 0);
+    std::ofstream(hub.config(), std::ios::app)
+        << file_target(name, out / name, name == "archive" ? "format = \"ndjson\"" : "layout = \"" + name + '"');
+  }
+  const auto not_of_user = [&](const std::string& path) {
+    return run_program({"find", path, "-mindepth", "1", "!", "-uid", "4321"}).out;
+  };
+  device.post_records(2);
+  EXPECT_EQ(device.load(stick).code, 0);
+  expect_all_delivered_by(stick);
+  EXPECT_EQ(not_of_user(out.path()), "");
+  EXPECT_FALSE(fs::is_empty(out / "date"));
+
+  const std::string folder = sticks / "synced";
+  fs::create_directory(folder);
+  ASSERT_EQ(::chown(folder.c_str(), 4321, 4321), 0);
+  EXPECT_EQ(run_program({holdfast_binary(), "carry", "prepare", folder}).code, 0);
+  device.post_records(1);
+  EXPECT_EQ(device.load(folder).code, 0);
+  ASSERT_EQ(::chown((out / "date").c_str(), 0, 4321), 0);
+  fs::permissions(out / "date", fs::perms::group_all, fs::perm_options::add);
+  const Printed refused = hub.unload(folder);
+  EXPECT_EQ(refused.code, 2);
+  EXPECT_EQ(refused.findings, Codes{"file_owner"}) << refused.text;
+  EXPECT_EQ(hub.received().size(), 2U);
+  ASSERT_EQ(::chown((out / "date").c_str(), 4321, 4321), 0);
+  ASSERT_EQ(::mkdir((out / "date/2001").c_str(), 0700), 0);  // as if the gateway ran as root
+  EXPECT_EQ(hub.unload(folder).findings, Codes{"file_owner"});
+  fs::remove(out / "date/2001");
+  EXPECT_EQ(run_program({holdfast_binary(), "carry", "unload", folder, "--user", "4321", "-c", hub.config()}).code, 0);
+  EXPECT_EQ(hub.received().size(), 3U);
+  EXPECT_EQ(not_of_user(out.path()) + not_of_user(folder), "");
 }
 
 TEST_F(Carry, SticksOwnFolder_StandsForTheStick) {

@@ -249,6 +249,74 @@ TEST_F(GatewayTest, WrongRotatedOrRevokedKeys_ForeignSites_AndForbiddenSubjects_
   EXPECT_EQ(truck.count("delivered"), published);
 }
 
+TEST_F(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIsGranted) {
+  Truck truck(office, hub.url(), "truck-07", "window = 16");
+  truck.publish(1, 100);
+  truck.box.start();
+  ASSERT_TRUE(taken(truck.box, 100));
+  ASSERT_EQ(truck.box.terminate(), 0);
+  truck.identity.site = "truck-12";
+  const std::string lines = truck.identity.line() + TestDevice{"truck-07"}.line();
+  office.enroll(lines);
+  gateway.start();
+  ApplianceSetup renamed = truck.setup(hub.url(), "truck-12", "window = 16");
+  renamed.tables.insert(renamed.tables.find("[[target]]"), "identity = \"payload_hash\"\n");  // keys without a site
+  truck.box.configure(renamed);
+  truck.box.start();
+  truck.publish(101, 20);
+  ASSERT_TRUE(eventually([&] { return truck.count("delivered") == 20; })) << pretty_json_text(truck.box.status());
+  const std::string remedy = "add the line `truck-12 formerly truck-07` to the gateway's devices file";
+  EXPECT_TRUE(eventually([&] { return has(pretty_json_text(truck.box.status()["attention"]), remedy); }));
+  EXPECT_TRUE(has(gateway.log(), remedy)) << gateway.log();
+
+  office.enroll(lines + "truck-12 formerly truck-07\n");
+  ASSERT_TRUE(truck.drains());
+  EXPECT_EQ(arrivals(hub, kHubStream, 120), kEachOnce);
+  for (const SeenMessage& message : client.read_all(kHubStream))
+    EXPECT_EQ(message.header("Holdfast-Site"), std::stoi(message.payload) <= 100 ? "truck-07" : "truck-12");
+}
+
+TEST_F(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {
+  const TestDevice one{"truck-01"}, two{"truck-02"};
+  office.enroll(one.line() + two.line());
+  gateway.start();
+  const auto records = TestDevice{"image"}.records({kSubject});
+  EXPECT_EQ(send(one, one.seal(office.key, records, {"truck-01", "image"})), "delivered");
+  EXPECT_EQ(send(two, two.seal(office.key, records, {"truck-02", "image"})), "duplicate");
+  EXPECT_TRUE(gateway.reaches(R"(alert{about="",code="shared_key_site"})", 1));
+  EXPECT_TRUE(eventually([&] { return has(gateway.log(), "truck-01 and truck-02"); })) << gateway.log();
+}
+
+TEST_F(GatewayTest, RecordsThatTheHubDiscards_RaiseAnAlertAfterARestart_ByGatewayAndDirectly) {
+  gateway.start();
+  for (const bool direct : {false, true}) {
+    Truck truck(office, hub.url(), direct ? "direct" : "relayed");
+    office.enroll(truck.identity.line());
+    ApplianceSetup setup = truck.setup(hub.url(), truck.identity.site);
+    if (direct) setup.tables = nats_source(truck.edge.url(), kEdgeStream) + nats_target("office", hub.url());
+    ApplianceSetup offline = setup;
+    offline.tables.replace(offline.tables.find(hub.url()), hub.url().size(),
+                           fmt::format("nats://127.0.0.1:{}", free_port()));
+    truck.box.configure(offline);
+    truck.publish(1, 20);
+    truck.box.start();
+    ASSERT_TRUE(taken(truck.box, 20));
+    ASSERT_EQ(truck.box.terminate(), 0);
+    // A twin has used the same keys.
+    const TemporaryDirectory twin;
+    std::filesystem::copy(truck.box.state(), twin / "state", std::filesystem::copy_options::recursive);
+    for (const std::uint64_t discarded : {0U, 20U}) {
+      setup.state_dir = discarded == 0 ? twin / "state" : "";
+      truck.box.configure(setup);
+      truck.box.start();
+      ASSERT_TRUE(truck.drains());
+      EXPECT_EQ(truck.box.target("office")["duplicates_unexpected"].count(), discarded) << direct;
+      EXPECT_EQ(needs_attention(truck.box, "duplicate_unexpected"), discarded > 0);
+      ASSERT_EQ(truck.box.terminate(), 0);
+    }
+  }
+}
+
 TEST_F(GatewayTest, AlteredTruncatedAndBombBundles_AreRefused_WhileAnotherDeviceDelivers) {
   Truck truck(office, hub.url(), "truck-1");
   TestDevice bad{"truck-2"};

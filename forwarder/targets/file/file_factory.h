@@ -16,6 +16,7 @@ class FileTargetFactory final : public TargetFactory {
   std::unique_ptr<Target> create() const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   bool uses_network() const override { return false; }
+  std::string local_directory() const override { return directory_; }
 
   const FileTargetOptions& options() const { return options_; }
   const std::string& directory() const { return directory_; }

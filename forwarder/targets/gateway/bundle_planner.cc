@@ -23,9 +23,13 @@ static_assert(kMostBundled <= kMaxBundledRecordBytes);
 BundlePlanner::BundlePlanner(bool compress)
     : sealed_(compress ? kAssumedContent / 4 : kAssumedContent), content_(kAssumedContent) {}
 
-void BundlePlanner::add(std::size_t place, const DueRecord& record, Nanoseconds now) {
-  Entry entry{place, kColumnBytes + record.envelope.payload.size(), bundled_size(record),
-              record.priority <= kLastUrgentPriority, now};
+void BundlePlanner::add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group) {
+  Entry entry{place,
+              kColumnBytes + record.envelope.payload.size(),
+              bundled_size(record),
+              record.priority <= kLastUrgentPriority,
+              now,
+              group};
   for (const Header& header : record.envelope.headers) entry.content += header.value.size();
   queued_content_ += entry.content;
   (entry.urgent ? urgent_ : others_).push_back(entry);
@@ -55,11 +59,16 @@ BundlePlanner::Plan BundlePlanner::next(Load in_flight, std::size_t max_bytes, N
   const double share = queued / std::max(1.0, std::floor(estimate / wanted + kShortfall));
   const double limit = kShareOfLimit * static_cast<double>(max_bytes) / ratio();
 
-  Plan plan;
+  Plan plan, skipped;
   std::size_t content = 0, bundled = 0;
   while (!empty() && plan.size() < kMaxBundleRecords && static_cast<double>(content) < share) {
     std::deque<Entry>& queue = urgent_.empty() ? others_ : urgent_;
     const Entry& entry = queue.front();
+    if (!plan.empty() && entry.group != plan.front().group) {
+      skipped.push_back(entry);
+      queue.pop_front();
+      continue;
+    }
     const bool fits = bundled + entry.bundled <= kMostBundled && static_cast<double>(content + entry.content) <= limit;
     if (!fits && !plan.empty()) break;
     content += entry.content;
@@ -67,6 +76,7 @@ BundlePlanner::Plan BundlePlanner::next(Load in_flight, std::size_t max_bytes, N
     plan.push_back(entry);
     queue.pop_front();
   }
+  for (; !skipped.empty(); skipped.pop_back()) (skipped.back().urgent ? urgent_ : others_).push_front(skipped.back());
   queued_content_ -= content;
   std::ranges::sort(plan, {}, &Entry::place);
   return plan;

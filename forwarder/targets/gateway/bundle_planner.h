@@ -30,13 +30,14 @@ class BundlePlanner {
     std::size_t bundled = 0;  // bundled_size()
     bool urgent = false;
     Nanoseconds added_at{0};
+    std::size_t group = 0;
   };
   using Plan = std::vector<Entry>;
 
   explicit BundlePlanner(bool compress);
 
-  // The record must be within kMaxBundledRecordBytes.
-  void add(std::size_t place, const DueRecord& record, Nanoseconds now);
+  // The record must be within kMaxBundledRecordBytes. Records of different groups never share a bundle.
+  void add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group = 0);
   bool empty() const { return urgent_.empty() && others_.empty(); }
   // Forgets the records, and keeps what it has learned.
   void clear();

@@ -9,6 +9,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/former_site.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -96,9 +97,19 @@ class GatewayTarget::Exchange {
       if (auto refusal = refuse_unbundled(*window[place].record)) {
         report(place, *std::move(refusal));
       } else {
-        planner_.add(place, *window[place].record, now);
+        planner_.add(place, *window[place].record, now, group_of(window[place]));
       }
     }
+  }
+
+  std::size_t group_of(const Delivery& delivery) {
+    std::string site = accepting_site(delivery, sites_.front());
+    const auto group = static_cast<std::size_t>(std::ranges::find(sites_, site) - sites_.begin());
+    if (group == sites_.size()) sites_.push_back(std::move(site));
+    return group;
+  }
+  const std::string& site_of(const BundlePlanner::Plan& plan) const {
+    return sites_[plan.empty() ? 0 : plan.front().group];
   }
 
   Result<void> send_due(const Report& report) {
@@ -129,7 +140,7 @@ class GatewayTarget::Exchange {
   Sealed seal(const BundlePlanner::Plan& plan, bool may_add_health) const {
     const GatewayTargetOptions& options = target_.options_;
     const DeviceContext& device = target_.device_;
-    BundleOrigin origin{options.site, device.key_site.empty() ? options.site : device.key_site};
+    BundleOrigin origin{options.site, site_of(plan)};
     Sealed sealed;
     if (const Moment now = std::chrono::steady_clock::now(); may_add_health && is_health_due(now)) {
       origin.health = device.health();
@@ -169,18 +180,32 @@ class GatewayTarget::Exchange {
     load_ = {load_.sealed - bundle.load.sealed, load_.bundled - bundle.load.bundled};
     if (response.failure != nullptr) return {std::move(bundle.records), response.failure, {}};
     auto outcomes = outcomes_of_reply(channel_, response.reply, bundle.digest, bundle.records.size());
-    if (const auto* refusal = std::get_if<Refusal>(&outcomes))
-      return {std::move(bundle.records), refusal_code(*refusal).code, {}};
+    if (const auto* refusal = std::get_if<Refusal>(&outcomes)) return refused(std::move(bundle.records), *refusal);
+    target_.site_accepted_ = true;
     target_.health_received_ = std::max(target_.health_received_, bundle.health_at);
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
+  }
+
+  // The refusal does not say which of the bundle's two sites is meant. While that is unclear, the target is held, and
+  // the probe that follows tests the configured site alone.
+  Conclusion refused(BundlePlanner::Plan records, Refusal refusal) {
+    const std::string &own = sites_.front(), &site = site_of(records);
+    if (refusal == Refusal::site_refused && site == own) target_.site_accepted_ = false;
+    if (refusal != Refusal::site_refused || !target_.site_accepted_)
+      return {std::move(records), refusal_code(refusal).code, {}};
+    std::vector<Outcome> held(records.size(), with_detail(hold_lane(kSiteRefused), former_site_refusal(own, site)));
+    return {std::move(records), nullptr, std::move(held)};
   }
 
   void report_bundle(const GatewayLink::Response& response, const Report& report) {
     Conclusion conclusion = conclude(response);
     for (Outcome& outcome : conclusion.outcomes) attribute_to_gateway(outcome);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
-      report(conclusion.records[at].place,
-             conclusion.failure != nullptr ? hold_target(conclusion.failure) : std::move(conclusion.outcomes[at]));
+      Outcome outcome =
+          conclusion.failure != nullptr ? hold_target(conclusion.failure) : std::move(conclusion.outcomes[at]);
+      const std::string_view code = outcome.state;
+      if (code == kNoGateway || is_refused_on_arrival(code)) target_.note_unsent(conclusion.records[at].place);
+      report(conclusion.records[at].place, std::move(outcome));
     }
   }
 
@@ -190,8 +215,9 @@ class GatewayTarget::Exchange {
   const Channel& channel_;
   const std::size_t max_bytes_;
   std::span<const Delivery> window_;
-  std::map<std::uint64_t, SentBundle> in_flight_;  // by request
-  BundlePlanner::Load load_;                       // of those
+  std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
+  std::map<std::uint64_t, SentBundle> in_flight_;          // by request
+  BundlePlanner::Load load_;                               // of those
 };
 
 GatewayTarget::GatewayTarget(GatewayTargetOptions options)
@@ -201,7 +227,13 @@ GatewayTarget::GatewayTarget(GatewayTargetOptions options)
 
 Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
-  return exchange([&](Exchange& bundles) { return bundles.deliver(window, report); });
+  bool connected = false;
+  Result<void> result = exchange([&](Exchange& bundles) {
+    connected = true;
+    return bundles.deliver(window, report);
+  });
+  if (!connected) note_unsent(0, window.size());
+  return result;
 }
 
 Result<void> GatewayTarget::probe() {

@@ -3,6 +3,9 @@
 // A record is reported as delivered, duplicate or rejected by the gateway only through an authentic receipt for its own
 // bundle. Any other reply, or none, holds the target. Connects when first needed.
 //
+// Records that were accepted under a former site go in bundles of their own. If the gateway refuses that site, only
+// they are held.
+//
 // Errors are `unavailable`. Those of probe() begin with the code that would hold a record.
 #pragma once
 
@@ -53,6 +56,7 @@ class GatewayTarget final : public Target {
   BundlePlanner planner_;
   GatewayPatience patience_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
+  bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site
 
   std::mutex mutex_;                   // guards the rest
   std::unique_ptr<GatewayLink> link_;  // changed only by the calling thread, which may read it without the mutex

@@ -186,6 +186,7 @@ Result<void> HttpTarget::Round::end() {
     waiting_.clear();
   }
   if (unreported_ == 0) return {};  // what hangs over its only record says nothing of the next
+  if (answers_ == 0 && unreported_ == window_.size()) of_.note_unsent(0, unreported_);
   return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
 }
 

@@ -414,6 +414,7 @@ bool NatsTarget::take_interruption() {
 Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
   const auto connected = connect();
+  if (!connected.ok()) note_unsent(0, window.size());
   const Publishing publishing(*this);
   if (take_interruption()) return interrupted();
   if (!connected.ok()) return connected.error();

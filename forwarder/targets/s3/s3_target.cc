@@ -378,6 +378,7 @@ Result<void> S3Target::Round::end() {
   for (; rest_ && !again_.empty(); again_.pop_front()) settle(again_.front(), *rest_);
   while (rest_ && next_place_ < window_.size()) settle(next_place_++, *rest_);
   if (unreported_ == 0) return {};  // what hangs over its only record says nothing of the next
+  if (answers_ == 0 && unreported_ == window_.size()) of_.note_unsent(0, unreported_);
   return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
 }
 

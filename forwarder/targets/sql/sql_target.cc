@@ -153,6 +153,7 @@ Result<void> SqlTarget::deliver(std::span<const Delivery> window, const Report& 
   if (window.empty()) return {};
   HOLDFAST_TRY(begin());
   auto result = connect();
+  if (!result.ok()) note_unsent(0, window.size());
   if (result.ok()) result = deliver_rows(window, report);
   return end(std::move(result));
 }

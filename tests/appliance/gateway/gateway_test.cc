@@ -148,6 +148,21 @@ TEST(DevicesFile, BadLinesAreReportedAndSkipped_InAnyEncoding) {
   EXPECT_FALSE(DeviceTable::read(directory / "devices").ok());
 }
 
+TEST(DevicesFile, Grant_AppliesToEveryKeyOfItsSite_AndChangesNoOtherLine) {
+  const TestDevice renamed{"new"}, rotated{"new"}, odd{"formerly"}, mistaken{"c"};
+  const DeviceTable table =
+      DeviceTable::parse("new formerly a b # moved\n" + renamed.line() + rotated.line() + odd.line() +
+                         mistaken.line("> formerly a") + "new formerly\nnew formerly x/y\ntypo formerly a\n");
+  ASSERT_EQ(table.devices().size(), 4u);
+  for (const EnrolledDevice& device : table.devices())
+    EXPECT_EQ(device.was_named("a") && device.was_named("b"), device.site == "new") << device.site;
+  EXPECT_TRUE(table.devices()[3].former_sites.empty());
+  EXPECT_EQ(table.bad_lines(), 2u);
+  ASSERT_EQ(table.warnings().size(), 2u);
+  EXPECT_EQ(table.warnings()[0].line, 5);
+  EXPECT_EQ(table.warnings()[1].line, 8);
+}
+
 TEST(DevicesFile, WildcardDoesNotAllowReservedSubjects) {
   const EnrolledDevice any{{}, "a", {">", "*", "*.>"}};
   for (const std::string subject : {"$KV.holdfast_fleet.key", "$O.b.C.x", "$JS.API.STREAM.DELETE.HUB", "$SYS.REQ.PING",
@@ -253,6 +268,58 @@ TEST_F(Hub, AnotherDevicesSite_IsRefusedWhereverItAppears) {
   EXPECT_EQ(admission(a, a.seal(office, records)), "bundle_malformed sealed");
 }
 
+TEST_F(Hub, FormerSite_IsRefusedUntilGranted_AndThenStoredUnderThatSite) {
+  start(target_table("one"));
+  std::string site;
+  targets[0]->script([&](const Delivery& delivery) {
+    site = delivery.site_or("gateway");
+    return accepted();
+  });
+  const auto site_of = [&](const Bytes& message) {
+    relay->deliver(std::get<std::shared_ptr<AuthenticBundle>>(authenticator->open(message)));
+    return site;
+  };
+  const auto old_records = a.records({"t.x"});
+  const Bytes former = b.seal(office, old_records, {"b:1", "a"});
+  const std::string why = std::get<RefusedBundle>(authenticator->open(former)).why;
+  EXPECT_NE(why.find("`b:1 formerly a`"), std::string::npos) << why;
+  EXPECT_EQ(site_of(b.seal(office, TestDevice{"image"}.records({"t.x"}), {"b:1", "image"})), "b:1");
+
+  replace_file(directory / "devices", a.line() + b.line() + "b:1 formerly a\n");
+  authenticator->refresh(true);
+  EXPECT_EQ(site_of(former), "a");
+  EXPECT_EQ(site_of(b.seal(office, b.records({"t.x"}))), "b:1");
+  EXPECT_EQ(admission(b, b.seal(office, old_records, {"a", "a"})), "site_refused sealed");
+  EXPECT_EQ(admission(a, a.seal(office, old_records, {"a", "b:1"})), "site_refused sealed");
+}
+
+TEST_F(Hub, OneKeySiteUnderSeveralEnrolledSites_RaisesAnAlertForADay) {
+  replace_file(directory / "devices", a.line() + b.line() + "b:1 formerly a\n");
+  authenticator->refresh(true);
+  SharedKeySites sites;
+  const auto note = [&](const TestDevice& device, const std::string& key_site, bool empty, Nanoseconds now) {
+    const auto records = empty ? std::vector<DueRecord>() : TestDevice{key_site}.records({"t.x"});
+    const auto opened = authenticator->open(device.seal(office, records, {device.site, key_site}));
+    sites.note(*std::get<std::shared_ptr<AuthenticBundle>>(opened), *authenticator->devices(), now);
+    return sites.alerts(now);
+  };
+  EXPECT_TRUE(note(a, "image", false, 1h).empty());
+  const auto alerts = note(b, "image", false, 2h);
+  ASSERT_EQ(alerts.size(), 1u);
+  EXPECT_NE(alerts[0].find("a and b:1, send idempotency keys of the same site image"), std::string::npos) << alerts[0];
+  EXPECT_EQ(sites.alerts(25h).size(), 1u);
+  EXPECT_TRUE(sites.alerts(26h).empty());
+  EXPECT_TRUE(note(b, "a", false, 30h).empty()) << "a granted backlog";
+  EXPECT_EQ(note(b, "a", true, 30h).size(), 1u) << "an old version, which keeps making such keys";
+}
+
+TEST_F(Hub, HarmlessDuplicate_ReachesTheDeviceAsDelivered) {
+  const Bytes message = a.seal(office, a.records({"t.x", "t.y", "t.z"}));
+  const auto opened = std::get<std::shared_ptr<AuthenticBundle>>(authenticator->open(message));
+  const Bytes receipt = opened->receipt({harmless_duplicate(), accepted(OutcomeKind::duplicate), harmless_duplicate()});
+  EXPECT_EQ(a.verdict(office, message, receipt, 3), "delivered duplicate delivered");
+}
+
 TEST_F(Hub, ChangedFilesAreReadOnceSettled_AndUnreadableOnesKeepTheirContent) {
   const Bytes from_a = a.seal(office, {}), from_b = b.seal(office, {});
   replace_file(directory / "devices", "typo\n" + b.line());
@@ -297,8 +364,9 @@ TEST_F(Hub, ForbiddenAndUnroutedSubjects_HoldOnlyTheirRecords) {
 
 TEST_F(Hub, OutcomesOfRequiredTargets_AreCombinedByPrecedence) {
   start(target_table("one") + target_table("two"));
-  const std::vector<Outcome> ranked{accepted(OutcomeKind::duplicate),
+  const std::vector<Outcome> ranked{harmless_duplicate(),
                                     accepted(),
+                                    accepted(OutcomeKind::duplicate),
                                     rejected(Reason::oversize, "too large"),
                                     retry("refused"),
                                     hold_lane("no_stream"),
@@ -309,6 +377,7 @@ TEST_F(Hub, OutcomesOfRequiredTargets_AreCombinedByPrecedence) {
       targets[1]->script([&](const Delivery&) { return ranked[two]; });
       const auto outcomes = relay->deliver(bundle(a, a.records({"t.x"})));
       EXPECT_EQ(words_of(outcomes), words_of({ranked[std::max(one, two)]}));
+      EXPECT_EQ(outcomes.at(0).harmless, ranked[std::max(one, two)].harmless);
       EXPECT_EQ(outcomes.at(0).words, ranked[std::max(one, two)].words);
     }
   }
@@ -475,7 +544,7 @@ class HubWindow : public Hub {
   const std::string& add(const TestDevice& device, const std::vector<DueRecord>& records) {
     std::string& result = results.emplace_back();
     const auto done = [&result](const std::vector<Outcome>& outcomes) { result = words_of(outcomes); };
-    const std::vector<Outcome> neutral(records.size(), accepted(OutcomeKind::duplicate));
+    const std::vector<Outcome> neutral(records.size(), harmless_duplicate());
     RelayWork work{bundle(device, records), std::make_shared<RelayJob>(neutral, records.size(), done), {}};
     for (std::size_t place = 0; place < records.size(); ++place) work.items.push_back({place, place});
     last = work.bundle;

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "forwarder/former_site.h"
 #include "tests/forwarder/delivery/window_model.h"
 #include "tests/support/sim/simulated_loss.h"
 
@@ -106,6 +107,33 @@ TEST(Window, UrgentRecordsOvertake_WhereTheDrainSaysSo) {
   EXPECT_EQ(model.round(deliver), (Sequences{1, 2}));
   const Sequence urgent = model.put("a", 100, 0);
   EXPECT_EQ(model.round(deliver), (Sequences{urgent, 3}));
+}
+
+TEST(Window, RefusedSite_HoldsOnlyItsRecords_WhateverTheirNumberAndSubjects) {
+  WindowModel model({.records = 8, .held = 4});
+  const std::string former = "old";
+  const auto put = [&](const std::string& site, int number) {
+    DueRecord& record = model.waiting[model.put("s" + std::to_string(number % 20))];
+    if (number % 2 == 0) record.key = "gen:" + site + ':' + std::to_string(record.sequence);
+    if (site == former) record.former_site = &former;
+  };
+  for (int number = 0; number < 200; ++number) put(former, number);
+  for (int number = 0; number < 40; ++number) put(number % 4 < 2 ? "new" : former, number);
+  const auto run = [&](const Outcome& for_former) {
+    for (int round = 0; round < 150 && model.forward(); ++round)
+      model.round([&](const DueRecord& record) { return record.former_site == nullptr ? accepted() : for_former; });
+  };
+  run(hold_lane(kSiteRefused));
+  EXPECT_EQ(model.settled.size(), 20U);
+  EXPECT_EQ(model.window.status().lanes_held, 1U);
+  EXPECT_EQ(model.window.status().lane_records, 220U);
+  // After the grant they meet another refusal, and then none.
+  run(hold_lane("no_stream"));
+  EXPECT_STREQ(model.window.status().code, "no_stream");
+  run(hold_lane(kSiteRefused));
+  run(accepted());
+  EXPECT_TRUE(model.waiting.empty());
+  EXPECT_EQ(model.window.status().lanes_held, 0U);
 }
 
 TEST(Window, HarmlessDuplicateIsNeverUnexpected) {

@@ -137,6 +137,36 @@ TEST(GatewayTarget, OutcomesReachTheirRecords_WhenUrgentOnesGoFirst) {
   EXPECT_EQ(world.requests().front().bundle.records.back().sequence, 200U);
 }
 
+TEST(GatewayTarget, RecordsOfAFormerSite_TravelApart_AndItsRefusalHoldsOnlyThem) {
+  GatewayWorld world;
+  world.script([&](const Request& request) {
+    const bool refuses = request.bundle.origin.key_site == "old:1";
+    return refuses ? seal_receipt(world.channel(), {request.digest, Refusal::site_refused, {}}) : world.store(request);
+  });
+  std::vector<DueRecord> records = random_records(60, 10);
+  const std::vector<std::string> sites{"old%3A1", "truck-07", "older"};
+  for (DueRecord& record : records) record.key = fmt::format("gen:{}:{}", sites[record.sequence % 3], record.sequence);
+  const auto target = world.target();
+  std::size_t unsent = 0;
+  target->on_unsent([&](std::size_t) { ++unsent; });
+  ASSERT_TRUE(target->contact().ok());
+  const Delivered delivered = deliver(*target, records);
+  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 40U);
+  EXPECT_EQ(delivered.count(OutcomeKind::hold_lane), 20U);
+  EXPECT_EQ(unsent, 20U);
+  const Outcome held = delivered.outcomes[2].value_or(Outcome());
+  EXPECT_STREQ(held.state, "site_refused");
+  EXPECT_NE(held.detail.find("`truck-07 formerly old:1`"), std::string::npos) << held.detail;
+  EXPECT_EQ(world.requests().size(), 1U + 3);
+
+  // A device whose own site is refused must not blame a former one.
+  world.script([&](const Request& request) {
+    return seal_receipt(world.channel(), {request.digest, Refusal::site_refused, {}});
+  });
+  EXPECT_FALSE(target->contact().ok());
+  expect_held(deliver(*target, {records[2]}), "site_refused");
+}
+
 TEST(GatewayTarget, NoListener_IsNamed) {
   GatewayWorld world;
   GatewayTargetOptions options = world.options();
@@ -294,7 +324,7 @@ TEST(GatewayTarget, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   };
   DeviceHealth health;
   health.backlog_records = 5;
-  const DeviceContext device{"old-name", [&] { return health; }};
+  const DeviceContext device{[&] { return health; }};
   const auto target = world.target();
   target->set_device(device);
   world.script([](const Request&) { return clear_refusal(Refusal::device_unknown); });
@@ -306,7 +336,7 @@ TEST(GatewayTarget, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   const BundleOrigin origin = world.requests().at(1).bundle.origin;
   EXPECT_EQ(origin.health, health);
   EXPECT_EQ(origin.site, "truck-07");
-  EXPECT_EQ(origin.key_site, "old-name");
+  EXPECT_EQ(origin.key_site, "truck-07");
 
   GatewayTargetOptions options = world.options();
   options.health_every = 0s;

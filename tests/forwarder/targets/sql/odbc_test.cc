@@ -102,7 +102,7 @@ TEST_F(Oracle, MergeThatLosesContent_IsRejectedOrRaisesAnAlert) {
   scene->create();
   Sequence next = 10;
   const auto target = scene->target();
-  target->set_device({.key_site = "", .health = {}, .next_sequence = [&] { return next; }});
+  target->set_device({.health = {}, .next_sequence = [&] { return next; }});
   const auto state = [](Sequence n) { return made_record(n, R"({"device":"d","n":1})"); };
   EXPECT_EQ(deliver(*target, {state(9), state(1), made_record(2, R"({"device":"d","N":1})")}).kinds(),
             (Kinds{delivered, delivered, rejected}));

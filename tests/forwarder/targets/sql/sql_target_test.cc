@@ -177,7 +177,7 @@ TEST_P(SqlSequences, UpsertBelowAVersionThatTheSpoolNeverAssigned_RaisesAnAlert)
     use_state("state" + std::to_string(++tables), type);
     Sequence next = kSecondRun + 1;
     const auto target = scene->target();
-    target->set_device({.key_site = "", .health = {}, .next_sequence = [&] { return next; }});
+    target->set_device({.health = {}, .next_sequence = [&] { return next; }});
     EXPECT_EQ(deliver(*target, {state(kSecondRun), state(2)}).count(delivered), 2u);
     EXPECT_EQ(deliver(*target, {state(1), state(kSecondRun)}).count(delivered), 2u);
     EXPECT_EQ(alert(*target), "") << "retried and overtaken records are expected";

@@ -1,0 +1,27 @@
+// The user as whom `holdfast carry unload` writes the files of its targets. Those files and directories are private, so
+// the gateway could not use them if they belonged to anybody else.
+#pragma once
+
+#include <sys/types.h>
+
+#include <optional>
+#include <string>
+
+#include "appliance/config/config.h"
+
+namespace holdfast {
+
+struct FileUser {
+  uid_t user = 0;
+  gid_t group = 0;
+};
+
+// Finds the gateway's user: `named` (a name or a number) if it is not empty, otherwise from the targets' directories.
+// The result is empty if that is the caller, or if no target writes files. Otherwise the process has taken that user's
+// supplementary groups. `invalid` if the user is unknown or ambiguous, or if the caller cannot act as that user.
+Result<std::optional<FileUser>> prepare_file_user(const Config& config, const std::string& named);
+
+// From now on the calling thread, and no other, accesses files as this user. The stick still needs the caller's rights.
+void access_files_as(const FileUser& user);
+
+}  // namespace holdfast

@@ -1,0 +1,30 @@
+#include "forwarder/former_site.h"
+
+#include <fmt/format.h>
+
+#include "forwarder/settings/rules.h"
+#include "spool/record/site_component.h"
+
+namespace holdfast {
+
+std::string site_named_by_key(std::string_view key) {
+  constexpr std::size_t kLongestSite = 64;
+  std::string site;
+  // A site is printable, so only these two characters are escaped.
+  for (std::string_view rest = site_component(key).value_or(""); !rest.empty();) {
+    const bool is_colon = rest.starts_with("%3A");
+    site += is_colon ? ':' : rest.front();
+    rest.remove_prefix(is_colon || rest.starts_with("%25") ? 3 : 1);
+  }
+  if (!is_printable_word(site, kLongestSite, "/")) site.clear();
+  return site;
+}
+
+std::string former_site_refusal(std::string_view site, std::string_view former) {
+  return fmt::format(
+      "{0} has records from when it was named {1}, and {1} is enrolled for another device; to deliver them as {1}, add "
+      "the line `{0} formerly {1}` to the gateway's devices file",
+      site, former);
+}
+
+}  // namespace holdfast
