@@ -101,6 +101,8 @@ void Service::start_loops(const std::set<std::string>& paused) {
     if (status.state == SourceState::held)
       log_.error("source cannot accept messages", {{"source", ConfigName{status.name}}, {"why", OwnWords{status.why}}});
   }
+  for (const auto& [name, former] : custody_.uplinks->renamed())
+    log_.info("renamed uplink keeps its state", {{"uplink", ConfigName{name}}, {"was", ConfigName{former}}});
   start_upkeep();
   start_watching();
 }

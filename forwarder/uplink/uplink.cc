@@ -27,8 +27,8 @@ std::uint64_t at_least_zero(std::int64_t bytes) {
 
 }  // namespace
 
-Uplink::Uplink(UplinkConfig config, const UplinkEnvironment& environment)
-    : config_(std::move(config)), environment_(environment), account_(config_, environment_) {
+Uplink::Uplink(UplinkConfig config, const UplinkEnvironment& environment, const UplinkOrigin& origin)
+    : config_(std::move(config)), environment_(environment), account_(config_, environment_, origin) {
   if (config_.rate) limiter_.emplace(*config_.rate, environment_.clock.monotonic());
 }
 

@@ -35,7 +35,7 @@ enum class BudgetFit : std::uint8_t { fits, not_now, never };
 
 class Uplink {
  public:
-  Uplink(UplinkConfig config, const UplinkEnvironment& environment);
+  Uplink(UplinkConfig config, const UplinkEnvironment& environment, const UplinkOrigin& origin = {});
   ~Uplink();
   Uplink(const Uplink&) = delete;
   Uplink& operator=(const Uplink&) = delete;

@@ -15,8 +15,11 @@ constexpr Nanoseconds kFirstSave = std::chrono::seconds(30), kSaveEvery = std::c
 
 }  // namespace
 
-UplinkAccount::UplinkAccount(const UplinkConfig& config, const UplinkEnvironment& environment)
-    : config_(config), environment_(environment), store_(environment.files, config.name) {
+UplinkAccount::UplinkAccount(const UplinkConfig& config, const UplinkEnvironment& environment,
+                             const UplinkOrigin& origin)
+    : config_(config),
+      environment_(environment),
+      store_(environment.files, origin.former_name.empty() ? config.name : origin.former_name) {
   started_ = saved_at_ = record_.monotonic = environment_.clock.monotonic();
   record_.boot_id = environment_.network.boot_id();
   const auto counter = config_.interface.empty() ? std::nullopt : environment_.network.counter(config_.interface);
@@ -30,8 +33,16 @@ UplinkAccount::UplinkAccount(const UplinkConfig& config, const UplinkEnvironment
   if (!loaded && config_.budget)
     load_error_ = "its spending is unknown and counts from zero (" + loaded.error().text +
                   "); set it with `holdfast uplink set-spent " + config_.name + " SIZE`";
+  // If this fails, the next start finds the file under its former name again.
+  if (!origin.former_name.empty()) (void)store_.rename(config_.name);
+  record_.had_budget = record_.had_budget || config_.budget || record_.renewal.current;
+  record_.interface = config_.interface;
+  record_.position = origin.position;
+  record_.removed = false;
   advance();
-  if (!saved) (void)save();  // while the disk has space
+  const bool described = saved && saved->had_budget == record_.had_budget && saved->interface == record_.interface &&
+                         saved->position == record_.position && !saved->removed;
+  if (!described) (void)save();  // a new file too, while the disk has space
 }
 
 void UplinkAccount::restore(UplinkRecord saved) {
@@ -71,16 +82,18 @@ void UplinkAccount::advance() {
   wall_ = record_.clock.update(wall, now, config_.trust_clock) ? std::optional(wall.since_1970) : std::nullopt;
   bool changed = was_vouched_for != record_.clock.offset.has_value();
 
-  if (config_.budget) {
+  // A budget that was removed may come back, so its periods go on.
+  if (record_.had_budget) {
     const auto period = record_.renewal.current;
-    if (record_.renewal.advance(config_.budget->period, wall_, record_.running_time)) {
+    const BudgetPeriod length = config_.budget ? config_.budget->period : record_.renewal.period;
+    if (record_.renewal.advance(length, wall_, record_.running_time)) {
       record_.period_start = record_.total;
       load_error_.clear();
       changed = true;
     }
     changed = changed || period != record_.renewal.current;
   } else {
-    record_.period_start = record_.total;  // a budget that is added later starts unspent
+    record_.period_start = record_.total;  // a first budget starts unspent
     record_.renewal.renewed_at = record_.running_time;
   }
   if (!wall_ && !config_.hours.always_open() && record_.running_time >= record_.next_allowance) {

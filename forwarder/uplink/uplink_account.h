@@ -22,13 +22,18 @@ struct UplinkEnvironment {
   double stagger = 0;  // this device's place among those with the same hours, from 0 to 1
 };
 
+struct UplinkOrigin {
+  std::size_t position = 0;   // among the configuration's uplinks
+  std::string former_name{};  // if it was renamed, and takes over that name's state
+};
+
 class UplinkAccount {
  public:
   // What an uplink with hours may carry while the clock is not trusted.
   static constexpr std::int64_t kAllowance = std::int64_t{64} << 10;
   static constexpr Nanoseconds kAllowanceEvery = std::chrono::hours(6);
 
-  UplinkAccount(const UplinkConfig& config, const UplinkEnvironment& environment);
+  UplinkAccount(const UplinkConfig& config, const UplinkEnvironment& environment, const UplinkOrigin& origin);
 
   const UplinkRecord& record() const { return record_; }
   // Empty while the clock is not trusted. As of the last advance(), like the other times.

@@ -11,6 +11,11 @@ namespace {
 
 constexpr std::size_t kSlotBytes = 4096, kSlots = 2, kChecksumBytes = 4;
 constexpr std::string_view kSlotMagic = "HFU1";
+constexpr std::string_view kStatePrefix = "uplink-", kStateSuffix = ".state";
+
+std::string uplink_state_path(const std::string& uplink) {
+  return std::string(kStatePrefix).append(uplink).append(kStateSuffix);
+}
 
 template <typename Record, typename Visit>
 void visit_fields(Record& record, Visit&& visit) {
@@ -21,6 +26,8 @@ void visit_fields(Record& record, Visit&& visit) {
   each(record.running_time, record.allowance, record.next_allowance, record.closed);
   each(record.boot_id, record.monotonic, record.clock.offset, record.interface_index, record.interface_bytes);
   each(record.opened_until, record.opened_up_to);
+  // Earlier releases ignore these, and write zeros in their place.
+  each(record.had_budget, record.interface, record.position, record.removed);
 }
 
 // Every number takes 64 bits. Text and lists begin with their size, and an optional value with a flag.
@@ -86,6 +93,9 @@ std::uint64_t decode_slot(ByteView slot, UplinkRecord& record) {
 
 }  // namespace
 
+UplinkStore::UplinkStore(FileSystem& files, const std::string& uplink)
+    : files_(files), path_(uplink_state_path(uplink)) {}
+
 Result<std::optional<UplinkRecord>> UplinkStore::load() {
   std::optional<UplinkRecord> newest;
   const auto file = files_.open(path_, OpenMode::read);
@@ -120,6 +130,22 @@ Result<void> UplinkStore::save(const UplinkRecord& record) {
   }
   generation_ = generation;
   return {};
+}
+
+Result<void> UplinkStore::rename(const std::string& uplink) {
+  HOLDFAST_TRY(files_.rename(path_, uplink_state_path(uplink), Rename::no_replace));
+  path_ = uplink_state_path(uplink);
+  return files_.sync_directory("");
+}
+
+std::vector<std::string> stored_uplinks(FileSystem& files) {
+  std::vector<std::string> names;
+  (void)files.list("", [&](std::string_view name, NameType type) {
+    if (type == NameType::file && name.starts_with(kStatePrefix) && name.ends_with(kStateSuffix))
+      names.emplace_back(name.substr(kStatePrefix.size(), name.size() - kStatePrefix.size() - kStateSuffix.size()));
+    return true;
+  });
+  return names;
 }
 
 }  // namespace holdfast

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "forwarder/uplink/budget_renewal.h"
 #include "forwarder/uplink/clock_trust.h"
@@ -26,6 +27,11 @@ struct UplinkRecord {
   std::int64_t allowance = 0;   // bytes left while the hours are unknown; negative in debt
   Nanoseconds next_allowance{0};
   bool closed = false;  // by the operator
+  bool had_budget = false;
+  // These identify the uplink when it is renamed (uplink_renames.h).
+  std::string interface;
+  std::optional<std::size_t> position;  // among the configuration's uplinks
+  bool removed = false;                 // from the configuration, rather than renamed
 
   // The rest is valid only within this boot.
   std::string boot_id;
@@ -38,18 +44,23 @@ struct UplinkRecord {
 
 class UplinkStore {
  public:
-  UplinkStore(FileSystem& files, const std::string& uplink) : files_(files), path_("uplink-" + uplink + ".state") {}
+  UplinkStore(FileSystem& files, const std::string& uplink);
 
   const std::string& path() const { return path_; }
   // Empty if there is no file yet. `corrupt` if neither slot is valid; a save repairs that.
   Result<std::optional<UplinkRecord>> load();
   // Durable when it returns.
   Result<void> save(const UplinkRecord& record);
+  // Gives the file another uplink's name. After an error, the store keeps using the file under the name that it has.
+  Result<void> rename(const std::string& uplink);
 
  private:
   FileSystem& files_;
-  const std::string path_;
+  std::string path_;
   std::uint64_t generation_ = 0;  // of the newest valid slot; 0 if there is none
 };
+
+// The names of the uplinks that have a file, as far as the directory can be read.
+std::vector<std::string> stored_uplinks(FileSystem& files);
 
 }  // namespace holdfast

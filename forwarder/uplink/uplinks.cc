@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "crypto/digest.h"
+#include "forwarder/uplink/uplink_renames.h"
 
 namespace holdfast {
 
@@ -14,11 +15,13 @@ double stagger_of(std::string_view site) {
 }
 
 Uplinks::Uplinks(std::span<const UplinkConfig> uplinks, std::span<const TargetConfig> targets,
-                 const UplinkEnvironment& environment) {
+                 const UplinkEnvironment& environment)
+    : renamed_(find_renamed_uplinks(uplinks, environment.files)) {
   std::map<std::string, std::vector<const Uplink*>> by_interface;
   std::vector<std::string> named_interfaces;
   for (const UplinkConfig& config : uplinks) {
-    uplinks_.push_back(std::make_unique<Uplink>(config, environment));
+    const UplinkOrigin origin{uplinks_.size(), renamed_.contains(config.name) ? renamed_.at(config.name) : ""};
+    uplinks_.push_back(std::make_unique<Uplink>(config, environment, origin));
     if (config.interface.empty()) continue;
     by_interface[config.interface].push_back(uplinks_.back().get());
     named_interfaces.push_back(config.interface);

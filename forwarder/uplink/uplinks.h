@@ -28,6 +28,8 @@ class Uplinks {
   Uplinks& operator=(const Uplinks&) = delete;
 
   bool empty() const { return uplinks_.empty(); }
+  // The former name of each uplink that took over another name's state, by its new name.
+  const std::map<std::string, std::string>& renamed() const { return renamed_; }
   // Null if there is none of that name.
   Uplink* find(std::string_view name);
   // Null for a target without uplinks.
@@ -38,6 +40,7 @@ class Uplinks {
   std::vector<UplinkStatus> status(const SpoolStatus& spool);
 
  private:
+  std::map<std::string, std::string> renamed_;
   std::vector<std::unique_ptr<Uplink>> uplinks_;
   std::map<std::string, std::shared_ptr<TargetLink>> links_;
 };

@@ -9,6 +9,7 @@
 #include <memory>
 
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/uplink/uplinks.h"
 #include "tests/forwarder/uplink/fake_network.h"
 #include "tests/support/sim/simulated_clock.h"
 #include "tests/support/sim/simulated_file_system.h"
@@ -411,6 +412,91 @@ TEST_F(UplinkTest, DrainEstimate_FollowsHoursAndBudget) {
   start();
   EXPECT_EQ(uplink->status(kBudget + 360'000).drained_in, utc("2027-02-01T01:00") - clock.wall().since_1970);
   EXPECT_EQ(uplink->status(20 * kBudget).drained_in, std::nullopt);
+}
+
+TEST_F(UplinkTest, BudgetThatIsRemovedAndPutBack_KeepsTheSpendingOfItsPeriod) {
+  start();
+  ASSERT_TRUE(send());
+  with_budget();
+  start();
+  EXPECT_EQ(spent(), 0U) << "a first budget";
+  ASSERT_TRUE(send());
+  for (const Nanoseconds pause : {kDay, 31 * kDay}) {
+    config.budget.reset();
+    start();
+    clock.advance(pause);
+    ASSERT_TRUE(send());
+    with_budget();
+    start();
+    EXPECT_EQ(spent(), pause == kDay ? 2 * kRecord : kRecord);
+  }
+}
+
+class RenamedUplink : public UplinkTest {
+ protected:
+  using Names = std::vector<std::pair<std::string, std::string>>;  // with their interfaces
+
+  void configure(const Names& names) {
+    uplinks.reset();
+    with_budget();
+    std::vector<UplinkConfig> configs(names.size(), config);
+    for (std::size_t place = 0; place < names.size(); ++place)
+      std::tie(configs[place].name, configs[place].interface) = names[place];
+    uplinks =
+        std::make_unique<Uplinks>(configs, std::span<const TargetConfig>(), UplinkEnvironment{files, clock, network});
+  }
+  void close_and_spend(const std::string& name) {
+    ASSERT_TRUE(uplinks->find(name)->close().ok() && uplinks->find(name)->set_spent(kRecord).ok());
+  }
+  bool has_that_state(const std::string& name) {
+    const UplinkStatus status = uplinks->find(name)->status();
+    const bool closed = status.reason == UplinkReason::operator_closed;
+    EXPECT_EQ(status.budget.value_or(BudgetStatus{}).spent, closed ? kRecord : 0) << name;
+    return closed;
+  }
+
+  std::unique_ptr<Uplinks> uplinks;
+};
+
+TEST_F(RenamedUplink, StaysClosed_AndKeepsItsSpending) {
+  configure({{"port", "wlan0"}, {"sat", ""}, {"radio", ""}});
+  close_and_spend("radio");
+  configure({{"port", "wlan0"}, {"x", ""}, {"y", ""}});
+  EXPECT_FALSE(has_that_state("x"));
+  EXPECT_TRUE(has_that_state("y"));
+  configure({{"radio", "ppp0"}, {"x", ""}, {"harbour", "wlan0"}});
+  EXPECT_TRUE(has_that_state("radio"));
+  EXPECT_FALSE(has_that_state("harbour"));
+  EXPECT_EQ(uplinks->renamed(), (std::map<std::string, std::string>{{"radio", "y"}, {"harbour", "port"}}));
+}
+
+TEST_F(RenamedUplink, IsNotMistakenForAnotherLink) {
+  configure({{"sat", "ppp0"}});
+  close_and_spend("sat");
+  configure({{"mobile", "wwan0"}});
+  EXPECT_FALSE(has_that_state("mobile"));
+  configure({{"mobile", "wwan0"}, {"spare", ""}});
+  EXPECT_FALSE(has_that_state("spare")) << "sat was removed earlier";
+  configure({{"sat", "ppp0"}});
+  EXPECT_TRUE(has_that_state("sat"));
+}
+
+TEST_F(RenamedUplink, FailureOrPowerCutAtEveryStep_KeepsTheState) {
+  configure({{"0", ""}});
+  close_and_spend("0");
+  for (std::uint64_t step = 1; step <= 12; ++step) {
+    for (const FaultKind kind : {FaultKind::power_cut, FaultKind::full}) {
+      const std::string name = std::to_string(++losses);
+      uplinks.reset();
+      files.fail_at(files.steps() + step, {kind, true});
+      configure({{name, ""}});
+      uplinks.reset();
+      files.clear_faults();
+      files.lose_power(losses);
+      configure({{name, ""}});
+      EXPECT_TRUE(has_that_state(name)) << step;
+    }
+  }
 }
 
 }  // namespace
