@@ -11,6 +11,7 @@
 #include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/respondent.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/interruptible.h"
 #include "crypto/secret.h"
@@ -195,6 +196,8 @@ int run_certify(const CertifyOptions& options) {
   auto meant = read_options(options, loaded.config);
   if (!meant.ok()) return refuse(meant.error().text);
   if (options.subject.empty()) meant->subject = storable_subject(*target, meant->subject);
+  if (const auto became = become_writer_of(target->factory->local_directory(), loaded.config); !became)
+    return refuse(became.error().text);
   if (!options.remove.empty()) return remove_earlier(options, *target, *meant);
 
   say(fmt::format("holdfast: certifying {}, run {}, subject {}", options.target, meant->run, meant->subject));

@@ -23,7 +23,7 @@ Result<void> become(const struct stat& owner) {
   const gid_t group = owner.st_gid;
   if (::setgroups(1, &group) == 0 && ::setegid(group) == 0 && ::seteuid(owner.st_uid) == 0) return {};
   return Error{ErrorKind::invalid,
-               std::string("cannot switch to the user who owns the spool: ") + std::strerror(errno)};
+               std::string("cannot switch to the user who owns the files: ") + std::strerror(errno)};
 }
 
 Result<void> no_orders(const std::string&, TargetOrder) {
@@ -104,6 +104,15 @@ Result<SecretKey> take_key_and_become_owner(const Config& config, const std::str
   auto key = read_key(key_file.empty() ? config.key : KeyPlace{key_file, ""}, owner.st_uid);
   if (key) HOLDFAST_TRY(become(owner));
   return key;
+}
+
+Result<void> become_writer_of(const std::string& directory, const Config& config) {
+  struct stat owner {};
+  struct stat spool {};
+  if (directory.empty() || ::stat(directory.c_str(), &owner) != 0) return {};
+  const bool through_group =
+      owner.st_uid == 0 && ::stat(spool_directory(config).c_str(), &spool) == 0 && spool.st_gid == owner.st_gid;
+  return become(through_group ? spool : owner);
 }
 
 Result<void> Respondent::open_spool(SpoolAccess access) {

@@ -5,6 +5,8 @@
 // That a process killed between an upstream's confirmation and its own note of it delivers once more, under the same
 // key, is shown with the whole appliance: kill_test.cc, hub_duplicates_test.cc, unsettled_test.cc.
 #include <gtest/gtest.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include <filesystem>
 #include <fstream>
@@ -230,6 +232,23 @@ TEST(Certify, AnArchive_IsSafe_AndItsLinesStay_WhichIsSaid) {
   EXPECT_EQ(certified.with("conditional"), Names{"removal"}) << certified;
   EXPECT_EQ(certified.verdict("repeat"), "passed") << certified;
   EXPECT_TRUE(certified.answer["may_be_left"].flag());
+}
+
+TEST(Certify, AsRoot_LeavesNothingThatTheOwnerOfTheDirectoryCannotUse) {
+  constexpr uid_t kService = 4321;
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can give a directory away";
+  const TemporaryDirectory directory;
+  ASSERT_EQ(::chown(directory.path().c_str(), kService, kService), 0);
+  const Configuration configuration(file_target("carrier", directory.path(), "format = \"ndjson\"") +
+                                    route({"a.>"}, {"carrier"}));
+  const Certified certified = configuration.certify({"--target", "carrier"});
+  EXPECT_EQ(certified.code, 0) << certified;
+  EXPECT_FALSE(fs::is_empty(directory.path()));
+  for (const auto& entry : fs::recursive_directory_iterator(directory.path())) {
+    struct stat facts {};
+    ASSERT_EQ(::lstat(entry.path().c_str(), &facts), 0);
+    EXPECT_EQ(facts.st_uid, kService) << entry.path();
+  }
 }
 
 TEST(Certify, ADirectoryThatIsNotThere_IsNotProven) {
