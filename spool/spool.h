@@ -52,7 +52,10 @@ class Spool {
   // Which targets the configuration has: others' records are kept and reported, and do not make the journal wait.
   void set_active_targets(const std::vector<TargetNumber>& targets);
   // Which routes the configuration has. Records expire only if one of these has an expiry, and only in maintain().
-  void set_configured_routes(const std::vector<RouteNumber>& routes);
+  // `route_for` tells which of them a message would take now, if any. With it, a record of an earlier run expires no
+  // sooner than that route allows, and never without one (R131). It must not call the spool.
+  using RouteFor = std::function<std::optional<RouteNumber>(const Envelope&)>;
+  void set_configured_routes(const std::vector<RouteNumber>& routes, RouteFor route_for = {});
   std::string target_name(TargetNumber target) const;
   const std::string& site() const;  // the one in the keys of new records
   // The names under which a repeated message is still recognised, newest first.
@@ -128,7 +131,10 @@ class Spool {
                           const OnProgress& progress = {});
   // Both return how many records were changed; `dry_run` only counts.
   Result<std::uint64_t> retarget(TargetNumber from, TargetNumber to);
-  Result<std::uint64_t> discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {});
+  // With `filter.target`, a record that also waits for another target only stops waiting for this one (R132). `kept`
+  // receives how many of the changed records are such.
+  Result<std::uint64_t> discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress = {},
+                                std::uint64_t* kept = nullptr);
 
   Result<std::vector<QuarantinedRecord>> list_quarantine(Sequence after, std::size_t limit);
   Result<OpenedRecord> show_quarantined(const std::string& id_prefix);

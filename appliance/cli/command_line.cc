@@ -170,7 +170,8 @@ void CommandLine::add_spool_commands() {
   CLI::App* discard =
       add_operator(spool, "discard", "Delete records permanently (counted and logged)",
                    "  holdfast spool discard target=hub 'subject=debug.>' --reason \"noise\" --dry-run\n"
-                   "  holdfast spool discard all --reason \"device retired\"");
+                   "  holdfast spool discard all --reason \"device retired\"\n\n"
+                   "With target=NAME, records that other targets still need stay queued for those.");
   add_deletion(spool, discard)->required();
 }
 

@@ -381,8 +381,10 @@ std::string changed_report(std::string_view command, const Json& answer) {
                      : command == "spool retarget"     ? "retargeted"
                      : command == "quarantine requeue" ? "requeued"
                                                        : "dropped";
-  std::string out =
-      records_text(answer["changed"].count()) + (answer["dry_run"].flag() ? " would be " : " ") + what + '\n';
+  const std::uint64_t kept = answer["kept"].count();
+  const char* mood = answer["dry_run"].flag() ? " would be " : " ";
+  std::string out = records_text(answer["changed"].count() - kept) + mood + what + '\n';
+  if (kept > 0) out += records_text(kept) + mood + "kept for other targets, without the wait for this one\n";
   for (const auto& [cause, records] : answer["stayed_by_cause"].fields())
     out += wrapped(fmt::format("{} not requeued: {}", records_text(records.count()), requeue_advice(cause)), 2) + '\n';
   return out;

@@ -97,6 +97,9 @@ Result<bool> confirm_deletion(Respondent& respondent, const std::string& command
   arguments.set("through", (*counted)["through"]);
   const std::uint64_t records = (*counted)["changed"].count();
   arguments.set("at_most", records);
+  if (const std::uint64_t kept = (*counted)["kept"].count(); kept > 0)
+    return confirm(fmt::format("Never send {} to this target? {} of them stay queued for other targets.",
+                               records_text(records), count_text(kept)));
   return records == 0 || confirm(fmt::format("Permanently delete {} from the {}?", records_text(records),
                                              command == "spool discard" ? "queue" : "quarantine"));
 }

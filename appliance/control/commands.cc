@@ -39,9 +39,13 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
     if (!sequence) return sequence.error();
     if (*sequence) oldest.set(target.name, **sequence);
   }
+  const ApplianceStatus status = premises.status();
+  Json dropped{Json::Fields()};
+  for (const TargetStatus& target : status.spool.targets) dropped.set(target.name, target.dropped);
   return Json(Json::Fields{{"next_sequence", next},
                            {"oldest_sequences", std::move(oldest)},
-                           {"status", status_answer(premises.status())}});
+                           {"dropped_in_this_run", std::move(dropped)},
+                           {"status", status_answer(status)}});
 }
 
 Result<Json> audit(const Premises& premises, const Json& arguments) {
@@ -92,12 +96,15 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
   const Sequence through = through_of(arguments, spool);
   filter->through = through;
   if (!arguments["at_most"].is_null()) filter->at_most = arguments["at_most"].count();
+  HOLDFAST_TRY(check_id_is_unique(*filter, spool, place));
   CommandProgress progress(arguments);
-  const auto count = place == Place::custody ? spool.discard(*filter, dry_run, progress.callback())
+  std::uint64_t kept = 0;
+  const auto count = place == Place::custody ? spool.discard(*filter, dry_run, progress.callback(), &kept)
                                              : spool.drop_quarantined(*filter, dry_run, progress.callback());
   if (!count) return count.error();
   HOLDFAST_TRY(check_found(*filter, *count, place));
   Json answer = Json::Fields{{"changed", *count}, {"dry_run", dry_run}};
+  if (place == Place::custody) answer.set("kept", kept);
   if (dry_run) answer.set("through", through);
   return answer;
 }

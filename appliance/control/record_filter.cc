@@ -59,6 +59,27 @@ Result<void> add_condition(RecordFilter& filter, const std::string& word, const 
   return {};
 }
 
+// `list_page` returns up to so many records above a sequence.
+Result<void> check_one_id_matches(const RecordFilter& filter, const auto& list_page) {
+  constexpr std::size_t kRecordsPerPage = 1000;
+  std::optional<RecordId> first;
+  for (Sequence after = 0;;) {
+    const auto page = list_page(after, kRecordsPerPage);
+    if (!page) return page.error();
+    for (const auto& record : *page) {
+      after = record.sequence;
+      if (!filter.may_match(record)) continue;
+      if (first && *first != record.id)
+        return Error{ErrorKind::invalid,
+                     fmt::format("nothing was deleted: the id matches several records, such as {} and {}; use a longer "
+                                 "id",
+                                 first->short_hex(), record.id.short_hex())};
+      first = record.id;
+    }
+    if (page->size() < kRecordsPerPage) return {};
+  }
+}
+
 }  // namespace
 
 Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, Place place) {
@@ -103,6 +124,14 @@ Result<void> check_found(const RecordFilter& filter, std::uint64_t matches, Plac
   if (matches > 0 || !filter.names_one()) return {};
   return Error{ErrorKind::not_found,
                fmt::format("no {} record matches the filter", place == Place::custody ? "queued" : "quarantined")};
+}
+
+Result<void> check_id_is_unique(const RecordFilter& filter, Spool& spool, Place place) {
+  if (!filter.id_prefix) return {};
+  if (place == Place::custody)
+    return check_one_id_matches(filter, [&](Sequence after, std::size_t limit) { return spool.list(after, limit); });
+  return check_one_id_matches(filter,
+                              [&](Sequence after, std::size_t limit) { return spool.list_quarantine(after, limit); });
 }
 
 std::vector<std::string_view> quarantine_reason_names() {

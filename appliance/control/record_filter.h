@@ -29,6 +29,9 @@ Result<TargetNumber> known_target(const Spool& spool, const std::string& name, b
 // `not_found` if the filter names one record and `matches` is 0.
 Result<void> check_found(const RecordFilter& filter, std::uint64_t matches, Place place);
 
+// `invalid` if the filter's id is a prefix of several ids. Ids are random, so such records have nothing in common.
+Result<void> check_id_is_unique(const RecordFilter& filter, Spool& spool, Place place);
+
 // The values that reason= can usefully have.
 std::vector<std::string_view> quarantine_reason_names();
 

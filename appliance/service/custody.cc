@@ -70,8 +70,12 @@ Result<void> number_routes(const Config& config, Custody& custody) {
     rules.push_back({{">"}, *number, kNormalPriority});
   }
   for (const RouteRule& rule : rules) custody.routes.push_back(rule.route);
-  spool.set_configured_routes(custody.routes);
   custody.router = Router(std::move(rules));
+  spool.set_configured_routes(custody.routes, [router = custody.router](const Envelope& envelope) {
+    const auto routed = router.route(envelope);
+    const Routed* way = std::get_if<Routed>(&routed);
+    return way == nullptr ? std::nullopt : std::optional(way->route);
+  });
   return {};
 }
 

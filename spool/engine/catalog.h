@@ -41,6 +41,7 @@ struct MemoryState {
   std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;  // when, how long; of the last minute
   ToldFloors told_floors{options.source_streams};
   std::function<void()> wake;
+  std::uint64_t reroute_disk_bytes = 0;
 };
 
 // Fair, because maintenance takes the lock many times in a row and would make a reader wait for all of them.

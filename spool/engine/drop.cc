@@ -35,6 +35,13 @@ void note_dropped(const StateLock& state, DropCause cause, const IndexedRecord& 
   summary.newest_wall_ns = std::max(summary.newest_wall_ns, accepted);
 }
 
+void count_dropped(const StateLock& state, const PendingRecord& pending) {
+  const JournalRecord* record = pending.in_file ? nullptr : state->custody.records().find(pending.row.sequence);
+  for (const TargetNumber target : record != nullptr ? state->custody.waiting_targets(*record) : pending.row.waiting) {
+    if (!state->unwritten.hides(pending.row.sequence, target)) ++state->custody.target(target).dropped;
+  }
+}
+
 IndexChange removal_of(const Storage& storage, DropCause cause, const std::vector<const PendingRecord*>& dropped) {
   IndexChange change;
   for (const PendingRecord* record : dropped)
@@ -56,6 +63,7 @@ Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& cha
   IndexChange change = removal_of(storage, cause, dropped);
   const auto in_memory = [&](const StateLock& state) {
     for (const PendingRecord* record : dropped) {
+      count_dropped(state, *record);
       give_up_place(state, record->row.sequence);
       note_dropped(state, cause, record->row);
     }

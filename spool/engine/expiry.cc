@@ -4,6 +4,8 @@
 #include <set>
 #include <utility>
 
+#include "spool/engine/queued_frame.h"
+
 namespace holdfast {
 namespace {
 
@@ -16,6 +18,8 @@ constexpr Nanoseconds kLongestSavePause = std::chrono::minutes(10);
 constexpr int kExpiryShareBetweenDrops = 4;
 constexpr Nanoseconds kShortestDropPause = std::chrono::seconds(1);
 constexpr Nanoseconds kLongestDropPause = std::chrono::minutes(1);
+// Bounds how long one step reads records to learn their subjects.
+constexpr std::uint64_t kMaxExpiryReadBytes = std::uint64_t{16} << 20;
 
 std::set<TargetNumber> target_set(const Manifest& manifest, RouteNumber route) {
   const std::vector<TargetNumber> targets = all_targets(route_of(manifest, route));
@@ -51,8 +55,9 @@ Nanoseconds effective_expiry(const Manifest& manifest, RouteNumber route, const 
   return offered.contains(never) ? never : std::max(own, *offered.rbegin());
 }
 
-void Expiry::set_configured_routes(std::vector<RouteNumber> routes) {
+void Expiry::set_configured_routes(std::vector<RouteNumber> routes, Spool::RouteFor route_for) {
   configured_ = std::move(routes);
+  route_for_ = std::move(route_for);
   enabled_ = std::ranges::any_of(configured_, [&](RouteNumber one) { return expiry_of(manifest_, one).count() > 0; });
   by_route_.clear();
 }
@@ -110,12 +115,52 @@ Result<bool> Expiry::expire_page(Nanoseconds expiry, Sequence below, Scan& scan)
   for (IndexedRecord& row : *rows) page.push_back({std::move(row), true});
   std::erase_if(page, [&](const PendingRecord& record) {
     const std::size_t place = static_cast<std::size_t>(record.row.route) - 1;
-    return record.row.sequence >= end || place >= by_route_.size() || by_route_[place] != expiry;
+    if (record.row.sequence >= end || place >= by_route_.size()) return true;
+    // A record with a shorter expiry is still here if the route of its subject has extended it.
+    return by_route_[place] == Nanoseconds(0) || by_route_[place] > expiry;
   });
+  if (route_for_) HOLDFAST_TRY(keep_extended(expiry, page, end));
   HOLDFAST_TRY(drop_records(storage_, catalog_, changes_, DropCause::expired, page));
   scan.examined_below = end;
   scan.dropped = scan.dropped || !page.empty();
   return end < below;
+}
+
+// Takes the records out of `page` that may wait for longer than `age` now. Lowers `end` if it stops early.
+Result<void> Expiry::keep_extended(Nanoseconds age, std::vector<PendingRecord>& page, Sequence& end) {
+  std::ranges::sort(page, {}, [](const PendingRecord& record) { return record.row.sequence; });
+  std::vector<PendingRecord> expired;
+  std::uint64_t bytes = 0;
+  for (PendingRecord& record : page) {
+    // The configuration does not change within a run, so records of this run are not read.
+    if (record.row.sequence < storage_.first_sequence()) {
+      if (bytes >= kMaxExpiryReadBytes) {
+        end = record.row.sequence;
+        break;
+      }
+      bytes += record.row.size;
+      const auto extended = is_extended(record, age);
+      if (!extended) return extended.error();
+      if (*extended) continue;
+    }
+    expired.push_back(std::move(record));
+  }
+  page = std::move(expired);
+  return {};
+}
+
+// Several [[route]] tables can share a stored route, and a table can change its targets. Only the subject tells which
+// one applies to a record now (R131). A record that cannot be read stays, until delivery quarantines it.
+Result<bool> Expiry::is_extended(const PendingRecord& record, Nanoseconds age) {
+  const auto frame = read_queued_frame(storage_, catalog_, record.row.id, record.row.sequence, record.in_file);
+  if (!frame && (frame.error().kind == ErrorKind::io || frame.error().kind == ErrorKind::unavailable))
+    return frame.error();
+  if (!frame) return true;
+  const auto opened = open_record(*frame, storage_.keyring);
+  const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
+  const std::optional<RouteNumber> route = whole != nullptr ? route_for_(whole->body.envelope) : std::nullopt;
+  const Nanoseconds configured = route ? expiry_of(manifest_, *route) : Nanoseconds(0);
+  return configured == Nanoseconds(0) || configured > age;
 }
 
 // Catalog::apply stores the running time in the same transaction, so no stored mark is ahead of it (R110).

@@ -9,6 +9,7 @@
 
 #include "spool/engine/age_marks.h"
 #include "spool/engine/drop.h"
+#include "spool/spool.h"
 
 namespace holdfast {
 
@@ -20,7 +21,7 @@ class Expiry {
   Expiry(Storage& storage, Catalog& catalog, FileChanges& changes, const Manifest& manifest)
       : storage_(storage), catalog_(catalog), changes_(changes), manifest_(manifest) {}
 
-  void set_configured_routes(std::vector<RouteNumber> routes);
+  void set_configured_routes(std::vector<RouteNumber> routes, Spool::RouteFor route_for);
   // Examines at most one page of records for each distinct expiry. True: there are more.
   Result<bool> step();
   // Makes the ages durable, if a step has run and there are records.
@@ -35,6 +36,8 @@ class Expiry {
 
   void start();
   Result<bool> expire_page(Nanoseconds expiry, Sequence below, Scan& scan);
+  Result<void> keep_extended(Nanoseconds age, std::vector<PendingRecord>& page, Sequence& end);
+  Result<bool> is_extended(const PendingRecord& record, Nanoseconds age);
 
   Storage& storage_;
   Catalog& catalog_;
@@ -43,6 +46,7 @@ class Expiry {
   const Nanoseconds began_ = catalog_.running_time();
 
   std::vector<RouteNumber> configured_;
+  Spool::RouteFor route_for_;
   bool enabled_ = false;
   std::vector<Nanoseconds> by_route_;  // effective expiry, by route number - 1; empty until the first step
   std::map<Nanoseconds, Scan> scans_;  // for each distinct expiry

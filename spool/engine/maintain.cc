@@ -73,6 +73,7 @@ Result<void> update_pressure(Storage& storage, Catalog& catalog, const UpkeepLoc
     used.quarantined = index->quarantined();
   }
   const auto state = catalog.lock_state();
+  used.bytes += state->reroute_disk_bytes;
   // With nothing in custody there is nothing to make room for: a small disk may never have any again.
   used.reserve_spent = used.reserve_spent && used.records + state->custody.counts().live > 0;
   used.bytes += upkeep->changes.leaving.bytes() + storage.files.directory_bytes() + state->journal_disk_bytes;

@@ -5,6 +5,8 @@
 #include <algorithm>
 
 #include "spool/engine/parts.h"
+#include "spool/engine/queued_frame.h"
+#include "spool/engine/rerouting.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -36,22 +38,8 @@ Result<Record> find_by_prefix(const std::string& id_prefix, const auto& list_pag
   return *found;
 }
 
-// From the journal if it is still there, whole: a segment may have been reused since its place was looked up, and
-// what has rotted in the one place may be sound in the other. Else from its file; errors as RecordFiles::read.
 Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& summary) {
-  const auto spot = catalog.lock_state()->custody.records().spot_of(summary.sequence);
-  const bool journal_outranks_file = [&] {  // (R42)
-    const auto state = catalog.lock_state();
-    const JournalRecord* record = state->custody.records().find(summary.sequence);
-    return record != nullptr && record->unproven;
-  }();
-  Bytes frame;
-  if (spot && (!summary.in_file || journal_outranks_file)) {
-    HOLDFAST_TRY(storage.journal->read(*spot, frame));
-    if (is_frame_of(frame, summary.sequence, storage.keyring)) return frame;
-  }
-  HOLDFAST_TRY(storage.files.read(summary.id, summary.sequence, frame));
-  return frame;
+  return read_queued_frame(storage, catalog, summary.id, summary.sequence, summary.in_file);
 }
 
 Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& filter, const RecordSummary& summary) {
@@ -89,70 +77,107 @@ Result<ReadRecord> explain_failed_read(Storage& storage, const Error& error, con
   return ReadRecord(listed ? ReadFailure::missing : ReadFailure::gone);
 }
 
-// Counted before it goes, by one durable transaction, as any record that leaves.
-Result<bool> discard_one(Catalog& catalog, const UpkeepLock& upkeep, const RecordSummary& summary) {
-  const auto row = catalog.lock_index()->find(summary.sequence);
-  if (!row) return row.error();
-  const bool has_row = row->has_value();
-  {
-    const auto state = catalog.lock_state();
-    const JournalRecord* record = state->custody.records().find(summary.sequence);
-    const bool in_journal = record != nullptr && state->custody.in_custody(*record);
-    if (!has_row && !in_journal) return false;
-  }
-  IndexChange change;
-  (has_row ? change.left : change.entombed).push_back(summary.sequence);
-  if (!has_row) change.unlinked.push_back(summary.sequence);
-  change.add.discarded = 1;
-  HOLDFAST_TRY(catalog.apply(change, Durability::durable,
-                             [&](const StateLock& state) { give_up_place(state, summary.sequence); }));
-  if (has_row) HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{summary.id, summary.sequence}}));
-  return true;
+// The record as it is now, which may differ from an earlier list. Nothing if it has left.
+Result<std::optional<PendingRecord>> find_queued(Catalog& catalog, const UpkeepLock&, Sequence sequence) {
+  auto found = catalog.lock_index()->find(sequence);
+  if (!found) return found.error();
+  if (std::optional<IndexedRecord>& row = *found) return std::optional(PendingRecord{std::move(*row), true});
+  const auto state = catalog.lock_state();
+  const JournalRecord* record = state->custody.records().find(sequence);
+  if (record == nullptr || !state->custody.in_custody(*record)) return std::optional<PendingRecord>();
+  return std::optional(PendingRecord{row_of(*record, state->custody.waiting_targets(*record)), false});
 }
 
-// Of those that still wait for it. The row gets a route in which the new target stands where the old one stood,
-// required or not.
-Result<std::uint64_t> retarget_page(Catalog& catalog, const UpkeepLock& upkeep, const std::vector<Sequence>& page,
-                                    TargetNumber from, TargetNumber to) {
-  std::vector<JournalRecord*> to_file;
-  {
-    const auto state = catalog.lock_state();
-    for (const Sequence sequence : page) {
-      JournalRecord* record = state->custody.records().find(sequence);
-      if (record != nullptr && state->custody.in_custody(*record)) to_file.push_back(record);
-    }
-  }
-  // Only a row can say that a record goes another way than its frame says.
-  HOLDFAST_TRY(upkeep->flusher.flush(to_file));
-  HOLDFAST_TRY(apply_settled(catalog, upkeep->changes.leaving));
+enum class Discarding : std::uint8_t { unaffected, deleted, needed_by_others };
+
+// With `target`, only if it waits for that target alone (R132). Counted before it goes, by one durable transaction, as
+// any record that leaves.
+Result<Discarding> discard_one(Catalog& catalog, const UpkeepLock& upkeep, Sequence sequence,
+                               std::optional<TargetNumber> target, bool dry_run) {
+  const auto found = find_queued(catalog, upkeep, sequence);
+  if (!found) return found.error();
+  const std::optional<PendingRecord>& record = *found;
+  if (!record || (target && std::ranges::count(record->row.waiting, *target) == 0)) return Discarding::unaffected;
+  if (target && record->row.waiting.size() > 1) return Discarding::needed_by_others;
+  if (dry_run) return Discarding::deleted;
   IndexChange change;
-  for (const Sequence sequence : page) {
-    auto found = catalog.lock_index()->find(sequence);
-    if (!found) return found.error();
-    std::optional<IndexedRecord>& row = *found;
-    if (!row || std::ranges::find(row->waiting, from) == row->waiting.end()) continue;
-    Route ends = route_of(upkeep->manifest.current(), row->route);
-    for (RouteTarget& end : ends) {
-      if (end.target == from) end.target = to;
+  (record->in_file ? change.left : change.entombed).push_back(sequence);
+  if (!record->in_file) change.unlinked.push_back(sequence);
+  change.add.discarded = 1;
+  HOLDFAST_TRY(catalog.apply(change, Durability::durable, [&](const StateLock& state) {
+    for (const TargetNumber waiting : record->row.waiting) ++state->custody.target(waiting).dropped;
+    give_up_place(state, sequence);
+  }));
+  if (record->in_file) HOLDFAST_TRY(upkeep->changes.unlink(std::vector{LeavingFile{record->row.id, sequence}}));
+  return Discarding::deleted;
+}
+
+// One run of Spool::discard.
+struct Discard {
+  Spool::Parts& parts;
+  const RecordFilter& filter;
+  const bool dry_run;
+  Rerouting rerouting{filter.target.value_or(TargetNumber{}), TargetNumber{}};
+  std::uint64_t deleted = 0, kept = 0;
+  Result<void> no_space{};  // why some waits could not be ended; deleting goes on, because it frees space
+
+  Result<void> page(std::span<const RecordSummary> listed, const OnProgress& progress);
+  Result<void> end_waits(const UpkeepLock& upkeep, std::span<const RecordSummary> remaining,
+                         std::span<const Sequence> shared, TargetNumber target);
+};
+
+Result<void> Discard::page(std::span<const RecordSummary> listed, const OnProgress& progress) {
+  const auto upkeep = parts.upkeep.lock();
+  if (filter.target) HOLDFAST_TRY(unless_full(apply_settled(parts.catalog, upkeep->changes.leaving)));
+  std::vector<RecordSummary> remaining;
+  std::vector<Sequence> shared;
+  for (const RecordSummary& summary : listed) {
+    if (progress) progress(1);
+    const auto matching = matches(parts.storage, parts.catalog, filter, summary);
+    if (!matching) return matching.error();
+    const auto outcome = *matching ? discard_one(parts.catalog, upkeep, summary.sequence, filter.target, dry_run)
+                                   : Result<Discarding>(Discarding::unaffected);
+    if (!outcome) return outcome.error();
+    if (*outcome == Discarding::needed_by_others) shared.push_back(summary.sequence);
+    if (*outcome == Discarding::deleted) {
+      ++deleted;
+    } else {
+      remaining.push_back(summary);
     }
-    std::ranges::stable_sort(ends, {}, [](const RouteTarget& end) { return !end.required; });
-    Route once;
-    for (const RouteTarget& end : ends) {
-      if (std::ranges::find(once, end.target, &RouteTarget::target) == once.end()) once.push_back(end);
-    }
-    auto number = upkeep->manifest.number_of_route(once, expiry_of(upkeep->manifest.current(), row->route));
-    if (!number) return number.error();
-    row->route = *number;
-    std::erase(row->waiting, from);
-    std::erase(row->waiting, to);
-    row->waiting.push_back(to);
-    const auto state = catalog.lock_state();
-    state->lag.forget(sequence);
-    change.filed.push_back(std::move(*row));
   }
-  if (change.filed.empty()) return 0;
-  HOLDFAST_TRY(catalog.apply(change, Durability::durable));
-  return change.filed.size();
+  if (!dry_run && filter.target) return end_waits(upkeep, remaining, shared, *filter.target);
+  kept += shared.size();
+  return {};
+}
+
+Result<void> Discard::end_waits(const UpkeepLock& upkeep, std::span<const RecordSummary> remaining,
+                                std::span<const Sequence> shared, TargetNumber target) {
+  const auto changed = rerouting.apply(parts.catalog, upkeep, remaining, shared);
+  if (!changed) {
+    no_space = changed.error();
+    return unless_full(changed);
+  }
+  kept += changed->size();
+  parts.catalog.lock_state()->custody.target(target).dropped += changed->size();
+  if (!changed->empty()) parts.catalog.note_removal();
+  for (const Sequence sequence : shared) {
+    if (std::ranges::binary_search(*changed, sequence)) continue;
+    // The other targets may have confirmed it meanwhile.
+    const auto outcome = discard_one(parts.catalog, upkeep, sequence, target, false);
+    if (!outcome) return outcome.error();
+    deleted += *outcome == Discarding::deleted ? 1u : 0u;
+  }
+  return {};
+}
+
+// While the index is being rebuilt, a list misses the records that have no row yet.
+Result<void> finish_reconciling(Spool::Parts& parts) {
+  if (const auto error = parts.storage.life.over()) return *error;
+  while (!parts.catalog.reconciled()) {
+    const auto step = parts.upkeep.lock()->reconciler.reconcile_step();
+    if (!step) return parts.storage.life.checked(unless_full(step));
+  }
+  return {};
 }
 
 }  // namespace
@@ -249,29 +274,28 @@ bool RecordFilter::may_match(const QuarantinedRecord& record) const {
          (!reason || *reason == record.reason);
 }
 
-Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress) {
-  std::uint64_t discarded = 0;
+Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, const OnProgress& progress,
+                                     std::uint64_t* kept) {
+  HOLDFAST_TRY(finish_reconciling(*parts_));
+  Discard discard{*parts_, filter, dry_run};
   for (Sequence after = 0;;) {
-    auto some = list(after, kPage);
+    const auto some = list(after, kPage);
     if (!some) return some.error();
-    const auto upkeep = parts_->upkeep.lock();
-    for (const RecordSummary& summary : *some) {
-      after = summary.sequence;
-      if (progress) progress(1);
-      auto matching = matches(parts_->storage, parts_->catalog, filter, summary);
-      if (!matching) return parts_->storage.life.fail(matching.error());
-      if (!*matching) continue;
-      auto gone = dry_run ? Result<bool>(true) : discard_one(parts_->catalog, upkeep, summary);
-      if (!gone) return parts_->storage.life.fail(gone.error());
-      discarded += *gone ? 1u : 0u;
-    }
-    if (some->size() < kPage || (filter.through && after >= *filter.through)) return discarded;
+    HOLDFAST_TRY(parts_->storage.life.checked(discard.page(*some, progress)));
+    if (some->size() < kPage) break;
+    after = some->back().sequence;
+    if (filter.through && after >= *filter.through) break;
   }
+  HOLDFAST_TRY(discard.no_space);
+  if (kept != nullptr) *kept = discard.kept;
+  return discard.deleted + discard.kept;
 }
 
 Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
   Parts& parts = *parts_;
   if (from == to) return Error{ErrorKind::invalid, "cannot retarget: the old and the new target are the same"};
+  HOLDFAST_TRY(finish_reconciling(parts));
+  Rerouting rerouting(from, to);
   std::uint64_t changed = 0;
   Result<void> done;
   for (Sequence after = 0;;) {
@@ -283,10 +307,10 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
       after = summary.sequence;
       if (std::ranges::find(summary.waiting, from) != summary.waiting.end()) page.push_back(summary.sequence);
     }
-    auto count = retarget_page(parts.catalog, parts.upkeep.lock(), page, from, to);
-    if (!count) done = parts.storage.life.fail(count.error());
-    if (!count) break;
-    changed += *count;
+    const auto moved = rerouting.apply(parts.catalog, parts.upkeep.lock(), *some, page);
+    if (!moved) done = parts.storage.life.fail(moved.error());
+    if (!moved) break;
+    changed += moved->size();
     if (some->size() < kPage) break;
   }
   // Also when it came to no end: what it has changed may lie behind where its reader is.

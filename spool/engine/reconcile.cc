@@ -106,7 +106,9 @@ Result<void> Reconciler::judge(Sequence first, const RecordId& id, Rowless& file
     return {};
   }
   files.sequences.insert(sequence);
-  files.change.filed.push_back(row_of(*header, all_targets(route_of(manifest_, RouteNumber{header->route}))));
+  const RouteNumber route = current_route(manifest_, reroutes_.all(), sequence, RouteNumber{header->route});  // (R130)
+  files.change.filed.push_back(row_of(*header, all_targets(route_of(manifest_, route))));
+  files.change.filed.back().route = route;
   files.change.filed.back().packed = located->packed;
   files.change.remember.push_back({id, {}, false, header->content, sequence});
   if (read) storage_.places.note(frame, files.change.remember.back());

@@ -8,13 +8,20 @@
 #include <span>
 
 #include "spool/engine/quarantine.h"
+#include "spool/engine/reroute_store.h"
 
 namespace holdfast {
 
 class Reconciler {
  public:
-  Reconciler(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, const Manifest& manifest)
-      : storage_(storage), catalog_(catalog), changes_(changes), quarantine_(quarantine), manifest_(manifest) {}
+  Reconciler(Storage& storage, Catalog& catalog, FileChanges& changes, Quarantine& quarantine, const Manifest& manifest,
+             const RerouteStore& reroutes)
+      : storage_(storage),
+        catalog_(catalog),
+        changes_(changes),
+        quarantine_(quarantine),
+        manifest_(manifest),
+        reroutes_(reroutes) {}
 
   Result<void> begin_reconcile();  // finished at once where no record is in a file
   Result<bool> reconcile_step();   // true: there is more to compare
@@ -37,6 +44,7 @@ class Reconciler {
   FileChanges& changes_;
   Quarantine& quarantine_;
   const Manifest& manifest_;
+  const RerouteStore& reroutes_;
   bool tombstones_done_ = false;
   bool all_adopted_ = false;
   Sequence unlinks_finished_ = 0, compared_below_ = 0;

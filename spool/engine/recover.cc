@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "spool/engine/rerouting.h"
 #include "spool/engine/settle.h"
 #include "spool/engine/upkeep.h"
 #include "spool/files/unread_file.h"
@@ -91,8 +92,8 @@ Result<void> start_above(Storage& storage, Catalog& catalog, ManifestStore& mani
   return with_the_reserve(storage.fs, [&] { return manifest.save(next); });
 }
 
-Result<JournalRecovery> recover_journal(Storage& storage, Catalog& catalog, ManifestStore& manifest, Found& found) {
-  Sequence highest = 0;
+Result<JournalRecovery> recover_journal(Storage& storage, Catalog& catalog, ManifestStore& manifest, Sequence highest,
+                                        Found& found) {
   JournalVisitor visitor;
   visitor.segment_begins = [&](std::uint64_t base) -> Result<void> {
     catalog.lock_state()->custody.records().begin_segment(base);
@@ -314,7 +315,8 @@ Result<void> give_up_unread(Storage& storage, Flusher& flusher) {
 
 Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkeep, std::uint64_t unread) {
   Found found;
-  const auto recovery = recover_journal(storage, catalog, upkeep->manifest, found);
+  HOLDFAST_TRY(upkeep->reroutes.load());
+  const auto recovery = recover_journal(storage, catalog, upkeep->manifest, upkeep->reroutes.highest_sequence(), found);
   if (!recovery && recovery.error().kind == ErrorKind::corrupt) {
     HOLDFAST_TRY(add_unread_start(storage.fs, unread));
     return Error{ErrorKind::io, recovery.error().text};
@@ -339,6 +341,7 @@ Result<void> recover(Storage& storage, Catalog& catalog, const UpkeepLock& upkee
   // before it is believed (R37). A full disk puts both off, and stops nothing.
   upkeep->flusher.set_damage(found.damage);
   HOLDFAST_TRY(update_pressure(storage, catalog, upkeep));
+  HOLDFAST_TRY(unless_full(restore_reroutes(catalog, upkeep)));
   const bool doubtful = !recovery->from_medium || recovery->unread || !(found.damage == Totals{});
   while (doubtful && !storage.journal->in_use().empty()) {
     auto retired = upkeep->flusher.retire_oldest();

@@ -6,8 +6,8 @@
 
 namespace holdfast {
 
-void Spool::set_configured_routes(const std::vector<RouteNumber>& routes) {
-  parts_->upkeep.lock()->expiry.set_configured_routes(routes);
+void Spool::set_configured_routes(const std::vector<RouteNumber>& routes, RouteFor route_for) {
+  parts_->upkeep.lock()->expiry.set_configured_routes(routes, std::move(route_for));
 }
 
 std::vector<DroppedRecords> Spool::take_dropped() {

@@ -166,6 +166,13 @@ void go_without(const StateLock& state, TargetNumber target, Sequence sequence) 
   if (record->waiting == 0) forget(state, sequence);
 }
 
+void wait_has_ended(const StateLock& state, const IndexedRecord& row) {
+  const Route& route = state->custody.route(row.route);
+  const std::vector<TargetNumber> required = required_of(route, row.waiting);
+  if (const auto rejection = last_word(state, row.sequence, required)) state->unwritten.add_waited(*rejection);
+  if (required.empty() && required_bits(route) != 0) wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
+}
+
 void forget(const StateLock& state, Sequence sequence) {
   state->unwritten.forget(sequence);
   state->lag.forget(sequence);

@@ -17,6 +17,8 @@ Result<void> apply_settled(Catalog& catalog, LeavingNames& leaving);
 void wait_or_let_go(const StateLock& state, Sequence sequence, std::uint64_t size,
                     std::span<const TargetNumber> optional, bool before);
 void go_without(const StateLock& state, TargetNumber target, Sequence sequence);
+// An operator has ended the record's wait for one target. `row` has the targets that remain.
+void wait_has_ended(const StateLock& state, const IndexedRecord& row);
 void forget(const StateLock& state, Sequence sequence);         // it leaves
 void give_up_place(const StateLock& state, Sequence sequence);  // it was quarantined or discarded
 

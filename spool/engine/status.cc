@@ -46,6 +46,7 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
     target.duplicates = known.duplicates;
     target.duplicates_unexpected = known.duplicates_unexpected;
     target.rejected = known.rejected;
+    target.dropped = known.dropped;
     if (oldest.contains(number)) target.oldest_accepted_wall_ns = oldest[number];
     status.targets.push_back(std::move(target));
   }
@@ -94,6 +95,7 @@ SpoolStatus Spool::status() const {
   status.in_journal = journal.live;
   status.in_custody = status.in_files + status.in_journal;
   status.disk_bytes += state->journal_disk_bytes + parts.leaving_bytes() + parts.storage.files.directory_bytes();
+  status.disk_bytes += state->reroute_disk_bytes;
   const Nanoseconds now = parts.storage.clock.monotonic();
   status.free_bytes = state->gauge.space().free_bytes;
   status.free_inodes = state->gauge.space().free_inodes;

@@ -18,7 +18,8 @@ struct Upkeep {
         changes(storage, catalog, removers),
         quarantine(storage, catalog, changes, manifest.current()),
         flusher(storage, catalog, changes, quarantine, manifest, crew),
-        reconciler(storage, catalog, changes, quarantine, manifest.current()),
+        reroutes(storage, catalog),
+        reconciler(storage, catalog, changes, quarantine, manifest.current(), reroutes),
         expiry(storage, catalog, changes, manifest.current()),
         eviction(storage, catalog, changes) {}
 
@@ -27,6 +28,7 @@ struct Upkeep {
   FileChanges changes;
   Quarantine quarantine;
   Flusher flusher;
+  RerouteStore reroutes;
   Reconciler reconciler;
   Expiry expiry;
   Eviction eviction;

@@ -18,6 +18,7 @@ struct TargetState {
   std::uint64_t journal_records = 0;  // that wait for it, in the journal only
   std::uint64_t journal_bytes = 0;
   std::uint64_t delivered = 0, duplicates = 0, duplicates_unexpected = 0, rejected = 0;
+  std::uint64_t dropped = 0;         // see TargetStatus
   std::uint64_t without = 0;         // records that left, or will leave, without it, and the index has not counted
   std::uint64_t without_before = 0;  // such records of earlier lives, all of them
   std::uint64_t generation = 1;      // cursors of an earlier one are rewound

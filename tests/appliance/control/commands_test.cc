@@ -199,6 +199,19 @@ TEST_F(Commands, Discard_TakesWhatTheFilterNames_AndCountsIt) {
   EXPECT_EQ(audit["discarded"].count(), 14u);
 }
 
+TEST_F(Commands, DeletionByAnIdOfSeveralRecords_IsRefused) {
+  // Among 65,536 prefixes, 2,000 ids without a collision have a chance of 1 in 10^13.
+  ASSERT_TRUE(world_.put(1, 2000));
+  std::vector<std::string> ids = ids_of("spool list", R"({"limit":1000})");
+  std::ranges::sort(ids);
+  const auto twin = std::ranges::adjacent_find(ids, {}, [](const std::string& id) { return id.substr(0, 4); });
+  ASSERT_NE(twin, ids.end());
+  const auto arguments = [](const std::string& id) { return R"({"reason":"x","filter":["id=)" + id + "\"]}"; };
+  EXPECT_NE(bad("spool discard", arguments(twin->substr(0, 4))).text.find("use a longer id"), std::string::npos);
+  EXPECT_EQ(good("spool discard", arguments(*twin))["changed"].count(), 1u);
+  EXPECT_EQ(world_.spool->status().in_custody, 1999u);
+}
+
 TEST_F(Commands, Filters_ThatSayNothing_AreRefused) {
   for (const char* words : {R"([])", R"(["id=xyz"])", R"(["sequence=1x"])", R"(["sequence="])", R"(["subject=a..b"])",
                             R"(["colour=red"])", R"(["hub"])", R"([""])", R"([7])", R"("all")"})

@@ -500,6 +500,7 @@ TEST(Pack, KeptAliveByOneStraggler_CountsInFull) {
   world.lose_index();
   world.pass(2s);
   EXPECT_EQ(unexplained(), manifests);
+  ASSERT_EQ(*world.spool->retarget(*world.spool->target_number("other"), world.hub), 6U);
   world.drain();
   EXPECT_EQ(world.names(), 0U);
   EXPECT_EQ(unexplained(), manifests);

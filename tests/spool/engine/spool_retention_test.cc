@@ -238,6 +238,47 @@ TEST_P(Retention, ChangedConfiguration_OnlyExtendsAnExpiry) {
   }
 }
 
+// Message n has a subject that ends in n % 7.
+TEST_P(Retention, RouteThatASubjectTakesNow_ExtendsItsExpiry) {
+  device.expiries = {10s};
+  ASSERT_TRUE(device.start() && device.add(1, 7, device.expiring) && device.pass(2s));
+  ASSERT_TRUE(device.add(8, 14, device.expiring));
+  device.cut_power();
+  ASSERT_TRUE(device.start());
+  const TargetNumber archive = *device.spool->target_number("archive");
+  const std::map<char, RouteNumber> routes{
+      {'1', device.expiring},
+      {'2', *device.spool->route_number({{device.hub, true}, {archive, true}}, 1h)},
+      {'3', device.route},
+      {'4', *device.spool->route_number({{archive, true}}, 1s)}};
+  device.spool->set_configured_routes({routes.at('1'), routes.at('2'), routes.at('3'), routes.at('4')},
+                                      [&](const Envelope& envelope) {
+                                        const auto found = routes.find(envelope.subject.back());
+                                        return found == routes.end() ? std::nullopt : std::optional(found->second);
+                                      });
+  ASSERT_TRUE(device.pass(5s));
+  EXPECT_EQ(device.queued(), numbers(1, 14));
+  ASSERT_TRUE(device.pass(59min));
+  EXPECT_EQ(device.queued(), (Numbers{2, 3, 5, 6, 7, 9, 10, 12, 13, 14}));
+  ASSERT_TRUE(device.pass(2min) && device.pass(100h));
+  EXPECT_EQ(device.queued(), (Numbers{3, 5, 6, 7, 10, 12, 13, 14}));
+  EXPECT_EQ(device.audited().expired, 6U);
+  EXPECT_EQ(device.spool->status().targets.at(0).dropped, 6U);
+}
+
+TEST_P(Retention, LargeRecordsOfAnEarlierRun_AreReadInBoundedSteps) {
+  device.expiries = {10s};
+  device.payload_bytes = 6 * kMebibyte;
+  ASSERT_TRUE(device.start() && device.add(1, 4, device.expiring) && device.close() && device.start());
+  device.spool->set_configured_routes({device.expiring}, [&](const Envelope&) { return device.expiring; });
+  ASSERT_TRUE(device.settle_down());
+  device.clock.advance(11s);
+  for (const std::uint64_t expired : {3U, 4U}) {
+    ASSERT_TRUE(device.maintain());
+    EXPECT_EQ(device.spool->status().totals.expired, expired);
+  }
+}
+
 TEST_P(Retention, RetargetKeepsTheAge_RebuildRestartsIt_AndCommandsDropNothing) {
   device.expiries = {10s};
   ASSERT_TRUE(device.start());
@@ -250,7 +291,7 @@ TEST_P(Retention, RetargetKeepsTheAge_RebuildRestartsIt_AndCommandsDropNothing) 
   ASSERT_TRUE(device.close());
   for (const std::string& path : device.fs.files("index.sqlite3")) device.fs.erase(path);
   ASSERT_TRUE(device.start() && device.pass(9s));
-  EXPECT_EQ(device.queued(), numbers(3, 4));
+  EXPECT_EQ(device.queued(), numbers(1, 4)) << "1 and 2 return from the journal, and are still retargeted";
 
   device.clock.advance(1h);
   device.options.evict = {kNormalPriority};
@@ -258,7 +299,7 @@ TEST_P(Retention, RetargetKeepsTheAge_RebuildRestartsIt_AndCommandsDropNothing) 
   ASSERT_TRUE(device.close() && device.start());
   EXPECT_EQ(device.audited().expired, 0U);
   ASSERT_TRUE(device.close() && device.start());
-  EXPECT_EQ(device.queued(), numbers(3, 4));
+  EXPECT_EQ(device.queued(), numbers(1, 4));
   ASSERT_TRUE(device.maintain(3));
   EXPECT_EQ(device.queued(), Numbers());
   EXPECT_EQ(device.audited().evicted, 0U);
