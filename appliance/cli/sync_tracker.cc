@@ -120,26 +120,43 @@ bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now
          std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
 }
 
+bool SyncTracker::waits_for_needed() const {
+  return std::ranges::any_of(targets_, [](auto& one) { return one.second.needed && one.second.pending; });
+}
+
+// The totals survive a restart, but do not tell which target a record was for.
+void SyncTracker::note_totals(const Json& backlog, bool first) {
+  const Json& totals = backlog["status"]["accounting"];
+  const std::uint64_t dropped = dropped_.sum, lost = lost_.sum;
+  quarantined_.note(totals["quarantined"].count(), !first);
+  dropped_.note(totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(), !first);
+  lost_.note(totals["lost"].count(), !first);
+  // A service of an earlier release has no counts by target.
+  const bool any_counts = only_target_.empty() || backlog["dropped_in_this_run"].is_null();
+  if (waits_for_needed() && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
+}
+
 void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
   const bool first = !backlog_end_;
   const std::uint64_t end = backlog_end_.value_or(backlog["next_sequence"].count());
   backlog_end_ = end;
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
-  const Json& totals = status["accounting"];
-  quarantined_.note(totals["quarantined"].count(), !first);
-  dropped_.note(totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(), !first);
+  note_totals(backlog, first);
   for (const Json& fields : status["targets"].list()) {
     const std::string& name = fields["name"].text();
     if (!only_target_.empty() && name != only_target_) continue;
     const Json& oldest = backlog["oldest_sequences"][name];
     const bool pending = !oldest.is_null() && oldest.count() < end;
-    if (!pending && !targets_.contains(name)) continue;
+    const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
+    // Without the service, this sync has opened the spool, and records may have expired before the first response.
+    const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
+    if (!pending && !dropped_at_start && !targets_.contains(name)) continue;
     const auto [place, added] = targets_.try_emplace(name);
     TrackedTarget& target = place->second;
     if (restarted) {
       // A new run counts from 0, and knows nothing of earlier kicks.
-      target.delivered.last = target.rejected.last = 0;
+      target.delivered.last = target.rejected.last = target.dropped.last = 0;
       target.kicked_at.reset();
     }
     const std::uint64_t settled = target.delivered.sum + target.rejected.sum;
@@ -150,6 +167,9 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
     const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
     if (restarted || counted || advanced) target.progress_at = now;
     target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
+    target.dropped.note(dropped, target.pending || dropped_at_start);
+    target.skipped.note(fields["left_without"].count(), target.pending);
+    if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
     target.pending = pending;
     target.queued = fields["waiting_records"].count();
     if (added) target.queued_at_start = target.queued;
@@ -171,9 +191,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
     if (worth_waiting_for(target, now)) finished_ = false;
   }
   // The startup check may still find records that the index lacks.
-  const bool incomplete =
-      std::ranges::any_of(targets_, [](auto& one) { return one.second.needed && one.second.pending; });
-  if (!incomplete && status["reconciling"].flag()) finished_ = false;
+  if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
   return kicks;
 }
 
@@ -194,15 +212,17 @@ std::uint64_t SyncTracker::done() const {
 }
 
 Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {
-  bool delivered = backlog_end_.has_value();
+  const bool emptied = backlog_end_.has_value() && !waits_for_needed();
+  std::uint64_t dropped = dropped_.sum;
   Json::List targets;
   for (const auto& [name, target] : targets_) {
-    if (target.needed && target.pending) delivered = false;
+    dropped = std::max(dropped, target.dropped.sum);
     Json& fields = targets.emplace_back(Json::Fields{{"name", name},
                                                      {"complete", !target.pending},
                                                      {"required", target.needed},
                                                      {"delivered_records", target.delivered.sum},
                                                      {"rejected_records", target.rejected.sum},
+                                                     {"skipped_records", target.skipped.sum},
                                                      {"waiting_records", target.queued}});
     if (!target.pending) continue;
     const bool unhindered = target.obstacle.code.empty();
@@ -210,11 +230,12 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
     fields.set("text", unhindered ? "delivery had not finished; run `holdfast sync` again" : target.obstacle.text);
   }
   const char* unfinished = interrupted ? "interrupted" : finished_ ? "blocked" : "timeout";
-  return Json::Fields{{"delivered", delivered},
-                      {"outcome", delivered ? "delivered" : unfinished},
+  const char* ending = missed_ ? "dropped" : "delivered";
+  return Json::Fields{{"delivered", emptied && !missed_},
+                      {"outcome", emptied ? ending : unfinished},
                       {"elapsed_s", std::round(std::chrono::duration<double>(now).count() * 1000) / 1000},
                       {"quarantined_records", quarantined_.sum},
-                      {"dropped_records", dropped_.sum},
+                      {"dropped_records", dropped},
                       {"error", error},
                       {"targets", std::move(targets)}};
 }
@@ -235,6 +256,8 @@ std::string sync_report_text(const Json& result) {
       text += fmt::format("{}{} to {}", std::exchange(separator, ", "), records_text(records), name);
     if (const std::uint64_t records = target["rejected_records"].count(); records > 0)
       left += fmt::format("  target {} rejected {}\n", name, records_text(records));
+    if (const std::uint64_t records = target["skipped_records"].count(); records > 0)
+      left += fmt::format("  {} skipped optional target {}\n", records_text(records), name);
     if (!target["complete"].flag())
       left += fmt::format("  {}target {} has {} left: {}\n", target["required"].flag() ? "" : "optional ", name,
                           records_text(target["waiting_records"].count()), target["text"].text());

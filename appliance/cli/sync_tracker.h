@@ -51,7 +51,7 @@ class SyncTracker {
     std::uint64_t queued_at_start = 0;
     std::uint64_t queued = 0;
     std::uint64_t oldest = 0;  // sequence
-    Growth delivered, rejected;
+    Growth delivered, rejected, dropped, skipped;
     Nanoseconds progress_at{0};
     Obstacle obstacle;
     std::optional<Nanoseconds> lasting_since;
@@ -59,8 +59,10 @@ class SyncTracker {
     Nanoseconds kick_interval{0};
   };
 
+  void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& uplinks, Nanoseconds time_left);
   static bool take_kick(TrackedTarget& target, Nanoseconds now);
+  bool waits_for_needed() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
 
   const std::string only_target_;
@@ -68,7 +70,8 @@ class SyncTracker {
   std::optional<std::uint64_t> backlog_end_;  // the first sequence that is not part of it
   std::uint64_t run_ = 0;
   std::map<std::string, TrackedTarget> targets_;
-  Growth quarantined_, dropped_;
+  Growth quarantined_, dropped_, lost_;
+  bool missed_ = false;  // records that a needed target waited for were dropped or lost
   bool finished_ = false;
 };
 

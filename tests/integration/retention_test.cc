@@ -2,8 +2,11 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include "tests/integration/scene.h"
 #include "tests/support/net/http_connection.h"
+#include "tests/support/temporary_directory.h"
 #include "tests/support/web_client.h"
 
 namespace holdfast {
@@ -55,6 +58,78 @@ TEST(Retention, DuringAnOutage_RecordsExpireAndAreEvicted_AndOnlyTheRestArrives)
   const ProgramAnswer audit = box.command({"audit"});
   EXPECT_EQ(audit.code, 0) << audit.out;
   EXPECT_NE(audit.out.find("evicted from a full spool: 34"), std::string::npos) << audit.out;
+}
+
+// Its targets write to directories, and are down until those exist.
+class Backlog : public testing::Test {
+ protected:
+  ApplianceSetup setup(const std::vector<std::string>& targets, const std::string& routes) const {
+    std::string tables = fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n", port);
+    for (const std::string& name : targets) tables += file_target(name, directories / name, "format = \"raw\"");
+    return {tables + routes};
+  }
+  void reload(const std::vector<std::string>& targets, const std::string& routes = "") {
+    box.configure(setup(targets, routes));
+    const ProgramAnswer answer = box.command({"reload"});
+    ASSERT_EQ(answer.code, 0) << answer.err;
+  }
+  void post(const char* path, int count) const {
+    HttpConnection client(port);
+    for (int number = 0; number < count; ++number)
+      EXPECT_EQ(client.exchange(post_request(path, std::to_string(number))).status, 201);
+  }
+  void expect_at_hub(std::uint64_t records) {
+    std::filesystem::create_directory(directories / "hub");
+    const ProgramAnswer sync = box.command({"sync"});
+    EXPECT_EQ(sync.code, 0) << sync.out << sync.err;
+    const std::filesystem::recursive_directory_iterator files(directories / "hub");
+    EXPECT_EQ(std::count_if(begin(files), end(files), [](const auto& one) { return one.is_regular_file(); }), records);
+  }
+
+  const TemporaryDirectory directories;
+  const int port = free_port();
+  Appliance box{holdfast_binary(), setup({"hub", "old"}, "")};
+};
+
+TEST_F(Backlog, RetiringATarget_KeepsTheRecordsOfTheOthers) {
+  box.start();
+  post("/a", 20);
+  reload({"hub"});
+  const ProgramAnswer retired = box.command({"spool", "discard", "target=old", "--reason", "target retired"});
+  EXPECT_EQ(retired.code, 0) << retired.err;
+  EXPECT_EQ(retired.out, "0 records discarded\n20 records kept for other targets, without the wait for this one\n");
+  EXPECT_FALSE(needs_attention(box, "target_gone"));
+  expect_at_hub(20);
+}
+
+TEST_F(Backlog, RaisedExpiry_SavesItsRecords_WhateverElseChanges) {
+  const auto expiring = [](const std::string& subject, const std::vector<std::string>& targets, const char* time) {
+    return route({subject}, targets) + fmt::format("expire_after = \"{}\"\n", time);
+  };
+  const std::string unchanged = expiring("same", {"hub"}, "3s");
+  box.configure(setup({"hub"}, expiring("wider", {"hub"}, "3s") + expiring("endless", {"hub"}, "3s") + unchanged));
+  box.start();
+  post("/wider", 3);
+  post("/endless", 4);
+  post("/same", 1);
+  // The restart does not count towards the age, however long it takes on a loaded machine.
+  ASSERT_EQ(box.terminate(), 0);
+  box.configure(
+      setup({"hub", "archive"}, expiring("wider", {"hub", "archive"}, "1y") + route({"endless"}, {"hub"}) + unchanged));
+  box.start();
+  ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["expired"].count() > 0; }, kPatience));
+  expect_at_hub(7);
+}
+
+TEST_F(Backlog, SyncWhoseRecordsExpire_ExitsWith75) {
+  box.configure(setup({"hub"}, route({">"}, {"hub"}) + "expire_after = \"2s\"\n"));
+  box.start();
+  post("/a", 5);
+  ASSERT_EQ(box.terminate(), 0);
+  const ProgramAnswer sync = box.command({"sync"});
+  EXPECT_EQ(sync.code, 75);
+  EXPECT_EQ(sync.out,
+            "backlog not delivered\n  5 records expired, discarded or lost meanwhile; see `holdfast audit`\n");
 }
 
 }  // namespace

@@ -48,6 +48,7 @@ class Sync : public testing::Test {
     now = at;
     const Json backlog = Json::Fields{{"next_sequence", next_sequence},
                                       {"oldest_sequences", Json::Fields(oldest.begin(), oldest.end())},
+                                      {"dropped_in_this_run", dropped},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -66,6 +67,7 @@ class Sync : public testing::Test {
 
   ApplianceStatus status;
   std::map<std::string, std::uint64_t> oldest;
+  Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
   std::optional<SyncTracker> tracker{std::in_place, "", 10min};
@@ -114,9 +116,53 @@ TEST_F(Sync, Restart_RepeatsTheKick_AndKeepsTheCounts) {
   status.spool.totals.expired = 1;
   note(3s);
   EXPECT_EQ(text(),
-            "backlog delivered in 3 s; sent 90 records to hub\n"
+            "backlog not delivered; sent 90 records to hub\n"
             "  2 records quarantined meanwhile; see `holdfast quarantine list`\n"
             "  1 record expired, discarded or lost meanwhile; see `holdfast audit`\n");
+}
+
+TEST_F(Sync, BacklogThatExpiresOrIsEvictedOrLost_IsNotDelivered) {
+  for (std::uint64_t* total :
+       {&status.spool.totals.expired, &status.spool.totals.discarded, &status.spool.totals.lost}) {
+    tracker.emplace("", 10min);
+    oldest["hub"] = 1;
+    note(0s);
+    *total = 100;
+    oldest.clear();
+    note(8s);
+    EXPECT_TRUE(tracker->finished());
+    EXPECT_FALSE(delivered());
+    EXPECT_EQ(tracker->result(now, false, "")["outcome"].text(), "dropped");
+    EXPECT_EQ(text(),
+              "backlog not delivered\n  100 records expired, discarded or lost meanwhile; see `holdfast audit`\n");
+  }
+}
+
+TEST_F(Sync, NamedTarget_CountsOnlyTheRecordsThatItMissed) {
+  status.running = true;
+  add_target("archive");
+  for (const std::string_view missed_by : {"archive", "hub", "optional hub"}) {
+    tracker.emplace("hub", 10min);
+    oldest["hub"] = 1;
+    dropped = Json::Fields{{"hub", 7}, {"archive", 7}};
+    note(0s);
+    ++status.spool.totals.expired;
+    dropped.set(std::string(missed_by), 8);
+    if (missed_by == "optional hub") ++status.spool.targets[0].left_without;
+    oldest.erase("hub");
+    note(1s);
+    EXPECT_EQ(delivered(), missed_by == "archive") << missed_by;
+  }
+}
+
+TEST_F(Sync, RecordsThatExpireAsItOpensTheSpool_AreNotDelivered) {
+  oldest.clear();
+  dropped = Json::Fields{{"hub", 100}};
+  for (const bool running : {true, false}) {
+    status.running = running;
+    EXPECT_TRUE(gives_up());
+    EXPECT_EQ(delivered(), running) << "a service dropped them before the sync began";
+  }
 }
 
 TEST_F(Sync, ClosedUplink_IsWaitedForOnlyIfItCanOpenInTime) {
