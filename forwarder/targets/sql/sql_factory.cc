@@ -313,8 +313,8 @@ void warn_of_sequence_version(const SqlTable& table, Findings& findings) {
     findings.warning(table.line, "target.table.version_column",
                      std::string(of_spool ? "\"spool_sequence\" goes back when the spool"
                                           : "\"stream_sequence\" goes back when the stream") +
-                         " is replaced or restored, and the table then ignores new records; use \"timestamp\" or a "
-                         "field of the payload");
+                         " is replaced or restored, and the table then ignores new records; use \"timestamp_ns\", "
+                         "which fits the same column, or a field of the payload");
   }
 }
 

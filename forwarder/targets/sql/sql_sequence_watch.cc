@@ -28,8 +28,7 @@ RetentionFinding sequence_went_back(const SqlTable& table, const std::string& si
   return {Risk::weak, "sequence_went_back",
           fmt::format("table {} ignored new records of {} because their spool_sequence is below the row's version: "
                       "the device's sequence went back, as after its disk is replaced or restored, or another device "
-                      "writes the same rows; set \"{}\" to NULL in those rows, and use \"timestamp\" or a field as the "
-                      "version",
+                      "writes the same rows; let \"{}\" take \"timestamp_ns\" instead, which fits the same column",
                       table.name, site, table.version_column)};
 }
 

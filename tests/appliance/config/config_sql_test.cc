@@ -202,7 +202,8 @@ TEST(ConfigSql, SequenceAsTheVersion_IsAWarning_AlsoAtAGateway) {
   const std::string text = replaced(kGood, "\"timestamp\"", "\"spool_sequence\"");
   EXPECT_EQ(said(parse_config(text).warnings),
             "h.toml:26: target.table.version_column: \"spool_sequence\" goes back when the spool is replaced or "
-            "restored, and the table then ignores new records; use \"timestamp\" or a field of the payload\n");
+            "restored, and the table then ignores new records; use \"timestamp_ns\", which fits the same column, or "
+            "a field of the payload\n");
   const std::string gateway = "[gateway]\nkey_files = '/k'\ndevices = '/d'\n" + text.substr(text.find("[[target]]"));
   for (const auto& warnings :
        {parse_gateway_config(gateway).warnings, parse_config(replaced(text, "spool_seq", "stream_seq")).warnings})
