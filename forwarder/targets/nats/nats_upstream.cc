@@ -252,12 +252,17 @@ Result<std::optional<Outcome>> NatsUpstream::hold_at_hub(const StreamId& respond
   const std::string remedy = responder.domain.empty() || options_.to.bucket
                                  ? "set url to that stream's server"
                                  : fmt::format("set domain = \"{}\" on the target", responder.domain);
+  const std::string reason =
+      role_ == LeafRole::hub
+          ? "is a hub; create the upstream stream there; only if that stream is the upstream, " + remedy
+          : fmt::format(
+                "is not known to be a leaf node; if it is one, allow publishing to {}, or {}; if it is the "
+                "hub, create the upstream stream there",
+                kConnectionsSubject, remedy);
   return std::optional(
       with_detail(hold_lane("wrong_stream"),
-                  fmt::format("{} confirmed, but may belong to another site, because the server at url {}; create "
-                              "the upstream stream there; only if that stream is the upstream, {}",
-                              describe(responder),
-                              role_ == LeafRole::hub ? "is a hub" : "is not known to be a leaf node", remedy)));
+                  fmt::format("{} confirmed, but may belong to another site, because the server at url {}",
+                              describe(responder), reason)));
 }
 
 // The responder is behind a leaf connection, and may be the hub's stream or another site's.
