@@ -264,7 +264,11 @@ class StickLoader {
   }
 
   Result<void> take_bundle(const Json& bundle) {
-    const Error full{ErrorKind::full, "stick_full: more records are queued than fit; load another stick with the rest"};
+    const Error full{ErrorKind::full,
+                     options_.limited_by_spool
+                         ? "stick_full: the directory is on the spool's disk, which must keep spool.min_free_bytes and "
+                           "a margin free; check that the stick is mounted, or load to another disk"
+                         : "stick_full: more records are queued than fit; load another stick with the rest"};
     report_.count("already_carried_records", bundle["already_carried"].count());
     report_.add(CarrySeverity::failure, "record_too_large",
                 "larger than a bundle's 32 MiB, and still queued; see `holdfast spool list`",

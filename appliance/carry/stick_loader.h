@@ -17,6 +17,7 @@ struct LoadOptions {
   std::string target;  // empty: every gateway target
   bool again = false;  // also the records that are on another stick
   std::uint64_t max_bytes = UINT64_MAX;
+  bool limited_by_spool = false;  // max_bytes is what the spool's own disk can spare
   std::uint64_t max_file_bytes = kMaxStickFileBytes;
 };
 

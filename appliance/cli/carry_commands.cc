@@ -1,5 +1,6 @@
 // `holdfast carry prepare`, `load`, `unload` and `list`.
 
+#include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -16,6 +17,7 @@
 #include "appliance/cli/session.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
+#include "appliance/control/disk_guard.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -138,6 +140,17 @@ int carry_prepare(const CommonOptions& options, const std::string& directory) {
   });
 }
 
+// On the spool's own disk, a load must not take the space that keeps records from being evicted.
+void limit_to_spare_space(const std::string& directory, const Config& config, const AskDevice& ask, LoadOptions& load) {
+  const Descriptor opened(::open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  if (!DiskGuard(opened.get(), config, Json()).applies()) return;
+  const auto answer = ask("status", Json::Fields());
+  const Json status = answer ? *answer : Json();  // the load itself reports a failure
+  const std::uint64_t spare = DiskGuard(opened.get(), config, status).spare_bytes(status).value_or(UINT64_MAX);
+  load.limited_by_spool = spare < load.max_bytes;
+  load.max_bytes = std::min(load.max_bytes, spare);
+}
+
 int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
   LoadOptions load = arguments.load;
   if (!arguments.max_size.empty()) {
@@ -146,11 +159,12 @@ int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
     load.max_bytes = *bytes;
   }
   (void)std::signal(SIGXFSZ, SIG_IGN);  // a limit on file size is like a full stick
-  return with_respondent(options, [&](Respondent& respondent, const Config&) {
+  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     SpoolIdentity identity;
     const AskDevice ask = [&](const std::string& command, const Json& fields) {
       return identity.ask(respondent, command, fields);
     };
+    limit_to_spare_space(arguments.directory, config, ask, load);
     const CarryReport report = with_progress_bars(
         [&](const CarryProgress& progress) { return load_stick(arguments.directory, ask, load, progress); });
     return print_carry_report(options, report, load_summary);

@@ -6,6 +6,7 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+#include <random>
 #include <sstream>
 
 #include "appliance/base/exit_code.h"
@@ -54,11 +55,11 @@ class Export : public testing::Test {
     configure("");
   }
 
-  void configure(const std::string& route_keys) {
+  void configure(const std::string& route_keys, const std::string& target = "") {
     box.configure(
         {fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n", port) +
-             nats_target("hub", fmt::format("nats://127.0.0.1:{}", free_port())) + route({"r.>"}, {"hub"}) +
-             "priority = \"low\"\n" + route_keys + '\n',
+             (target.empty() ? nats_target("hub", fmt::format("nats://127.0.0.1:{}", free_port())) : target) +
+             route({"r.>"}, {"hub"}) + "priority = \"low\"\n" + route_keys + '\n',
          "journal_bytes = \"4MiB\"\nevict = [\"low\"]\nmax_bytes = \"60MiB\"\nquarantine_max_bytes = \"8MiB\"",
          disk.path() + "/state", "min_free_bytes = \"10MiB\""});
   }
@@ -237,6 +238,30 @@ TEST_F(Export, ToTheSpoolsDisk_StopsBeforeEviction_AndLeavesNothing) {
   }
   EXPECT_TRUE(ends(in_shell("set -o pipefail; \"$@\" | cat > " + file, {"spool", "export"}), 1, "pipe's reader"));
   EXPECT_GE(fs::space(disk.path()).available, 11 * kMebibyte);
+}
+
+TEST_F(Export, CarryLoad_ToTheSpoolsDisk_StopsBeforeEviction) {
+  for (const char* key : {"office.key", "device.key"})
+    ASSERT_EQ(run_program({holdfast_binary(), "keygen", "--pair", out / key}).code, 0);
+  configure("", fmt::format("[[target]]\nname = \"hub\"\ntype = \"gateway\"\ngateway_key = \"{}\"\nkey_file = \"{}\"\n",
+                            out / "office.key.pub", out / "device.key"));
+  start_with_all_files();
+  post("/r/a", 0, 0);
+  std::minstd_rand random(7);
+  for (int count = 0; count < 12; ++count) {
+    std::string photo(500'000, '\0');
+    std::ranges::generate(photo, [&] { return static_cast<char>(random() >> 8); });
+    ASSERT_EQ(HttpConnection(port).exchange(post_request("/r/a", photo)).status, 201);
+  }
+  ASSERT_TRUE(in_files(box, 12));
+  const std::string stick = disk.path() + "/stick";
+  fs::create_directory(stick);
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick}).code, 0);
+  leave_spare(2 * kMebibyte);
+  EXPECT_TRUE(ends(box.command({"carry", "load", stick}), kExitTemporary, "on the spool's disk"));
+  EXPECT_GE(fs::space(disk.path()).available, 11 * kMebibyte);
+  EXPECT_EQ(box.status()["accounting"]["in_custody"].count(), 12U);
+  EXPECT_EQ(box.status()["disk"]["pressure"].text(), "");
 }
 
 TEST_F(Export, OnADiskWithoutSpareSpace_ShowIsRefused_AndAPipeWorks) {
