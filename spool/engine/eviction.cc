@@ -81,7 +81,8 @@ Eviction::Reading Eviction::read() const {
   const std::uint64_t bytes = excess_over(gauge.bytes_against_limit(), leaving.bytes());
   const auto record_margin = std::clamp<std::uint64_t>(limits.max_records / kMarginShare, 1, kPage);
   reading.records = shortage_of(records, limits.max_records, record_margin);
-  reading.bytes = shortage_of(bytes, limits.max_bytes, max_bytes_margin(limits));
+  const std::uint64_t in_margin = std::min(gauge.on_disk().quarantine_bytes, gauge.quarantine_allowance());
+  reading.bytes = shortage_of(bytes, limits.max_bytes, max_bytes_margin(limits) - in_margin);
 
   const bool reserve_spent = gauge.on_disk().reserve_spent;
   std::uint64_t needed = std::max(limits.min_free_bytes, reserve_spent ? kReserveBytes : 0);
@@ -90,7 +91,8 @@ Eviction::Reading Eviction::read() const {
                         (!reserve_spent || space.free_bytes > 2 * kReserveBytes);
   if (reading.unexplained && is_confirmed(storage_.clock.monotonic()))
     needed = space.free_bytes + (reserve_spent ? kReserveBytes : std::max(refused_bytes_, allocated(1)));
-  reading.disk_bytes = shortage_of(needed, space.free_bytes + leaving.bytes(), disk_margin(space), unflushed_bytes);
+  reading.disk_bytes =
+      shortage_of(needed, space.free_bytes + leaving.bytes(), disk_margin(space) - in_margin, unflushed_bytes);
   if (space.total_inodes != 0) {
     reading.inodes = shortage_of(min_free_inodes(limits, space), space.free_inodes + leaving.files(),
                                  inode_margin(space), unflushed_inodes);

@@ -81,10 +81,26 @@ std::uint64_t PressureGauge::headroom() const {
   return std::min({wanted, queued, limits_.max_bytes / kHeadroomShare / block * block});
 }
 
-std::uint64_t PressureGauge::bytes_missing(std::uint64_t bytes) const {
-  const std::uint64_t in_spool = bytes_against_limit() + bytes + kClearMargins * max_bytes_margin(limits_);
-  const std::uint64_t on_disk = limits_.min_free_bytes + journal_.bytes + bytes + kClearMargins * disk_margin(space_);
+std::uint64_t PressureGauge::missing_with(std::uint64_t bytes, std::uint64_t margins) const {
+  const std::uint64_t in_spool = bytes_against_limit() + bytes + margins * max_bytes_margin(limits_);
+  const std::uint64_t on_disk = limits_.min_free_bytes + journal_.bytes + bytes + margins * disk_margin(space_);
   return std::max(in_spool - std::min(in_spool, limits_.max_bytes), on_disk - std::min(on_disk, space_.free_bytes));
+}
+
+std::uint64_t PressureGauge::bytes_missing(std::uint64_t bytes) const {
+  return missing_with(bytes, kClearMargins);
+}
+
+std::uint64_t PressureGauge::quarantine_allowance() const {
+  return std::min(max_bytes_margin(limits_), disk_margin(space_)) / 2;
+}
+
+bool PressureGauge::fits_in_allowance(std::uint64_t quarantine_bytes, std::uint64_t new_bytes) const {
+  return quarantine_bytes <= quarantine_allowance() && missing_with(new_bytes + quarantine_allowance() / 2, 0) == 0;
+}
+
+bool PressureGauge::has_backlog() const {
+  return used_.file_bytes + journal_.bytes >= kNearlyEmptyBytes;
 }
 
 bool PressureGauge::can_spare_inodes(std::uint64_t inodes) const {

@@ -48,12 +48,18 @@ class PressureGauge {
   // How much would have to be freed for `bytes` more to stay well clear of max_bytes, min_free_bytes and eviction.
   std::uint64_t bytes_missing(std::uint64_t bytes) const;
   bool can_spare_inodes(std::uint64_t inodes) const;  // likewise, of min_free_inodes
+  // The quarantine's first bytes are kept inside the eviction margin, so a spool that is evicting still has space for
+  // some refused messages, and they cause no eviction (R162).
+  std::uint64_t quarantine_allowance() const;
+  bool fits_in_allowance(std::uint64_t quarantine_bytes, std::uint64_t new_bytes) const;
+  bool has_backlog() const;  // more than the records in transit
   // While records can be evicted there is no hysteresis, which would cost records or prolong a pause.
   void set_can_evict(bool can_evict) { can_evict_ = can_evict; }
 
  private:
   NoRoom& no_room(RoomFor what) { return no_room_.at(static_cast<std::size_t>(what)); }
   std::uint64_t headroom() const;
+  std::uint64_t missing_with(std::uint64_t bytes, std::uint64_t margins) const;
   void weigh(const Used& journal, double slack);
 
   const SpoolLimits limits_;

@@ -472,8 +472,9 @@ bool quarantine_admits(const Storage& storage, Catalog& catalog, std::uint64_t f
   const std::uint64_t new_bytes = bytes - std::min(bytes, gauge.on_disk().quarantine_bytes);
   const std::uint64_t new_files = files - std::min(files, gauge.on_disk().quarantined);
   const SpaceInfo& space = gauge.space();
-  state->quarantine_lacks_space = bytes > quarantine_ceiling(options, space) ||
-                                  gauge.bytes_missing(new_bytes + wal_budget(options.limits, space)) > 0 ||
+  const bool fits = gauge.fits_in_allowance(bytes, new_bytes) ||
+                    gauge.bytes_missing(new_bytes + wal_budget(options.limits, space)) == 0;
+  state->quarantine_lacks_space = bytes > quarantine_ceiling(options, space) || !fits ||
                                   !gauge.can_spare_inodes(new_files) ||
                                   (space.total_inodes != 0 && files > space.total_inodes / 2);
   return !state->quarantine_lacks_space;

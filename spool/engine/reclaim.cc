@@ -4,6 +4,7 @@
 #include <map>
 #include <string>
 
+#include "spool/fs/reserve.h"
 #include "spool/sizing.h"
 
 namespace holdfast {
@@ -74,7 +75,7 @@ Result<bool> shorten_ledger(const Storage& storage, Catalog& catalog, const Inde
 Result<bool> reclaim_step(const Storage& storage, Catalog& catalog, std::uint64_t leaving_bytes) {
   const auto index = catalog.lock_index();
   std::uint64_t shortage = 0, idle_limit = 0;
-  bool hopeless = false;
+  bool useless = false;
   {
     const auto state = catalog.lock_state();
     const PressureGauge& gauge = state->gauge;
@@ -85,7 +86,10 @@ Result<bool> reclaim_step(const Storage& storage, Catalog& catalog, std::uint64_
       shortage = std::max(shortage, kLeastReturnedBytes);
     shortage -= std::min(shortage, leaving_bytes);
     idle_limit = std::max(record_space(storage.options, gauge.space()) / kIdlePagesShare, kLeastReturnedBytes);
-    hopeless = gauge.space().free_bytes + gauge.on_disk().bytes < storage.options.limits.min_free_bytes;
+    const std::uint64_t used = gauge.on_disk().bytes;
+    const std::uint64_t fixed = storage.options.journal_bytes + (gauge.on_disk().reserve_spent ? 0 : kReserveBytes);
+    useless = gauge.space().free_bytes + used - std::min(used, fixed) < storage.options.limits.min_free_bytes ||
+              (!gauge.pressure().paused() && !gauge.has_backlog());
   }
   if (shortage > 0) {
     const auto removed = index->remove_leftovers();
@@ -94,8 +98,8 @@ Result<bool> reclaim_step(const Storage& storage, Catalog& catalog, std::uint64_
   const auto returned =
       index->return_free_pages(shortage > 0 ? kLeastReturnedBytes : idle_limit, storage.clock.monotonic());
   if (!returned || *returned) return returned;
-  // If other programs have filled the disk, forgetting would cost duplicates and gain nothing.
-  if (shortage == 0 || hopeless) return false;
+  // Forgetting costs duplicates. It gains nothing if other programs have filled the disk, or no record needs the space.
+  if (shortage == 0 || useless) return false;
   auto shortened = shorten_ledger(storage, catalog, index, shortage);
   // Even a deletion needs space. Without records, nothing else has a use for the reserve.
   if (!shortened && shortened.error().kind == ErrorKind::full && index->records() == 0) index->give_reserve();

@@ -320,6 +320,33 @@ TEST_F(SmallSpool, RefusedMessages_NeitherEvictNorPause_WhicheverLimitIsNearest)
   }
 }
 
+TEST_F(SmallSpool, SpoolThatIsEvicting_StillQuarantinesSomeMessages_WithoutEvictingForThem) {
+  world_.options.evict = {kNormalPriority};
+  world_.options.limits.max_bytes = 24 * kMebibyte;
+  ASSERT_TRUE(world_.open() && pass());
+  std::uint64_t number = 1;
+  while (evicted() < 10) ASSERT_TRUE(put_large(number++));
+  const std::uint64_t before = evicted();
+  EXPECT_GT(flood(), 20U);
+  ASSERT_TRUE(pass());
+  EXPECT_EQ(evicted(), before);
+  EXPECT_TRUE(put_large(number));
+}
+
+TEST_F(SmallSpool, DiskThatOthersNearlyFilled_WithoutABacklog_KeepsTheLedger) {
+  world_.fs.set_capacity(1000 * kMebibyte, 10'000);
+  ASSERT_TRUE(world_.open() && pass() && world_.close());
+  bloat_index(world_, 50'000);
+  world_.options.limits.min_free_is_default = true;
+  const std::uint64_t free = world_.fs.space()->free_bytes;
+  for (const std::uint64_t min_free : {free - 10 * kMebibyte, free + 6 * kMebibyte}) {
+    world_.options.limits.min_free_bytes = min_free;
+    ASSERT_TRUE(world_.open() && pass(5)) << world_.last_error;
+    EXPECT_FALSE(world_.spool->status().ledger_shortened_to.has_value());
+    ASSERT_TRUE(world_.close());
+  }
+}
+
 TEST_F(SmallSpool, QuarantineLimitAboveTheSpool_LeavesHalfToRecords) {
   world_.options.limits.max_bytes = 12 * kMebibyte;
   ASSERT_TRUE(world_.open() && pass());
