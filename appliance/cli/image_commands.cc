@@ -49,6 +49,7 @@ int run_image_prepare(const CommonOptions& common, PrepareOptions options) {
   if (!guard_secrets()) return kExitTemporary;
   const auto layout = open_image_layout(*config, common.config);
   if (!layout) return fail(layout.error(), exit_code(layout.error()));
+  if (const auto& unsealed = layout->key_is_unsealed; !unsealed) return fail(unsealed.error(), kExitUsage);
   options.ask = !common.yes && can_confirm();
   const auto removed = prepare_image(*config, *layout, options);
   if (!removed) return fail(removed.error(), exit_code(removed.error()));
@@ -85,6 +86,7 @@ Result<DeviceIdentity> first_boot(const Config& config, const std::string& confi
                  fmt::format("{}; nothing was created, because a spool exists at {}. Restore the file from backup",
                              identity.error().text, spool)};
   }
+  HOLDFAST_TRY(layout->key_is_unsealed);
   const auto set_access = access_for_service(config, user);
   if (!set_access) return set_access.error();
   return create_identity(layout->identity, *settings, *set_access);

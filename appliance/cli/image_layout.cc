@@ -52,10 +52,11 @@ Result<ImageLayout> open_image_layout(const Config& config, const std::string& c
   // The packaged unit loads a credential from beside the configuration.
   const bool credential = !config.key.credential.empty();
   const std::string spool_key = credential ? (directory / config.key.credential).string() : config.key.file;
+  Result<void> unsealed;
   if (credential && std::filesystem::exists(spool_key + ".cred", error))
-    return Error{ErrorKind::invalid, "the spool key is sealed in " + spool_key +
-                                         ".cred, which an image must not contain; seal each device's key after its "
-                                         "first boot"};
+    unsealed = Error{ErrorKind::invalid, "the spool key is sealed in " + spool_key +
+                                             ".cred, which an image must not contain; seal each device's key after "
+                                             "its first boot"};
 
   std::vector<std::string> paths{directory / "image", site_file, spool_key};
   std::set<std::string> device_keys;
@@ -78,7 +79,7 @@ Result<ImageLayout> open_image_layout(const Config& config, const std::string& c
   Descriptor lock(::open(config_file.c_str(), O_RDONLY | O_CLOEXEC));
   if (!lock || ::flock(lock.get(), LOCK_EX | LOCK_NB) != 0)
     return Error{ErrorKind::unavailable, "another `holdfast image` command is running; wait for it to finish"};
-  return ImageLayout{{places[1], places[2], {places.begin() + 3, places.end()}}, places[0], std::move(lock)};
+  return ImageLayout{{places[1], places[2], {places.begin() + 3, places.end()}}, places[0], std::move(lock), unsealed};
 }
 
 Result<SetAccess> access_for_service(const Config& config, const std::string& user) {

@@ -14,6 +14,7 @@ struct ImageLayout {
   IdentityFiles identity;
   FilePlace settings;  // "image", beside the configuration; holdfast-first-boot.service runs only if it exists
   Descriptor lock;     // keeps out another image command
+  Result<void> key_is_unsealed;  // otherwise no spool key may be removed or created
 };
 
 // Follows symbolic links, also those whose target does not exist yet. `invalid` if the configuration does not suit an

@@ -74,6 +74,10 @@ expect 0 "$(cat hub/one.enrol)" first_boot one
 rm one/spool.key
 expect 0 "$(cat hub/one.enrol)" first_boot one
 [ ! -e one/spool.key ] || fail "a new key was made for an existing spool"
+sed '/^key_file = "spool.key"/s/key_file/credential/' one/holdfast.toml >one/sealed.toml
+touch one/spool.key.cred
+expect 0 "$(cat hub/one.enrol)" holdfast image first-boot --user "$(id -un)" -c one/sealed.toml
+expect 2 "an image must not contain" holdfast image prepare -c one/sealed.toml
 rm one/site
 expect 1 "because a spool exists" first_boot one
 [ ! -e one/site ] || fail "a new site was made for an existing spool"
