@@ -238,12 +238,13 @@ class Transaction {
   Result<void> upsert() {
     bool all_applied = !locks_rows();
     for (const Places& turn : turns()) {
-      HOLDFAST_TRY(in_parts(turn, into_, [&](const Places& part) -> Result<void> {
+      const auto write_part = [&](const Places& part) -> Result<void> {
         if (locks_rows()) return insert_or_update(part);
         HOLDFAST_TRY(write_rows(dialect_.upsert_statement(table_, in_text(part), layout_), part));
         all_applied = all_applied && rows_back_.affected == part.size() * dialect_.traits().affected_by_update;
         return {};
-      }));
+      };
+      HOLDFAST_TRY(in_parts(turn, into_, write_part));
     }
     if (all_applied || batch_.stored_sequences == nullptr || !is_versioned_by_sequence(table_)) return {};
     return read_stored_sequences();
@@ -251,14 +252,15 @@ class Transaction {
 
   Result<void> read_stored_sequences() {
     std::map<std::string, Sequence> stored;
-    HOLDFAST_TRY(in_parts(turns().front(), into_, [&](const Places& part) -> Result<void> {
+    const auto read_part = [&](const Places& part) -> Result<void> {
       std::vector<SqlValue> keys;
       keys.reserve(part.size());
       for (const std::size_t place : part) keys.push_back(lent_text(rows_[place].effect));
       HOLDFAST_TRY(ask(versions_statement(dialect_, table_, part.size()), std::move(keys)));
       for (const auto& row : rows_back_.rows) stored[row.at(0).value_or("")] = stored_sequence(row.at(1).value_or(""));
       return {};
-    }));
+    };
+    HOLDFAST_TRY(in_parts(turns().front(), into_, read_part));
     for (const SqlRow& row : rows_) batch_.stored_sequences->push_back(stored[row.effect]);
     return {};
   }
