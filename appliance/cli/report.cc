@@ -26,13 +26,20 @@ std::string rate_text(const Json& per_second) {
 }
 
 // Breaks at spaces, and a word that is longer than a line where the line ends; every line after the first begins in
-// column `indent`.
+// column `indent`. A command in backticks stays on one line, however long, so that it can be copied.
 std::string wrapped(const std::string& text, std::size_t indent) {
   std::string out;
   std::string_view rest = text;
   std::size_t room = kColumns - indent;
   while (rest.size() > room) {
-    const std::size_t space = rest.rfind(' ', room);
+    std::size_t space = rest.rfind(' ', room);
+    const std::string_view fitting = rest.substr(0, std::min(space, room));
+    if (const std::size_t close = rest.find('`', fitting.size());
+        std::ranges::count(fitting, '`') % 2 == 1 && close != std::string_view::npos) {
+      space = rest.rfind(' ', fitting.rfind('`'));
+      if (space == std::string_view::npos || space < rest.find_first_not_of(' ')) space = rest.find(' ', close);
+      if (space == std::string_view::npos) break;
+    }
     const bool breaks = space != std::string_view::npos && space > rest.find_first_not_of(' ');
     out += std::string(rest.substr(0, breaks ? space : room)) + '\n' + std::string(indent, ' ');
     rest.remove_prefix(breaks ? space + 1 : room);

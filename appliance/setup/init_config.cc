@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "appliance/setup/quoting.h"
+#include "appliance/base/quoting.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "appliance/setup/quoting.h"
+#include "appliance/base/quoting.h"
 
 namespace holdfast {
 namespace {

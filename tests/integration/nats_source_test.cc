@@ -296,7 +296,7 @@ TEST_F(Leaves, ConsumerOfAnEarlierRelease_IsKeptWithAWarningUntilItIsRemoved) {
   site.publish(5);
   ASSERT_TRUE(site.starts());
   ASSERT_TRUE(site.accepts(5));
-  EXPECT_TRUE(site.alerts("source_consumer_shared", "`nats consumer rm TELEMETRY holdfast`"));
+  EXPECT_TRUE(site.alerts("source_consumer_shared", " consumer rm TELEMETRY holdfast`"));
   EXPECT_EQ(site.box.command({"status"}).code, 0);
   site.client().delete_consumer(kStream, "holdfast");
   site.publish(5);

@@ -68,7 +68,9 @@ TEST(Source, WhoseConsumerIsNotAsConfigured_SaysWhatCuresIt_AndThatDoes) {
   box.start();
   ASSERT_TRUE(eventually([&] { return needs_attention(box, "source_on_hold"); }, kPatience));
   const std::string why = box.status()["sources"].list()[0]["why"].text();
-  EXPECT_NE(why.find("`nats consumer rm EDGE holdfast`"), std::string::npos) << why;
+  const std::string command = "`nats --server " + edge.url() + " consumer rm EDGE holdfast`";
+  EXPECT_NE(why.find(command), std::string::npos) << why;
+  EXPECT_NE(box.command({"status"}).out.find(command), std::string::npos) << "the command is on one line";
   client.delete_consumer(kEdgeStream, "holdfast");
   ASSERT_TRUE(delivered(box, 40)) << pretty_json_text(box.status());
   EXPECT_EQ(arrivals(hub, kHubStream, 40), kEachOnce);

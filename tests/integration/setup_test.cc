@@ -16,9 +16,9 @@
 #include <sstream>
 #include <thread>
 
+#include "appliance/base/quoting.h"
 #include "appliance/config/config_file.h"
 #include "appliance/http/listen_address.h"
-#include "appliance/setup/quoting.h"
 #include "spool/fs/posix_file.h"
 #include "tests/support/document.h"
 #include "tests/support/loop_disk.h"

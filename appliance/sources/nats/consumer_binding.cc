@@ -268,7 +268,8 @@ Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const C
       }
     }
     const std::string why = fmt::format("cannot create consumer {}: {} ({})", config.name,
-                                        creation_advice(*error, options_.stream, config.name), error_name(*error));
+                                        creation_advice(*error, options_.stream, config.name, options_.cli()),
+                                        error_name(*error));
     return Error{means_no_stream(*error) ? ErrorKind::not_found : ErrorKind::invalid, why};
   }
   return std::get<ConsumerInfo>(*made);
@@ -383,7 +384,7 @@ Result<void> ConsumerBinding::return_to_stream(NatsConnection& connection, Found
     return held(
         fmt::format("stream {} rolled back, so consumer {} would skip messages, and holdfast does not manage it; "
                     "{}recreate the consumer with `--deliver all`",
-                    options_.stream, consumer_, precaution(found.stream)));
+                    options_.stream, consumer_, precaution(found.stream, options_.cli())));
   }
   HOLDFAST_TRY(make_again(connection, found, verdict.resume_at));
   owner_.note_find(
@@ -430,7 +431,8 @@ Result<void> ConsumerBinding::return_to_skipped(NatsConnection& connection, Foun
     return held(fmt::format(
         "consumer {} is past sequence {} of stream {}, which holdfast has not stored; {}recreate the consumer with "
         "start sequence {} to read those messages, or {} to skip them",
-        consumer_, range_text(*skipped), options_.stream, precaution(found.stream), skipped->first, skipped->last + 1));
+        consumer_, range_text(*skipped), options_.stream, precaution(found.stream, options_.cli()), skipped->first,
+        skipped->last + 1));
   }
   HOLDFAST_TRY(make_again(connection, found, skipped->first));
   owner_.note_find(
@@ -458,8 +460,8 @@ Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
                                   : note_common_return(connection, *found));
 
   if (found->consumer.paused) {
-    return held(fmt::format("consumer {0} is paused (pause_until); wait, or run `nats consumer resume {1} {0}`",
-                            consumer_, options_.stream));
+    return held(fmt::format("consumer {} is paused (pause_until); wait, or run {}", consumer_,
+                            options_.cli().command({"consumer", "resume", options_.stream, consumer_})));
   }
   if (owner_.handed_out_foreign()) {
     return held(
@@ -467,14 +469,14 @@ Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
                     "the consumer's filter",
                     consumer_, options_.stream));
   }
-  ConsumerFit fit = fit_of(asked_, found->consumer.config, found->stream);
+  ConsumerFit fit = fit_of(asked_, found->consumer.config, found->stream, options_.cli());
   if (!fit.hold.empty()) {
     return held(fmt::format("consumer {} of stream {}: {}", consumer_, options_.stream, fit.hold));
   }
   HOLDFAST_TRY(return_to_skipped(connection, *found, fit.drift));
   if (!naming_.rename_to().empty()) {
     HOLDFAST_TRY(rename_consumer(connection, *found));
-    fit = fit_of(asked_, found->consumer.config, found->stream);
+    fit = fit_of(asked_, found->consumer.config, found->stream, options_.cli());
   }
   if (naming_.is_inherited(consumer_) && !is_ours(found->consumer.config)) {
     fit.drift += fmt::format("{}it is named after a former site, so a copy of this device would use it too; set "

@@ -36,15 +36,13 @@ void add(std::string& list, std::string text) {
 }
 
 // What an operator can do about it. What a new one hands out a second time is recognised.
-std::string cure(const ConsumerConfig& made, const StreamInfo& stream) {
-  const std::string first = precaution(stream);
-  const std::string it = stream.name + ' ' + made.name;
-  if (is_ours(made))
-    return fmt::format("{}run `nats consumer rm {}`, and holdfast recreates it as configured", first, it);
+std::string cure(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli) {
+  const std::string first = precaution(stream, cli);
+  const std::string remove = cli.command({"consumer", "rm", stream.name, made.name});
+  if (is_ours(made)) return fmt::format("{}run {}, and holdfast recreates it as configured", first, remove);
   return fmt::format(
-      "holdfast did not create it: {0}change it (`nats consumer edit {1}`), or remove it (`nats consumer rm {1}`) so "
-      "that it is recreated as configured",
-      first, it);
+      "holdfast did not create it: {}change it ({}), or remove it ({}) so that it is recreated as configured", first,
+      cli.command({"consumer", "edit", stream.name, made.name}), remove);
 }
 
 std::string hold_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream) {
@@ -121,37 +119,40 @@ ConsumerConfig spare_consumer(const std::string& name) {
   return config;
 }
 
-std::string precaution(const StreamInfo& stream) {
+std::string precaution(const StreamInfo& stream, const NatsCli& cli) {
   if (!stream.by_interest) return {};
   return fmt::format(
-      "this stream discards messages that have no consumer, so first run `nats consumer add {} keep --pull "
-      "--defaults`, and remove that one when messages flow again; then ",
-      stream.name);
+      "this stream discards messages that have no consumer, so first run {}, and remove that one when messages flow "
+      "again; then ",
+      cli.command({"consumer", "add", stream.name, "keep", "--pull", "--defaults"}));
 }
 
-ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream) {
+ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream,
+                   const NatsCli& cli) {
   ConsumerFit fit{hold_of(asked, made, stream), drift_of(asked, made)};
   const bool servers_fault = fit.hold == kSubjectsIgnored;
-  if (!fit.hold.empty() && !servers_fault) add(fit.hold, cure(made, stream));
-  if (!fit.drift.empty()) add(fit.drift, cure(made, stream));
+  if (!fit.hold.empty() && !servers_fault) add(fit.hold, cure(made, stream, cli));
+  if (!fit.drift.empty()) add(fit.drift, cure(made, stream, cli));
   return fit;
 }
 
-std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream) {
+std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli) {
   // nats-server 2.10 lets an operator raise the stream's limit, but not remove it while the consumer exists.
   constexpr Nanoseconds kHarmless = std::chrono::hours(24 * 365);
   if (made.inactive_threshold <= Nanoseconds(0) || made.inactive_threshold >= kHarmless) return {};
   return fmt::format(
       "consumer {0} expires when idle for {1} (inactive_threshold), for example while holdfast is stopped; {2}. "
-      "If the stream has consumer_limits, set inactive_threshold to 87600h and max_ack_pending to {4} there. Then run "
-      "`nats consumer edit {3} {0} --inactive-threshold 87600h`",
+      "If the stream has consumer_limits, set inactive_threshold to 315360000000000000 (87600h) and max_ack_pending "
+      "to {4} there: save its configuration as stream.json, edit that, and run {5}. Then run {3}",
       made.name, duration_text(made.inactive_threshold),
       stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
                          : "the stream keeps its messages, but the consumer must then be recreated",
-      stream.name, made.max_ack_pending);
+      cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"}), made.max_ack_pending,
+      cli.command({"stream", "edit", stream.name, "--config", "stream.json"}));
 }
 
-std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer) {
+std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer,
+                            const NatsCli& cli) {
   constexpr int kTooManyConsumers = 10026, kSecondUnfiltered = 10099, kFiltersOverlap = 10100, kMustDeliverAll = 10101,
                 kStoreFailed = 10104, kAckPendingTooHigh = 10121, kFilterNotInStream = 10093;
   switch (error.err_code) {
@@ -162,9 +163,8 @@ std::string creation_advice(const ApiError& error, const std::string& stream, co
           "directory streams/{}/obs/{} from its store and start it again; holdfast then recreates the consumer",
           stream, consumer);
     case kFilterNotInStream:
-      return fmt::format(
-          "the filter does not match the subjects of stream {0}; correct `subjects`, using `nats stream info {0}`",
-          stream);
+      return fmt::format("the filter does not match the subjects of stream {}; correct `subjects`, using {}", stream,
+                         cli.command({"stream", "info", stream}));
     case kTooManyConsumers:
       return "too many consumers; raise max_consumers of the stream or account, or remove an unused consumer";
     case kSecondUnfiltered:

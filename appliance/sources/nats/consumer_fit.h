@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/sources/nats/nats_cli.h"
 #include "forwarder/clients/nats/nats_messages.h"
 
 namespace holdfast {
@@ -37,17 +38,19 @@ bool is_ours(const ConsumerConfig& made);
 ConsumerConfig spare_consumer(const std::string& name);
 // For texts, before the advice to remove a consumer or to make it again: what must come first, or what waits for it is
 // lost. Empty for most streams.
-std::string precaution(const StreamInfo& stream);
+std::string precaution(const StreamInfo& stream, const NatsCli& cli);
 
 struct ConsumerFit {
   std::string hold;   // not empty: it must not be pulled from; why, and what cures it
   std::string drift;  // not empty: it is used; what is not as it was asked for, and what cures it
 };
-ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream);
+ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream,
+                   const NatsCli& cli);
 
 // A warning if the server deletes the consumer when it is idle; otherwise empty.
-std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream);
+std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli);
 // The cause and remedy of an error in creating a consumer.
-std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer);
+std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer,
+                            const NatsCli& cli);
 
 }  // namespace holdfast

@@ -238,7 +238,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found) {
   known_ = found.consumer;
   request_ = pull_within_limits(found.consumer.config, options_.batch, max_payload);
   pull_size_.assume(found.stream.bytes / std::max<std::uint64_t>(found.stream.messages, 1));
-  health_.note_bound(expiry_warning(found.consumer.config, found.stream),
+  health_.note_bound(expiry_warning(found.consumer.config, found.stream, options_.cli()),
                      consumer_binding_.naming().rename_advice(found.stream, consumer_));
   status_.labels["consumer"] = consumer_;
   rebind_ = false;

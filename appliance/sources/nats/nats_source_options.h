@@ -24,6 +24,8 @@ struct NatsSourceOptions {
   Nanoseconds check_every = std::chrono::minutes(1);   // whether the stream went back
   Nanoseconds look_every = std::chrono::seconds(5);    // between two requests for the consumer's state
   Nanoseconds stall_after = std::chrono::seconds(14);  // without progress, while messages are waiting
+
+  NatsCli cli() const { return {nats.url, domain}; }
 };
 
 }  // namespace holdfast

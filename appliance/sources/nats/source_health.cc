@@ -77,12 +77,13 @@ std::vector<SourceAlert> SourceHealth::alerts(const std::string& name, const Con
   } else if (pull_denied_) {
     all.push_back({"source_not_permitted", "messages cannot be pulled: " + pull_problem_, true});
   } else if (stall_.stalled()) {
-    all.push_back({"source_stalled",
-                   fmt::format("consumer {0} has {1} pending and {2} unacknowledged messages and makes no progress; "
-                               "{3}{4}check `nats consumer info {5} {0}`, the user's permissions and the server's log",
-                               name, consumer.pending, consumer.unacknowledged, pull_problem_,
-                               pull_problem_.empty() ? "" : "; ", options_.stream),
-                   true});
+    all.push_back(
+        {"source_stalled",
+         fmt::format("consumer {0} has {1} pending and {2} unacknowledged messages and makes no progress; "
+                     "{3}{4}check {5}, the user's permissions and the server's log",
+                     name, consumer.pending, consumer.unacknowledged, pull_problem_, pull_problem_.empty() ? "" : "; ",
+                     options_.cli().command({"consumer", "info", options_.stream, name})),
+         true});
   }
   if (probe_.shared || may_be_shared) {
     all.push_back({"source_consumer_shared",

@@ -285,6 +285,19 @@ TEST(Report, WhereNothingRuns_ItSaysSo) {
   EXPECT_NE(text.find("process     start 3, version 0.1.0\n"), std::string::npos) << text;
 }
 
+TEST(Report, QuotedCommand_StaysOnOneLine_WhereverItBegins) {
+  for (const std::string& server : {std::string("edge"), std::string(90, 'e')}) {
+    const std::string command = "`nats --server " + server + " consumer rm TELEMETRY holdfast`";
+    for (std::size_t before = 1; before < 100; ++before) {
+      ApplianceStatus status = bad_status();
+      status.sources[0].status.why = std::string(before, 'x') + " (" + command + "), and then " + command;
+      const std::string text = status_text(status);
+      ASSERT_NE(text.find('(' + command + "),"), std::string::npos) << text;
+      ASSERT_NE(text.find(' ' + command + '\n'), std::string::npos) << text;
+    }
+  }
+}
+
 TEST(Report, LongNames_StillFit) {
   ApplianceStatus status = bad_status();
   status.sources[0].status.name = std::string(64, 's');

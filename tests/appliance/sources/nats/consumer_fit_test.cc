@@ -16,6 +16,25 @@ ConsumerConfig asked_for(std::vector<std::string> subjects) {
   return asked_consumer({"holdfast", std::move(subjects), std::chrono::seconds(30)});
 }
 
+ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream) {
+  return holdfast::fit_of(asked, made, stream, NatsCli("nats://edge:4222", ""));
+}
+
+TEST(NatsCli, Command_NamesServersAndDomain_WithoutTheLogin_AndQuotesNames) {
+  EXPECT_EQ(NatsCli("tls://me:secret@edge:4222,tls://token@[::1]:4223", "hub").command({"consumer", "rm", "T", "a;b"}),
+            "`nats --server 'tls://edge:4222,tls://[::1]:4223' --js-domain hub consumer rm T 'a;b'`");
+}
+
+TEST(ConsumerFit, ExpiryWarning_SaysHowToEditTheStreamsLimits) {
+  ConsumerConfig made = asked_for({});
+  made.inactive_threshold = std::chrono::minutes(1);
+  StreamInfo stream;
+  stream.name = "T";
+  const std::string warning = expiry_warning(made, stream, NatsCli("nats://edge:4222", "hub"));
+  for (const char* command : {"stream edit T --config stream.json`", "consumer edit T holdfast --inactive-threshold"})
+    EXPECT_NE(warning.find(std::string("`nats --server nats://edge:4222 --js-domain hub ") + command), warning.npos);
+}
+
 TEST(ConsumerFit, WhatWasAskedFor_Fits) {
   const ConsumerConfig asked = asked_for({"a.>"});
   EXPECT_TRUE(is_ours(asked));
@@ -82,10 +101,12 @@ TEST(ConsumerFit, PayloadsThatWouldBeLost_AreHeld) {
 
 // Whoever reads it at night knows what to type.
 TEST(ConsumerFit, ADifference_ComesWithTheCommandThatCuresIt) {
-  const std::string remade = "run `nats consumer rm TELEMETRY holdfast`, and holdfast recreates it as configured";
+  const std::string remade =
+      "run `nats --server nats://edge:4222 consumer rm TELEMETRY holdfast`, and holdfast recreates it as configured";
   const std::string theirs =
-      "holdfast did not create it: change it (`nats consumer edit TELEMETRY holdfast`), or remove it (`nats "
-      "consumer rm TELEMETRY holdfast`) so that it is recreated as configured";
+      "holdfast did not create it: change it (`nats --server nats://edge:4222 consumer edit TELEMETRY holdfast`), or "
+      "remove it (`nats --server nats://edge:4222 consumer rm TELEMETRY holdfast`) so that it is recreated as "
+      "configured";
   StreamInfo stream = stream_of({"a.>", "b"});
   stream.name = "TELEMETRY";
   const ConsumerConfig asked = asked_for({"a.>"});
@@ -106,7 +127,7 @@ TEST(ConsumerFit, ADifference_ComesWithTheCommandThatCuresIt) {
   const ConsumerConfig two = ignored;
   ignored.filters.clear();
   stream.subjects.push_back("c");
-  EXPECT_EQ(fit_of(two, ignored, stream).hold.find("nats consumer"), std::string::npos) << "a new one is no better";
+  EXPECT_EQ(fit_of(two, ignored, stream).hold.find("`nats"), std::string::npos) << "a new one is no better";
 }
 
 // A stream that is kept by interest drops what waits for a consumer together with that consumer.
@@ -120,9 +141,10 @@ TEST(ConsumerFit, WhereRemovingOneDestroysWhatWaits_SomethingElseComesFirst) {
     if (!ours) made.description.clear();
     made.max_ack_pending = 100;
     const std::string drift = fit_of(asked, made, stream).drift;
-    const std::size_t first = drift.find("first run `nats consumer add TELEMETRY keep --pull --defaults`");
+    const std::size_t first =
+        drift.find("first run `nats --server nats://edge:4222 consumer add TELEMETRY keep --pull --defaults`");
     ASSERT_NE(first, std::string::npos) << drift;
-    EXPECT_LT(first, drift.find("`nats consumer rm TELEMETRY holdfast`")) << drift;
+    EXPECT_LT(first, drift.find("`nats --server nats://edge:4222 consumer rm TELEMETRY holdfast`")) << drift;
   }
 }
 

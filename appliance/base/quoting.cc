@@ -1,4 +1,4 @@
-#include "appliance/setup/quoting.h"
+#include "appliance/base/quoting.h"
 
 #include <fmt/format.h>
 
