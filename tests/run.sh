@@ -133,9 +133,9 @@ test_preset() {
   shift
   ran+=("$preset")
   rm -f "build/$preset/Testing/Temporary/LastTestsFailed.log"
-  # Most of them wait for servers and clocks, not for the processor.
+  # Most of them wait for servers and clocks, not for the processor. Two more places are for the crash tests.
   phase "$preset: testing" \
-    ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((3 * $(nproc)))" "$@" || status=$?
+    ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((3 * $(nproc) + 2))" "$@" || status=$?
   report_slowest "$preset"
   report_skips "$preset"
   return "$status"
