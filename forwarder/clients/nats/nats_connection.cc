@@ -368,7 +368,7 @@ struct Attempt {
     const natsStatus status = natsConnection_Connect(&connection, raw);
     code = code_of_failure(status);
     if (code == kCertificateRefused) {
-      certificate_text = certificate_fault_text(certificate_fault_of(nats_GetLastError(nullptr)));
+      certificate_text = "TLS failed: " + certificate_fault_text(certificate_fault_of(nats_GetLastError(nullptr)));
       return certificate_text.c_str();
     }
     if (status != NATS_OK && to.endpoint.tls && code.empty()) return tls_failure(status, to, deadline);
