@@ -3,6 +3,7 @@
 //     holdfast-carry/README.txt
 //     holdfast-carry/<digest>.bundles            bundles, one after another; named after the first
 //     holdfast-carry/<digest>-<random>.receipts  the receipts for one such file
+//     holdfast-carry/<digest>.unsent             empty; the hub has so far held every record of that file
 //
 // The digests are of encrypted bundles, so the names are random. FAT and exFAT have no journal: a file is written once
 // under its final name and never renamed. Symbolic links are not followed. What root creates belongs to the owner of
@@ -22,7 +23,7 @@
 namespace holdfast {
 
 inline constexpr const char* kStickDirectory = "holdfast-carry";
-inline constexpr std::string_view kBundlesSuffix = ".bundles", kReceiptsSuffix = ".receipts";
+inline constexpr std::string_view kBundlesSuffix = ".bundles", kReceiptsSuffix = ".receipts", kUnsentSuffix = ".unsent";
 inline constexpr std::uint64_t kMaxStickFileBytes = std::uint64_t{256} << 20;
 
 struct StickFile {

@@ -6,6 +6,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <thread>
 #include <utility>
 
@@ -62,6 +63,7 @@ class StickUnloader {
     auto receipts = stick_.files(kReceiptsSuffix);
     if (!receipts) return receipts.error();
     earlier_receipts_ = *std::move(receipts);
+    HOLDFAST_TRY(read_unsent_marks(*files));
     std::uint64_t total = 0, done = 0;
     for (const StickFile& file : *files) total += file.size;
     for (const StickFile& file : *files) {
@@ -97,6 +99,7 @@ class StickUnloader {
 
   Result<void> unload_file(const StickFile& file, const std::function<void(std::uint64_t)>& reached) {
     finished_ = true;
+    any_held_ = any_sent_ = false;
     Result<void> wrote;
     const auto scan = stick_.scan(file, [&](const MessageHeader&, ByteView message, std::uint64_t end) {
       const auto check = unload_bundle(message);
@@ -112,6 +115,7 @@ class StickUnloader {
     if (!wrote) return wrote.error();
     HOLDFAST_TRY(conclude_unproven(0));
     HOLDFAST_TRY(close_receipts());
+    if (any_held_ && !any_sent_ && !is_repeat_) HOLDFAST_TRY(mark_unsent());
     if (finished_ && scan->is_whole()) HOLDFAST_TRY(stick_.remove_if_unchanged(file));
     return {};
   }
@@ -272,6 +276,8 @@ class StickUnloader {
 
   void note_outcome(const Delivered& delivered, std::size_t place) {
     const Outcome& outcome = delivered.outcomes[place];
+    const bool held = outcome.kind == OutcomeKind::hold_lane || outcome.kind == OutcomeKind::hold_target;
+    (held ? any_held_ : any_sent_) = true;
     if (is_accepted(outcome)) {
       report_.count("delivered_records");
       if (outcome.kind == OutcomeKind::duplicate) note_duplicate(delivered.bundle->device.site, outcome);
@@ -285,6 +291,26 @@ class StickUnloader {
       report_.count("returned_records");
       report_.add(CarrySeverity::temporary, outcome.state, returned_text(delivered, place), 1, "record");
     }
+  }
+
+  // Marks without their bundles are removed.
+  Result<void> read_unsent_marks(const std::vector<StickFile>& bundles) {
+    const auto marks = stick_.files(kUnsentSuffix);
+    if (!marks) return marks.error();
+    for (const StickFile& mark : *marks) {
+      if (std::ranges::count(bundles, mark.bundle(), &StickFile::bundle) > 0) {
+        unsent_marks_.insert(mark.bundle());
+      } else {
+        HOLDFAST_TRY(stick_.remove(mark.name));
+      }
+    }
+    return {};
+  }
+
+  // Every record of the file was held, so the next unload is still their first delivery.
+  Result<void> mark_unsent() {
+    auto mark = stick_.create(unsent_mark_);
+    return mark ? mark->finish() : mark.error();
   }
 
   // Whether an earlier unload may have passed records of this file to a target. The hub cannot decrypt its own
@@ -301,7 +327,11 @@ class StickUnloader {
 
   Result<void> open_receipts(const ShortDigest& first, std::size_t refusal_bytes) {
     if (receipts_) return {};
-    is_repeat_ = was_unloaded(first, refusal_bytes);
+    unsent_mark_ = to_hex(first) + std::string(kUnsentSuffix);
+    const bool marked = unsent_marks_.erase(to_hex(first)) > 0;
+    if (marked) HOLDFAST_TRY(stick_.remove(unsent_mark_));
+    any_held_ = marked;
+    is_repeat_ = !marked && was_unloaded(first, refusal_bytes);
     const Nonce random = fresh_nonce();
     auto created =
         stick_.create(fmt::format("{}-{}{}", to_hex(first), to_hex(ByteView(random).first(4)), kReceiptsSuffix));
@@ -331,9 +361,11 @@ class StickUnloader {
   std::map<std::size_t, AcceptedRecord> last_accepted_;                        // by target
   std::map<std::pair<std::string, std::string>, std::string> first_subjects_;  // by site and code
   std::vector<StickFile> earlier_receipts_;
+  std::set<std::string> unsent_marks_;  // by digest
   SharedKeySites key_sites_;
   // Of the current file.
-  bool finished_ = true, is_repeat_ = false;
+  bool finished_ = true, is_repeat_ = false, any_held_ = false, any_sent_ = false;
+  std::string unsent_mark_;
   std::unique_ptr<StickWriter> receipts_;
   std::deque<Delivered> unproven_;
 };

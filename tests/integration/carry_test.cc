@@ -586,6 +586,21 @@ TEST_F(CarryToStream, RecordsDiscardedAtTheirFirstDelivery_AreReportedAtTheHubAn
   expect_no_alarm(stick, 3);
 }
 
+TEST_F(CarryToStream, RecordsDiscardedAfterUnloadsThatDeliveredNothing_AreReported) {
+  Device twin(hub);
+  device.post("a\nb\nc", "Idempotency-Key: 1\r\n");
+  twin.post("d\ne\nf", "Idempotency-Key: 1\r\n");
+  EXPECT_EQ(device.load(stick).code + hub.unload(stick).code + device.load(stick).code + twin.load(stick).code, 0);
+  write_file(hub.directory / "devices", "");
+  hub.enrol(twin.key, "lighthouse", "other.>");
+  for (int unload = 0; unload < 2; ++unload) EXPECT_EQ(hub.unload(stick).findings, Codes{"subject_forbidden"});
+  write_file(hub.directory / "devices", "");
+  hub.enrol(twin.key, "lighthouse");
+  EXPECT_EQ(hub.unload(stick).findings, Codes{"duplicate"});
+  EXPECT_TRUE(files_on(stick, ".unsent").empty());
+  EXPECT_TRUE(twin.load(stick).findings.contains("duplicate_unexpected"));
+}
+
 TEST_F(CarryToStream, RecordsLoadedAgain_RaiseNoAlarm) {
   device.post_records(3);
   const std::string second = new_stick();
@@ -646,9 +661,9 @@ TEST_F(Carry, UnloadByRoot_LeavesEveryFileToTheGatewaysUser_OrRefuses) {
   ASSERT_EQ(::chown((out / "date").c_str(), 4321, 4321), 0);
   ASSERT_EQ(::mkdir((out / "date/2001").c_str(), 0700), 0);  // as if the gateway ran as root
   EXPECT_EQ(hub.unload(folder).findings, Codes{"file_owner"});
-  fs::remove(out / "date/2001");
   EXPECT_EQ(run_program({holdfast_binary(), "carry", "unload", folder, "--user", "4321", "-c", hub.config()}).code, 0);
   EXPECT_EQ(hub.received().size(), 3U);
+  fs::remove(out / "date/2001");
   EXPECT_EQ(not_of_user(out.path()) + not_of_user(folder), "");
 }
 
