@@ -266,8 +266,8 @@ class StickLoader {
   Result<void> take_bundle(const Json& bundle) {
     const Error full{ErrorKind::full,
                      options_.limited_by_spool
-                         ? "stick_full: the directory is on the spool's disk, which must keep spool.min_free_bytes and "
-                           "a margin free; check that the stick is mounted, or load to another disk"
+                         ? "stick_full: the directory is on the spool's disk, where loading more would evict records; "
+                           "load to another disk, or accept that by giving --max-size"
                          : "stick_full: more records are queued than fit; load another stick with the rest"};
     report_.count("already_carried_records", bundle["already_carried"].count());
     report_.add(CarrySeverity::failure, "record_too_large",

@@ -140,15 +140,17 @@ int carry_prepare(const CommonOptions& options, const std::string& directory) {
   });
 }
 
-// On the spool's own disk, a load must not take the space that keeps records from being evicted.
+// On the spool's own disk, a load must not take the space that keeps records from being evicted. Without eviction it
+// can only pause the intake, and a full spool needs the load in order to drain.
 void limit_to_spare_space(const std::string& directory, const Config& config, const AskDevice& ask, LoadOptions& load) {
+  if (config.spool.evict.empty()) return;
   const Descriptor opened(::open(directory.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
   if (!DiskGuard(opened.get(), config, Json()).applies()) return;
   const auto answer = ask("status", Json::Fields());
   const Json status = answer ? *answer : Json();  // the load itself reports a failure
   const std::uint64_t spare = DiskGuard(opened.get(), config, status).spare_bytes(status).value_or(UINT64_MAX);
-  load.limited_by_spool = spare < load.max_bytes;
-  load.max_bytes = std::min(load.max_bytes, spare);
+  load.limited_by_spool = spare != UINT64_MAX;
+  load.max_bytes = spare;
 }
 
 int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
@@ -164,7 +166,7 @@ int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
     const AskDevice ask = [&](const std::string& command, const Json& fields) {
       return identity.ask(respondent, command, fields);
     };
-    limit_to_spare_space(arguments.directory, config, ask, load);
+    if (arguments.max_size.empty()) limit_to_spare_space(arguments.directory, config, ask, load);
     const CarryReport report = with_progress_bars(
         [&](const CarryProgress& progress) { return load_stick(arguments.directory, ask, load, progress); });
     return print_carry_report(options, report, load_summary);

@@ -262,6 +262,7 @@ TEST_F(Export, CarryLoad_ToTheSpoolsDisk_StopsBeforeEviction) {
   EXPECT_GE(fs::space(disk.path()).available, 11 * kMebibyte);
   EXPECT_EQ(box.status()["accounting"]["in_custody"].count(), 12U);
   EXPECT_EQ(box.status()["disk"]["pressure"].text(), "");
+  EXPECT_TRUE(ends(box.command({"carry", "load", stick, "--max-size", "2MB"}), kExitTemporary, "Loaded 3 records"));
 }
 
 TEST_F(Export, OnADiskWithoutSpareSpace_ShowIsRefused_AndAPipeWorks) {
