@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"
 #include "spool/fs/path.h"
 #include "spool/spool_view.h"
@@ -100,7 +101,10 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
                                                    *custody.state_files, system_clock(), key);
-  if (config.uplinks.empty()) return {};
+  if (config.uplinks.empty()) {
+    find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
+    return {};
+  }
   const UplinkEnvironment environment{*custody.state_files, system_clock(), system_network(),
                                       stagger_of(config.appliance.site)};
   custody.uplinks = std::make_unique<Uplinks>(config.uplinks, config.targets, environment);

@@ -59,6 +59,19 @@ class Uplinked : public testing::Test {
   Appliance& box = scene.box;
 };
 
+TEST_F(Uplinked, UplinkAddedAfterTheLastOneWasRemoved_DoesNotInheritItsState) {
+  const std::string source = nats_source(scene.edge.url(), kEdgeStream);
+  configure("");
+  box.start();
+  ASSERT_EQ(box.command({"uplink", "close", "sat"}).code, 0);
+  box.configure({source + nats_target("hub", scene.hub.url())});
+  ASSERT_EQ(box.command({"reload"}).code, 0);
+  box.configure({source + "[[uplink]]\nname = \"lte\"\n" + nats_target("hub", scene.hub.url(), "uplinks = [\"lte\"]")});
+  ASSERT_EQ(box.command({"reload"}).code, 0);
+  scene.publish(1, kRecords);
+  EXPECT_TRUE(delivered(box, kRecords)) << pretty_json_text(box.status());
+}
+
 TEST_F(Uplinked, ClosedUplink_RaisesNoAlert_AndSyncRespectsItUntilItIsOpened) {
   queue(later_hours());
   ASSERT_TRUE(eventually([&] { return box.status()["good"].flag(); }, kPatience)) << box.command({"status"}).out;
