@@ -120,6 +120,12 @@ Result<std::optional<FileUser>> prepare_file_user(const Config& config, const st
       found->name));
 }
 
+std::optional<FileUser> writer_of_directory(const std::string& path) {
+  struct stat directory {};
+  const auto account = ::stat(path.c_str(), &directory) == 0 ? writer_of(directory) : std::nullopt;
+  return account ? std::optional(account->ids) : std::nullopt;
+}
+
 void access_files_as(const FileUser& user) {
   (void)::setfsgid(user.group);
   (void)::setfsuid(user.user);

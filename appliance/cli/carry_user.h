@@ -21,6 +21,9 @@ struct FileUser {
 // supplementary groups. `invalid` if the user is unknown or ambiguous, or if the caller cannot act as that user.
 Result<std::optional<FileUser>> prepare_file_user(const Config& config, const std::string& named);
 
+// The user whom prepare_file_user() would infer from this directory alone. Empty if it is missing or ambiguous.
+std::optional<FileUser> writer_of_directory(const std::string& path);
+
 // From now on the calling thread, and no other, accesses files as this user. The stick still needs the caller's rights.
 void access_files_as(const FileUser& user);
 

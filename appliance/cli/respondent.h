@@ -54,8 +54,8 @@ class Respondent {
 // is no spool yet.
 Result<SecretKey> take_key_and_become_owner(const Config& config, const std::string& key_file);
 
-// Root switches to the user who writes to a target's directory: its owner, or the spool's owner if root shares it with
-// that user's group. Subdirectories that root made would lock the service out.
+// Root switches to the user who writes to a target's directory: the spool's owner if root shares it with that user's
+// group, otherwise as for `carry unload`. Subdirectories that root made would lock the service out.
 Result<void> become_writer_of(const std::string& directory, const Config& config);
 
 // Asks the service on a new connection, because it closes idle ones. `unavailable` if it is not running.
