@@ -286,7 +286,11 @@ Result<std::uint64_t> Spool::discard(const RecordFilter& filter, bool dry_run, c
     after = some->back().sequence;
     if (filter.through && after >= *filter.through) break;
   }
-  HOLDFAST_TRY(discard.no_space);
+  if (!discard.no_space) {
+    return Error{discard.no_space.error().kind,
+                 std::to_string(discard.deleted) + " records were discarded, but others still wait for that target: " +
+                     discard.no_space.error().text + "; repeat the command when there is space"};
+  }
   if (kept != nullptr) *kept = discard.kept;
   return discard.deleted + discard.kept;
 }
