@@ -81,19 +81,20 @@ void RangeSet::limit() {
 }
 
 SentRecords::SentRecords(FileSystem& files, const std::string& target, const Clock& clock,
-                         std::function<Sequence()> next_sequence)
+                         std::function<Sequence()> next_sequence, bool may_be_a_copy)
     : files_(files),
       path_("sent-" + target + ".state"),
       clock_(clock),
       next_sequence_(std::move(next_sequence)),
       first_of_run_(next_sequence_()),
+      may_be_a_copy_(may_be_a_copy),
       narrowed_until_(clock.monotonic()) {}
 
 std::unique_lock<std::mutex> SentRecords::lock_and_load() {
   std::unique_lock lock(mutex_);
   if (std::exchange(loaded_, true)) return lock;
   has_file_ = read();
-  if (!has_file_) assume_sent(0, first_of_run_);
+  if (!has_file_ && !may_be_a_copy_) assume_sent(0, first_of_run_);
   // A spool that was replaced or restored assigns these sequences again.
   const RangeSet stored = once_;
   forget_from(first_of_run_);

@@ -58,9 +58,10 @@ class SentRecords {
   static constexpr int kNarrowingBurst = 8;
   static constexpr Nanoseconds kNarrowEvery = std::chrono::minutes(10);
 
-  // Does not touch the disk. `next_sequence` is Spool::next_sequence().
-  SentRecords(FileSystem& files, const std::string& target, const Clock& clock,
-              std::function<Sequence()> next_sequence);
+  // Does not touch the disk. `next_sequence` is Spool::next_sequence(). With `may_be_a_copy`, a missing file makes
+  // existing records count as unsent instead: their keys may be another device's, and a false alarm is the lesser harm.
+  SentRecords(FileSystem& files, const std::string& target, const Clock& clock, std::function<Sequence()> next_sequence,
+              bool may_be_a_copy = false);
 
   // Creates the file if there is none, so that records accepted from now on are known to be unsent after a restart.
   // Call regularly: after a failed sync, in any call, it returns `io`, and the process must exit.
@@ -94,6 +95,7 @@ class SentRecords {
   const Clock& clock_;
   const std::function<Sequence()> next_sequence_;
   const Sequence first_of_run_;
+  const bool may_be_a_copy_;
 
   std::mutex mutex_;  // guards the rest, and the file
   RangeSet once_, twice_;

@@ -141,6 +141,16 @@ TEST_F(SentFile, MissingOrDamagedFile_CountsExistingRecordsAsSent) {
   }
 }
 
+TEST_F(SentFile, MissingFile_OfASpoolThatMayBeACopy_CountsExistingRecordsAsUnsent) {
+  const Mark old = accept();
+  ASSERT_TRUE(disk->remove("sent-hub.state").ok());
+  next += kRun;
+  sent = std::make_unique<SentRecords>(
+      *disk, "hub", clock, [this] { return next; }, true);
+  EXPECT_TRUE(send(old));
+  EXPECT_FALSE(send(old));
+}
+
 TEST_F(SentFile, ReplacedSpool_UsesItsSequencesAgainAsNewOnes) {
   const Mark old = accept();
   send(old);
