@@ -23,7 +23,8 @@ std::string site_named_by_key(std::string_view key) {
 std::string former_site_refusal(std::string_view site, std::string_view former) {
   return fmt::format(
       "{0} has records from when it was named {1}, and {1} is enrolled for another device; to deliver them as {1}, add "
-      "the line `{0} formerly {1}` to the gateway's devices file",
+      "the line `{0} formerly {1}` to the gateway's devices file; if the other device uses the same message ids, "
+      "targets will discard these records as duplicates, so first save them with `holdfast spool export` on {0}",
       site, former);
 }
 

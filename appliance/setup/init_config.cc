@@ -35,7 +35,7 @@ class ConfigWriter {
 
 void write_appliance(const InitPlan& plan, ConfigWriter& out) {
   out.line("\n[appliance]");
-  out.line("# This device's name in idempotency keys. It must be unique in a fleet, and is fixed at the first start.");
+  out.line("# This device's name in idempotency keys. It must be unique in a fleet.");
   out.set("site", plan.site);
   out.set("state_dir", kInitStateDirectory, "holds the spool, the encrypted queue");
   out.entry(R"(#log_level = "info")", "debug, info, warning, error");
