@@ -95,8 +95,8 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   }
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
-    custody.sent.push_back(
-        std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(), next_sequence, !custody.spool->former_sites().empty()));
+    custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
+                                                         next_sequence, !custody.spool->former_sites().empty()));
   }
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
