@@ -92,11 +92,10 @@ Result<bool> reclaim_step(const Storage& storage, Catalog& catalog, std::uint64_
               (!gauge.pressure().paused() && !gauge.has_backlog());
   }
   if (shortage > 0) {
-    const auto removed = index->remove_leftovers();
+    auto removed = index->remove_leftovers();
     if (!removed || *removed) return removed;
   }
-  const auto returned =
-      index->return_free_pages(shortage > 0 ? kLeastReturnedBytes : idle_limit, storage.clock.monotonic());
+  auto returned = index->return_free_pages(shortage > 0 ? kLeastReturnedBytes : idle_limit, storage.clock.monotonic());
   if (!returned || *returned) return returned;
   // Forgetting costs duplicates. It gains nothing if other programs have filled the disk, or no record needs the space.
   if (shortage == 0 || useless) return false;

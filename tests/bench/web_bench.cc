@@ -17,7 +17,7 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kReadingBytes = 64;
+constexpr std::size_t kWebReadingBytes = 64;
 constexpr int kLeastRequests = 200;
 constexpr double kLimitMs = 100;
 
@@ -25,7 +25,7 @@ void fill_spool(const Appliance& box, std::uint64_t records) {
   BenchSpool spool(box.spool(), box.key_file());
   spool.keep_house();
   for (std::uint64_t put = 0; put < records; put += kBatch)
-    spool.put(spool.batch(std::min<std::uint64_t>(kBatch, records - put), kReadingBytes));
+    spool.put(spool.batch(std::min<std::uint64_t>(kBatch, records - put), kWebReadingBytes));
   spool.close();
 }
 

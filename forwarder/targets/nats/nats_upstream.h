@@ -78,16 +78,16 @@ class NatsUpstream {
   NatsApi* api_ = nullptr;
   std::string server_id_;
   std::optional<ServerGreeting> greeting_;
-  LeafRole role_ = LeafRole::unknown;
-  Nanoseconds role_valid_until_{0};  // unless it is `leaf`: a server whose hub is away does not look like one
   std::optional<Outcome> ambiguous_;
+  Nanoseconds role_valid_until_{0};  // unless role_ is `leaf`: a server whose hub is away looks like a hub
+  LeafRole role_ = LeafRole::unknown;
   bool overlap_checked_ = false;
 
   // Until valid_until_.
-  Nanoseconds valid_until_{0};
   bool sources_current_ = false;
   bool warned_ = false;
   bool overlaps_ = false;
+  Nanoseconds valid_until_{0};
   std::set<StreamId> responders_;               // that have a source's name
   std::map<const SourceStream*, bool> linked_;  // whether the target's messages reach it
 
