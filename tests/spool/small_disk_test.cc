@@ -334,15 +334,16 @@ TEST_F(SmallSpool, SpoolThatIsEvicting_StillQuarantinesSomeMessages_WithoutEvict
 }
 
 TEST_F(SmallSpool, DiskThatOthersNearlyFilled_WithoutABacklog_KeepsTheLedger) {
-  world_.fs.set_capacity(1000 * kMebibyte, 10'000);
+  world_.fs.set_capacity(200 * kMebibyte, 10'000);
   ASSERT_TRUE(world_.open() && pass() && world_.close());
   bloat_index(world_, 50'000);
+  world_.fs.plant("of-another-program", Bytes(32 * kMebibyte, 'x'));
   world_.options.limits.min_free_is_default = true;
   const std::uint64_t free = world_.fs.space()->free_bytes;
-  for (const std::uint64_t min_free : {free - 10 * kMebibyte, free + 6 * kMebibyte}) {
+  for (const std::uint64_t min_free : {free - 3 * kMebibyte, free + 6 * kMebibyte}) {
     world_.options.limits.min_free_bytes = min_free;
     ASSERT_TRUE(world_.open() && pass(5)) << world_.last_error;
-    EXPECT_FALSE(world_.spool->status().ledger_shortened_to.has_value());
+    EXPECT_FALSE(world_.spool->status().ledger_shortened_to.has_value()) << min_free;
     ASSERT_TRUE(world_.close());
   }
 }
