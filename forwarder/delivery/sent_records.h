@@ -1,7 +1,7 @@
 // Remembers, across restarts, which records one target may already have, by link or by stick. A duplicate of any other
 // record means that the target has discarded it.
 //
-// It errs in one direction only: a record that was sent never counts as unsent, whatever a crash or the disk does.
+// A record that was sent never counts as unsent, whatever a crash or the disk does; but see `may_be_a_copy` below.
 // Sending reserves a long range of sequences in advance, so the file is rarely written. After a crash that whole range
 // counts as sent. The reservation is given up when delivery stalls, and at a clean stop.
 //
