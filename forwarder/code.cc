@@ -44,6 +44,13 @@ std::string_view code_text(std::string_view code) {
   return found == nullptr ? "" : found->text;
 }
 
+bool is_outage(std::string_view code) {
+  constexpr std::string_view kOutageCodes[] = {
+      "unreachable",  "no_answer", "unreported", "refused",     "in_progress", "request_timeout", "response_cut",
+      "server_error", "throttled", "too_early",  "stream_busy", "contended",   "no_gateway",      "gateway_busy"};
+  return std::ranges::count(kOutageCodes, code) > 0;
+}
+
 bool is_unfit(std::string_view code) {
   return find_code([&](const Code& one) { return one.kind == CodeKind::unfit && code == one.code; }) != nullptr;
 }

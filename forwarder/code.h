@@ -36,6 +36,9 @@ const char* known_code(std::string_view name);
 // One line for an operator; empty for a code that is not one.
 std::string_view code_text(std::string_view code);
 
+// Whether the failure ends without work on the device: the link is down, or the server is busy.
+bool is_outage(std::string_view code);
+
 // Whether a code says that the upstream, as it is, would have a record twice or lose one that it confirmed: that is why
 // nothing is sent there.
 bool is_unfit(std::string_view code);

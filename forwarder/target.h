@@ -64,6 +64,8 @@ class Target {
   virtual void interrupt() {}
   // Closes all connections; the next call opens new ones. Called between calls, by the same thread.
   virtual void disconnect() {}
+  // About how many bytes the record would take on the link. Called by the same thread, also inside of deliver.
+  virtual std::size_t wire_bytes(const DueRecord& record) const { return record.bytes; }
   // Before the first deliver. Called inside of deliver only, by the same thread.
   void let_grow(Grow grow) { grow_ = std::move(grow); }
   // Likewise.

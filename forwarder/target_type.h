@@ -57,6 +57,7 @@ struct TargetConfig {
   bool required = true;
   bool allow_discard = false;  // deliver even to an upstream that would not keep the record
   Drain order = Drain::fifo;
+  bool keep_order = false;  // one subject's records arrive in order
   std::size_t window = 1024;
   std::size_t window_bytes = 16u << 20;
   LagLimit backlog{8192, 64u << 20};  // of an optional one

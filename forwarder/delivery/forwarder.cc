@@ -452,6 +452,7 @@ void Forwarder::publish() {
   status_.next_attempt = no_attempt ? std::nullopt : std::optional(std::max(next, now));
   if (gate_) status_.link = gate_->status();
   if (settled_) status_.last_settled = now;
+  if (window.fates.delivered + window.fates.duplicates > 0) status_.last_delivered = heard_at_;
 }
 
 ForwarderStatus Forwarder::status() const {

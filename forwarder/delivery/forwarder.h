@@ -35,6 +35,8 @@ struct ForwarderOptions {
   std::shared_ptr<CarriedRecords> carried{};  // null unless its records can travel by stick
   bool by_stick_only = false;                 // the target is never called
   std::shared_ptr<SentRecords> sent{};        // null: only records of this run's journal are known to be unsent
+  // The record expires no sooner than so long after it was accepted; zero if never. Must not use the payload.
+  std::function<Nanoseconds(const DueRecord&)> expire_after{};
 };
 
 class Forwarder {

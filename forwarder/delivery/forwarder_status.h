@@ -23,6 +23,18 @@ struct FateCounts {
 // The code of records that were rejected while nothing else has been accepted.
 inline constexpr const char* kRejectedUnproven = "rejected_unproven";
 
+// A record that keeps failing, or that its failures have made wait for more than a minute.
+struct FailingRecord {
+  RecordId id;
+  const char* code = "";  // of its last failure
+  std::uint64_t bytes = 0;
+  std::uint32_t attempts = 0;
+  std::uint64_t wasted_bytes = 0;  // that its failed attempts have cost on the link
+  // Empty: the budget's share for retries is spent, so it waits for the next period, `sync` or `target kick`.
+  std::optional<Nanoseconds> next_attempt;
+  bool others_accepted = false;  // the target has accepted other records between its attempts
+};
+
 struct WindowStatus {
   StandingKind standing = StandingKind::good;
   const char* code = "";  // why something waits: the target's standing, else what failed; "" when nothing does
@@ -34,6 +46,9 @@ struct WindowStatus {
   std::uint64_t lane_records = 0;  // set aside with their lanes, as far as they have been read
   std::size_t apart = 0;           // single records outside the window
   std::size_t stuck = 0;           // single records that are refused again and again, whatever becomes of others
+  // With keep_order: subjects that wait behind a record that has failed. They also count in `lanes_held`.
+  std::size_t subjects_blocked = 0;
+  std::optional<FailingRecord> costliest;  // of those counted in `stuck`
   FateCounts fates;
 };
 
@@ -54,6 +69,7 @@ struct ForwarderStatus {
   std::optional<Nanoseconds> next_attempt;  // when something that waits is tried again
   std::optional<Nanoseconds> step_entered;  // a step is running since then: a hung target is seen by it
   std::optional<Nanoseconds> last_settled;  // when a record was last reported to the spool
+  std::optional<Nanoseconds> last_delivered;  // when the target last accepted a record
   WindowStatus window;
   std::string last_error;  // the last text of a failed call, kept after it is over
   Nanoseconds last_error_at{0};

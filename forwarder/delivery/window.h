@@ -46,6 +46,7 @@ struct WindowOptions {
   std::size_t held = 1024;  // lanes on hold, and as many records set apart
   Drain drain = Drain::fifo;
   BackoffOptions backoff{};
+  bool keep_order = false;
 };
 
 // A record in the window.

@@ -16,6 +16,7 @@ constexpr std::int64_t kSmallRecordBytes = 1024;
 constexpr std::uint64_t kSmallestOpening = 16 * kKiB, kLargestAmount = 1024 * kTiB;
 constexpr Nanoseconds kLongestOpening = std::chrono::days(365);
 constexpr double kSpeedMemorySeconds = 300;
+constexpr std::uint64_t kRetryShareDivisor = 10;
 
 std::int64_t ordinary_share(const Budget& budget) {
   return std::llround(static_cast<double>(budget.bytes) * (1 - budget.keep_for_urgent));
@@ -215,6 +216,24 @@ std::optional<Nanoseconds> Uplink::admit(const std::string& target, RecordCost c
   return Nanoseconds(0);
 }
 
+Uplink::Waste& Uplink::waste() {
+  if (const std::int64_t start = account_.record().period_start; start != waste_.period_start) waste_ = {start};
+  return waste_;
+}
+
+std::optional<RetryShare> Uplink::retry_share() {
+  if (!config_.budget) return std::nullopt;
+  const auto bytes = static_cast<std::int64_t>(config_.budget->bytes / kRetryShareDivisor);
+  const std::lock_guard lock(mutex_);
+  return RetryShare{bytes, waste().of_retry_share, waste().period_start};
+}
+
+void Uplink::note_waste(std::int64_t bytes, std::int64_t of_retry_share) {
+  const std::lock_guard lock(mutex_);
+  waste().bytes += bytes;
+  waste().of_retry_share += of_retry_share;
+}
+
 void Uplink::reserve_connection() {
   const std::lock_guard lock(mutex_);
   const Verdict current = verdict();
@@ -324,7 +343,8 @@ UplinkStatus Uplink::status(std::int64_t backlog) {
                                  budget->bytes - std::min(spent, budget->bytes),
                                  budget->bytes - at_least_zero(ordinary_share(*budget)),
                                  budget->period,
-                                 account_.renews_in()};
+                                 account_.renews_in(),
+                                 std::min(spent, at_least_zero(waste().bytes))};
   }
   if (now.reason == UplinkReason::operator_opened && record.opened_up_to)
     status.opened_bytes_left = at_least_zero(*record.opened_up_to - record.total);

@@ -31,6 +31,12 @@ struct RecordCost {
   bool urgent = false;
 };
 
+// The part of a budget that failed retries of ordinary records may use in one period (D4).
+struct RetryShare {
+  std::int64_t bytes = 0, used = 0;
+  std::int64_t period = 0;  // changes when the budget renews
+};
+
 enum class BudgetFit : std::uint8_t { fits, not_now, never };
 
 class Uplink {
@@ -63,6 +69,10 @@ class Uplink {
   // Returns zero and takes the payment, or how long the target must wait. With `at_once` the rate causes no wait.
   // Empty if the record does not fit.
   std::optional<Nanoseconds> admit(const std::string& target, RecordCost cost, bool at_once);
+  // Empty without a budget.
+  std::optional<RetryShare> retry_share();
+  // Failed attempts have cost `bytes`, of which `of_retry_share` count against that share.
+  void note_waste(std::int64_t bytes, std::int64_t of_retry_share);
   // Before a connection is opened.
   void reserve_connection();
   // A target's sockets carried `measured` bytes, and `prepaid` bytes of its payments are used up or no longer needed.
@@ -87,6 +97,11 @@ class Uplink {
     std::optional<Limits> limits;
   };
 
+  struct Waste {  // in the period that began at this total
+    std::int64_t period_start = 0, bytes = 0, of_retry_share = 0;
+  };
+
+  Waste& waste();
   Nanoseconds refresh(bool at_once = false);
   bool counts_interface() const;
   std::optional<Limits> budget_limits() const;
@@ -110,6 +125,7 @@ class Uplink {
   SchedulePhase phase_;
   bool link_up_ = true;
   std::int64_t prepaid_ = 0;  // admitted, and not measured yet
+  Waste waste_;
   int flights_ = 0;
   double recent_bytes_ = 0, recent_seconds_ = 0;  // of flights, for the speed
   std::uint64_t openings_ = 0;

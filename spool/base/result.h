@@ -29,6 +29,7 @@ const char* error_kind_text(ErrorKind kind);
 struct [[nodiscard]] Error {
   ErrorKind kind;
   std::string text;
+  const char* code = "";  // a string literal that callers may branch on; empty if the kind says enough
 };
 
 // "prefix: text", same kind: for saying what it was part of.
