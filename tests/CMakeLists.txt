@@ -40,6 +40,21 @@ function(compile_quickly target)
   target_precompile_headers(${target} REUSE_FROM test_headers)
 endfunction()
 
+# The crash tests spend most of their time allocating keys and running SQLite, which is faster when linked statically.
+add_library(plain_memory OBJECT support/plain_memory.c)
+target_link_libraries(plain_memory PRIVATE PkgConfig::test_sodium PkgConfig::sqlite3)
+target_link_options(plain_memory INTERFACE LINKER:--wrap=sodium_malloc,--wrap=sodium_mprotect_readonly,--wrap=sodium_free)
+find_library(STATIC_SQLITE libsqlite3.a HINTS ${sqlite3_LIBDIR})
+function(link_as_crash_test target)
+  if(HOLDFAST_SANITIZE)
+    return()
+  endif()
+  target_link_libraries(${target} PRIVATE plain_memory)
+  if(STATIC_SQLITE)
+    target_link_libraries(${target} PRIVATE $<LINK_LIBRARY:WHOLE_ARCHIVE,${STATIC_SQLITE}>)
+  endif()
+endfunction()
+
 # Preloaded into the program where a test wants a slow medium.
 add_library(slow_sync MODULE support/slow_sync.c)
 target_compile_options(slow_sync PRIVATE -Wno-pedantic)
@@ -69,7 +84,8 @@ add_dependencies(default_tests room_tests holdfast)
 
 # These start first, as do programs that run in shards: a fresh build tree has no timing history.
 string(JOIN | slow_programs sql_fault sql_target sql target_contract certification full_disk unsettled nats_source
-       nats_upstream memory fleet index_crash uplink_link gateway gateway_parity carry)
+       nats_upstream memory fleet index_crash uplink_link gateway gateway_parity carry spool_retention small_disk
+       tidy)
 
 # One program per test file: <room>/.../<name>_test.cc becomes <room>_<name>_test, labelled with its room.
 file(GLOB_RECURSE cases CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.cc)
@@ -100,6 +116,9 @@ foreach(case ${cases})
     compile_quickly(${program})
   else()
     optimize(${program})
+  endif()
+  if(name MATCHES "_crash_test$")
+    link_as_crash_test(${program})
   endif()
   # The longest are cut in pieces, which run side by side.
   set(shards 1)
