@@ -38,6 +38,8 @@ if [ ${#presets[@]} -gt 0 ]; then
 fi
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
+# Otherwise ccache runs the preprocessor a second time for each file that it does not have.
+export CCACHE_DEPEND=1
 
 # Every test that was skipped, with its reason, from ctest's log of one preset. Without a reason are those that come after
 # a mutant was found.

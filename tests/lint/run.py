@@ -22,6 +22,8 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path("build/lint")
 # Lines in a batch of test programs. A larger batch saves little, and costs more when it must be checked in halves.
 LARGE_BATCH = 2500
+# The product's folders with fewer lines than this share a batch with others of their library.
+SMALL_FOLDER = 500
 FOLDERS = ["appliance", "crypto", "forwarder", "packaging", "spool", "tests"]
 
 
@@ -57,7 +59,8 @@ def is_test_program(file: str) -> bool:
 def batches(sources: list[str]) -> list[list[str]]:
     """Groups files, because most of clang-tidy's time goes to the library headers that they share.
 
-    A module's test programs form batches, and so do the files that the unity build compiles together.
+    A module's test programs form batches, and so do the files that the unity build compiles together, and a library's
+    small folders.
     """
     separate = re.split(r"[()]", Path("cmake/unity.cmake").read_text().partition("holdfast_separate_sources")[2])[0]
     groups: dict[Path, list[str]] = {}
@@ -68,6 +71,8 @@ def batches(sources: list[str]) -> list[list[str]]:
     merged: dict[tuple[str, ...], list[list[str]]] = {}
     for key, files in groups.items():
         module = key.parts[:2] if is_test_program(files[0]) else key.parts
+        if module[0] != "tests" and key.is_dir() and line_count(files) < SMALL_FOLDER:
+            module = (module[0], "*")
         so_far = merged.setdefault(module, [[]])
         if so_far[-1] and line_count(so_far[-1] + files) > LARGE_BATCH:
             so_far.append([])
@@ -132,6 +137,11 @@ def clang_tidy(cache: Path) -> bool:
             print(f"clang-tidy: checking the batch of {files[0]} in halves", flush=True)
             names, half = list(changed), len(changed) // 2
             return all([check(names[:half]), check(names[half:])])
+        folders = sorted({Path(file).parent for file in changed})
+        if findings and len(folders) > 1:
+            # The same holds for the product's folders.
+            print(f"clang-tidy: checking the batch of {files[0]} by folder", flush=True)
+            return all([check([file for file in changed if Path(file).parent == folder]) for folder in folders])
         if findings:
             print(findings, flush=True)
             return False
