@@ -33,6 +33,8 @@ bool may_send_within(const Json& uplink, const Json& link, Nanoseconds limit) {
   if (state == "closed") return uplink["reason"].text() == "link_down" || happens_within(uplink["changes_in_s"], limit);
   const bool is_chosen = link["uplink"].text().empty() || link["uplink"].text() == uplink["name"].text();
   const bool lacks_budget = (wait == "budget" && is_chosen) || (wait == "closed" && state == "urgent_only");
+  if (lacks_budget && state == "urgent_only" && uplink["reason"].text() == "clock_untrusted")
+    return happens_within(uplink["changes_in_s"], limit);
   return !lacks_budget || happens_within(uplink["budget"]["renews_in_s"], limit);
 }
 

@@ -77,8 +77,9 @@ Uplink::Verdict Uplink::by_schedule() const {
     verdict.reason = UplinkReason::clock_untrusted;
     verdict.on_allowance = true;
     if (record.allowance > 0) return verdict;
-    verdict.state = UplinkState::closed;
-    const std::int64_t further_grants = -record.allowance / UplinkAccount::kAllowance;
+    const std::int64_t urgent = account_.urgent_allowance();
+    verdict.state = urgent > 0 ? UplinkState::urgent_only : UplinkState::closed;
+    const std::int64_t further_grants = -(urgent > 0 ? record.allowance : urgent) / UplinkAccount::kAllowance;
     verdict.changes_in = record.next_allowance - record.running_time + further_grants * UplinkAccount::kAllowanceEvery;
     return verdict;
   }
@@ -121,16 +122,21 @@ Uplink::Verdict Uplink::within_limits(Verdict verdict) const {
   const std::int64_t total = account_.record().total, needed = total + kConnectionBytes + kSmallRecordBytes;
   verdict.may_finish = verdict.may_finish && total <= verdict.limits->urgent;
   if (needed <= verdict.limits->ordinary) return verdict;
+  // A record that waits for the allowance and for the budget waits for the later of them.
+  const Nanoseconds allowance_in = verdict.on_allowance ? verdict.changes_in.value_or(Nanoseconds(0)) : Nanoseconds(0);
   if (needed <= verdict.limits->urgent) {
     if (verdict.state == UplinkState::closed) return verdict;
+    if (allowance_in > account_.renews_in()) return verdict;
     verdict.state = UplinkState::urgent_only;
     verdict.reason = UplinkReason::budget_spent;
-    verdict.changes_in = std::min(verdict.changes_in.value_or(Nanoseconds::max()), account_.renews_in());
+    const auto closes_in = verdict.on_allowance ? std::nullopt : verdict.changes_in;
+    verdict.changes_in = std::min(closes_in.value_or(Nanoseconds::max()), account_.renews_in());
     return verdict;
   }
+  verdict.changes_in =
+      verdict.state == UplinkState::closed ? std::max(allowance_in, account_.renews_in()) : account_.renews_in();
   verdict.state = UplinkState::closed;
   verdict.reason = UplinkReason::budget_spent;
-  verdict.changes_in = account_.renews_in();
   if (const auto wall = account_.wall()) {
     const SchedulePhase then = config_.hours.at(*wall + account_.renews_in(), environment_.stagger);
     if (!then.open && then.until) verdict.changes_in = *then.until - *wall;
@@ -211,7 +217,9 @@ std::optional<Nanoseconds> Uplink::admit(const std::string& target, RecordCost c
     limiter_->charge(static_cast<double>(cost.bytes));
   }
   prepaid_ += cost.bytes;
-  if (current.on_allowance) account_.use_allowance(cost.bytes);
+  ordinary_in_flight_ = ordinary_in_flight_ || !cost.urgent;
+  traffic_is_urgent_ = !ordinary_in_flight_;
+  if (current.on_allowance) account_.use_allowance(cost.bytes, cost.urgent);
   if (current.limits) account_.reserve(prepaid_ + kConnectionBytes);
   return Nanoseconds(0);
 }
@@ -237,7 +245,9 @@ void Uplink::note_waste(std::int64_t bytes, std::int64_t of_retry_share) {
 void Uplink::reserve_connection() {
   const std::lock_guard lock(mutex_);
   const Verdict current = verdict();
-  if (current.on_allowance) account_.use_allowance(0);
+  // A connection without records, as for a probe, must be paid from the allowance that permits it.
+  if (flights_ == 0) traffic_is_urgent_ = current.state == UplinkState::urgent_only;
+  if (current.on_allowance) account_.use_allowance(0, traffic_is_urgent_);
   if (current.limits) account_.reserve(prepaid_ + kConnectionBytes);
 }
 
@@ -250,7 +260,7 @@ void Uplink::settle(std::int64_t measured, std::int64_t prepaid) {
   if (!by_interface) account_.add(measured);
   account_.read_interface(by_interface);
   const Verdict current = verdict();
-  if (current.on_allowance) account_.use_allowance(measured - prepaid);
+  if (current.on_allowance) account_.use_allowance(measured - prepaid, traffic_is_urgent_);
   if (current.limits && flights_ > 0) account_.reserve(prepaid_);
 }
 
@@ -263,7 +273,7 @@ void Uplink::begin_flight() {
 void Uplink::end_flight(std::int64_t bytes, Nanoseconds took) {
   const std::lock_guard lock(mutex_);
   refresh();
-  --flights_;
+  if (--flights_ == 0) ordinary_in_flight_ = false;
   if (bytes == 0) return;
   const double seconds = std::chrono::duration<double>(took).count();
   const double kept = std::exp(-seconds / kSpeedMemorySeconds);

@@ -127,6 +127,8 @@ class Uplink {
   std::int64_t prepaid_ = 0;  // admitted, and not measured yet
   Waste waste_;
   int flights_ = 0;
+  bool ordinary_in_flight_ = false;  // one was admitted since the uplink last had no flight
+  bool traffic_is_urgent_ = false;   // what is measured now is charged to the allowance of urgent records too
   double recent_bytes_ = 0, recent_seconds_ = 0;  // of flights, for the speed
   std::uint64_t openings_ = 0;
 };

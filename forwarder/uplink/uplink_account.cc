@@ -98,8 +98,10 @@ void UplinkAccount::advance() {
   }
   if (!wall_ && !config_.hours.always_open() && record_.running_time >= record_.next_allowance) {
     record_.allowance = std::min(record_.allowance + kAllowance, kAllowance);
+    record_.urgent_spent = std::max<std::int64_t>(record_.urgent_spent - kAllowance, 0);
     record_.next_allowance = record_.running_time + kAllowanceEvery;
     reserved_allowance_.reset();
+    reserved_urgent_.reset();
     changed = true;
   }
   // Other programs and idle connections spend without a reservation.
@@ -121,10 +123,13 @@ void UplinkAccount::read_interface(bool charge) {
   record_.interface_bytes = bytes;
 }
 
-void UplinkAccount::use_allowance(std::int64_t bytes) {
+void UplinkAccount::use_allowance(std::int64_t bytes, bool urgent) {
   record_.allowance -= bytes;
-  if (reserved_allowance_ && *reserved_allowance_ <= record_.allowance) return;
+  if (urgent) record_.urgent_spent = std::max<std::int64_t>(record_.urgent_spent + bytes, 0);
+  const bool urgent_covered = !urgent || (reserved_urgent_ && *reserved_urgent_ >= record_.urgent_spent);
+  if (reserved_allowance_ && *reserved_allowance_ <= record_.allowance && urgent_covered) return;
   reserved_allowance_ = std::min<std::int64_t>(record_.allowance, 0);
+  if (urgent) reserved_urgent_ = std::max(record_.urgent_spent, kAllowance);
   (void)save();
 }
 
@@ -140,6 +145,7 @@ void UplinkAccount::release() {
     return;
   record_.reserved = record_.total;
   reserved_allowance_.reset();
+  reserved_urgent_.reset();
   (void)save();
 }
 
@@ -166,6 +172,7 @@ Result<void> UplinkAccount::set_spent(std::int64_t bytes) {
 Result<void> UplinkAccount::save() {
   UplinkRecord saved = record_;
   saved.allowance = reserved_allowance_.value_or(record_.allowance);
+  saved.urgent_spent = reserved_urgent_.value_or(record_.urgent_spent);
   saved_at_ = record_.monotonic;
   saved_total_ = record_.total;
   const Result<void> result = store_.save(saved);

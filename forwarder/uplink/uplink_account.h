@@ -4,6 +4,7 @@
 // cannot be written, counting continues in memory and error() says so. Threads: one at a time.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -29,7 +30,7 @@ struct UplinkOrigin {
 
 class UplinkAccount {
  public:
-  // What an uplink with hours may carry while the clock is not trusted.
+  // What an uplink with hours may carry while the clock is not trusted. A larger record leaves a debt.
   static constexpr std::int64_t kAllowance = std::int64_t{64} << 10;
   static constexpr Nanoseconds kAllowanceEvery = std::chrono::hours(6);
 
@@ -40,6 +41,8 @@ class UplinkAccount {
   std::optional<Nanoseconds> wall() const { return wall_; }
   std::int64_t spent() const { return record_.total - record_.period_start; }
   Nanoseconds renews_in() const { return record_.renewal.renews_in(wall_, record_.running_time); }
+  // Urgent records do not wait for the debts of ordinary ones, but add to them (D2). Negative in debt.
+  std::int64_t urgent_allowance() const { return std::max(record_.allowance, kAllowance - record_.urgent_spent); }
   // How far ahead spending is reserved.
   std::int64_t step() const;
   std::string error() const { return save_error_.empty() ? load_error_ : save_error_; }
@@ -51,7 +54,7 @@ class UplinkAccount {
   // For traffic that is not charged through the interface's counter.
   void add(std::int64_t bytes) { record_.total += bytes; }
   // A negative amount is a refund.
-  void use_allowance(std::int64_t bytes);
+  void use_allowance(std::int64_t bytes, bool urgent);
   // Makes sure that the file covers so many bytes beyond the total.
   void reserve(std::int64_t bytes);
   // Saves the exact figures, when nothing is in flight.
@@ -72,6 +75,7 @@ class UplinkAccount {
   UplinkRecord record_;
   std::optional<Nanoseconds> wall_;
   std::optional<std::int64_t> reserved_allowance_;  // what the file says while the allowance is in use
+  std::optional<std::int64_t> reserved_urgent_;     // likewise, for `urgent_spent`
   Nanoseconds started_{0}, saved_at_{0};            // monotonic
   std::int64_t saved_total_ = 0;
   std::string load_error_, save_error_;

@@ -17,7 +17,7 @@ enum class UplinkState : std::uint8_t { open, urgent_only, closed };
 enum class UplinkReason : std::uint8_t {
   scheduled,        // open: within its hours, or it has none
   operator_opened,  // open: `holdfast uplink open`
-  clock_untrusted,  // open or closed: its hours are unknown, so it has a small allowance
+  clock_untrusted,  // any state: its hours are unknown, so it has a small allowance
   budget_spent,     // closed, or urgent_only while the reserve lasts
   outside_hours,    // closed
   operator_closed,  // closed until `holdfast uplink open`
@@ -39,7 +39,7 @@ struct UplinkStatus {
   std::string interface;
   UplinkState state = UplinkState::open;
   UplinkReason reason = UplinkReason::scheduled;
-  std::optional<Nanoseconds> changes_in;  // until it closes or opens; empty if that is unknown or never
+  std::optional<Nanoseconds> changes_in;  // until its state changes; empty if that is unknown or never
   std::optional<double> rate;             // bytes a second
   std::optional<BudgetStatus> budget;
   std::optional<std::uint64_t> opened_bytes_left;  // of `holdfast uplink open --bytes`

@@ -23,8 +23,9 @@ struct UplinkRecord {
   std::int64_t reserved = 0;      // what `total` may reach before the next save
   std::int64_t period_start = 0;  // `total` when the budget last renewed
   BudgetRenewal renewal;
-  Nanoseconds running_time{0};  // never more than the true time that has passed
-  std::int64_t allowance = 0;   // bytes left while the hours are unknown; negative in debt
+  Nanoseconds running_time{0};    // never more than the true time that has passed
+  std::int64_t allowance = 0;     // bytes left while the hours are unknown; negative in debt
+  std::int64_t urgent_spent = 0;  // what urgent records alone have used of the allowance
   Nanoseconds next_allowance{0};
   bool closed = false;  // by the operator
   bool had_budget = false;

@@ -196,6 +196,17 @@ TEST_F(Sync, SpentBudget_IsNotWaitedFor_WhileUrgentRecordsAre) {
   }
 }
 
+TEST_F(Sync, AllowanceOfAnUntrustedClock_IsWaitedForIfItComesInTime) {
+  UplinkStatus& uplink = add_closed_uplink("sat", UplinkReason::clock_untrusted, 48h);
+  uplink.state = UplinkState::urgent_only;
+  hub().link.uplink = "sat";
+  hub().link.wait = LinkWait::budget;
+  EXPECT_TRUE(gives_up());
+  EXPECT_TRUE(text().ends_with("run `holdfast uplink open sat`\n")) << text();
+  uplink.changes_in = 1s;
+  EXPECT_FALSE(gives_up());
+}
+
 TEST_F(Sync, PausedTarget_DoesNotEndTheWaitForOthers) {
   add_target("archive");
   hub().state = ForwarderState::held_by_operator;

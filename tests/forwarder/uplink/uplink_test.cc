@@ -250,6 +250,98 @@ TEST_F(UplinkTest, UntrustedClock_AllowsALittleEverySixHours_WithDebt) {
   EXPECT_EQ(send_all(), 50'000);
 }
 
+class UntrustedUplink : public UplinkTest {
+ protected:
+  static constexpr std::int64_t kPhoto = 5'000'000, kAllowance = UplinkAccount::kAllowance;
+
+  UntrustedUplink() {
+    with_hours("22:00-06:00");
+    clock.set_wall(0s, false);
+    start();
+  }
+
+  // As a target does it. The record costs `measured` bytes instead of its estimate.
+  bool deliver(RecordCost estimate, std::int64_t measured) {
+    if (uplink->admit("hub", estimate, false) != Nanoseconds(0)) return false;
+    uplink->begin_flight();
+    uplink->reserve_connection();
+    uplink->settle(measured, estimate.bytes);
+    uplink->end_flight(measured, 1s);
+    uplink->disconnected();
+    sent += measured;
+    return true;
+  }
+};
+
+TEST_F(UntrustedUplink, LargeOrdinaryRecord_DelaysNoUrgentOne) {
+  ASSERT_TRUE(deliver({kRecord, false}, kPhoto));
+  const UplinkStatus status = uplink->status();
+  EXPECT_EQ(status.state, UplinkState::urgent_only);
+  EXPECT_EQ(status.reason, UplinkReason::clock_untrusted);
+  EXPECT_EQ(status.changes_in, 19 * kDay);
+  EXPECT_TRUE(uplink->access().open);
+  EXPECT_EQ(uplink->fit({100, false}), BudgetFit::not_now);
+  EXPECT_EQ(uplink->fit({100, true}), BudgetFit::fits);
+  EXPECT_EQ(send_all(true), 70'000);
+  EXPECT_EQ(uplink->status().state, UplinkState::closed);
+  EXPECT_EQ(uplink->status().changes_in, 6h);
+  clock.advance(6h);
+  EXPECT_EQ(send_all(false), 0);
+  EXPECT_EQ(send_all(true), 70'000);
+}
+
+TEST_F(UntrustedUplink, PowerCut_GrantsNothing_AndDelaysUrgentRecordsByOneAllowanceAtMost) {
+  ASSERT_TRUE(send(false, kPhoto));
+  cut_power_and_boot();
+  EXPECT_EQ(send_all(false), 0);
+  ASSERT_TRUE(send(true));
+  cut_power_and_boot();
+  EXPECT_EQ(send_all(true), 0);
+  clock.advance(6h);
+  ASSERT_TRUE(deliver({kRecord, true}, kRecord));
+  cut_power_and_boot();
+  EXPECT_EQ(send_all(true), 60'000) << "a disconnect saves the exact figure";
+}
+
+TEST_F(UntrustedUplink, UrgentRecordsAndProbes_PayForWhatIsMeasured) {
+  ASSERT_TRUE(deliver({kPhoto, false}, kPhoto));
+  ASSERT_TRUE(deliver({100, true}, 2 * kAllowance + 1));
+  EXPECT_EQ(uplink->status().changes_in, 12h);
+  for (int grant = 0; grant < 2; ++grant) {
+    EXPECT_FALSE(uplink->access().open);
+    clock.advance(6h);
+  }
+  ASSERT_TRUE(uplink->access().open);
+  uplink->reserve_connection();
+  uplink->settle(kAllowance, 0);
+  EXPECT_FALSE(uplink->access().open);
+}
+
+TEST_F(UntrustedUplink, PhotosAndAlarms_AllGo_WithinTheAllowancesAndOnePhoto) {
+  int photos = 0;
+  for (std::int64_t period = 1; period <= 400; ++period, clock.advance(6h)) {
+    if (deliver({kPhoto, false}, kPhoto)) ++photos;
+    ASSERT_TRUE(deliver({1000, true}, kRecord)) << period;
+    ASSERT_LE(sent, (period + 1) * kAllowance + kPhoto) << period;
+  }
+  EXPECT_EQ(photos, 5);
+}
+
+TEST_F(UntrustedUplink, WithASpentBudget_OrdinaryRecordsWaitForTheLaterRenewal) {
+  with_budget({BudgetPeriod::Unit::day, 1}, 0.2);
+  start();
+  ASSERT_TRUE(send(false, 100'000));
+  ASSERT_TRUE(uplink->set_spent(900'000).ok());
+  EXPECT_EQ(uplink->status().state, UplinkState::urgent_only);
+  EXPECT_EQ(uplink->status().changes_in, kDay);
+  clock.advance(kDay);
+  ASSERT_TRUE(send(false, 790'000));
+  ASSERT_TRUE(send(true));
+  EXPECT_EQ(uplink->status().state, UplinkState::urgent_only);
+  EXPECT_EQ(uplink->status().changes_in, 3 * kDay);
+  EXPECT_EQ(uplink->fit({900'000, false}), BudgetFit::never);
+}
+
 TEST_F(UplinkTest, Window_AdmitsNothingInItsLastSeconds) {
   with_hours("12:00-13:00");
   start();
