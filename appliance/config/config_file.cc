@@ -219,6 +219,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   if (!target.uplinks.empty()) target.order = Drain::priority;
   in.share("fresh_share", target.fresh_share);
   in.choice<Drain>("order", target.order, {{"fifo", Drain::fifo}, {"priority", Drain::priority}});
+  in.flag("keep_order", target.keep_order);
   in.count("backlog_records", target.backlog.records, 0, 65536);
   in.bytes("backlog_bytes", target.backlog.bytes, 0, 16 * kGiB);
   for (const char* key : {"backlog_records", "backlog_bytes"}) {

@@ -185,6 +185,24 @@ void check_optional_backlogs(const Config& config, Findings& findings) {
   }
 }
 
+// A stick has many records of a subject, and the hub delivers them in parallel.
+void check_keep_order(const TargetConfig& target, Findings& findings) {
+  if (!target.keep_order) return;
+  if (target.fresh_share > 0)
+    findings.error(target.lines, "keep_order",
+                   "conflicts with fresh_share, which lets new records pass older ones; keep one of them",
+                   "fresh_share");
+  if (target.factory->bundle_settings() == nullptr) return;
+  if (target.factory->uses_network()) {
+    findings.warning(target.lines, "keep_order",
+                     "holds only over the network; records that `holdfast carry load` puts on a stick can arrive in "
+                     "any order");
+  } else {
+    findings.error(target.lines, "keep_order",
+                   "requires url, because records on a stick can arrive in any order; set url or remove keep_order");
+  }
+}
+
 void check_required_target(const Config& config, Findings& findings) {
   if (config.targets.empty()) {
     findings.error(0, "target", "is missing; add a [[target]]");
@@ -226,8 +244,10 @@ void check_rules(const Config& config, Findings& findings) {
     if (source.omits_payload()) check_omitted_payloads(config, source, findings);
   }
   for (const RouteConfig& route : config.routes) check_omitted_payloads(config, route, findings);
-  for (const TargetConfig& target : config.targets)
+  for (const TargetConfig& target : config.targets) {
     target.factory->validate(target, inputs_of(config, target), findings);
+    check_keep_order(target, findings);
+  }
   check_target_pairs(config, findings);
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_spool(config, findings);

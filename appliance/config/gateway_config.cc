@@ -65,6 +65,9 @@ void read_gateway_appliance(ConfigTable& in, ApplianceConfig& appliance) {
 
 void read_gateway_target(ConfigTable& in, GatewayConfig& config, Findings& findings) {
   refuse_device_keys(in, {"uplinks", "order", "fresh_share"}, "where each device decides what to send and when");
+  refuse_keys(in, {"keep_order"},
+              "does not apply to a gateway, which stores nothing and so cannot hold a record back; set it in each "
+              "device's target of type gateway instead");
   const auto writer = std::make_shared<const WriterName>(config.appliance.site, in.written("name"));
   Config context;
   context.appliance.site = writer->text();

@@ -1,30 +1,58 @@
 #include "appliance/service/deliveries.h"
 
+#include <map>
 #include <utility>
 
 #include "appliance/status/device_report.h"
 
 namespace holdfast {
+namespace {
+
+// No record expires sooner than the route that its subject takes now allows (R131).
+std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& config, const Custody& custody) {
+  std::map<RouteNumber, Nanoseconds> expiries;
+  for (std::size_t place = 0; place < config.routes.size(); ++place) {
+    if (const Nanoseconds expiry = config.routes[place].expire_after; expiry > Nanoseconds(0))
+      expiries[custody.routes[place]] = expiry;
+  }
+  if (expiries.empty()) return [](const DueRecord&) { return Nanoseconds(0); };
+  return [&router = custody.router, expiries = std::move(expiries)](const DueRecord& record) {
+    const auto routed = router.route(record.envelope);
+    const Routed* way = std::get_if<Routed>(&routed);
+    const auto found = way == nullptr ? expiries.end() : expiries.find(way->route);
+    return found == expiries.end() ? Nanoseconds(0) : found->second;
+  };
+}
+
+}  // namespace
+
+ForwarderOptions forwarder_options(const Config& config, const Custody& custody, std::size_t place) {
+  const TargetConfig& target = config.targets[place];
+  ForwarderOptions forwarder{custody.targets[place], target.name, {}};
+  forwarder.window.records = target.window;
+  forwarder.window.bytes = target.window_bytes;
+  forwarder.window.drain = target.order;
+  forwarder.window.keep_order = target.keep_order;
+  forwarder.adapt_to_link = target.factory->uses_network();
+  forwarder.fresh_share = target.fresh_share;
+  forwarder.link = custody.uplinks->link_of(target.name);
+  if (target.factory->bundle_settings() != nullptr && target.factory->uses_network())
+    forwarder.heartbeat = kHeartbeatEvery;
+  if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
+  forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
+  if (!custody.sent.empty()) forwarder.sent = custody.sent[place];
+  forwarder.expire_after = expiry_of_records(config, custody);
+  return forwarder;
+}
 
 Deliveries::Deliveries(const Config& config, const Custody& custody, const DeliveriesOptions& options,
                        const EndOfLife& end)
     : config_(config), custody_(custody) {
   for (std::size_t place = 0; place < config.targets.size(); ++place) {
     const TargetConfig& target = config.targets[place];
-    ForwarderOptions forwarder{custody.targets[place], target.name, {}};
+    ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
-    forwarder.window.records = target.window;
-    forwarder.window.bytes = target.window_bytes;
-    forwarder.window.drain = target.order;
-    forwarder.adapt_to_link = target.factory->uses_network();
-    forwarder.fresh_share = target.fresh_share;
-    forwarder.link = custody.uplinks->link_of(target.name);
-    if (target.factory->bundle_settings() != nullptr && target.factory->uses_network())
-      forwarder.heartbeat = kHeartbeatEvery;
-    if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
-    forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
-    if (!custody.sent.empty()) forwarder.sent = custody.sent[place];
     auto made = make_target(target);
     made->set_device(
         {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});

@@ -23,6 +23,9 @@ struct DeliveriesOptions {
   std::function<void(const DueRecord&)> on_read_for_loop{};
 };
 
+// What the configuration sets for the target at `place`. The custody must outlive the result.
+ForwarderOptions forwarder_options(const Config& config, const Custody& custody, std::size_t place);
+
 class Deliveries {
  public:
   // Starts the threads, and registers with Spool::on_due. The owner must clear that before it destroys this object.

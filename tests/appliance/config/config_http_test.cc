@@ -187,7 +187,8 @@ const Bad kBad[] = {
     {"directory = \"/x\"\n",
      "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
      "basic_file, batch, bearer_file, body, connect_timeout, content_type, duplicate_on, expect, fresh_share, "
-     "header_files, headers, in_flight, key_header, method, name, order, proxy, proxy_login_file, reject_on, required, "
+     "header_files, headers, in_flight, keep_order, key_header, method, name, order, proxy, proxy_login_file, "
+     "reject_on, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, uplinks, url, verify_url, window, window_bytes\n"},
 };
 

@@ -7,6 +7,7 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/uplink_rules.h"
+#include "forwarder/targets/registry.h"
 #include "tests/support/paths.h"
 
 namespace holdfast {
@@ -198,6 +199,28 @@ TEST(TargetUplinks, BadList_IsRefused) {
   for (const auto& [keys, error] : cases) EXPECT_TRUE(is_only(load("", std::string(kHub) + keys).errors, error));
   EXPECT_TRUE(is_only(load("", "type = 'file'\ndirectory = '/d'\nuplinks = 'sat'").errors,
                       "target.uplinks: does not apply, because this type of target does not use the network"));
+}
+
+TEST(KeepOrder, IsAKeyOfEveryType) {
+  for (const TargetType& type : target_types()) {
+    const std::string keys = "type = '" + std::string(type.name) + "'\n";
+    EXPECT_FALSE(load("", keys).config.targets.at(0).keep_order) << type.name;
+    EXPECT_TRUE(load("", keys + "keep_order = true").config.targets.at(0).keep_order) << type.name;
+  }
+}
+
+TEST(KeepOrder, IsRefusedWithFreshShare) {
+  const std::string hub = std::string(kHub) + "uplinks = 'sat'\nkeep_order = true\n";
+  EXPECT_TRUE(accepted(load("", hub + "fresh_share = '0%'")).targets.at(0).keep_order);
+  EXPECT_TRUE(is_only(load("", hub + "fresh_share = '30%'").errors, "target.keep_order: conflicts with fresh_share"));
+}
+
+TEST(KeepOrder, DoesNotHoldOnAStick) {
+  const std::string office = "type = 'gateway'\ngateway_key = '/g'\nkey_file = '/k'\nkeep_order = true\n";
+  EXPECT_TRUE(is_only(load("", office).errors, "target.keep_order: requires url"));
+  const LoadedConfig linked = load("", office + "url = 'tls://hub.example'\nuplinks = 'sat'");
+  EXPECT_EQ(listed(linked.errors), "");
+  EXPECT_TRUE(is_only(linked.warnings, "target.keep_order: holds only over the network"));
 }
 
 TEST(UplinkWarnings, UnusedUplink) {

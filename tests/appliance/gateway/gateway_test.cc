@@ -77,6 +77,7 @@ TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
       {section + out + "[control]\nsocket = \"/a\"\n", "control: does not apply"},
       {section + out + "[appliance]\nstate_dir = \"/a\"\n", "state_dir: does not apply"},
       {section + target_table("out", "order = \"fifo\""), "order: does not apply"},
+      {section + target_table("out", "keep_order = true"), "set it in each device's target"},
       {section + out + route_table("\">\"", "\"out\"", "priority = \"high\""), "priority: does not apply"},
       {section + out + route_table("\">\"", "\"other\""), "\"other\" not found"},
       {section + target_table("out", "required = false"), "must be true for at least one"},
