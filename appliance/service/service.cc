@@ -275,6 +275,17 @@ std::set<std::string> Service::paused_targets() const {
   return paused_;
 }
 
+bool Service::stop_all_but_listeners(Nanoseconds began, const StopLimits& limits) {
+  std::vector<SourceLoop*> pulling;
+  for (std::size_t place = 0; place < sources_.size(); ++place) {
+    if (!config_.sources[place].factory->listen_address()) pulling.push_back(sources_[place].get());
+  }
+  for (SourceLoop* source : pulling) source->stop();
+  deliveries_->stop();
+  return deliveries_->ended_by(began + limits.flights, began + limits.loops) &&
+         std::ranges::all_of(pulling, [&](SourceLoop* source) { return source->ended_by(began + limits.loops); });
+}
+
 bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
   stopping_ = true;
   for (const auto& source : sources_) source->stop();

@@ -283,9 +283,10 @@ Result<void> Supervisor::replace_service(const std::shared_ptr<const ServiceConf
   notify_extend_timeout(kReloadBound);
   reload_progress_.begin(kReloadBound);
 
-  const Nanoseconds began = Progress::now();
   const std::set<std::string> paused = service_->paused_targets();
-  if (!service_->stop_loops(began, kReloadLimits))
+  const bool others_stopped = service_->stop_all_but_listeners(Progress::now(), kReloadLimits);
+  const Nanoseconds began = Progress::now();
+  if (!others_stopped || !service_->stop_loops(began, kReloadLimits))
     exit_for_restart(log_, "a source or target did not stop for the reload");
   const Service::Closed closed = service_->close(began, kReloadLimits);
   if (!closed.upkeep_ended || closed.spool_failed) exit_for_restart(log_, "cannot close the spool for the reload");

@@ -17,6 +17,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/notify_socket.h"
+#include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 namespace {
@@ -255,6 +256,34 @@ TEST(Reload, WhileTheHubHangs_SwitchesToAnotherHub) {
   ASSERT_TRUE(delivered(scene.box, 100));
   EXPECT_EQ(arrivals(other, kHubStream, 100), kEachOnce);
   scene.hub.thaw();
+}
+
+TEST(Reload, WhileADeliveryHangs_TheHttpSourceKeepsAccepting) {
+  HttpStub endpoint([](const StubRequest&) {
+    StubAnswer answer;
+    answer.manner = Manner::hang;
+    return answer;
+  });
+  const int port = free_port();
+  const std::string target = fmt::format("[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"{}\"\n", endpoint.url());
+  Appliance box(holdfast_binary(), {http_source(port) + target, "journal_bytes = \"4MiB\""});
+  box.start();
+  const auto post = [&] { return HttpConnection(port).exchange(post_request("/telemetry/a", "reading")).status; };
+  ASSERT_EQ(post(), 201);
+  ASSERT_TRUE(eventually([&] { return endpoint.requests() > 0; }));
+  ::kill(box.pid(), SIGHUP);
+  ASSERT_TRUE(eventually([&] { return box.log_has("reload requested"); }));
+  std::uint64_t accepted = 1;
+  const auto until = std::chrono::steady_clock::now() + 1s;
+  ASSERT_TRUE(eventually([&] {
+    EXPECT_EQ(post(), 201);
+    ++accepted;
+    return std::chrono::steady_clock::now() >= until;
+  }));
+  EXPECT_FALSE(box.log_has("reloaded"));
+  endpoint.stop();
+  ASSERT_TRUE(eventually([&] { return box.log_has("reloaded"); }, kPatience));
+  EXPECT_EQ(box.status()["backlog"]["records"].count(), accepted);
 }
 
 TEST(Start, WaitsForACommandThatHasLockedTheSpool) {
