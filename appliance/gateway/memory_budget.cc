@@ -1,13 +1,17 @@
 #include "appliance/gateway/memory_budget.h"
 
+#include <algorithm>
+
 namespace holdfast {
 
 std::size_t MemoryBudget::Lease::limit_while_locked() const {
   const std::size_t available = budget_.total_ - (budget_.used_ - bytes_);
   const auto entry = budget_.used_by_.find(device_);
-  const std::size_t own = entry == budget_.used_by_.end() ? 0 : entry->second - bytes_;
+  const std::size_t own = entry == budget_.used_by_.end() ? 0 : entry->second.bytes - bytes_;
   if (own == 0) return available;
-  return available > own ? (available - own) / 2 : 0;
+  const std::size_t share = available > own ? (available - own) / 2 : 0;
+  const std::size_t reserve_used = entry->second.of_small_bundles - budget_.if_small(bytes_);
+  return std::max(share, std::min(available, budget_.reserve() - std::min(reserve_used, budget_.reserve())));
 }
 
 std::size_t MemoryBudget::Lease::limit() const {
@@ -19,9 +23,10 @@ bool MemoryBudget::Lease::resize(std::size_t bytes) {
   const std::lock_guard lock(budget_.mutex_);
   if (bytes > bytes_ && bytes > limit_while_locked()) return false;
   budget_.used_ = budget_.used_ - bytes_ + bytes;
-  std::size_t& own = budget_.used_by_[device_];
-  own = own - bytes_ + bytes;
-  if (own == 0) budget_.used_by_.erase(device_);
+  Usage& own = budget_.used_by_[device_];
+  own.bytes = own.bytes - bytes_ + bytes;
+  own.of_small_bundles = own.of_small_bundles - budget_.if_small(bytes_) + budget_.if_small(bytes);
+  if (own.bytes == 0) budget_.used_by_.erase(device_);
   bytes_ = bytes;
   return true;
 }

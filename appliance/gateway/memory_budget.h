@@ -1,5 +1,6 @@
 // Bounds the memory of the bundles that a gateway has in progress. A device may use no more than it leaves free, except
 // for a single bundle, so a device whose records are slow to be confirmed cannot take the memory from the others.
+// Beyond that it has a reserve for small bundles, so that its own large ones cannot keep an alarm out (D2).
 //
 // Threads: any.
 #pragma once
@@ -39,10 +40,18 @@ class MemoryBudget {
   std::size_t used() const;
 
  private:
+  struct Usage {
+    std::size_t bytes = 0, of_small_bundles = 0;
+  };
+  static constexpr std::size_t kReserveDivisor = 160;  // 256 KiB of a gateway's 40 MiB
+
+  std::size_t reserve() const { return total_ / kReserveDivisor; }
+  std::size_t if_small(std::size_t bytes) const { return bytes <= reserve() ? bytes : 0; }
+
   const std::size_t total_;
   mutable std::mutex mutex_;
   std::size_t used_ = 0;
-  std::map<KeyId, std::size_t> used_by_;
+  std::map<KeyId, Usage> used_by_;
 };
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/gateway/relay_target.h"
+#include "forwarder/uplink/target_link.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -50,11 +51,12 @@ const Relay::Route* Relay::route_of(std::string_view subject) const {
 void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
                    Done done) {
   std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
-  std::vector<std::vector<RelayWork::Item>> items(targets_.size());
+  std::vector<std::vector<RelayWork::Item>> urgent(targets_.size()), items(targets_.size());
   const auto is_required = [this](std::size_t target) { return targets_[target]->is_required(); };
   std::size_t reports = 0;
   for (std::size_t index = 0; index < places.size(); ++index) {
-    const std::string& subject = bundle->content.records.at(places[index]).envelope.subject;
+    const DueRecord& record = bundle->content.records.at(places[index]);
+    const std::string& subject = record.envelope.subject;
     if (!bundle->device.may_send(subject)) {
       outcomes[index] = hold_lane(kSubjectForbidden);
       continue;
@@ -66,11 +68,13 @@ void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::sp
       continue;
     }
     reports += static_cast<std::size_t>(required);
-    for (const std::size_t target : route->targets) items[target].push_back({places[index], index});
+    for (const std::size_t target : route->targets)
+      (is_urgent(record) && is_required(target) ? urgent : items)[target].push_back({places[index], index});
   }
   if (reports == 0) return done(std::move(outcomes));
   const auto job = std::make_shared<RelayJob>(std::move(outcomes), reports, std::move(done));
   for (std::size_t target = 0; target < targets_.size(); ++target) {
+    if (!urgent[target].empty()) targets_[target]->offer({bundle, job, std::move(urgent[target]), true});
     if (!items[target].empty())
       targets_[target]->offer({bundle, is_required(target) ? job : nullptr, std::move(items[target])});
   }

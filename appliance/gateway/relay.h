@@ -31,10 +31,13 @@ struct RelayTargetStatus {
   std::uint64_t dropped = 0;  // not offered to an optional target, because its backlog was full
   std::vector<RetentionFinding> retention{};
   std::vector<HoldCause> holds{};  // why single subjects wait
+  bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
 };
 
 enum class RelayMode : std::uint8_t {
-  plain,  // passes on what the targets report; the caller must judge rejections itself
+  // Passes on what the targets report; the caller must judge rejections itself. A target that keeps failing as a whole
+  // is given up, first for one device and then for all.
+  plain,
   // For devices that deliver live, and see all targets as one. A subject that times out is paused for its device. If a
   // target serves only some routes, its failure holds only their lanes, and its rejections must be proven.
   live,

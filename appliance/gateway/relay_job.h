@@ -33,6 +33,7 @@ struct RelayWork {
   std::shared_ptr<const AuthenticBundle> bundle;
   std::shared_ptr<RelayJob> job;  // null for an optional target
   std::vector<Item> items;        // at least one
+  bool urgent = false;            // all of them are
 };
 
 }  // namespace holdfast

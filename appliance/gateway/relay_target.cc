@@ -15,6 +15,9 @@ namespace {
 // Short, because each device adds its own backoff.
 constexpr BackoffOptions kTargetPause{.first = std::chrono::milliseconds(250), .cap = std::chrono::seconds(2)};
 constexpr Nanoseconds kIdleContactInterval = std::chrono::seconds(5);
+// In plain mode. Each failed window may have cost a connection timeout.
+constexpr unsigned kFailuresToGiveUp = 3;
+constexpr std::size_t kDevicesToGiveUpForAll = 3;
 
 Outcome stopping_outcome() {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), "the gateway is stopping");
@@ -27,6 +30,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
     : name_(config.name),
       required_(config.required),
       pauses_lanes_(mode == RelayMode::live && required_),
+      gives_up_(mode == RelayMode::plain && required_),
       serves_some_routes_(mode == RelayMode::live && required_ && !on_every_route),
       backlog_limit_(config.backlog),
       target_(std::move(target)),
@@ -109,6 +113,7 @@ RelayTargetStatus RelayTarget::status() const {
   status.rejected = rejected_;
   status.held = held_;
   status.dropped = dropped_;
+  status.skipped = skipped_;
   status.retention = target_->retention().findings();
   status.holds = held_subjects_.causes(Progress::now());
   const std::lock_guard lock(mutex_);
@@ -125,6 +130,7 @@ Nanoseconds RelayTarget::silence() const {
 void RelayTarget::run() {
   while (wait_for_work()) {
     take_offers();
+    if (skip_given_up()) continue;
     heard_at_ = Progress::now();
     if (!window_.has_waiting()) {
       contact();
@@ -228,19 +234,39 @@ void RelayTarget::deliver_window() {
     failures_ = 0;
     first_failed_.reset();
     several_failed_ = false;
+    given_up_for_.clear();
   }
   if (result) set_failure(hold_ ? hold_->state : "", hold_ ? hold_->detail : "");
   if (hold_) handle_failure(Outcome(*hold_));
 }
 
+bool RelayTarget::skip_given_up() {
+  const bool for_all = given_up_for_.size() >= kDevicesToGiveUpForAll;
+  const auto waiting =
+      std::ranges::find_if(given_up_for_, [this](const KeyId& one) { return window_.has_waiting(one); });
+  if (for_all ? !window_.has_waiting() : waiting == given_up_for_.end()) return false;
+  skipped_ = true;
+  if (for_all) {
+    window_.fail_waiting(pause_outcome_);
+  } else {
+    window_.fail_waiting(*waiting, pause_outcome_);
+  }
+  return true;
+}
+
 void RelayTarget::handle_failure(const Outcome& outcome) {
+  ++failures_;
+  pause_outcome_ = outcome;
+  if (gives_up_ && failures_ >= kFailuresToGiveUp) {
+    given_up_for_.insert(held_devices_.begin(), held_devices_.end());
+    contact_at_.reset();
+  }
   for (const KeyId& device : std::exchange(held_devices_, {})) {
     if (!first_failed_) first_failed_ = device;
     several_failed_ = several_failed_ || device != first_failed_;
     window_.fail_waiting(device, outcome);
   }
-  if (++failures_ < 2 || !several_failed_) return;
-  pause_outcome_ = outcome;
+  if (gives_up_ || failures_ < 2 || !several_failed_) return;
   paused_until_ = Progress::now() + Backoff::ceiling(kTargetPause, failures_ - 1);
 }
 

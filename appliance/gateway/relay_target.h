@@ -49,12 +49,14 @@ class RelayTarget {
   void deliver_window();
   void observe(const KeyId& device, const DueRecord& record, Outcome& outcome);
   void handle_failure(const Outcome& outcome);
+  // Holds the waiting records for which the target was given up. Returns whether there were any.
+  bool skip_given_up();
   void set_failure(const char* code, std::string error);
   void finish(const RelayWork& work);
 
   const std::string name_;
   const bool required_;
-  const bool pauses_lanes_;
+  const bool pauses_lanes_, gives_up_;
   const bool serves_some_routes_;  // a device then cannot judge this target by the outcomes of its other records
   const LagLimit backlog_limit_;
   const std::unique_ptr<Target> target_;
@@ -68,6 +70,7 @@ class RelayTarget {
   bool stopping_ = false, ended_ = false;
 
   std::atomic<std::uint64_t> queued_{0}, delivered_{0}, duplicates_{0}, rejected_{0}, held_{0}, dropped_{0};
+  std::atomic<bool> skipped_{false};
   std::atomic<Nanoseconds> heard_at_{Nanoseconds::max()};  // max between calls
 
   HeldSubjects held_subjects_;
@@ -83,6 +86,7 @@ class RelayTarget {
   unsigned failures_ = 0;                                  // windows in a row
   std::optional<KeyId> first_failed_;
   bool several_failed_ = false;
+  std::set<KeyId> given_up_for_;
   Outcome pause_outcome_;
   Nanoseconds paused_until_{0};
 

@@ -22,10 +22,19 @@ RelayWindow::RelayWindow(std::size_t most_records, std::size_t most_bytes, Obser
 
 void RelayWindow::add(std::shared_ptr<const RelayWork> work) {
   const KeyId device = work->bundle->channel.device();
-  Sender& sender = senders_[device];
+  Sender& sender = senders_[{device, work->urgent}];
   sender.device = device;
-  if (sender.waiting.empty()) turns_.push_back(&sender);
+  sender.urgent = work->urgent;
+  if (sender.waiting.empty()) turns_of(sender).push_back(&sender);
   sender.waiting.push_back(std::move(work));
+}
+
+bool RelayWindow::has_waiting(const KeyId& device) const {
+  const auto waits = [&](bool urgent) {
+    const auto found = senders_.find({device, urgent});
+    return found != senders_.end() && !found->second.waiting.empty();
+  };
+  return waits(true) || waits(false);
 }
 
 bool RelayWindow::may_admit_next(const Sender& sender) const {
@@ -69,20 +78,25 @@ std::span<const Delivery> RelayWindow::grow(Nanoseconds now) {
   release_finished();
   while (oldest_open_ < runs_.size() && runs_[oldest_open_].open == 0) ++oldest_open_;
   if (oldest_open_ < runs_.size() && now - runs_[oldest_open_].began > kLongestGrowthPastOpenRecord) may_grow_ = false;
+  take_turns(urgent_turns_, now);
+  take_turns(turns_, now);
+  return deliveries_;
+}
+
+void RelayWindow::take_turns(std::deque<Sender*>& turns, Nanoseconds now) {
   const auto is_full = [this] {
     return records_ >= most_records_ || bytes_ >= most_bytes_ || deliveries_.size() == deliveries_.capacity();
   };
-  for (std::size_t left = turns_.size(); may_grow_ && left > 0 && !is_full(); --left) {
-    Sender* sender = turns_.front();
-    turns_.pop_front();
+  for (std::size_t left = turns.size(); may_grow_ && left > 0 && !is_full(); --left) {
+    Sender* sender = turns.front();
+    turns.pop_front();
     admit(*sender, now);
     if (!sender->waiting.empty()) {
-      turns_.push_back(sender);
+      turns.push_back(sender);
     } else if (sender->runs == 0) {
-      senders_.erase(KeyId(sender->device));
+      forget(*sender);
     }
   }
-  return deliveries_;
 }
 
 void RelayWindow::tell(const Sender& sender, const RelayWork& work, std::size_t item, Outcome outcome) {
@@ -115,7 +129,7 @@ void RelayWindow::release_finished() {
       delivery.site = nullptr;
     }
     run.work.reset();
-    if (--run.sender->runs == 0 && run.sender->waiting.empty()) senders_.erase(KeyId(run.sender->device));
+    if (--run.sender->runs == 0 && run.sender->waiting.empty()) forget(*run.sender);
   }
   finished_.clear();
 }
@@ -132,21 +146,27 @@ void RelayWindow::close(const Outcome& unreported) {
   may_grow_ = true;
 }
 
-void RelayWindow::fail_waiting(const KeyId& device, const Outcome& outcome) {
+void RelayWindow::fail_waiting(Sender& sender, const Outcome& outcome) {
   CHECK(deliveries_.empty());
-  const auto found = senders_.find(device);
-  if (found == senders_.end()) return;
-  Sender& sender = found->second;
   for (const auto& work : sender.waiting) {
     for (std::size_t item = std::exchange(sender.next_item, 0); item < work->items.size(); ++item)
       tell(sender, *work, item, outcome);
   }
-  turns_.erase(std::ranges::find(turns_, &sender));
-  senders_.erase(found);
+  std::deque<Sender*>& turns = turns_of(sender);
+  turns.erase(std::ranges::find(turns, &sender));
+  forget(sender);
+}
+
+void RelayWindow::fail_waiting(const KeyId& device, const Outcome& outcome) {
+  for (const bool urgent : {true, false}) {
+    if (const auto found = senders_.find({device, urgent}); found != senders_.end())
+      fail_waiting(found->second, outcome);
+  }
 }
 
 void RelayWindow::fail_waiting(const Outcome& outcome) {
-  while (!turns_.empty()) fail_waiting(KeyId(turns_.front()->device), outcome);
+  while (!urgent_turns_.empty()) fail_waiting(*urgent_turns_.front(), outcome);
+  while (!turns_.empty()) fail_waiting(*turns_.front(), outcome);
 }
 
 }  // namespace holdfast

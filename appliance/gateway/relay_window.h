@@ -1,6 +1,7 @@
 // Merges the bundles that wait for one target into a window that grows. Devices take turns, and none gets more of the
 // window than it leaves free, so records that are slow to be confirmed cannot fill it. As on a device, no two
-// records that await an outcome have the same key: a repeat waits for the first.
+// records that await an outcome have the same key: a repeat waits for the first. A device's urgent records have a turn
+// and a share of their own, and go first (D2).
 //
 // Threads: one.
 #pragma once
@@ -12,6 +13,7 @@
 #include <span>
 #include <string_view>
 #include <unordered_set>
+#include <utility>
 #include <vector>
 
 #include "appliance/gateway/lane_pauses.h"
@@ -28,7 +30,8 @@ class RelayWindow {
   RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses);
 
   void add(std::shared_ptr<const RelayWork> work);
-  bool has_waiting() const { return !turns_.empty(); }
+  bool has_waiting() const { return !urgent_turns_.empty() || !turns_.empty(); }
+  bool has_waiting(const KeyId& device) const;
 
   // Adds waiting records to the window, frees finished bundles, and returns the whole window. Records of a paused lane
   // get their outcome instead.
@@ -43,6 +46,7 @@ class RelayWindow {
  private:
   struct Sender {
     KeyId device{};
+    bool urgent = false;
     std::deque<std::shared_ptr<const RelayWork>> waiting{};
     std::size_t next_item = 0;           // of the first in `waiting`
     std::size_t records = 0, bytes = 0;  // in the window without an outcome
@@ -58,6 +62,10 @@ class RelayWindow {
   };
   static constexpr std::size_t kReported = SIZE_MAX;
 
+  std::deque<Sender*>& turns_of(const Sender& sender) { return sender.urgent ? urgent_turns_ : turns_; }
+  void take_turns(std::deque<Sender*>& turns, Nanoseconds now);
+  void forget(const Sender& sender) { senders_.erase({sender.device, sender.urgent}); }
+  void fail_waiting(Sender& sender, const Outcome& outcome);
   bool may_admit_next(const Sender& sender) const;
   void admit(Sender& sender, Nanoseconds now);
   void release_finished();
@@ -66,8 +74,8 @@ class RelayWindow {
   const std::size_t most_records_, most_bytes_;
   const Observer observer_;
   const LanePauses& pauses_;
-  std::map<KeyId, Sender> senders_;
-  std::deque<Sender*> turns_;  // those with waiting records
+  std::map<std::pair<KeyId, bool>, Sender> senders_;  // by device and urgency
+  std::deque<Sender*> urgent_turns_, turns_;          // those with waiting records
 
   std::vector<Delivery> deliveries_;  // never reallocated
   std::vector<std::size_t> run_of_;   // by place, or kReported

@@ -539,14 +539,68 @@ TEST_F(Hub, LargeBundles_KeepTheirOrderAcrossWindows) {
   EXPECT_LE(targets[0]->deliveries(), 3u);
 }
 
+TEST_F(Hub, WhileOneTargetHangs_FurtherBundlesOfThatDeviceAreAnswered) {
+  start(split_routes());
+  targets[1]->hang();
+  const auto photo = submit(a, {"t.photo"});
+  ASSERT_TRUE(eventually([&] { return targets[1]->hanging(); }));
+  for (int alarm = 0; alarm < 3; ++alarm) EXPECT_EQ(deliver(a, {"t.alarm"}), "delivered");
+  EXPECT_EQ(photo.wait_for(0s), std::future_status::timeout);
+}
+
+TEST_F(Hub, UrgentRecord_PassesTheWaitingRecordsOfItsDevice) {
+  start(target_table("one", "window = 4"));
+  std::promise<void> entered, released;
+  targets[0]->script([&, first = true](const Delivery&) mutable {
+    if (std::exchange(first, false)) {
+      entered.set_value();
+      released.get_future().wait();
+    }
+    return std::nullopt;
+  });
+  std::vector<DueRecord> photos = a.records(std::vector<std::string>(20, "t.photo"));
+  std::vector<DueRecord> mixed = a.records({"t.photo", "t.alarm"});
+  for (DueRecord& photo : photos) photo.priority = kNormalPriority;
+  mixed[0].priority = kNormalPriority;
+  relay->submit(bundle(a, photos), [](const std::vector<Outcome>&) {});
+  entered.get_future().wait();
+  relay->submit(bundle(a, mixed), [](const std::vector<Outcome>&) {});
+  released.set_value();
+  ASSERT_TRUE(relay->drain(20s));
+  const auto order = targets[0]->order();
+  ASSERT_EQ(order.size(), 22u);
+  EXPECT_EQ(order[2], mixed[1].key) << "right after the two that were in the window";
+  EXPECT_EQ(order.back(), mixed[0].key);
+}
+
+TEST_F(Hub, PlainMode_GivesUpAFailingTarget_ForOneDeviceAndThenForAll) {
+  TestDevice c{"c"}, d{"d"};
+  replace_file(directory / "devices", a.line() + b.line() + c.line() + d.line());
+  authenticator->refresh(true);
+  start(split_routes(), RelayMode::plain);
+  targets[0]->cut_off(true);
+  const auto attempts_for = [&](TestDevice& device) {
+    const std::size_t before = targets[0]->deliveries();
+    for (int round = 0; round < 5; ++round)
+      EXPECT_EQ(deliver(device, {"t.alarm", "t.x"}), "hold_target:unreachable delivered");
+    return targets[0]->deliveries() - before;
+  };
+  EXPECT_EQ(attempts_for(a), 3u);
+  EXPECT_TRUE(relay->status()[0].skipped);
+  EXPECT_EQ(attempts_for(b), 1u);
+  EXPECT_EQ(attempts_for(c), 1u);
+  EXPECT_EQ(attempts_for(d), 0u);
+  EXPECT_FALSE(relay->status()[1].skipped);
+}
+
 class HubWindow : public Hub {
  protected:
   // The string gets the bundle's outcomes.
-  const std::string& add(const TestDevice& device, const std::vector<DueRecord>& records) {
+  const std::string& add(const TestDevice& device, const std::vector<DueRecord>& records, bool urgent = false) {
     std::string& result = results.emplace_back();
     const auto done = [&result](const std::vector<Outcome>& outcomes) { result = words_of(outcomes); };
     const std::vector<Outcome> neutral(records.size(), harmless_duplicate());
-    RelayWork work{bundle(device, records), std::make_shared<RelayJob>(neutral, records.size(), done), {}};
+    RelayWork work{bundle(device, records), std::make_shared<RelayJob>(neutral, records.size(), done), {}, urgent};
     for (std::size_t place = 0; place < records.size(); ++place) work.items.push_back({place, place});
     last = work.bundle;
     window.add(std::make_shared<RelayWork>(std::move(work)));
@@ -575,6 +629,15 @@ TEST_F(HubWindow, SlowDeviceLeavesRoom_AndOtherBundlesFinishAndAreFreed) {
   EXPECT_EQ(window.grow(1min).size(), 6u) << "the target must get a chance to give up on the slow records";
 }
 
+TEST_F(HubWindow, UrgentRecord_NeedsNoneOfItsDevicesShare) {
+  add(a, a.records(std::vector<std::string>(100, "t.slow")));
+  EXPECT_EQ(window.grow(0s).size(), 4u);
+  const std::string& alarm = add(a, a.records({"t.alarm"}), true);
+  ASSERT_EQ(window.grow(1s).size(), 5u);
+  window.report(4, accepted());
+  EXPECT_EQ(alarm, "delivered");
+}
+
 TEST_F(HubWindow, RepeatedKey_WaitsForTheFirstOutcome) {
   const auto records = a.records({"t.x"});
   add(a, records);
@@ -596,6 +659,16 @@ TEST(GatewayMemory, DeviceGetsAtMostWhatItLeavesFree) {
     EXPECT_EQ(budget.used(), 95u);
   }
   EXPECT_EQ(budget.used(), 0u);
+}
+
+TEST(GatewayMemory, DeviceWithALargeBundle_HasABoundedReserveForSmallOnes) {
+  MemoryBudget budget(kGatewayMemoryBytes);
+  std::deque<MemoryBudget::Lease> leases;
+  ASSERT_TRUE(leases.emplace_back(budget, KeyId{1}).resize(kGatewayMemoryBytes / 2));
+  for (int bundle = 0; bundle < 256; ++bundle) ASSERT_TRUE(leases.emplace_back(budget, KeyId{1}).resize(1024));
+  EXPECT_FALSE(leases.emplace_back(budget, KeyId{1}).resize(1024));
+  EXPECT_TRUE(leases[1].resize(0));
+  EXPECT_TRUE(leases.back().resize(1024));
 }
 
 TEST(GatewayQueue, DevicesTakeTurns_InTheirOwnOrder) {
