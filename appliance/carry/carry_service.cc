@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "appliance/status/device_report.h"
@@ -12,6 +13,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/uplink/target_link.h"
 
 namespace holdfast {
 namespace {
@@ -19,6 +21,7 @@ namespace {
 constexpr Sequence kPastAllSequences = Sequence{1} << 62;
 constexpr std::size_t kRecordsPerRead = 512;
 constexpr std::uint64_t kMostSkippedPerCall = 65536;  // so that the caller can show progress
+constexpr std::uint64_t kLeastSpaceToFill = 4096;     // for less, the backlog is not searched for smaller records
 constexpr std::size_t kLookupsTogether = 64;
 // The lists may name each pending record so many times, and some more for a backlog that has shrunk.
 constexpr std::uint64_t kListsPerRecord = 4, kSpareListedRecords = 65536;
@@ -103,6 +106,16 @@ struct CarryService::Selection {
   std::uint64_t already_carried = 0, too_large = 0, of_other_sites = 0;
   std::set<std::string> other_sites{};
   bool done = false;
+  std::vector<std::pair<std::uint64_t, std::uint64_t>> counts_at{};  // already_carried and too_large, at each record
+
+  // Takes the position back, so that the next call begins after the first `count` records.
+  void end_after(std::size_t count) {
+    if (count == records.size()) return;
+    priority = records[count - 1].priority;
+    after = records[count - 1].sequence;
+    std::tie(already_carried, too_large) = counts_at[count - 1];
+    done = false;
+  }
 };
 
 struct CarryService::Matches {
@@ -246,6 +259,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
   const Sequence end = arguments["end"].count();
   const bool again = arguments["again"].flag();
   const std::string& wanted = arguments["former_site"].text().empty() ? site_ : arguments["former_site"].text();
+  const bool urgent_only = chosen.priority <= kUrgentPriority;
   DueCursor cursor = cursor_after(chosen.priority, chosen.after);
   for (std::size_t bytes = 0; chosen.already_carried + chosen.of_other_sites < kMostSkippedPerCall;) {
     const auto before = cursor.after;
@@ -255,6 +269,12 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
     chosen.done = due->empty() && cursor.after == before;
     if (chosen.done) break;
     for (DueRecord& record : *due) {
+      // The caller loads the urgent records of every site before any other (D2).
+      if (urgent_only && !is_urgent(record)) {
+        chosen.priority = kUrgentPriority + 1;
+        chosen.after = 0;
+        return chosen;
+      }
       // A record that arrived during the load must not take the position back to a more urgent priority.
       if (record.sequence >= end) {
         cursor.after.at(record.priority) = kPastAllSequences;
@@ -279,6 +299,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
       if (too_large || carried) continue;
       bytes += size;
       chosen.records.push_back(std::move(record));
+      chosen.counts_at.emplace_back(chosen.already_carried, chosen.too_large);
     }
   }
   return chosen;
@@ -293,19 +314,36 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   (void)lists_.releases();
   auto chosen = select(**gateway, arguments);
   if (!chosen) return chosen.error();
-  Json answer = Json::Fields{{"priority", std::uint64_t{chosen->priority}},   {"after", chosen->after},
-                             {"already_carried", chosen->already_carried},    {"too_large", chosen->too_large},
-                             {"other_sites", json_list(chosen->other_sites)}, {"done", chosen->done}};
   BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front())};
   if (arguments["health"].flag()) origin.health = device_report(premises.status(), target, uplinks_, ReportPath::stick);
   std::span<const DueRecord> records = chosen->records;
+  const std::uint64_t max_bytes = arguments["max_bytes"].count();
   Bytes message;
-  for (; !records.empty(); records = records.first(records.size() / 2)) {
+  bool full = false;   // the caller stops, because the position is past records that were left out
+  Json::List skipped;  // a record that does not fit must not keep smaller ones off the stick (D1)
+  while (!records.empty()) {
     message = seal_records(*channel, origin, records, target.factory->bundle_settings()->compress);
-    if (message.size() <= arguments["max_bytes"].count()) break;
-    answer.set("full", true);  // the caller stops, because the position is past records that were left out
+    if (message.size() <= max_bytes) break;
+    if (records.size() > 1) {
+      records = records.first(records.size() / 2);
+      continue;
+    }
+    full = max_bytes < kLeastSpaceToFill;
+    if (full) break;
+    skipped.emplace_back(
+        Json::Fields{{"id", records.front().id.short_hex()}, {"bytes", std::uint64_t{message.size()}}});
+    records = std::span(chosen->records).subspan(skipped.size(), skipped.size() < chosen->records.size() ? 1 : 0);
   }
-  if (records.empty()) return answer;
+  if (!full) chosen->end_after(skipped.size() + records.size());
+  Json answer = Json::Fields{{"priority", std::uint64_t{chosen->priority}},
+                             {"after", chosen->after},
+                             {"already_carried", chosen->already_carried},
+                             {"too_large", chosen->too_large},
+                             {"other_sites", json_list(chosen->other_sites)},
+                             {"skipped", std::move(skipped)},
+                             {"full", full},
+                             {"done", chosen->done}};
+  if (full || records.empty()) return answer;
   BundleList list{{target.name, static_cast<std::int64_t>(arguments["began"].count()), clock_.wall().trusted, run_,
                    channel->device(), channel->gateway()},
                   {}};

@@ -5,7 +5,8 @@
 //     carry lookup    the ListState of bundles
 //     carry receipt   takes a receipt in parts, and settles the listed records that still match
 //     carry bundle    returns the next bundle after a position, once its list is durable. It has the records of one
-//                     site, `former_site` or else the configured one; `other_sites` names those that it passed over
+//                     site, `former_site` or else the configured one; `other_sites` names those that it passed over.
+//                     Urgent records have bundles of their own. `skipped` lists records that exceed `max_bytes`
 //     carry confirm   the bundles were read back from a stick: their records count as carried
 //     carry list      the loads that have no receipt yet
 //

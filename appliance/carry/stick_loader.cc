@@ -1,5 +1,7 @@
 #include "appliance/carry/stick_loader.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <map>
 #include <set>
@@ -10,12 +12,16 @@
 #include "crypto/text.h"
 #include "forwarder/code.h"
 #include "forwarder/former_site.h"
+#include "forwarder/settings/quantity.h"
+#include "forwarder/uplink/target_link.h"
 
 namespace holdfast {
 namespace {
 
 // A request to the control socket holds 64 KiB.
 constexpr std::size_t kReceiptPartBytes = std::size_t{32} << 10, kDigestsPerRequest = 1000;
+// Records that will fit the next stick. After so many, the search for smaller ones ends.
+constexpr std::uint64_t kMostLeftForNextStick = 64;
 
 class StickLoader {
  public:
@@ -33,6 +39,7 @@ class StickLoader {
     HOLDFAST_TRY(remove_used_receipts());
     // What was written before a failure is still worth carrying.
     const Result<void> wrote = write_bundles(*plan);
+    report_oversized();
     if (!wrote) report_.add(wrote.error());
     HOLDFAST_TRY(close_file());
     HOLDFAST_TRY(stick_.sync());
@@ -218,25 +225,34 @@ class StickLoader {
     return {};
   }
 
-  // The hub may refuse the records of a former site, so they must not take the space of others. Each site has its own
-  // files, because the hub delivers a file that it has kept again in full.
+  // The hub may refuse the records of a former site, so they must not take the space of others. Its urgent records are
+  // an exception (D2), until a receipt shows that they are refused.
   Result<void> write_bundles(const Json& plan) {
-    HOLDFAST_TRY(write_site(plan, ""));
+    capacity_ = space_left();
+    HOLDFAST_TRY(write_site(plan, "", kUrgentPriority));
+    for (const std::string& site : other_sites_) {
+      if (!refused_sites_.contains(site)) HOLDFAST_TRY(write_site(plan, site, kUrgentPriority));
+    }
+    HOLDFAST_TRY(write_site(plan, "", kPriorities));
     std::vector<std::string> sites(other_sites_.begin(), other_sites_.end());
     std::ranges::stable_sort(sites, {}, [this](const std::string& site) { return refused_sites_.contains(site); });
-    for (const std::string& site : sites) {
-      HOLDFAST_TRY(close_file());
-      HOLDFAST_TRY(write_site(plan, site));
-    }
-    return {};
+    for (const std::string& site : sites) HOLDFAST_TRY(write_site(plan, site, kPriorities));
+    return left_for_next_stick_ > 0 ? Result<void>(stick_full()) : Result<void>();
   }
 
-  // With several targets, the one whose next record is the most urgent goes next.
-  Result<void> write_site(const Json& plan, const std::string& former_site) {
-    std::vector<Json> requests;
+  std::uint64_t space_left() const {
+    return std::min(options_.max_bytes - bytes_, stick_.space_for_bundles().value_or(UINT64_MAX));
+  }
+
+  // Continues with the site's records down to the priority `lowest`. With several targets, the one whose next record
+  // is the most urgent goes next.
+  Result<void> write_site(const Json& plan, const std::string& former_site, Priority lowest) {
+    const bool begun = requests_.contains(former_site);
+    std::vector<Json>& requests = requests_[former_site];
     std::uint64_t total = 0;
     for (const Json& target : plan["targets"].list()) {
       total += target["waiting_records"].count();
+      if (begun) continue;
       requests.emplace_back(Json::Fields{{"target", target["name"]},
                                          {"end", plan["end"]},
                                          {"began", plan["began"]},
@@ -248,12 +264,18 @@ class StickLoader {
       progress_("Loading", examined_, total);
       const auto request =
           std::ranges::min_element(requests, {}, [](const Json& one) { return one["priority"].count(); });
-      request->set("max_bytes", std::min(options_.max_bytes - bytes_, stick_.space_for_bundles().value_or(UINT64_MAX)));
+      if (std::as_const(*request)["priority"].count() > lowest) break;
+      request->set("max_bytes", space_left());
       const auto answer = ask_("carry bundle", *request);
       if (!answer) return answer.error();
       const Json& bundle = *answer;
       examined_ += bundle["records"].count() + bundle["already_carried"].count();
-      for (const Json& site : bundle["other_sites"].list()) other_sites_.insert(site.text());
+      if (former_site.empty()) {
+        for (const Json& site : bundle["other_sites"].list()) other_sites_.insert(site.text());
+      }
+      // Each site has its own files, because the hub delivers a file that it has kept again in full.
+      if (bundle["records"].count() > 0 && std::exchange(site_of_file_, former_site) != former_site)
+        HOLDFAST_TRY(close_file());
       HOLDFAST_TRY(take_bundle(bundle));
       request->set("priority", bundle["priority"]);
       request->set("after", bundle["after"]);
@@ -263,12 +285,33 @@ class StickLoader {
     return {};
   }
 
+  void note_skipped(const Json& record) {
+    ++examined_;
+    if (record["bytes"].count() <= capacity_ || options_.limited_by_spool) {
+      ++left_for_next_stick_;
+    } else if (oversized_++ == 0) {
+      first_oversized_ = record;
+    }
+  }
+
+  void report_oversized() {
+    report_.add(CarrySeverity::temporary, "stick_full",
+                fmt::format("larger than the {} that this load could take, such as record {} with {}; use a stick with "
+                            "more free space, or a higher --max-size",
+                            bytes_text(capacity_), first_oversized_["id"].text(),
+                            bytes_text(first_oversized_["bytes"].count())),
+                oversized_, "record");
+  }
+
+  Error stick_full() const {
+    return Error{ErrorKind::full,
+                 options_.limited_by_spool
+                     ? "stick_full: the directory is on the spool's disk, where loading more would evict records; "
+                       "load to another disk, or accept that by giving --max-size"
+                     : "stick_full: more records are queued than fit; load another stick with the rest"};
+  }
+
   Result<void> take_bundle(const Json& bundle) {
-    const Error full{ErrorKind::full,
-                     options_.limited_by_spool
-                         ? "stick_full: the directory is on the spool's disk, where loading more would evict records; "
-                           "load to another disk, or accept that by giving --max-size"
-                         : "stick_full: more records are queued than fit; load another stick with the rest"};
     report_.count("already_carried_records", bundle["already_carried"].count());
     report_.add(CarrySeverity::failure, "record_too_large",
                 "larger than a bundle's 32 MiB, and still queued; see `holdfast spool list`",
@@ -276,10 +319,12 @@ class StickLoader {
     const Bytes message = from_base64(bundle["data"].text()).value_or(Bytes());
     if (!message.empty()) {
       const Result<void> wrote = write(message);
-      if (!wrote) return wrote.error().kind == ErrorKind::full ? full : wrote.error();
+      if (!wrote) return wrote.error().kind == ErrorKind::full ? stick_full() : wrote.error();
       records_[short_digest(message)] = bundle["records"].count();
     }
-    return bundle["full"].flag() ? Result<void>(full) : Result<void>();
+    for (const Json& record : bundle["skipped"].list()) note_skipped(record);
+    const bool full = bundle["full"].flag() || left_for_next_stick_ > kMostLeftForNextStick;
+    return full ? Result<void>(stick_full()) : Result<void>();
   }
 
   Result<void> write(ByteView message) {
@@ -345,6 +390,11 @@ class StickLoader {
   std::vector<StickWriter> written_;
   std::map<ShortDigest, std::uint64_t> records_;  // by bundle
   std::uint64_t bytes_ = 0, examined_ = 0;
+  std::uint64_t capacity_ = 0;                             // the space before the first bundle
+  std::uint64_t left_for_next_stick_ = 0, oversized_ = 0;  // skipped records: within the capacity, and beyond it
+  Json first_oversized_;
+  std::map<std::string, std::vector<Json>> requests_;  // by former site: the next one for each unfinished target
+  std::string site_of_file_;
   std::vector<StickFile> used_receipts_;
   std::set<std::string> other_sites_;
   std::map<std::string, std::string> refused_sites_;  // the configured site, by each former one that receipts refuse

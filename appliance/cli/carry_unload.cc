@@ -25,20 +25,74 @@ namespace {
 constexpr int kUnloadRetries = 3;  // of records for which a target asks for a retry
 constexpr Nanoseconds kFirstUnloadPause = std::chrono::milliseconds(100),
                       kLongestUnloadPause = std::chrono::seconds(10);
-constexpr int kMostFailedBundles = 3;            // in a row; each may have cost a connection timeout
 constexpr std::size_t kMostUnprovenBundles = 8;  // in memory
 constexpr Nanoseconds kOptionalTargetWait = std::chrono::seconds(30), kRelayStopWait = std::chrono::seconds(5);
 constexpr std::string_view kUnloadOtherKeyText =
     "written for a key that is not in key_files; add that key and unload again, or install the gateway's current "
     "public key on the device and run `holdfast carry load` there";
 
-bool is_routed_to(const Config& config, const std::string& subject, const std::string& target) {
+// Null if no route matches.
+const RouteConfig* first_route_of(const Config& config, const std::string& subject) {
   const auto matches = [&](const std::string& pattern) { return subject_matches(pattern, subject); };
   for (const RouteConfig& route : config.routes) {
-    if (std::ranges::any_of(route.subjects, matches)) return std::ranges::count(route.targets, target) > 0;
+    if (std::ranges::any_of(route.subjects, matches)) return &route;
   }
-  return config.routes.empty();
+  return nullptr;
 }
+
+bool is_routed_to(const Config& config, const std::string& subject, const std::string& target) {
+  const RouteConfig* route = first_route_of(config, subject);
+  return route != nullptr ? std::ranges::count(route->targets, target) > 0 : config.routes.empty();
+}
+
+constexpr const char* kUnloadTimeout = "no_answer";
+
+bool has_timed_out(const Outcome& outcome) {
+  return std::string_view(outcome.state) == kUnloadTimeout;
+}
+
+// The subjects and routes of one file that keep timing out. Each such attempt delays the rest of the stick (D3).
+class UnloadTimeouts {
+ public:
+  bool keeps_timing_out(const Config& config, const std::string& subject) const {
+    if (subjects_.empty() && routes_.empty()) return false;
+    const auto by_subject = subjects_.find(subject);
+    const auto by_route = routes_.find(first_route_of(config, subject));
+    return (by_subject != subjects_.end() && by_subject->second >= kMostForSubject) ||
+           (by_route != routes_.end() && by_route->second >= kMostForRoute);
+  }
+
+  // `places` are those that were attempted.
+  void note(const Config& config, const Bundle& bundle, std::span<const std::size_t> places,
+            const std::vector<Outcome>& outcomes) {
+    std::set<std::string> subjects;
+    for (const std::size_t place : places) {
+      if (has_timed_out(outcomes[place])) subjects.insert(bundle.records[place].envelope.subject);
+    }
+    if (subjects_.size() > kMostSubjects) subjects_.clear();
+    std::set<const RouteConfig*> routes;
+    for (const std::string& subject : subjects) {
+      ++subjects_[subject];
+      routes.insert(first_route_of(config, subject));
+    }
+    for (const RouteConfig* route : routes) ++routes_[route];
+    for (const std::size_t place : places) {
+      if (subjects_.empty() && routes_.empty()) break;
+      if (!is_accepted(outcomes[place])) continue;
+      subjects_.erase(bundle.records[place].envelope.subject);
+      routes_.erase(first_route_of(config, bundle.records[place].envelope.subject));
+    }
+  }
+
+ private:
+  // One bundle is no evidence, because a single record may be at fault.
+  static constexpr int kMostForSubject = 2, kMostForRoute = 4;
+  static constexpr std::size_t kMostSubjects = 16384;  // forgetting one costs another timeout
+
+  // Bundles in a row with a timeout and without an accepted record.
+  std::map<std::string, int> subjects_;
+  std::map<const RouteConfig*, int> routes_;
+};
 
 std::uint64_t accepted_by(const RelayTargetStatus& target) {
   return target.delivered + target.duplicates;
@@ -67,13 +121,15 @@ class StickUnloader {
     std::uint64_t total = 0, done = 0;
     for (const StickFile& file : *files) total += file.size;
     for (const StickFile& file : *files) {
-      if (failed_bundles_ >= kMostFailedBundles) break;
       progress("Unloading", done, total);
       HOLDFAST_TRY(unload_file(file, [&](std::uint64_t end) { progress("Unloading", done + end, total); }));
       done += file.size;
     }
-    if (failed_bundles_ >= kMostFailedBundles)
-      report_.add(CarrySeverity::temporary, "unload_stopped", "a target keeps failing; fix it, and unload again");
+    for (const RelayTargetStatus& target : relay_.status()) {
+      if (target.skipped)
+        report_.add(CarrySeverity::temporary, "unload_stopped",
+                    "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
+    }
     for (std::string& text : key_sites_.alerts(Nanoseconds(0)))
       report_.add(CarrySeverity::note, kSharedKeySite, std::move(text));
     HOLDFAST_TRY(stick_.sync());
@@ -100,12 +156,13 @@ class StickUnloader {
   Result<void> unload_file(const StickFile& file, const std::function<void(std::uint64_t)>& reached) {
     finished_ = true;
     any_held_ = any_sent_ = false;
+    timeouts_ = {};
     Result<void> wrote;
     const auto scan = stick_.scan(file, [&](const MessageHeader&, ByteView message, std::uint64_t end) {
       const auto check = unload_bundle(message);
       if (!check) wrote = check.error();
       reached(end);
-      return check && failed_bundles_ < kMostFailedBundles ? *check : MessageCheck::stop;
+      return check ? *check : MessageCheck::stop;
     });
     if (!scan) {
       report_.add(scan.error());
@@ -179,13 +236,44 @@ class StickUnloader {
     return end;
   }
 
+  // The records that are worth an attempt. A repeated unload attempts all, or records that always time out would
+  // block those behind them for ever (D1).
+  std::vector<std::size_t> places_to_attempt(const Bundle& content) {
+    std::vector<std::size_t> places;
+    for (std::size_t place = 0; place < content.records.size(); ++place) {
+      if (is_repeat_ || !timeouts_.keeps_timing_out(config_, content.records[place].envelope.subject))
+        places.push_back(place);
+    }
+    report_.add(CarrySeverity::temporary, "unload_stopped",
+                "skipped, because their subject or route keeps timing out; unload again to attempt them all",
+                content.records.size() - places.size(), "record");
+    return places;
+  }
+
+  // Returns the number of retries. They end when an attempt brings timeouts and no accepted record.
+  int retry_records(Delivered& delivered) {
+    Nanoseconds pause = kFirstUnloadPause;
+    std::ptrdiff_t accepted_before = 0;
+    for (int retries = 0;; ++retries, pause *= 3) {
+      const auto accepted_now =
+          std::ranges::count_if(delivered.outcomes, [](const Outcome& one) { return is_accepted(one); });
+      const bool hangs = std::exchange(accepted_before, accepted_now) == accepted_now &&
+                         std::ranges::any_of(delivered.outcomes, [](const Outcome& one) {
+                           return one.kind == OutcomeKind::retry && has_timed_out(one);
+                         });
+      if (retries == kUnloadRetries || hangs || !deliver_again(delivered, OutcomeKind::retry, pause)) return retries;
+    }
+  }
+
   Delivered deliver(const std::shared_ptr<const AuthenticBundle>& bundle) {
     const std::vector<RelayTargetStatus> before = relay_.status();
-    Delivered delivered{bundle, relay_.deliver(bundle)};
+    const std::vector<std::size_t> places = places_to_attempt(bundle->content);
+    Delivered delivered{bundle, std::vector(bundle->content.records.size(), hold_lane(kUnloadTimeout))};
+    std::vector<Outcome> outcomes = relay_.deliver(bundle, places);
+    for (std::size_t at = 0; at < places.size(); ++at) delivered.outcomes[places[at]] = std::move(outcomes[at]);
     if (is_repeat_) expect_duplicates(delivered.outcomes);
-    Nanoseconds pause = kFirstUnloadPause;
-    int retries = 0;
-    for (; retries < kUnloadRetries && deliver_again(delivered, OutcomeKind::retry, pause); ++retries) pause *= 3;
+    const int retries = retry_records(delivered);
+    timeouts_.note(config_, bundle->content, places, delivered.outcomes);
     const bool any_rejected = std::ranges::count(delivered.outcomes, OutcomeKind::rejected, &Outcome::kind) > 0;
     const std::vector<RelayTargetStatus> after = relay_.status();
     for (std::size_t target = 0; target < after.size(); ++target) {
@@ -198,10 +286,6 @@ class StickUnloader {
       if (retries > 0 || end_of_last(delivered, after[target].name, true) > accepted_end)
         delivered.rejecting.emplace_back(target, accepted_by(after[target]));
     }
-    const bool failed = !delivered.outcomes.empty() && std::ranges::all_of(delivered.outcomes, [](const Outcome& one) {
-      return one.kind == OutcomeKind::hold_target;
-    });
-    failed_bundles_ = failed ? failed_bundles_ + 1 : 0;
     return delivered;
   }
 
@@ -357,7 +441,6 @@ class StickUnloader {
   Relay& relay_;
   FleetService* const fleet_;  // may be null
   CarryReport& report_;
-  int failed_bundles_ = 0;
   std::map<std::size_t, AcceptedRecord> last_accepted_;                        // by target
   std::map<std::pair<std::string, std::string>, std::string> first_subjects_;  // by site and code
   std::vector<StickFile> earlier_receipts_;
@@ -365,6 +448,7 @@ class StickUnloader {
   SharedKeySites key_sites_;
   // Of the current file.
   bool finished_ = true, is_repeat_ = false, any_held_ = false, any_sent_ = false;
+  UnloadTimeouts timeouts_;
   std::string unsent_mark_;
   std::unique_ptr<StickWriter> receipts_;
   std::deque<Delivered> unproven_;

@@ -299,6 +299,29 @@ TEST_F(Carry, FullStick_TakesUrgentRecordsFirst_AndTheNextTakesTheRest) {
   expect_all_delivered_by(second);
 }
 
+TEST_F(Carry, RecordThatDoesNotFit_IsNamed_AndKeepsNoOtherOffTheStick) {
+  device.post_records(3);
+  device.post_records(1, kLarge);
+  device.post_records(50);
+  device.post_records(2, 60'000);
+  device.post_records(5);
+  const Printed loaded = device.load(stick, {"--max-size", "100kB"});
+  EXPECT_EQ(loaded.code, 75);
+  EXPECT_EQ(loaded.findings, Codes{"stick_full"});
+  EXPECT_EQ(loaded["loaded_records"], 3U + 50 + 1 + 5);
+  EXPECT_LE(loaded["loaded_bytes"], 100'000U);
+  std::smatch id;
+  ASSERT_TRUE(std::regex_search(loaded.text, id, std::regex("such as record ([0-9a-f]+) with"))) << loaded.text;
+  const std::string listed = device.box.command({"spool", "export", "id=" + id.str(1)}).out;
+  EXPECT_GT(listed.size(), kLarge);
+
+  const Printed next = device.load(stick, {"--max-size", "100kB"});
+  EXPECT_EQ(next["loaded_records"], 1U);
+  EXPECT_EQ(next["already_carried_records"], 59U);
+  EXPECT_EQ(device.load(stick)["loaded_records"], 1U);
+  expect_all_delivered_by(stick);
+}
+
 // A limit on file size makes a write fail half-way, as on a stick that misreports its free space.
 TEST_F(Carry, WriteThatRunsOutOfSpace_KeepsWholeBundlesAndSpaceForReceipts) {
   device.post_records(6, kLarge);
@@ -539,6 +562,75 @@ TEST_F(Carry, RecordsOfAFormerSite_TakeNoSpaceFromNewOnes_AndArriveUnderThatSite
   std::ofstream(hub.directory / "devices", std::ios::app) << "buoy formerly lighthouse\n";
   expect_all_delivered_by(stick);
   EXPECT_TRUE(hub.received().contains("lighthouse r3"));
+}
+
+TEST_F(Carry, UrgentRecordsOfAFormerSite_GoBeforeOrdinaryOnes_UntilTheHubRefusesThem) {
+  device.post("alarm " + std::string(10, 'x'), "Holdfast-Priority: urgent\r\n");
+  ++device.posted;
+  ASSERT_EQ(device.box.terminate(), 0);
+  device.box.configure(device.setup("buoy"));
+  device.box.start();
+  device.post_records(100, 1000);
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "buoy");
+  hub.enrol(KeyPair::random(), "lighthouse");
+  const auto trip = [&] {
+    EXPECT_TRUE(device.load(stick, {"--max-size", "4kB"}).findings.contains("stick_full"));
+    return hub.unload(stick);
+  };
+  EXPECT_EQ(trip().findings, Codes{"site_refused"});
+  const Printed second = trip();
+  EXPECT_EQ(second.findings, Codes{}) << second.text;
+  EXPECT_GT(second["delivered_records"], 0U);
+  std::ofstream(hub.directory / "devices", std::ios::app) << "buoy formerly lighthouse\n";
+  EXPECT_EQ(trip().code, 0);
+  EXPECT_TRUE(hub.received().contains("lighthouse alarm"));
+}
+
+// The device's five bundles go to the target `photos`. Then another device loads readings for the hub's endpoint.
+class CarryToTwoTargets : public Carry {
+ protected:
+  CarryToTwoTargets() {
+    std::ofstream(hub.config(), std::ios::app)
+        << fmt::format("[[target]]\nname = \"photos\"\ntype = \"http\"\nurl = \"{}\"\n", photos.url())
+        << route({"turbine.>"}, {"photos"}) << route({">"}, {"api"});
+    for (int photo = 0; photo < 5; ++photo) device.post(std::string(600'000, 'p'));
+    EXPECT_EQ(device.load(stick)["loaded_bundles"], 5U);
+    hub.enrol(other.key, "buoy");
+    EXPECT_EQ(HttpConnection(other.port).exchange(post_request("/pump/flow", "r1\nr2\n")).status / 100, 2);
+    EXPECT_EQ(other.load(stick)["loaded_records"], 2U);
+  }
+  void expect_only_photos_skipped() {
+    const Printed unloaded = hub.unload(stick);
+    EXPECT_EQ(unloaded.code, 75);
+    EXPECT_TRUE(unloaded.findings.contains("unload_stopped")) << unloaded.text;
+    EXPECT_EQ(unloaded["returned_records"], 5U);
+    EXPECT_EQ(unloaded["files_left"], 1U);
+    EXPECT_EQ(hub.received(), (Codes{"buoy r1", "buoy r2"}));
+  }
+
+  HttpStub photos;
+  Device other{hub, "buoy"};
+};
+
+TEST_F(CarryToTwoTargets, TargetThatIsDown_BlocksOnlyItsOwnRecords) {
+  photos.stop();
+  expect_only_photos_skipped();
+  photos.start();
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  EXPECT_EQ(device.load(stick)["delivered_records"], 5U);
+}
+
+TEST_F(CarryToTwoTargets, SubjectThatGetsNoResponse_IsSkipped_UntilTheNextUnload) {
+  photos.answer_with([first_two = Codes()](const StubRequest& request) mutable {
+    StubAnswer answer;
+    if (first_two.size() < 2) first_two.insert(request.header("idempotency-key"));
+    if (first_two.contains(request.header("idempotency-key"))) answer.manner = Manner::close_unanswered;
+    return answer;
+  });
+  expect_only_photos_skipped();
+  EXPECT_EQ(photos.requests(), 2);
+  EXPECT_EQ(hub.unload(stick)["delivered_records"], 3U);
 }
 
 // The hub's stream discards a record whose key it has, whatever the content.
