@@ -371,6 +371,7 @@ TEST_F(GatewayTest, SlowTarget_GetsHeartbeats_AndOneDeviceCannotTakeAllMemory) {
   EXPECT_TRUE(routed.reaches("refusals_total{code=\"gateway_busy\"}", 40));
   EXPECT_LE(routed.metric("memory_bytes"), 20 << 20);
   EXPECT_EQ(send(other, other.seal(office.key, other.records({kSubject}))), "delivered");
+  EXPECT_EQ(send(greedy, greedy.seal(office.key, greedy.records({kSubject}))), "delivered") << "its own alarm";
   EXPECT_TRUE(eventually([&] { return *heartbeats > 0; }, kPatience));
   slow.thaw();
   EXPECT_TRUE(routed.reaches("memory_bytes", 0));
