@@ -6,19 +6,19 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"unreachable", "connection failed or lost; check the address, the network and the server"},
-    {"credentials_refused", "authentication failed; check the credentials", CodeKind::of_error},
-    {"file_unusable", "cannot load a credentials or TLS file; check its content and permissions", CodeKind::of_error},
-    {"unreported", "no result was reported for some records; they will be retried"},
-    {"refused", "the target asked for a retry"},
+    {"unreachable", "connection failed or lost; check the address, the network and the server", CodeKind::outage},
+    {"credentials_refused", "authentication failed; check the credentials"},
+    {"file_unusable", "cannot load a credentials or TLS file; check its content and permissions"},
+    {"unreported", "no result was reported for some records; they will be retried", CodeKind::outage},
+    {"refused", "the target asked for a retry", CodeKind::outage},
     {"rejected_unproven", "a record was rejected and none accepted since; check that the target expects this data"},
-    {"no_resources", "the server is out of storage or other resources; check its log and limits", CodeKind::of_error},
-    {"in_progress", "the server is still storing the record"},
+    {"no_resources", "the server is out of storage or other resources; check its log and limits"},
+    {"in_progress", "the server is still storing the record", CodeKind::outage},
     {"unknown_error", "unrecognised server error; see the server's log"},
     {"disk_full", "the target's disk is full; free some space"},
-    {"certificate_refused", "invalid server certificate; check the clock, the certificate's dates and name, and tls_ca",
-     CodeKind::of_error},
-    {"no_answer", "no response to the request; check the server and the network"},
+    {"certificate_refused",
+     "invalid server certificate; check the clock, the certificate's dates and name, and tls_ca"},
+    {"no_answer", "no response to the request; check the server and the network", CodeKind::outage},
 };
 
 const Code* find_code(const CodeFilter& matches) {
@@ -29,9 +29,7 @@ const Code* find_code(const CodeFilter& matches) {
 }  // namespace
 
 const char* code_of(const Error& error) {
-  const Code* found =
-      find_code([&](const Code& one) { return one.kind == CodeKind::of_error && error.text.starts_with(one.code); });
-  return found == nullptr ? "unreachable" : found->code;
+  return *error.code == '\0' ? "unreachable" : error.code;
 }
 
 const char* known_code(std::string_view name) {
@@ -45,10 +43,7 @@ std::string_view code_text(std::string_view code) {
 }
 
 bool is_outage(std::string_view code) {
-  constexpr std::string_view kOutageCodes[] = {
-      "unreachable",  "no_answer", "unreported", "refused",     "in_progress", "request_timeout", "response_cut",
-      "server_error", "throttled", "too_early",  "stream_busy", "contended",   "no_gateway",      "gateway_busy"};
-  return std::ranges::count(kOutageCodes, code) > 0;
+  return find_code([&](const Code& one) { return one.kind == CodeKind::outage && code == one.code; }) != nullptr;
 }
 
 bool is_unfit(std::string_view code) {

@@ -7,14 +7,14 @@
 #include <span>
 #include <string_view>
 
-#include "spool/base/result.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 
 enum class CodeKind : std::uint8_t {
-  plain,
-  of_error,  // the text of an Error may begin with it: see code_of()
-  unfit,     // see is_unfit()
+  plain,   // a fault that needs an operator
+  outage,  // see is_outage()
+  unfit,   // see is_unfit()
 };
 
 struct Code {
@@ -27,7 +27,8 @@ struct Code {
 using CodeFilter = std::function<bool(const Code&)>;
 const Code* find_type_code(const CodeFilter& matches);
 
-// Of a call that said nothing of any record: the code that its text begins with, else "unreachable".
+// The status code of a target's failed call: the error's own, else "unreachable". See also coded_error() and
+// detail_of() in spool/base/error_code.h.
 const char* code_of(const Error& error);
 
 // The code of that name, which lives for ever; "unknown_error" if there is none.

@@ -245,6 +245,14 @@ TEST(Tidy, OnlyTheProcessSpeaks) {
               "rooms report upward; they do not print or log");
 }
 
+TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
+  auto files = room_sources();
+  std::erase(files, "forwarder/settings/config_text.cc");  // toml++ has no codes for its errors
+  expect_none(lines_that_match(files, "rror(\\(\\))?\\.text(\\.(starts_with|ends_with|find)\\(| [!=]= \")"),
+              "branch on has_code() or the kind");
+  expect_none(lines_that_match(files, "ErrorKind::[a-z_]+, (fmt::format\\()?\"[a-z]+_[a-z_]+: "), "use coded_error()");
+}
+
 TEST(Tidy, NothingOfOursThrows) {
   expect_none(lines_that_match(room_sources(), "^[^/\"]*\\bthrow\\b[^\"]*;"), "failures are values");
 }

@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "appliance/base/exit_code.h"
+#include "appliance/control/control_wire.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -44,10 +46,8 @@ void CarryReport::add(const Error& error) {
   CarrySeverity severity = CarrySeverity::temporary;
   if (error.kind == ErrorKind::invalid) severity = CarrySeverity::usage;
   if (error.kind == ErrorKind::corrupt || error.kind == ErrorKind::not_found) severity = CarrySeverity::failure;
-  const std::size_t end = error.text.find(": ");
-  const bool has_code =
-      end != std::string::npos && (error.text.starts_with("stick_") || error.text.starts_with("file_"));
-  add(severity, has_code ? error.text.substr(0, end) : "carry_failed", error.text.substr(has_code ? end + 2 : 0));
+  const bool is_specific = *error.code != '\0' && !has_code(error, kUnknownCommand);
+  add(severity, is_specific ? error.code : "carry_failed", std::string(detail_of(error)));
 }
 
 void CarryReport::add_scan(const std::string& file, const ScanResult& scan, const char* damaged,

@@ -14,6 +14,7 @@
 #include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/uplink/target_link.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -40,9 +41,9 @@ DueCursor cursor_after(Priority priority, Sequence sequence) {
 Result<Channel> channel_to(const TargetConfig& target) {
   const BundleSettings& settings = *target.factory->bundle_settings();
   const auto own = read_key_pair_file(settings.key_file);
-  if (!own) return Error{ErrorKind::invalid, own.error().text};
+  if (!own) return with_kind(ErrorKind::invalid, own.error());
   const auto gateway = read_public_key_file(settings.gateway_key);
-  if (!gateway) return Error{ErrorKind::invalid, gateway.error().text};
+  if (!gateway) return with_kind(ErrorKind::invalid, gateway.error());
   return Channel(ChannelSide::device, *own, *gateway);
 }
 

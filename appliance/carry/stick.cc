@@ -15,6 +15,7 @@
 #include <tuple>
 
 #include "spool/base/ascii.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -31,12 +32,12 @@ constexpr int kStickReadFlags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
 
 Error stick_error(const char* verb, const std::string& name, int code = errno) {
   if (code == ENOSPC || code == EDQUOT || code == EFBIG)
-    return {ErrorKind::full,
-            fmt::format("stick_full: cannot {} {}: {}; free some space on the stick", verb, name, std::strerror(code))};
-  return {ErrorKind::unavailable,
-          fmt::format("stick_error: cannot {} {}: {}; check that the stick is plugged in, and that this user may write "
-                      "to it",
-                      verb, name, std::strerror(code))};
+    return coded_error(ErrorKind::full, "stick_full",
+                       fmt::format("cannot {} {}: {}; free some space on the stick", verb, name, std::strerror(code)));
+  return coded_error(ErrorKind::unavailable, "stick_error",
+                     fmt::format("cannot {} {}: {}; check that the stick is plugged in, and that this user may write "
+                                 "to it",
+                                 verb, name, std::strerror(code)));
 }
 
 // Whether the user named the stick's folder instead of the stick. A mount point can have the same name, but no README.
@@ -55,8 +56,8 @@ Result<Descriptor> open_stick_root(const std::string& directory) {
   if (root && is_stick_folder(directory, root.get())) root = Descriptor(::openat(root.get(), "..", kFlags));
   if (root) return root;
   if (errno != ENOENT && errno != ENOTDIR) return stick_error("open", directory);
-  return Error{ErrorKind::invalid, "stick_not_prepared: " + directory +
-                                       " is not a directory; name the directory where the stick is mounted"};
+  return coded_error(ErrorKind::invalid, "stick_not_prepared",
+                     directory + " is not a directory; name the directory where the stick is mounted");
 }
 
 // Some file systems cannot sync a directory.
@@ -173,7 +174,7 @@ Result<void> Stick::prepare(const std::string& directory) {
   HOLDFAST_TRY(stick->sync());
   HOLDFAST_TRY(sync_stick_directory(root->get()));
   if (stick->reads_back(*readme)) return {};
-  return Error{ErrorKind::unavailable, "stick_error: the stick did not keep what was written; use another one"};
+  return coded_error(ErrorKind::unavailable, "stick_error", "the stick did not keep what was written; use another one");
 }
 
 Result<Stick> Stick::open(const std::string& directory) {
@@ -181,17 +182,19 @@ Result<Stick> Stick::open(const std::string& directory) {
   if (!root) return root.error();
   Descriptor folder(::openat(root->get(), kStickDirectory, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!folder && (errno == ELOOP || errno == ENOTDIR))
-    return Error{ErrorKind::invalid,
-                 fmt::format("stick_not_prepared: {}/{} is a file or a symbolic link; remove it, and "
-                             "run `holdfast carry prepare`",
-                             directory, kStickDirectory)};
+    return coded_error(ErrorKind::invalid, "stick_not_prepared",
+                       fmt::format("{}/{} is a file or a symbolic link; remove it, and "
+                                   "run `holdfast carry prepare`",
+                                   directory, kStickDirectory));
   if (!folder && errno == ENOENT)
-    return Error{ErrorKind::invalid, fmt::format("stick_not_prepared: {0} has no folder {1}; check that the stick is "
-                                                 "mounted there, or run `holdfast carry prepare {0}`",
-                                                 directory, kStickDirectory)};
+    return coded_error(ErrorKind::invalid, "stick_not_prepared",
+                       fmt::format("{0} has no folder {1}; check that the stick is "
+                                   "mounted there, or run `holdfast carry prepare {0}`",
+                                   directory, kStickDirectory));
   if (!folder) return stick_error("open", directory + '/' + kStickDirectory);
   if (::flock(folder.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
-    return Error{ErrorKind::unavailable, "stick_busy: another `holdfast carry` is using the stick; wait until it ends"};
+    return coded_error(ErrorKind::unavailable, "stick_busy",
+                       "another `holdfast carry` is using the stick; wait until it ends");
   return Stick(std::move(folder));
 }
 

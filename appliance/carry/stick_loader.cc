@@ -304,11 +304,11 @@ class StickLoader {
   }
 
   Error stick_full() const {
-    return Error{ErrorKind::full,
-                 options_.limited_by_spool
-                     ? "stick_full: the directory is on the spool's disk, where loading more would evict records; "
-                       "load to another disk, or accept that by giving --max-size"
-                     : "stick_full: more records are queued than fit; load another stick with the rest"};
+    return coded_error(ErrorKind::full, "stick_full",
+                       options_.limited_by_spool
+                           ? "the directory is on the spool's disk, where loading more would evict records; "
+                             "load to another disk, or accept that by giving --max-size"
+                           : "more records are queued than fit; load another stick with the rest");
   }
 
   Result<void> take_bundle(const Json& bundle) {

@@ -17,6 +17,7 @@
 #include "appliance/gateway/relay.h"
 #include "appliance/gateway/shared_key_sites.h"
 #include "forwarder/delivery/forwarder_status.h"
+#include "spool/base/error_code.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -430,9 +431,9 @@ class StickUnloader {
     HOLDFAST_TRY(receipts->finish());
     HOLDFAST_TRY(stick_.sync());
     if (stick_.reads_back(*receipts)) return {};
-    return Error{ErrorKind::corrupt,
-                 "stick_unreliable: the stick did not keep the receipts; the device will send those records again, so "
-                 "give it another stick"};
+    return coded_error(ErrorKind::corrupt, "stick_unreliable",
+                       "the stick did not keep the receipts; the device will send those records again, so "
+                       "give it another stick");
   }
 
   Stick& stick_;
@@ -459,7 +460,7 @@ Result<void> unload_into(const std::string& directory, const GatewayConfig& conf
   auto stick = Stick::open(directory);
   if (!stick) return stick.error();
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
-  if (!authenticator) return Error{ErrorKind::invalid, authenticator.error().text};
+  if (!authenticator) return with_kind(ErrorKind::invalid, authenticator.error());
   for (const Finding& problem : (*authenticator)->devices()->problems())
     report.add(CarrySeverity::note, "devices_file", finding_text(config.devices, problem));
   const auto file_user = prepare_file_user(config, user);

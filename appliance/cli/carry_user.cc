@@ -12,6 +12,8 @@
 #include <filesystem>
 #include <vector>
 
+#include "spool/base/error_code.h"
+
 namespace holdfast {
 namespace {
 
@@ -72,7 +74,7 @@ std::string private_entry_of_another(const std::string& directory, uid_t user) {
 }
 
 Error file_user_error(const std::string& text) {
-  return {ErrorKind::invalid, "file_owner: " + text};
+  return coded_error(ErrorKind::invalid, "file_owner", text);
 }
 
 bool may_access_files_as(const UserAccount& account) {

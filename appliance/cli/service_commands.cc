@@ -18,6 +18,7 @@
 #include "appliance/service/socket_note.h"
 #include "appliance/service/supervisor.h"
 #include "crypto/text.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -125,7 +126,7 @@ int reload(const CommonOptions& options) {
     return kExitTemporary;
   }
   const auto answer = (*client)->ask("reload", Json());
-  if (!answer && answer.error().text == "unknown command")
+  if (!answer && has_code(answer.error(), kUnknownCommand))
     return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
   if (!answer) return fail(answer.error(), exit_code(answer.error()));
   if (options.json) {

@@ -33,7 +33,7 @@ Result<Json> SyncBackend::ask(const std::string& command, const Json& arguments,
   const Result<void> started = start_local();
   // The key may be a credential that only the service can read, and the service may yet return.
   if (!key_ && service_seen_)
-    return Error{ErrorKind::unavailable, "the service has stopped, and " + started.error().text};
+    return Error{ErrorKind::unavailable, "the service has stopped, and " + started.error().text, started.error().code};
   if (!started) return started.error();
   return local_->ask(command, arguments);
 }

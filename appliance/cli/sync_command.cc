@@ -19,9 +19,11 @@
 #include "appliance/cli/sync_locks.h"
 #include "appliance/cli/sync_tracker.h"
 #include "appliance/cli/terminal_text.h"
+#include "appliance/control/control_wire.h"
 #include "appliance/control/interruptible.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -74,7 +76,7 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   std::optional<ProgressBar> bar;
   const auto poll = [&]() -> Result<void> {
     const auto backlog = backend.ask("backlog", Json(), kSyncResponseLimit);
-    if (!backlog && backlog.error().text == "unknown command")
+    if (!backlog && has_code(backlog.error(), kUnknownCommand))
       return Error{ErrorKind::not_found, "the running version cannot sync; restart the service"};
     if (!backlog) return backlog.error();
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));

@@ -4,6 +4,7 @@
 #include <array>
 
 #include "appliance/control/command_progress.h"
+#include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/status/status_answer.h"
@@ -245,7 +246,7 @@ bool may(Right right, unsigned uid, unsigned own) {
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments) {
   const Command* found = find_command(command);
-  if (found == nullptr) return Error{ErrorKind::not_found, "unknown command"};
+  if (found == nullptr) return unknown_command();
   if (found->run != nullptr) return found->run(premises, arguments);
   if (!premises.carry) return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/carry.md");
   return premises.carry(premises, command, arguments);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/code.h"
+
 namespace holdfast {
 namespace {
 
@@ -13,7 +15,24 @@ bool is_command_character(char c) {
   return (c >= 'a' && c <= 'z') || c == '/' || c == '-';
 }
 
+// Services of earlier releases send no code. These are the two errors of theirs that a client acts on.
+const char* code_of_older_failure(std::string_view text) {
+  if (text == unknown_command().text) return kUnknownCommand;
+  return text.starts_with("file_unusable:") ? "file_unusable" : "";
+}
+
+const char* read_failure_code(const Json& failure) {
+  const std::string& name = failure["code"].text();
+  if (name.empty()) return code_of_older_failure(failure["text"].text());
+  if (name == kUnknownCommand) return kUnknownCommand;
+  return code_text(name).empty() ? "" : known_code(name);
+}
+
 }  // namespace
+
+Error unknown_command() {
+  return {ErrorKind::not_found, "unknown command", kUnknownCommand};
+}
 
 Result<CommandCall> read_call(std::string_view method, std::string_view target, std::string_view body) {
   const bool get = method == "GET";
@@ -57,7 +76,8 @@ int status_of(const Error& error) {
 }
 
 std::string failure_body(const Error& error) {
-  const Json::Fields failure{{"kind", error_kind_text(error.kind)}, {"text", error.text}};
+  Json failure = Json::Fields{{"kind", error_kind_text(error.kind)}, {"text", error.text}};
+  if (*error.code != '\0') failure.set("code", error.code);
   return json_text(Json::Fields{{"error", failure}});
 }
 
@@ -65,9 +85,10 @@ Error read_failure(std::string_view body) {
   const Json json = parse_json(body).value_or(Json());
   const Json& failure = json["error"];
   if (failure["text"].text().empty()) return {ErrorKind::unavailable, "invalid response from the service"};
+  Error error{ErrorKind::unavailable, failure["text"].text(), read_failure_code(failure)};
   for (const ErrorKind kind : kKinds)
-    if (failure["kind"].text() == error_kind_text(kind)) return {kind, failure["text"].text()};
-  return {ErrorKind::unavailable, failure["text"].text()};
+    if (failure["kind"].text() == error_kind_text(kind)) error.kind = kind;
+  return error;
 }
 
 }  // namespace holdfast

@@ -9,6 +9,10 @@
 
 namespace holdfast {
 
+// The code with which a service refuses a command that its version lacks.
+inline constexpr const char* kUnknownCommand = "unknown_command";
+Error unknown_command();
+
 struct CommandCall {
   std::string command;  // "spool list"
   Json arguments;

@@ -4,6 +4,7 @@
 
 #include "appliance/base/progress.h"
 #include "crypto/text.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -23,7 +24,7 @@ Result<std::unique_ptr<FleetReader>> FleetReader::open(const NatsOptions& server
   for (int attempt = 1;; ++attempt) {
     auto reader = try_open(server, bucket, stop);
     if (reader || reader.error().kind != ErrorKind::out_of_reach) return reader;
-    if (attempt == kReaderAttempts) return Error{ErrorKind::unavailable, reader.error().text};
+    if (attempt == kReaderAttempts) return with_kind(ErrorKind::unavailable, reader.error());
   }
 }
 

@@ -70,7 +70,8 @@ Error FleetRecorder::write_until_failure(const std::stop_token& stop) {
     if (!written) {
       for (BucketWrite& write : batch) queue_.put_back(std::move(write));
       return ensured ? written.error()
-                     : Error{ErrorKind::unavailable, written.error().text + "; " + ensured.error().text};
+                     : Error{ErrorKind::unavailable, written.error().text + "; " + ensured.error().text,
+                             written.error().code};
     }
     failures_ = 0;
     changed_.notify_all();

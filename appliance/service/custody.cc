@@ -148,7 +148,7 @@ Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& 
     if (!source.stream.empty()) options.source_streams.push_back(source.stream);
   }
   auto spool = Spool::open(files, system_clock(), options, key);
-  if (!spool) return Error{spool.error().kind, spool_directory(config) + ": " + spool.error().text};
+  if (!spool) return within(spool_directory(config), spool.error());
   custody.spool = std::move(*spool);
   return {};
 }

@@ -173,7 +173,7 @@ int Supervisor::stop() {
 CallAnswer Supervisor::answer(const CommandCall& call, const Peer& peer) {
   const bool reloads = call.command == kReloadCommand;
   const auto right = reloads ? std::optional(Right::change) : right_of(call.command);
-  if (!right) return {Error{ErrorKind::not_found, "unknown command"}};
+  if (!right) return {unknown_command()};
   if (!may(*right, peer.uid, ::geteuid())) {
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the service's user"}, 403};

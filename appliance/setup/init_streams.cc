@@ -169,7 +169,8 @@ Error stream_refused(const ServerUrl& server, const std::string& stream, const E
   return {ErrorKind::io,
           fmt::format("cannot create stream {} on {}: {}. Check that JetStream is enabled, that the user "
                       "may manage streams, and that no other stream takes the same subjects",
-                      stream, server.address, cause.text)};
+                      stream, server.address, cause.text),
+          cause.code};
 }
 
 Result<StreamSurvey> survey_streams(const InitOptions& options, const InitPlan& plan, const Confirm& confirm) {

@@ -1,6 +1,7 @@
 #include "appliance/setup/stream_admin.h"
 
 #include "forwarder/clients/nats/nats_api.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -18,8 +19,8 @@ Result<NatsApi::Response> ask_jetstream(const ServerUrl& server, const std::stri
   events.publish_refused = [&api](const std::string& refused) { api.refused(refused); };
   const auto connection = NatsConnection::connect(options, std::move(events));
   if (!connection) {
-    const bool refused = connection.error().text.starts_with("credentials_refused");
-    return Error{refused ? ErrorKind::invalid : ErrorKind::unavailable, connection.error().text};
+    const bool refused = has_code(connection.error(), "credentials_refused");
+    return with_kind(refused ? ErrorKind::invalid : ErrorKind::unavailable, connection.error());
   }
   HOLDFAST_TRY(api.attach(**connection, [] { return kAdminLimit; }));
   auto response = api.request(subject, request);

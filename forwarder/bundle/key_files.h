@@ -1,5 +1,5 @@
 // Reads the key files of devices and gateways. Blanks, CRLF and a byte order mark are accepted.
-// Errors are `unavailable`, begin with "file_unusable", and name the file and the remedy.
+// Errors are `unavailable`, have the code "file_unusable", and name the file and the remedy.
 #pragma once
 
 #include <string>

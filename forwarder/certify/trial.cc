@@ -51,16 +51,14 @@ std::string why_not(const Attempt& attempt) {
                        outcome->state);
   }
   if (attempt.result.ok()) return "the target reported no outcome for some records";
-  const std::string_view code = code_of(attempt.result.error());
-  const std::string& text = attempt.result.error().text;
-  if (!text.starts_with(code)) return fmt::format("{} ({})", text.empty() ? code_text(code) : text, code);
-  const std::string rest = text.substr(code.size());  // empty, or ": <cause>"
-  const std::string_view meaning = code_text(code);
-  if (rest.ends_with(meaning)) return fmt::format("{} ({})", meaning, code);
+  const Error& error = attempt.result.error();
+  const std::string_view code = code_of(error), detail = detail_of(error), meaning = code_text(code);
+  if (*error.code == '\0' && !detail.empty()) return fmt::format("{} ({})", detail, code);
+  if (detail.empty() || detail.ends_with(meaning)) return fmt::format("{} ({})", meaning, code);
   // The remedy comes last. The error's own is more specific than the code's.
   const std::string_view summary = meaning.substr(0, meaning.find(';'));
-  const std::string_view remedy = rest.find(';') == std::string::npos ? meaning.substr(summary.size()) : "";
-  return fmt::format("{}{}{} ({})", summary, rest, remedy, code);
+  const std::string_view remedy = detail.find(';') == std::string::npos ? meaning.substr(summary.size()) : "";
+  return fmt::format("{}: {}{} ({})", summary, detail, remedy, code);
 }
 
 bool would_discard(Target& target, std::string_view code) {
@@ -75,7 +73,7 @@ bool is_unexplained(std::string_view code) {
 
 // Most errors do not tell whether a request was sent. Without a driver there was no connection.
 bool sent_nothing(const Attempt& attempt) {
-  return !attempt.result.ok() && std::string_view(code_of(attempt.result.error())) == "driver_missing" &&
+  return !attempt.result.ok() && has_code(attempt.result.error(), "driver_missing") &&
          std::ranges::none_of(attempt.outcomes, [](const auto& one) { return one.has_value(); });
 }
 

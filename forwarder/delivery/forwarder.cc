@@ -394,8 +394,7 @@ void Forwarder::note_target_error(const Error& error) {
   // The link's status explains a connection that holdfast itself refused or ended. The error would blame the target.
   if (code == "unreachable" && options_.link && options_.link->denied_connection()) return;
   // Only the error knows whether the certificate failed on its dates.
-  if (const std::string prefix = std::string(kCertificateRefused) + ": "; error.text.starts_with(prefix))
-    details_[kCertificateRefused] = error.text.substr(prefix.size());
+  if (code == kCertificateRefused) details_[kCertificateRefused] = detail_of(error);
   note_error(error);
 }
 

@@ -10,12 +10,11 @@
 #include <cerrno>
 #include <cstring>
 
+#include "spool/base/error_code.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
-
-constexpr std::string_view kUnusablePrefix = "file_unusable: ";
 
 // Returns the cause of a failure, or an empty string.
 std::string read_bounded(int fd, std::size_t max_bytes, std::string& bytes) {
@@ -94,11 +93,11 @@ std::string_view first_filled_line(std::string_view text) {
 }
 
 Error unusable_secret(const std::string& path, std::string_view cause) {
-  return {ErrorKind::unavailable, fmt::format("{}{} {}", kUnusablePrefix, path, cause)};
+  return coded_error(ErrorKind::unavailable, "file_unusable", fmt::format("{} {}", path, cause));
 }
 
 std::string secret_problem(const Error& error) {
-  return error.text.substr(error.text.starts_with(kUnusablePrefix) ? kUnusablePrefix.size() : 0);
+  return std::string(detail_of(error));
 }
 
 SecretFile::~SecretFile() {

@@ -1,7 +1,7 @@
 // The one reader for files that hold secrets. It accepts them as editors save them: with a byte order mark, in UTF-16,
 // with any line ends, and with blank lines.
 //
-// Threads: one per SecretFile. Errors are `unavailable` and begin with "file_unusable"; they name the file and the
+// Threads: one per SecretFile. Errors are `unavailable` with the code "file_unusable"; they name the file and the
 // cause, and never what is in the file.
 #pragma once
 

@@ -2,7 +2,7 @@
 
 namespace holdfast {
 
-std::string_view code_of_tls_words(std::string_view words) {
+const char* code_of_tls_words(std::string_view words) {
   const auto say = [&](std::string_view part) { return words.find(part) != std::string_view::npos; };
   if (say("certificate file") || say("private key file")) return "file_unusable";
   const bool of_certificate = say("certificate") || say("mismatch") || say("unknown ca");

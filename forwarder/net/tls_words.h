@@ -8,6 +8,6 @@ namespace holdfast {
 
 // "certificate_refused": the server's certificate is expired, of another name, or of nobody who is trusted.
 // "credentials_refused": the server does not take ours. "file_unusable": a file of ours is no such. Else empty.
-std::string_view code_of_tls_words(std::string_view words);
+const char* code_of_tls_words(std::string_view words);
 
 }  // namespace holdfast

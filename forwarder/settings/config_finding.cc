@@ -31,12 +31,12 @@ std::string KeyLines::elsewhere(std::string_view key) const {
   return " (" + path_of(*this, key) + ": line " + std::to_string(of(key)) + ')';
 }
 
-void Findings::error(int line, std::string key, std::string text) {
+void Findings::error(int line, std::string key, std::string text, bool key_absent) {
   if (errors_.size() + causes_.size() >= kMost) {
     ++left_out_;
     return;
   }
-  errors_.push_back({std::max(1, line), std::move(key), std::move(text)});
+  errors_.push_back({std::max(1, line), std::move(key), std::move(text), false, key_absent || line == 0});
 }
 
 void Findings::warning(int line, std::string key, std::string text) {
@@ -44,7 +44,7 @@ void Findings::warning(int line, std::string key, std::string text) {
 }
 
 void Findings::error(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other) {
-  error(lines.of(key), path_of(lines, key), text + lines.beside(other));
+  error(lines.of(key), path_of(lines, key), text + lines.beside(other), !lines.keys.contains(key));
 }
 
 void Findings::warning(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other) {
@@ -69,8 +69,7 @@ std::vector<Finding> Findings::errors() const {
   std::vector<Finding> all = by_line(causes_);
   for (Finding& error : by_line(errors_)) {
     const auto explains = [&](const std::string& meant) { return (error.key + '.').starts_with(meant + '.'); };
-    if (!error.text.starts_with("is missing") || std::ranges::none_of(meant_, explains))
-      all.push_back(std::move(error));
+    if (!error.key_absent || std::ranges::none_of(meant_, explains)) all.push_back(std::move(error));
   }
   return all;
 }

@@ -13,6 +13,7 @@ struct Finding {
   std::string key;  // "source.batch"; empty: the file as a whole
   std::string text;
   bool unset_variable = false;  // a warning that the value still contains ${NAME}
+  bool key_absent = false;      // an error about a key that is not in the file
   bool operator==(const Finding&) const = default;
 };
 
@@ -38,7 +39,7 @@ class Findings {
   static constexpr std::size_t kMost = 20;
 
   // A line of 0 (not in the file at all) reads as the first.
-  void error(int line, std::string key, std::string text);
+  void error(int line, std::string key, std::string text, bool key_absent = false);
   void warning(int line, std::string key, std::string text);
   // At the line of the key. `other`: a key of the same table that it disagrees with, which is named with its line.
   void error(const KeyLines& lines, std::string_view key, const std::string& text, std::string_view other = {});

@@ -106,7 +106,7 @@ struct ConfigTable::Inside {
   }
   void complain(std::string_view key, std::string text) {
     if (const auto found = unset.find(key); found != unset.end()) text = std::exchange(found->second, "");
-    if (!text.empty()) file.findings.error(lines.of(key), path(key), std::move(text));
+    if (!text.empty()) file.findings.error(lines.of(key), path(key), std::move(text), !lines.keys.contains(key));
   }
   void blame(std::string_view key, const std::string& text, std::string_view meant) {
     if (unset.contains(key)) return complain(key, text);

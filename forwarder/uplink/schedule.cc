@@ -27,7 +27,7 @@ Result<Schedule> Schedule::parse(std::span<const std::string> entries) {
     if (entry.size() > kMaxScheduleEntry)
       return Error{ErrorKind::invalid, R"(has an entry of more than 256 bytes; split it, like ["mon", "sat,sun"])"};
     const auto spans = parse_schedule_entry(entry);
-    if (!spans) return Error{ErrorKind::invalid, '"' + entry + "\" " + spans.error().text};
+    if (!spans) return Error{ErrorKind::invalid, '"' + entry + "\" " + spans.error().text, kBadScheduleEntry};
     for (const WeekSpan& span : *spans) {
       parts.push_back({span.begin, std::min(span.end, kSecondsPerWeek)});
       if (span.end > kSecondsPerWeek) parts.push_back({0, span.end - kSecondsPerWeek});

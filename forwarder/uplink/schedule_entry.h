@@ -12,6 +12,9 @@ namespace holdfast {
 inline constexpr std::int32_t kSecondsPerDay = 24 * 3600;
 inline constexpr std::int32_t kSecondsPerWeek = 7 * kSecondsPerDay;
 
+// The code of an error from Schedule::parse() whose text begins with the entry in quotes.
+inline constexpr const char* kBadScheduleEntry = "bad_schedule_entry";
+
 // Seconds since Monday 00:00. `begin` lies within the week; `end` is later, by at most a week.
 struct WeekSpan {
   std::int32_t begin = 0, end = 0;

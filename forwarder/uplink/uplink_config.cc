@@ -5,7 +5,9 @@
 
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/uplink/schedule_entry.h"
 #include "spool/base/ascii.h"
+#include "spool/base/error_code.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -31,7 +33,8 @@ void read_uplink_hours(ConfigTable& in, Schedule& hours) {
     const auto one = Schedule::parse(std::span(&entry, 1));
     if (one) continue;
     std::string text = one.error().text;
-    if (text.starts_with('"') && mentions_variable(in.written("hours")))  // its value must not be shown
+    if (has_code(one.error(), kBadScheduleEntry) &&
+        mentions_variable(in.written("hours")))  // its value must not be shown
       text.replace(1, entry.size(), in.written("hours"));
     in.complain("hours", text);
   }

@@ -484,6 +484,14 @@ TEST_F(Carry, FailuresAtTheHub_KeepTheBundlesAndClearTheMarks) {
   expect_all_delivered_by(stick);
 }
 
+TEST_F(Carry, KeyFileThatTheServiceCannotRead_IsReportedByItsCode) {
+  device.post_records(1);
+  fs::remove(device.keys / "office.pub");
+  const Printed refused = device.load(stick);
+  EXPECT_EQ(refused.findings, Codes{"file_unusable"}) << refused.text;
+  EXPECT_EQ(refused.code, 2);
+}
+
 TEST_F(Carry, ChangedKeys_LoadTheRecordsAgain) {
   device.post_records(2);
   EXPECT_EQ(device.load(stick)["loaded_records"], 2U);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/sources/nats/acknowledged_mark.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -32,11 +33,11 @@ bool means_no_stream(const ApiError& error) {
 }
 
 Error failed(const Error& cause) {
-  return {ErrorKind::unavailable, cause.text};
+  return with_kind(ErrorKind::unavailable, cause);
 }
 
 Error unanswered(const Error& cause, std::string_view advice = "") {
-  return {ErrorKind::unavailable, fmt::format("JetStream request failed: {}{}", cause.text, advice)};
+  return {ErrorKind::unavailable, fmt::format("JetStream request failed: {}{}", cause.text, advice), cause.code};
 }
 
 Error held(std::string why) {

@@ -421,7 +421,7 @@ const char* http_fault_text(HttpFault fault) {
       "TLS handshake failed; check that the port serves TLS 1.2 or later",
       "certificate verification failed; check the server's certificate, tls_ca and the clock",
       "the server refused the client certificate; check tls_cert and tls_key",
-      "file_unusable: cannot load tls_ca, tls_cert or tls_key",
+      "cannot load tls_ca, tls_cert or tls_key",
       "the request timed out; check the server or raise timeout",
       "the connection closed before the response was complete; see the server's log",
       "the response is too large",

@@ -51,7 +51,7 @@ Result<void> contact_http_server(HttpClient& client, std::string url, std::strin
   const auto hold = outcome_of_fault(*response);
   if (!hold) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
   const std::string_view cause = response->fault == HttpFault::certificate ? hold->detail : code_text(hold->state);
-  return Error{ErrorKind::unavailable, std::string(hold->state).append(": ").append(cause)};
+  return coded_error(ErrorKind::unavailable, hold->state, cause);
 }
 
 }  // namespace holdfast

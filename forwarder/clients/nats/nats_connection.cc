@@ -28,6 +28,7 @@
 #include "forwarder/net/own_socket.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/tls_words.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -42,8 +43,7 @@ constexpr auto kGreetingLimit = seconds(3);    // to explain a failed TLS connec
 constexpr auto kUnacknowledged = seconds(30);  // until the kernel gives a silent peer up
 constexpr int kUnansweredPings = 2;
 constexpr int kSignAgain = 2;
-constexpr std::string_view kCredentialsRefused = "credentials_refused";
-constexpr std::string_view kFileUnusable = "file_unusable";
+constexpr const char* kCredentialsRefused = "credentials_refused";
 
 Error unavailable(std::string text) {
   return {ErrorKind::unavailable, std::move(text)};
@@ -99,8 +99,8 @@ const char* tls_failure(natsStatus status, const Candidate& to, Moment deadline)
          "raise timeout in the server's tls block";
 }
 
-// What the error of a connect begins with; mostly nothing.
-std::string_view code_of_failure(natsStatus status) {
+// The code of a failed connect; mostly empty.
+const char* code_of_failure(natsStatus status) {
   if (status == NATS_CONNECTION_AUTH_FAILED) return kCredentialsRefused;
   const char* words = status == NATS_SSL_ERROR ? nats_GetLastError(&status) : nullptr;
   return words == nullptr ? "" : code_of_tls_words(words);
@@ -336,18 +336,19 @@ struct Attempt {
   HeldSocket socket;
   PeerAddress peer;
   std::string failure = "timed out before connecting";
-  std::string_view code;  // that the error begins with
+  const char* code = "";  // of the error
   std::string certificate_text;  // why the certificate was refused; connect() returns a pointer into it
 
   bool run(const Candidate& to, Nanoseconds share) {
     const Moment deadline = steady_clock::now() + share;
     const char* why = connect(to, share);
+    const auto login_refused = [&] { return why != nullptr && std::string_view(code) == kCredentialsRefused; };
     // A password may contain what looks like an escape.
-    if (why != nullptr && code == kCredentialsRefused && to.endpoint.login.find_first_of("%\\") != std::string::npos)
+    if (login_refused() && to.endpoint.login.find_first_of("%\\") != std::string::npos)
       why = connect(to, deadline - steady_clock::now(), false);
     // Of some hundred greetings the library leaves one unsigned (seen with 3.4.1); the next has another nonce.
     const bool signs = !options.nkey_file.empty() || !options.creds_file.empty();
-    for (int again = 0; why != nullptr && code == kCredentialsRefused && signs && again < kSignAgain; ++again) {
+    for (int again = 0; login_refused() && signs && again < kSignAgain; ++again) {
       const Nanoseconds left = deadline - steady_clock::now();
       if (left <= Nanoseconds(0)) break;
       why = connect(to, left);
@@ -367,11 +368,11 @@ struct Attempt {
     natsConnection* connection = nullptr;
     const natsStatus status = natsConnection_Connect(&connection, raw);
     code = code_of_failure(status);
-    if (code == kCertificateRefused) {
+    if (std::string_view(code) == kCertificateRefused) {
       certificate_text = "TLS failed: " + certificate_fault_text(certificate_fault_of(nats_GetLastError(nullptr)));
       return certificate_text.c_str();
     }
-    if (status != NATS_OK && to.endpoint.tls && code.empty()) return tls_failure(status, to, deadline);
+    if (status != NATS_OK && to.endpoint.tls && *code == '\0') return tls_failure(status, to, deadline);
     if (status != NATS_OK) return connect_failure(status);
     auto made = std::make_shared<Library>(connection);
     socket = hold_socket_of(connection, to.address);
@@ -405,7 +406,7 @@ Error connect_error(ConnectEnd end, const Attempt& attempt, const NatsEndpoint& 
   if (end == ConnectEnd::unresolved) return cannot("host not found; check the host name and DNS");
   if (end == ConnectEnd::busy) return cannot("another connection attempt is still in progress");
   if (end == ConnectEnd::left_behind) return cannot("the attempt timed out and was abandoned");
-  return unavailable(attempt.code.empty() ? attempt.failure : fmt::format("{}: {}", attempt.code, attempt.failure));
+  return coded_error(ErrorKind::unavailable, attempt.code, attempt.failure);
 }
 
 }  // namespace
@@ -500,7 +501,7 @@ Result<std::unique_ptr<NatsConnection>> NatsConnection::connect(const NatsOption
                                                                 std::stop_token stop) {
   auto endpoints = parse_nats_url(options.url);
   if (!endpoints) return Error{ErrorKind::invalid, "invalid URL; use nats://host:port or tls://host:port"};
-  if (const auto why = unusable_file(options)) return unavailable(fmt::format("{}: {}", kFileUnusable, *why));
+  if (const auto why = unusable_file(options)) return coded_error(ErrorKind::unavailable, "file_unusable", *why);
   const auto attempt = std::make_shared<Attempt>();
   HOLDFAST_TRY(attempt->login.read(options));
   const auto life = std::make_shared<NatsLife>(std::move(events));

@@ -6,8 +6,8 @@
 // so for good and the owner makes another.
 //
 // Errors are `unavailable`, or `invalid` for what can never be sent; their texts are ours and hold no peer's words, no
-// subject and no secret. A refusal of credentials begins with "credentials_refused"; where the server's certificate
-// is not believed they begin with "certificate_refused", for a file that cannot be used with "file_unusable".
+// subject and no secret. Their code is "credentials_refused" for a refused login, "certificate_refused" for a server's
+// certificate that is not trusted, and "file_unusable" for a file that cannot be used.
 //
 // Threads: any, except that the owner destroys it when no other call is in progress. Callbacks come from threads of the
 // library, one at a time for each subscription; they must return soon, and must not destroy the connection.

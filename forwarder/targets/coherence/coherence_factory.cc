@@ -7,12 +7,11 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCoherenceCodes[] = {
-    {"cache_forbidden", "access to the cache was denied; check the cluster's authorizer", CodeKind::of_error},
-    {"no_cache", "the cluster has no mapping for this cache; correct cache or add a mapping", CodeKind::of_error},
-    {"no_json_format", "the proxy lacks the JSON format; add coherence-json to its class path", CodeKind::of_error},
-    {"no_scope", "the cluster has no such scope; correct scope or leave it out", CodeKind::of_error},
-    {"not_coherence", "the server does not offer Coherence's gRPC protocol version 0; check address",
-     CodeKind::of_error},
+    {"cache_forbidden", "access to the cache was denied; check the cluster's authorizer"},
+    {"no_cache", "the cluster has no mapping for this cache; correct cache or add a mapping"},
+    {"no_json_format", "the proxy lacks the JSON format; add coherence-json to its class path"},
+    {"no_scope", "the cluster has no such scope; correct scope or leave it out"},
+    {"not_coherence", "the server does not offer Coherence's gRPC protocol version 0; check address"},
     {"value_too_large", "the value already stored under the key is too large to read; raise max_message_bytes"},
 };
 

@@ -158,9 +158,8 @@ Result<std::optional<std::string>> CoherenceTarget::call(CoherenceMethod method,
   if (!reply) return Error{ErrorKind::unavailable, Round::fault_text(response->fault)};
   if (!reply->failure) return std::move(reply->value);
   const Outcome& failure = *reply->failure;
-  const std::string code = known_code(failure.state);
-  return Error{ErrorKind::unavailable,
-               code + ": " + (failure.detail.empty() ? std::string(code_text(code)) : failure.detail)};
+  const char* code = known_code(failure.state);
+  return coded_error(ErrorKind::unavailable, code, failure.detail.empty() ? code_text(code) : failure.detail);
 }
 
 }  // namespace holdfast

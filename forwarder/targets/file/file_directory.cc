@@ -28,7 +28,7 @@ std::optional<Outcome> outcome_of_disk(const Error& error) {
     case ErrorKind::not_found:
       return hold_target("directory_missing");
     case ErrorKind::invalid:
-      if (code_of(error) == std::string_view("directory_transient")) return hold_target("directory_transient");
+      if (has_code(error, "directory_transient")) return hold_target("directory_transient");
       return hold_target("directory_refused");
     default:
       return std::nullopt;
@@ -44,16 +44,15 @@ Error disk_failed(const char* verb, const Error& error) {
 Result<void> refuse_transient(const std::string& path) {
   const auto why = why_transient(path);
   if (!why) return {};
-  return Error{ErrorKind::invalid, "directory_transient: it " + *why};
+  return coded_error(ErrorKind::invalid, "directory_transient", "it " + *why);
 }
 
 Result<void> contact_directory(const OpenDirectory& open) {
   const auto directory = open();
   if (directory.ok()) return {};
-  Error error = disk_failed("open", directory.error());
-  if (const auto outcome = outcome_of_disk(directory.error()))
-    error.text = fmt::format("{}: {}", outcome->state, error.text);
-  return error;
+  const auto outcome = outcome_of_disk(directory.error());
+  return coded_error(ErrorKind::unavailable, outcome ? outcome->state : "",
+                     disk_failed("open", directory.error()).text);
 }
 
 void check_file_system(FileSystem& directory, RetentionCheck& retention) {

@@ -15,7 +15,7 @@ Error disk_failed(const char* verb, const Error& error);
 // Fails for a directory that is emptied when this service stops. outcome_of_disk() makes that `directory_transient`.
 Result<void> refuse_transient(const std::string& path);
 
-// Implements Target::contact(). The error's text begins with the code that a delivery would be held with.
+// Implements Target::contact(). The error has the code that a delivery would be held with.
 Result<void> contact_directory(const OpenDirectory& open);
 
 // Reports a file system whose syncs do not make files durable. Never holds records.

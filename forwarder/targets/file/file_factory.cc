@@ -11,13 +11,11 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"directory_missing", "directory not found; create it or mount its disk", CodeKind::of_error},
-    {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths",
-     CodeKind::of_error},
-    {"directory_transient", "systemd empties the directory when the service stops; use one below /srv, /mnt or /media",
-     CodeKind::of_error},
+    {"directory_missing", "directory not found; create it or mount its disk"},
+    {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths"},
+    {"directory_transient", "systemd empties the directory when the service stops; use one below /srv, /mnt or /media"},
     {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
-    {"name_taken", "another process is writing the file; if this persists, stop that process"},
+    {"name_taken", "another process is writing the file; if this persists, stop that process", CodeKind::outage},
 };
 
 }  // namespace

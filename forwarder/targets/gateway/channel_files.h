@@ -1,5 +1,5 @@
 // The channel between this device and its gateway, from two key files that are read again when they change.
-// Errors are `unavailable` and begin with "file_unusable". Threads: one.
+// Errors are `unavailable` with the code "file_unusable". Threads: one.
 #pragma once
 
 #include <optional>

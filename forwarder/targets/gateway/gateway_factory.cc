@@ -16,10 +16,9 @@ namespace {
 
 constexpr Code kGatewayCodes[] = {
     {kNoGateway, "no gateway listens on the subject; start `holdfast gateway`, or correct the target's subject",
-     CodeKind::of_error},
-    {kGatewayNotPermitted, "permission denied; allow the user to publish to the subject and subscribe to _INBOX.>",
-     CodeKind::of_error},
-    {kGatewayNoAnswer, "the gateway did not reply; check that it runs, and see its log", CodeKind::of_error},
+     CodeKind::outage},
+    {kGatewayNotPermitted, "permission denied; allow the user to publish to the subject and subscribe to _INBOX.>"},
+    {kGatewayNoAnswer, "the gateway did not reply; check that it runs, and see its log", CodeKind::outage},
     {"stick_only", "the target has no url, so its records travel only by `holdfast carry`"},
 };
 

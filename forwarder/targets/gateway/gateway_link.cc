@@ -6,6 +6,7 @@
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/net/connect_progress.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -71,7 +72,7 @@ Result<std::uint64_t> GatewayLink::send(ByteView message) {
   const auto sent = connection_->publish(subject_, inbox_ + std::to_string(number), {}, message);
   if (!sent.ok()) {
     abort();
-    return Error{ErrorKind::unavailable, sent.error().text};
+    return with_kind(ErrorKind::unavailable, sent.error());
   }
   const std::lock_guard lock(mutex_);
   moved_at_ = steady_clock::now();

@@ -70,7 +70,7 @@ class GatewayTarget::Exchange {
       if (responses->empty()) continue;
       const char* failure = conclude(responses->front()).failure;
       if (failure == nullptr) return {};
-      return Error{ErrorKind::unavailable, fmt::format("{}: {}", failure, code_text(failure))};
+      return coded_error(ErrorKind::unavailable, failure, code_text(failure));
     }
   }
 

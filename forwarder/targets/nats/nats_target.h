@@ -10,7 +10,7 @@
 // is decided by what it is. So no value is replaced that was not looked at, whoever else writes to the bucket, and
 // however often the record comes.
 //
-// Errors of deliver and probe are `unavailable`; a refusal of the credentials begins with "credentials_refused".
+// Errors of deliver and probe are `unavailable`; a refusal of the credentials has the code "credentials_refused".
 #pragma once
 
 #include <memory>

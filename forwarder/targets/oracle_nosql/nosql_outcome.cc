@@ -93,7 +93,7 @@ Outcome outcome_of_nosql_status(const HttpResponse& response) {
 }
 
 Error error_of_nosql_outcome(const Outcome& outcome) {
-  return {ErrorKind::unavailable, fmt::format("{}: {}", outcome.state, explanation(outcome))};
+  return coded_error(ErrorKind::unavailable, outcome.state, explanation(outcome));
 }
 
 }  // namespace holdfast

@@ -27,7 +27,7 @@ struct S3Credentials {
 // that begin with '#' or ';' are remarks; names that are not known are passed over. Pure.
 std::optional<S3Credentials> parse_s3_credentials(std::string_view text, std::string_view profile);
 
-// Threads: one. Errors are `unavailable` and begin with "file_unusable"; they name the file and never what is in it.
+// Threads: one. Errors are `unavailable` with the code "file_unusable"; they name the file and never what is in it.
 class S3CredentialsFile {
  public:
   S3CredentialsFile(std::string path, std::string profile) : path_(std::move(path)), profile_(std::move(profile)) {}

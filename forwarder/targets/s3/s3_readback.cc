@@ -2,6 +2,7 @@
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/targets/s3/s3_error.h"
 #include "forwarder/targets/s3/s3_target.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -75,7 +76,8 @@ class S3Readback : public Readback {
     const bool other_clock = response.ok() && response->status / 100 == 4 && bucket_.learn_time(*response);
     if (other_clock) response = ask_once(method, key, *proxy_login);
     if (response.ok() && response->fault != HttpFault::none) {
-      return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
+      const char* code = response->fault == HttpFault::file_unusable ? "file_unusable" : "";
+      return coded_error(ErrorKind::unavailable, code, http_fault_text(response->fault));
     }
     return response;
   }

@@ -16,6 +16,7 @@
 #include "forwarder/targets/sql/odbc_database.h"
 #include "forwarder/targets/sql/odbc_source.h"
 #include "forwarder/targets/sql/sql_session.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -271,14 +272,14 @@ class OdbcConnection final : public SqlConnection {
 };
 
 Error driver_missing(const std::string& why) {
-  return {ErrorKind::unavailable, "driver_missing: " + why};
+  return coded_error(ErrorKind::unavailable, "driver_missing", why);
 }
 
 Result<void> log_in(OdbcOpener& opener, OdbcDriver& driver, const SqlServer& server, const OdbcSource& source,
                     std::string_view password) {
   const OdbcDatabase database = opener.options.database;
   if (const char* problem = odbc_password_problem(database, password))
-    return Error{ErrorKind::unavailable, std::string("file_unusable: ") + problem};
+    return coded_error(ErrorKind::unavailable, "file_unusable", problem);
   const auto digest = blake2b_256({as_bytes(password)});
   std::unique_lock lock(opener.mutex);
   if (steady_now() < opener.refused_until && digest == opener.refused_password) return opener.refusal;
@@ -288,7 +289,7 @@ Result<void> log_in(OdbcOpener& opener, OdbcDriver& driver, const SqlServer& ser
   wipe_secret(text);
   if (result.ok) return {};
   Error error = odbc_connect_error(opener.options, server, result);
-  if (database != OdbcDatabase::oracle || !error.text.starts_with("credentials_refused")) return error;
+  if (database != OdbcDatabase::oracle || !has_code(error, "credentials_refused")) return error;
   error.text += "; failed logins can lock the account, so this password is tried only every 15 minutes";
   lock.lock();
   opener.refused_password = digest;
@@ -303,7 +304,7 @@ Result<std::unique_ptr<SqlConnection>> connect_odbc(const std::shared_ptr<OdbcOp
   block_sigpipe();
   auto session = std::make_shared<OdbcSession>(opener);
   if (opener->sessions > kMaxOdbcSessions)
-    return Error{ErrorKind::unavailable, "driver_hung: earlier calls to the ODBC driver have not returned"};
+    return coded_error(ErrorKind::unavailable, "driver_hung", "earlier calls to the ODBC driver have not returned");
   const auto source = find_odbc_source(opener->options);
   if (!source.ok()) return driver_missing(source.error().text);
   if (const std::string problem = odbc_library_problem(*source); !problem.empty()) return driver_missing(problem);

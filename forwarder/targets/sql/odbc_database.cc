@@ -6,6 +6,7 @@
 #include "forwarder/targets/sql/mysql_connection.h"
 #include "forwarder/targets/sql/postgres_connection.h"
 #include "forwarder/targets/sql/sql_session.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -168,7 +169,7 @@ Result<OdbcSessionFacts> start_odbc_session(OdbcDatabase database, SqlConnection
   const std::string name = *actual == OdbcDatabase::oracle  ? "oracle"
                            : *actual == OdbcDatabase::mysql ? "mysql"
                                                             : "postgres";
-  return Error{ErrorKind::unavailable, "wrong_dialect: the server needs dialect = \"" + name + '"'};
+  return coded_error(ErrorKind::unavailable, "wrong_dialect", "the server needs dialect = \"" + name + '"');
 }
 
 // PostgreSQL's notices can have any SQLSTATE.
@@ -205,8 +206,9 @@ Error odbc_connect_error(const OdbcOptions& options, const SqlServer& server, co
   const OdbcDatabase database = options.database;
   SqlRefusal refusal = odbc_refusal(database, result);
   if (refusal.state.starts_with("IM") || mentions(refusal.words, "Can't open lib")) {
-    return {ErrorKind::unavailable, "driver_missing: the ODBC driver does not load or start (SQLSTATE " +
-                                        refusal.state + "); check its path in /etc/odbcinst.ini, or reinstall it"};
+    return coded_error(ErrorKind::unavailable, "driver_missing",
+                       "the ODBC driver does not load or start (SQLSTATE " + refusal.state +
+                           "); check its path in /etc/odbcinst.ini, or reinstall it");
   }
   if (database == OdbcDatabase::oracle && is_unresolved_oracle_host(server, options, refusal)) {
     return {ErrorKind::unavailable,

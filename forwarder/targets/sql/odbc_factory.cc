@@ -14,12 +14,9 @@ namespace holdfast {
 namespace {
 
 constexpr Code kOdbcCodes[] = {
-    {"driver_missing", "the ODBC driver or data source is not installed; `holdfast check` says what to install",
-     CodeKind::of_error},
-    {"driver_hung", "the ODBC driver does not return from its calls; restart holdfast, and update the driver",
-     CodeKind::of_error},
-    {"wrong_dialect", "the data source is another kind of database; correct `dialect`, `dsn` or `driver`",
-     CodeKind::of_error},
+    {"driver_missing", "the ODBC driver or data source is not installed; `holdfast check` says what to install"},
+    {"driver_hung", "the ODBC driver does not return from its calls; restart holdfast, and update the driver"},
+    {"wrong_dialect", "the data source is another kind of database; correct `dialect`, `dsn` or `driver`"},
     {"text_not_unicode",
      "Oracle would replace characters; set NLS_LANG=.AL32UTF8, and use a Unicode database or a BLOB"},
 };

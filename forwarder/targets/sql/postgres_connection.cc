@@ -15,6 +15,7 @@
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_session.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -302,7 +303,8 @@ bool see_through(PGconn* connection, Moment deadline) {
 Error why_not_connected(PGconn* connection, const SqlServer& server) {
   const std::string words = ::PQerrorMessage(connection);
   if (::PQconnectionNeedsPassword(connection) != 0)
-    return {ErrorKind::unavailable, "credentials_refused: the server requires a password; set `password_file`"};
+    return coded_error(ErrorKind::unavailable, "credentials_refused",
+                       "the server requires a password; set `password_file`");
   constexpr std::size_t kStateSize = 5;
   for (std::size_t at = 0; (at = words.find(":  ", at)) != std::string::npos;) {
     at += 3;

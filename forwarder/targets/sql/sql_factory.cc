@@ -22,7 +22,7 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"no_database", "database not found; check `database`, or create it", CodeKind::of_error},
+    {"no_database", "database not found; check `database`, or create it"},
     {"read_only", "the database is read-only; connect to the primary, or make it writable"},
     {"no_table", "table not found or not accessible; create it, or grant access"},
     {"no_table_for_subject", "no table matches the subject; check `subjects` in each [[target.table]]"},
@@ -37,7 +37,8 @@ constexpr Code kCodes[] = {
     {"table_not_transactional", "the table is not transactional or not crash-safe; use InnoDB or a logged table",
      CodeKind::unfit},
     {"statement_refused", "the database cannot execute the statement; see the server's log"},
-    {"contended", "lock conflict, deadlock or statement timeout; if it persists, look for long transactions"},
+    {"contended", "lock conflict, deadlock or statement timeout; if it persists, look for long transactions",
+     CodeKind::outage},
     {"parent_missing", "foreign key violation; add the referenced row"},
     {"no_partition", "no partition matches the row; create one"},
     {"sequence_exhausted", "a serial or AUTO_INCREMENT column has no numbers left; widen it"},

@@ -59,13 +59,12 @@ Outcome explained(Outcome outcome, std::string context) {
 
 Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {
   const SqlRule* rule = find_rule(dialect, refusal);
-  const std::string code = rule == nullptr ? "" : rule->code;
+  const char* code = rule == nullptr ? "" : rule->code;
   const std::string state = refusal.state.empty() ? "(none)" : refusal.state;
-  const std::string text =
+  std::string text =
       "the server returned " + (refusal.number != 0 ? numbered_error(dialect, refusal.number) : "error " + state);
-  if (code == kCertificateRefused)
-    return {ErrorKind::unavailable, code + ": " + text + ", " + certificate_fault_text(CertificateFault::unknown)};
-  return {ErrorKind::unavailable, code.empty() ? text : code + ": " + text};
+  if (std::string_view(code) == kCertificateRefused) text += ", " + certificate_fault_text(CertificateFault::unknown);
+  return coded_error(ErrorKind::unavailable, code, text);
 }
 
 Result<SqlRows> run_or_fail(const SqlDialect& dialect, SqlConnection& connection, const std::string& statement,

@@ -25,7 +25,7 @@ struct SqlRule {
   int number;         // compared instead of the SQLSTATE, unless 0
   SqlBlame blame;
   OutcomeKind kind;
-  const char* code;  // of a session that is over: what its Error begins with, "" for "unreachable"
+  const char* code;  // of a session that is over: its Error's code, "" for "unreachable"
   Reason reason = Reason::none;
 };
 

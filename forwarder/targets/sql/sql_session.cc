@@ -16,6 +16,7 @@
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/net/tls_words.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -117,12 +118,13 @@ Error connect_error(const SqlServer& server, std::string_view words, std::string
   if (server.tls == SqlTls::off) return {ErrorKind::unavailable, std::move(text)};
   for (const std::string& file : {server.tls_ca, server.tls_cert, server.tls_key}) {
     if (!file.empty() && ::access(file.c_str(), R_OK) != 0)
-      return {ErrorKind::unavailable, "file_unusable: cannot read `tls_ca`, `tls_cert` or `tls_key`"};
+      return coded_error(ErrorKind::unavailable, "file_unusable", "cannot read `tls_ca`, `tls_cert` or `tls_key`");
   }
-  const std::string_view code = code_of_tls_words(words);
-  if (code == kCertificateRefused)
-    return {ErrorKind::unavailable, std::string(code) + ": " + certificate_fault_text(certificate_fault_of(words))};
-  return {ErrorKind::unavailable, code.empty() ? std::move(text) : std::string(code) + ": TLS handshake failed"};
+  const char* code = code_of_tls_words(words);
+  if (*code == '\0') return {ErrorKind::unavailable, std::move(text)};
+  if (std::string_view(code) == kCertificateRefused)
+    return coded_error(ErrorKind::unavailable, code, certificate_fault_text(certificate_fault_of(words)));
+  return coded_error(ErrorKind::unavailable, code, "TLS handshake failed");
 }
 
 void enable_keepalive(int fd) {

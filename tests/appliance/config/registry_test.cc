@@ -47,6 +47,43 @@ TEST(Registry, EveryCodeOfAType_ResolvesToItsOwnText) {
   for (const TargetType& type : target_types()) {
     for (const Code& code : type.codes) EXPECT_EQ(code_text(code.code), code.text) << type.name << ": " << code.code;
   }
+  EXPECT_TRUE(code_text("no_such_code").empty());
+}
+
+TEST(Code, FailuresThatEndByThemselves_AreOutages) {
+  for (const char* code :
+       {"unreachable", "no_answer", "unreported", "refused", "in_progress", "request_timeout", "response_cut",
+        "server_error", "throttled", "too_early", "stream_busy", "contended", "table_busy", "key_taken", "name_taken",
+        "no_gateway", "gateway_busy", "gateway_no_answer", "bundle_truncated"})
+    EXPECT_TRUE(is_outage(code)) << code;
+}
+
+TEST(Code, FaultsThatNeedAnOperator_AreNoOutages) {
+  for (const char* code : {"credentials_refused", "certificate_refused", "disk_full", "no_stream", "no_unique_key",
+                           "device_unknown", "gateway_not_permitted", "receipt_forged", "unknown_error"}) {
+    EXPECT_FALSE(code_text(code).empty()) << code;
+    EXPECT_FALSE(is_outage(code)) << code;
+  }
+  EXPECT_FALSE(is_outage(""));
+}
+
+TEST(Code, OfAnError_IsItsFieldAndNeverItsText) {
+  const Error coded = coded_error(ErrorKind::unavailable, "credentials_refused", "cannot connect to hub:4222");
+  EXPECT_STREQ(code_of(coded), "credentials_refused");
+  EXPECT_EQ(coded.text, "credentials_refused: cannot connect to hub:4222");
+  EXPECT_EQ(detail_of(coded), "cannot connect to hub:4222");
+
+  const Error lookalike = coded_error(ErrorKind::unavailable, "", coded.text);
+  EXPECT_STREQ(code_of(lookalike), "unreachable");
+  EXPECT_EQ(detail_of(lookalike), coded.text);
+}
+
+TEST(Code, OfAnError_SurvivesWrapping) {
+  const Error cause = coded_error(ErrorKind::unavailable, "file_unusable", "token is empty");
+  const Error wrapped = with_kind(ErrorKind::invalid, within("target hub", cause));
+  EXPECT_EQ(wrapped.kind, ErrorKind::invalid);
+  EXPECT_TRUE(has_code(wrapped, "file_unusable"));
+  EXPECT_EQ(detail_of(wrapped), "target hub: file_unusable: token is empty");
 }
 
 }  // namespace

@@ -314,5 +314,19 @@ TEST(ControlWire, Failures_SurviveTheWay) {
   EXPECT_EQ(read_failure("<html>").kind, ErrorKind::unavailable);
 }
 
+TEST(ControlWire, AFailure_KeepsItsCode) {
+  const auto carried = [](const Error& error) { return read_failure(failure_body(error)).code; };
+  EXPECT_STREQ(carried({ErrorKind::not_found, "reworded", kUnknownCommand}), kUnknownCommand);
+  EXPECT_STREQ(carried({ErrorKind::invalid, "reworded", "file_unusable"}), "file_unusable");
+  EXPECT_STREQ(carried({ErrorKind::invalid, "why", "of_a_later_version"}), "");
+  EXPECT_STREQ(carried({ErrorKind::invalid, "why"}), "");
+}
+
+TEST(ControlWire, AFailureOfAnEarlierRelease_GetsItsCode) {
+  EXPECT_STREQ(read_failure(R"({"error":{"kind":"not_found","text":"unknown command"}})").code, kUnknownCommand);
+  EXPECT_STREQ(read_failure(R"({"error":{"kind":"invalid","text":"file_unusable: k is empty"}})").code,
+               "file_unusable");
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -639,13 +639,5 @@ TEST(Forwarder, HeldLane_IsNotReadAgainWhenItsOldestRecordsAreRemoved) {
   EXPECT_EQ(box.upstream.order().size(), 97U);
 }
 
-TEST(Code, OfAnError_IsTheOneItBeginsWith) {
-  EXPECT_STREQ(code_of(Error{ErrorKind::unavailable, "credentials_refused: cannot connect to hub:4222"}),
-               "credentials_refused");
-  EXPECT_STREQ(code_of(Error{ErrorKind::unavailable, "cannot connect"}), "unreachable");
-  EXPECT_FALSE(code_text("no_stream").empty());
-  EXPECT_TRUE(code_text("no_such_code").empty());
-}
-
 }  // namespace
 }  // namespace holdfast

@@ -405,7 +405,7 @@ SqlMeaning meaning_of_ora(int number, const std::string& text = "") {
 std::string words_of(const SqlMeaning& meaning) {
   if (meaning.blame != SqlBlame::session)
     return outcome_words(meaning.outcome) + (meaning.blame == SqlBlame::one ? ", that record alone" : "");
-  return fmt::format("outcome unknown `{}`", code_of(Error{ErrorKind::unavailable, meaning.outcome.state}));
+  return fmt::format("outcome unknown `{}`", code_of(coded_error(ErrorKind::unavailable, meaning.outcome.state, "")));
 }
 
 TEST(OracleErrors, MatchTheDocumentedTable) {

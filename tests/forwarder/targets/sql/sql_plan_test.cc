@@ -271,7 +271,10 @@ TEST(SqlRefusal, EveryRule_HasItsText_AndItsRowInTheTable) {
       EXPECT_EQ(rejects, rule.reason != Reason::none) << named;
       const std::string code = rejects ? std::string(reason_text(rule.reason)) : *rule.code ? rule.code : "unreachable";
       EXPECT_TRUE(rejects || !code_text(code).empty()) << code;
-      EXPECT_TRUE(!ends || code_of(Error{ErrorKind::unavailable, code + ": x"}) == code) << code;
+      SqlRefusal refusal;
+      refusal.state = rule.state;
+      refusal.number = rule.number;
+      EXPECT_TRUE(!ends || code_of(session_error(*dialect, refusal)) == code) << code;
       const char* outcome = ends                                    ? "outcome unknown"
                             : rejects                               ? "rejected"
                             : rule.kind == OutcomeKind::hold_lane   ? "hold the lane"
