@@ -282,8 +282,15 @@ bool Service::stop_all_but_listeners(Nanoseconds began, const StopLimits& limits
   }
   for (SourceLoop* source : pulling) source->stop();
   deliveries_->stop();
-  return deliveries_->ended_by(began + limits.flights, began + limits.loops) &&
-         std::ranges::all_of(pulling, [&](SourceLoop* source) { return source->ended_by(began + limits.loops); });
+  if (!deliveries_->ended_by(began + limits.flights, began + limits.loops) ||
+      !std::ranges::all_of(pulling, [&](SourceLoop* source) { return source->ended_by(began + limits.loops); }))
+    return false;
+  // A source closes its connection when it is destroyed, which waits for its server. These two read the sources.
+  web_.reset();
+  watcher_->stop();
+  if (watcher_->ended_by(began + limits.upkeep))
+    std::erase_if(sources_, [&](const auto& source) { return std::ranges::count(pulling, source.get()) > 0; });
+  return true;
 }
 
 bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {

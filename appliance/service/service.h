@@ -52,7 +52,8 @@ class Service {
   std::set<std::string> paused_targets() const;
 
   // Before a reload's stop_loops(): stops the targets and the sources that pull, which can take seconds. Sources that
-  // listen go on, because their clients may have no buffer. False: as for stop_loops().
+  // listen go on, because their clients may have no buffer. Neither answer() nor exit_if_hung() may run meanwhile or
+  // afterwards. False: as for stop_loops().
   bool stop_all_but_listeners(Nanoseconds began, const StopLimits& limits);
   // A stop has two steps, and commands may run until the second. If either reports a thread that has not ended, the
   // Service must not be destroyed.

@@ -18,6 +18,7 @@
 #include "tests/support/net/http_connection.h"
 #include "tests/support/notify_socket.h"
 #include "tests/support/servers/http_stub.h"
+#include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
@@ -258,6 +259,25 @@ TEST(Reload, WhileTheHubHangs_SwitchesToAnotherHub) {
   scene.hub.thaw();
 }
 
+int post_reading(int port) {
+  return HttpConnection(port).exchange(post_request("/telemetry/a", "reading")).status;
+}
+
+// Starts a reload that cannot finish yet, and posts for a second. Returns the number of readings.
+std::uint64_t post_while_reloading(Appliance& box, int port) {
+  ::kill(box.pid(), SIGHUP);
+  EXPECT_TRUE(eventually([&] { return box.log_has("reload requested"); }));
+  std::uint64_t posted = 0;
+  const auto until = std::chrono::steady_clock::now() + 1s;
+  EXPECT_TRUE(eventually([&] {
+    EXPECT_EQ(post_reading(port), 201);
+    ++posted;
+    return std::chrono::steady_clock::now() >= until;
+  }));
+  EXPECT_FALSE(box.log_has("reloaded"));
+  return posted;
+}
+
 TEST(Reload, WhileADeliveryHangs_TheHttpSourceKeepsAccepting) {
   HttpStub endpoint([](const StubRequest&) {
     StubAnswer answer;
@@ -268,22 +288,30 @@ TEST(Reload, WhileADeliveryHangs_TheHttpSourceKeepsAccepting) {
   const std::string target = fmt::format("[[target]]\nname = \"api\"\ntype = \"http\"\nurl = \"{}\"\n", endpoint.url());
   Appliance box(holdfast_binary(), {http_source(port) + target, "journal_bytes = \"4MiB\""});
   box.start();
-  const auto post = [&] { return HttpConnection(port).exchange(post_request("/telemetry/a", "reading")).status; };
-  ASSERT_EQ(post(), 201);
+  ASSERT_EQ(post_reading(port), 201);
   ASSERT_TRUE(eventually([&] { return endpoint.requests() > 0; }));
-  ::kill(box.pid(), SIGHUP);
-  ASSERT_TRUE(eventually([&] { return box.log_has("reload requested"); }));
-  std::uint64_t accepted = 1;
-  const auto until = std::chrono::steady_clock::now() + 1s;
-  ASSERT_TRUE(eventually([&] {
-    EXPECT_EQ(post(), 201);
-    ++accepted;
-    return std::chrono::steady_clock::now() >= until;
-  }));
-  EXPECT_FALSE(box.log_has("reloaded"));
+  const std::uint64_t accepted = 1 + post_while_reloading(box, port);
   endpoint.stop();
   ASSERT_TRUE(eventually([&] { return box.log_has("reloaded"); }, kPatience));
   EXPECT_EQ(box.status()["backlog"]["records"].count(), accepted);
+}
+
+TEST(Reload, WhileAnotherSourcesServerHangs_TheHttpSourceKeepsAccepting) {
+  NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  JetStreamClient(edge.url()).publish_many(kSubject, 1, 1, 100);
+  const int port = free_port();
+  const TemporaryDirectory shelf;
+  Appliance box(holdfast_binary(),
+                {nats_source(edge.url(), kEdgeStream) + http_source(port) + file_target("shelf", shelf.path()),
+                 "journal_bytes = \"4MiB\""});
+  box.start();
+  ASSERT_TRUE(delivered(box, 1));
+  edge.freeze();
+  const std::uint64_t accepted = post_while_reloading(box, port);
+  edge.thaw();
+  ASSERT_TRUE(eventually([&] { return box.log_has("reloaded"); }, kPatience));
+  EXPECT_TRUE(delivered(box, 1 + accepted));
 }
 
 TEST(Start, WaitsForACommandThatHasLockedTheSpool) {
