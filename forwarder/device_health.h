@@ -20,6 +20,7 @@ struct DeviceHealth {
   // The device counts as late after so long. Empty if it promises no contact, as when it delivers by stick only.
   std::optional<std::chrono::seconds> next_contact_in;
   std::vector<std::string> holds;  // the codes of its alerts, the worst first
+  bool waiting = false;            // it waits for an outage to end, and nothing needs attention
 
   bool operator==(const DeviceHealth&) const = default;
 };

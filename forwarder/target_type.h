@@ -92,6 +92,10 @@ class TargetFactory {
   virtual std::vector<std::string> subjects() const { return {">"}; }
   // The output of `holdfast target schema`.
   virtual std::optional<std::string> schema() const { return std::nullopt; }
+  // Where it delivers, for the status page. It must hold no login and no URL path, which can contain a token.
+  virtual std::string address() const { return local_directory(); }
+  // The codes of failures that the key `reject_on` can turn into rejections. Alerts about them suggest that key.
+  virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if it writes locally, so that uplinks do not apply.
   virtual bool uses_network() const { return true; }
   // Where it creates files; empty if it does not.

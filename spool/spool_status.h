@@ -62,7 +62,7 @@ struct DroppedRecords {
   std::vector<std::string> targets{};                   // of the route
 };
 
-struct LastEviction {
+struct LastDrop {
   Nanoseconds at{0};  // monotonic
   std::uint64_t records_this_run = 0;
 };
@@ -87,7 +87,7 @@ struct SpoolStatus {
   std::uint64_t ignored_names = 0;  // names in our directories that are not ours
   std::uint64_t bad_done_frames = 0;
   Pressure pressure;
-  std::optional<LastEviction> last_eviction;
+  std::optional<LastDrop> last_eviction, last_expiry;
   VerdictCounts verdicts;
   std::vector<TargetStatus> targets;
   Nanoseconds slowest_sync{0};  // of the last minute

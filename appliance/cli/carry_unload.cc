@@ -131,8 +131,8 @@ class StickUnloader {
         report_.add(CarrySeverity::temporary, "unload_stopped",
                     "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
     }
-    for (std::string& text : key_sites_.alerts(Nanoseconds(0)))
-      report_.add(CarrySeverity::note, kSharedKeySite, std::move(text));
+    for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))
+      report_.add(CarrySeverity::note, kSharedKeySite, alert.text());
     HOLDFAST_TRY(stick_.sync());
     const auto left = stick_.files(kBundlesSuffix);
     if (!left) return left.error();

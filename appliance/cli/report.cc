@@ -6,6 +6,7 @@
 #include <cmath>
 
 #include "appliance/cli/terminal_text.h"
+#include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/settings/quantity.h"
@@ -58,18 +59,32 @@ std::string block(std::string_view label, const std::vector<std::string>& lines)
   return out;
 }
 
+// A service of an earlier release reports no `health` and no `condition`.
+const char* health_word(const Json& status) {
+  if (!status["running"].flag()) return "NOT RUNNING";
+  if (status["health"].text() == "waiting") return "WAITING";
+  return status["good"].flag() ? "OK" : "NEEDS ATTENTION";
+}
+
+const std::string& condition_word(const Json& one) {
+  return one[one["condition"].is_null() ? "state" : "condition"].text();
+}
+
 std::string headline(const Json& status) {
-  const char* word = !status["running"].flag() ? "NOT RUNNING" : status["good"].flag() ? "OK" : "ATTENTION";
+  const char* word = health_word(status);
   std::string out = fmt::format("holdfast at {}: {}\n", status["site"].text(), word);
   const std::string& configured = status["configured_site"].text();
   if (configured != status["site"].text()) out += fmt::format("  (the configured site is {})\n", configured);
   for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
+  for (const Json& one : status["waits"].list()) {
+    if (one["severity"].text() != "ok") out += "  - " + wrapped(one["text"].text(), 4) + '\n';
+  }
   return out + '\n';
 }
 
 std::string source_line(const Json& source) {
   std::string text =
-      fmt::format("{:<14} {:<10} {}", source["name"].text(), source["state"].text(), rate_text(source["per_second"]));
+      fmt::format("{:<14} {:<10} {}", source["name"].text(), condition_word(source), rate_text(source["per_second"]));
   if (source["listen"].is_null()) {
     text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
   } else {
@@ -81,6 +96,8 @@ std::string source_line(const Json& source) {
 
 // What was not simply taken, for each way of naming messages.
 void add_source_details(const Json& source, std::vector<std::string>& out) {
+  if (!source["last_received_s"].is_null())
+    out.push_back(fmt::format("  last message {} ago", seconds_text(source["last_received_s"])));
   for (const char* strategy : {"stream_sequence", "message_id", "payload_field", "payload_hash"}) {
     const Json& verdicts = source["verdicts"][strategy];
     const std::uint64_t duplicates = verdicts["duplicates_in_batch"].count() +
@@ -128,19 +145,12 @@ std::string backlog_block(const Json& status) {
     lines.push_back("  time remaining: about " + seconds_text(std::max(1.0, backlog["drained_in_s"].number())));
   if (!backlog["full_in_s"].is_null())
     lines.push_back("  growing: the spool will be full in about " +
-                    seconds_text(std::max(1.0, backlog["full_in_s"].number())));
+                    rounded_duration_text(std::chrono::seconds(std::llround(backlog["full_in_s"].number()))));
   return block("backlog", lines);
 }
 
-std::string target_state(const Json& target) {
-  if (!target["configured"].flag()) return "gone";
-  if (target["hung"].flag()) return "hung";
-  const std::string& state = target["state"].text();
-  return state == "held_by_operator" ? "held" : state;
-}
-
 std::string target_line(const Json& target) {
-  std::string text = fmt::format("{:<14} {:<10} ", target["name"].text(), target_state(target));
+  std::string text = fmt::format("{:<14} {:<10} ", target["name"].text(), condition_word(target));
   if (!target["per_second"].is_null()) text += rate_text(target["per_second"]) + ", ";
   text += count_text(target["waiting_records"].count()) + " queued";
   if (const std::string& uplink = target["link"]["uplink"].text(); !uplink.empty()) text += ", over " + uplink;
@@ -216,7 +226,8 @@ std::string sources_block(const Json& status) {
 
 std::string disk_line(const Json& disk) {
   std::string text = fmt::format("{} used", bytes_text(disk["used_bytes"].count()));
-  if (disk["max_bytes"].count() > 0) text += fmt::format(" of {}", bytes_text(disk["max_bytes"].count()));
+  const std::uint64_t capacity = disk[disk["capacity_bytes"].is_null() ? "max_bytes" : "capacity_bytes"].count();
+  if (capacity > 0) text += fmt::format(" of {}", bytes_text(capacity));
   text += fmt::format(", {} free", bytes_text(disk["free_bytes"].count()));
   if (disk["slowest_sync_s"].number() > 0)
     text += fmt::format("; slowest sync {:.3f} s", disk["slowest_sync_s"].number());
@@ -402,13 +413,13 @@ std::string target_list_report(const Json& answer) {
   for (const Json& target : answer["targets"].list()) width = std::max(width, target["name"].text().size());
   const auto row = [&](const std::string& name, const std::string& type, const char* required, const std::string& state,
                        const std::string& queued) {
-    return fmt::format("{:<{}}  {:<8}  {:<8}  {:<10}  {:>10}\n", name, width, type, required, state, queued);
+    return fmt::format("{:<{}}  {:<8}  {:<8}  {:<15}  {:>10}\n", name, width, type, required, state, queued);
   };
   std::string out = row("name", "type", "required", "state", "queued");
   for (const Json& target : answer["targets"].list()) {
     const Json& queued = target["waiting_records"];
     out += row(target["name"].text(), target["type"].is_null() ? "-" : target["type"].text(),
-               target["required"].flag() ? "yes" : "no", target_state(target),
+               target["required"].flag() ? "yes" : "no", condition_word(target),
                queued.is_null() ? "-" : count_text(queued.count()));
   }
   return out;

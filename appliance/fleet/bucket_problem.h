@@ -9,6 +9,9 @@
 
 namespace holdfast {
 
+inline constexpr const char* kFleetBucketAction =
+    "check that JetStream is enabled and that the gateway's user has the permissions in docs/fleet.md";
+
 class BucketProblem {
  public:
   explicit BucketProblem(Log& log) : log_(log) {}
@@ -17,7 +20,8 @@ class BucketProblem {
   void set(const std::string& text) {
     if (const std::lock_guard lock(mutex_); std::exchange(text_, text) == text) return;
     if (text.empty()) return log_.info("resolved", {{"code", OwnWords{"fleet_bucket"}}});
-    log_.warning("needs attention", {{"code", OwnWords{"fleet_bucket"}}, {"what", OwnWords{text}}});
+    log_.warning("needs attention",
+                 {{"code", OwnWords{"fleet_bucket"}}, {"what", OwnWords{text + "; " + kFleetBucketAction}}});
   }
   std::string text() const {
     const std::lock_guard lock(mutex_);

@@ -42,6 +42,7 @@ std::optional<DeviceHealth> health_from_json(const Json& fields) {
   health.budget_left = optional_count(fields["budget_left_bytes"]);
   health.next_contact_in = optional_duration(fields["next_contact_seconds"]);
   for (const Json& code : fields["holds"].list()) health.holds.push_back(code.text());
+  health.waiting = fields["health"].text() == health_name(Health::waiting);
   // Other clients can write to the bucket, so the limits of a bundle are applied again.
   return decode_health(encode_health(health));
 }
@@ -57,6 +58,11 @@ std::optional<FleetContact> parse_fleet_value(std::string_view value, bool is_re
 
 }  // namespace
 
+Health reported_health(const DeviceHealth& health) {
+  if (health.waiting) return Health::waiting;
+  return health.holds.empty() ? Health::ok : Health::attention;
+}
+
 void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth>& health) {
   static const DeviceHealth kNone;
   const DeviceHealth& values = health ? *health : kNone;
@@ -65,6 +71,7 @@ void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth
   add("backlog_records", values.backlog_records);
   add("backlog_bytes", values.backlog_bytes);
   add("oldest_age_seconds", seconds_or_null(values.oldest_age));
+  add("health", health_name(reported_health(values)));
   add("holds", json_list(values.holds));
   add("quarantined", values.quarantined);
   add("disk_bytes", values.disk_bytes);

@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "appliance/base/alert.h"
 #include "appliance/base/json.h"
 #include "forwarder/device_health.h"
 #include "spool/base/clock.h"
@@ -33,6 +34,9 @@ std::string fleet_key(const std::string& fingerprint, const FleetContact& contac
 std::string fleet_value(const FleetContact& contact);
 // Ignores foreign keys. A value that is empty or unreadable, as after `nats kv del`, removes the key's previous one.
 void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value);
+
+// What the device's own `status` showed. One of an earlier release does not tell an outage from a fault.
+Health reported_health(const DeviceHealth& health);
 
 // Appends the fields of a report. All are null if there is none.
 void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth>& health);

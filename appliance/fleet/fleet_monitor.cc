@@ -37,10 +37,9 @@ void FleetMonitor::run(const std::stop_token& stop) {
       failures = 0;
       while (reader->check()) pause(stop, kReaderCheckEvery);
     } else if (++failures > kQuietFailures && !stop.stop_requested()) {
-      problem_.set(fmt::format(
-          "cannot read the fleet bucket {} ({}), so the fleet view is out of date, but deliveries continue; check that "
-          "JetStream is enabled and that the gateway's user has the permissions in docs/fleet.md",
-          bucket_, opened.error().text));
+      problem_.set(
+          fmt::format("cannot read the fleet bucket {} ({}), so the fleet view is out of date, but deliveries continue",
+                      bucket_, opened.error().text));
     }
     pause(stop, Backoff::ceiling(kReadBackoff, std::max(failures, 1U)));
   }

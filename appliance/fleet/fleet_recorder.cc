@@ -40,10 +40,9 @@ void FleetRecorder::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     const Error error = write_until_failure(stop);
     if (stop.stop_requested()) return;
-    problem_.set(fmt::format(
-        "cannot write the fleet bucket {} ({}), so the fleet view is out of date, but deliveries continue; check that "
-        "JetStream is enabled and that the gateway's user has the permissions in docs/fleet.md",
-        bucket_, error.text));
+    problem_.set(
+        fmt::format("cannot write the fleet bucket {} ({}), so the fleet view is out of date, but deliveries continue",
+                    bucket_, error.text));
     std::unique_lock lock(mutex_);
     ++failures_;
     changed_.notify_all();

@@ -37,6 +37,8 @@ Json fleet_answer(const FleetView& view) {
                                     {"alert", totals.alert},
                                     {"never_seen", totals.never_seen},
                                     {"ok", totals.ok},
+                                    {"attention", totals.attention},
+                                    {"waiting", totals.waiting},
                                     {"backlog_records", totals.backlog_records},
                                     {"backlog_bytes", totals.backlog_bytes},
                                     {"quarantined", totals.quarantined}});
@@ -47,8 +49,11 @@ Json fleet_answer(const FleetView& view) {
 std::string fleet_summary(const FleetTotals& totals) {
   std::string text = fmt::format("{} device{}", count_text(totals.devices), totals.devices == 1 ? "" : "s");
   const char* separator = ": ";
-  for (const auto& [count, words] : {std::pair{totals.late, "late"}, std::pair{totals.alert, "with alerts"},
-                                     std::pair{totals.never_seen, "never seen"}, std::pair{totals.ok, "ok"}}) {
+  const std::uint64_t well = totals.alert + totals.ok - totals.attention - totals.waiting;
+  for (const auto& [count, words] :
+       {std::pair{totals.late, "late"},
+        std::pair{totals.attention, totals.attention == 1 ? "needs attention" : "need attention"},
+        std::pair{totals.waiting, "waiting"}, std::pair{totals.never_seen, "never seen"}, std::pair{well, "ok"}}) {
     if (count > 0) text += fmt::format("{}{} {}", std::exchange(separator, ", "), count_text(count), words);
   }
   return text;
@@ -56,7 +61,7 @@ std::string fleet_summary(const FleetTotals& totals) {
 
 std::string fleet_state_text(const FleetRow& row, Nanoseconds now) {
   if (row.state == FleetState::late) return "late by " + duration_text(now - row.expected_by.value_or(now));
-  return row.state == FleetState::never_seen ? "never seen" : fleet_state_name(row.state);
+  return row.state == FleetState::never_seen ? "never seen" : health_text(row.reported());
 }
 
 }  // namespace holdfast

@@ -34,7 +34,8 @@ auto fleet_rank(const FleetRow& row) {
   const std::chrono::seconds none(-1);
   const std::chrono::seconds oldest = row.health ? row.health->oldest_age.value_or(none) : none;
   const std::uint64_t records = row.health ? row.health->backlog_records : 0;
-  return std::tuple(row.state, expected.count(), -oldest.count(), ~records, std::string_view(row.site),
+  const int severity = late ? 0 : static_cast<int>(row.reported());
+  return std::tuple(row.state, expected.count(), -severity, -oldest.count(), ~records, std::string_view(row.site),
                     std::string_view(row.fingerprint));
 }
 
@@ -49,6 +50,8 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
   if (row.state == FleetState::never_seen) ++totals.never_seen;
   if (row.state == FleetState::ok) ++totals.ok;
   if (!row.health) return;
+  if (row.state != FleetState::late && row.reported() == Health::attention) ++totals.attention;
+  if (row.state != FleetState::late && row.reported() == Health::waiting) ++totals.waiting;
   add_saturating(totals.backlog_records, row.health->backlog_records);
   add_saturating(totals.backlog_bytes, row.health->backlog_bytes);
   add_saturating(totals.quarantined, row.health->quarantined);

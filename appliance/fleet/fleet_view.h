@@ -28,11 +28,14 @@ struct FleetRow {
   FleetState state = FleetState::never_seen;
   std::optional<Nanoseconds> last_contact, reported_at, expected_by;
   std::optional<DeviceHealth> health;
+
+  Health reported() const { return health ? reported_health(*health) : Health::ok; }
 };
 
 struct FleetTotals {
   std::uint64_t devices = 0;
   std::uint64_t late = 0, alert = 0, never_seen = 0, ok = 0;  // each device is in one of these
+  std::uint64_t attention = 0, waiting = 0;                   // of those that are not late, by their last report
   std::uint64_t backlog_records = 0, backlog_bytes = 0, quarantined = 0;
 };
 

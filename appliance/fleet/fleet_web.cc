@@ -15,9 +15,9 @@ namespace {
 
 constexpr std::size_t kMostRowsBytes = std::size_t{30} << 10;
 
-const char* fleet_tone(FleetState state) {
-  if (state == FleetState::ok) return "ok";
-  return state == FleetState::never_seen ? "waiting" : "attention";
+const char* fleet_tone(const FleetRow& row) {
+  if (row.state == FleetState::late) return health_name(Health::attention);
+  return health_name(row.state == FleetState::never_seen ? Health::waiting : row.reported());
 }
 
 std::string reported_details(const DeviceHealth& health) {
@@ -40,7 +40,7 @@ Html fleet_item(const FleetRow& row, Nanoseconds now) {
   }
   if (row.health) add(reported_details(*row.health));
   return Html::markup(R"(<li><div class="head"><b>{}</b><span class="badge {}">{}</span></div>{}</li>)",
-                      {row.site, fleet_tone(row.state), fleet_state_text(row, now), lines});
+                      {row.site, fleet_tone(row), fleet_state_text(row, now), lines});
 }
 
 Html fleet_list(const FleetView& view) {
@@ -103,6 +103,10 @@ std::string fleet_metrics(const FleetView& view) {
        {std::pair{FleetState::late, totals.late}, std::pair{FleetState::alert, totals.alert},
         std::pair{FleetState::never_seen, totals.never_seen}, std::pair{FleetState::ok, totals.ok}})
     out.add("fleet_devices", "Enrolled devices, by state.", count, {{"state", fleet_state_name(state)}});
+  for (const auto& [health, count] :
+       {std::pair{Health::attention, totals.attention}, std::pair{Health::waiting, totals.waiting}})
+    out.add("fleet_unhealthy_devices", "Devices that are not late, by the state in their last report.", count,
+            {{"state", health_name(health)}});
   out.add("fleet_backlog_records", "Records waiting at all devices.", totals.backlog_records);
   out.add("fleet_backlog_bytes", "Size of the records waiting at all devices.", totals.backlog_bytes);
   out.add("fleet_quarantine_records", "Records in quarantine at all devices.", totals.quarantined);

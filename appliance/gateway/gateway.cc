@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/fleet/bucket_problem.h"
+
 namespace holdfast {
 namespace {
 
@@ -15,15 +17,14 @@ constexpr Nanoseconds kOpenBound = std::chrono::minutes(1);
 constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5), kFinishOptionalLimit = std::chrono::seconds(2),
                       kInterruptTargetsLimit = std::chrono::seconds(10);
 
-void add_target_alerts(const RelayTargetStatus& target, std::vector<GatewayAlert>& alerts) {
-  const auto cause = [](const char* code, const std::string& detail) {
-    return std::string(code_text(code)) + (detail.empty() ? "" : " (" + detail + ')');
+void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
+  const auto add = [&](const char* code, const std::string& effect, const std::string& detail) {
+    const std::string cause = std::string(code_text(code)) + (detail.empty() ? "" : " (" + detail + ')');
+    alerts.push_back({code, target.name, effect + cause, "", severity_of(code)});
   };
-  if (*target.code != '\0') alerts.push_back({target.code, target.name, cause(target.code, target.error)});
-  for (const HoldCause& hold : target.holds) {
-    alerts.push_back(
-        {hold.code, target.name, fmt::format("records are held ({}): {}", hold.code, cause(hold.code, hold.detail))});
-  }
+  if (*target.code != '\0') add(target.code, "", target.error);
+  for (const HoldCause& hold : target.holds)
+    add(hold.code, fmt::format("records are held ({}): ", hold.code), hold.detail);
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak) alerts.push_back({finding.code, target.name, finding.text});
   }
@@ -128,19 +129,19 @@ GatewayStatus Gateway::status() const {
   status.refusals = refusals_.counts();
   status.targets = relay_.status();
 
-  std::vector<GatewayAlert>& alerts = status.alerts;
+  std::vector<Alert>& alerts = status.alerts;
   if (!status.nats.error.empty()) alerts.push_back({"not_subscribed", "", status.nats.error});
   for (const std::string& text : authenticator_.alerts())
-    alerts.push_back({"file_unusable", "", text + "; its previous content stays in use until it is repaired"});
+    alerts.push_back({"file_unusable", "", text + "; its previous content stays in use", "repair the file"});
   if (status.bad_lines > 0)
-    alerts.push_back(
-        {"devices_file_bad_lines", "",
-         fmt::format("the devices file has bad lines ({}), the first at line {}; `holdfast check` lists them",
-                     status.bad_lines, table->problems().front().line)});
-  for (std::string& text : key_sites_.alerts(Progress::now())) alerts.push_back({kSharedKeySite, "", std::move(text)});
+    alerts.push_back({"devices_file_bad_lines", "",
+                      fmt::format("the devices file has bad lines ({}), the first at line {}", status.bad_lines,
+                                  table->problems().front().line),
+                      "`holdfast check` lists them"});
+  for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (std::string problem = fleet_.problem(); !problem.empty())
-    alerts.push_back({kFleetBucketAlert, "", std::move(problem)});
-  for (const RelayTargetStatus& target : status.targets) add_target_alerts(target, alerts);
+    alerts.push_back({kFleetBucketAlert, "", std::move(problem), kFleetBucketAction});
+  for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   return status;
 }
 

@@ -10,6 +10,7 @@
 #include <thread>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/base/progress.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
@@ -25,12 +26,6 @@ namespace holdfast {
 // decoding a bundle briefly takes its size twice.
 inline constexpr std::size_t kGatewayMemoryBytes = std::size_t{40} << 20;
 
-struct GatewayAlert {
-  std::string code;
-  std::string about;  // a target, or empty
-  std::string text;
-};
-
 struct GatewayStatus {
   RequestServer::State nats;
   bool stopping = false;
@@ -40,7 +35,7 @@ struct GatewayStatus {
   std::uint64_t memory_bytes = 0;
   RefusalCounts refusals;
   std::vector<RelayTargetStatus> targets;
-  std::vector<GatewayAlert> alerts;
+  std::vector<Alert> alerts;  // `about` is a target, or empty
 };
 
 class Gateway {

@@ -7,13 +7,13 @@
 #include <sys/stat.h>
 
 #include <cstdlib>
-#include <set>
 #include <utility>
 
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/gateway/gateway.h"
 #include "appliance/gateway/gateway_web.h"
+#include "appliance/status/watch.h"
 #include "appliance/web/read_only_server.h"
 
 namespace holdfast {
@@ -101,21 +101,18 @@ class GatewayProcess {
               {{"keys", std::uint64_t{table->devices().size()}}, {"bad_lines", std::uint64_t{table->bad_lines()}}});
   }
 
-  void log_alerts(const std::vector<GatewayAlert>& alerts) {
-    std::set<std::pair<std::string, std::string>> active;
-    for (const GatewayAlert& alert : alerts) {
-      // The others are logged where they arise.
-      if (alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite) continue;
-      if (!active.emplace(alert.code, alert.about).second || logged_.contains({alert.code, alert.about})) continue;
+  void log_alerts(std::vector<Alert> alerts) {
+    // These are logged where they arise.
+    std::erase_if(alerts, [](const Alert& alert) {
+      return alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite;
+    });
+    const Watch::Changes changes = watch_.look(Progress::now(), alerts);
+    for (const Alert& alert : changes.began)
       log_.warning(
           "alert raised",
-          {{"code", OwnWords{alert.code}}, {"target", ConfigName{alert.about}}, {"why", OwnWords{alert.text}}});
-    }
-    for (const auto& alert : logged_) {
-      if (!active.contains(alert))
-        log_.info("alert cleared", {{"code", OwnWords{alert.first}}, {"target", ConfigName{alert.second}}});
-    }
-    logged_ = std::move(active);
+          {{"code", OwnWords{alert.code}}, {"target", ConfigName{alert.about}}, {"why", OwnWords{alert.text()}}});
+    for (const Alert& alert : changes.ended)
+      log_.info("alert cleared", {{"code", OwnWords{alert.code}}, {"target", ConfigName{alert.about}}});
   }
 
   // Ready even if the first connection failed: a restart would not bring the server back.
@@ -126,14 +123,14 @@ class GatewayProcess {
     notify_watchdog();
     notify_status(status.alerts.empty()
                       ? fmt::format("{} keys enrolled, {} bundles relayed", status.devices, status.bundles)
-                      : status.alerts.front().text);
+                      : status.alerts.front().text());
   }
 
   const std::string file_;
   std::string devices_file_;
   Authenticator& authenticator_;
   Log& log_;
-  std::set<std::pair<std::string, std::string>> logged_;  // the code and the target of each active alert
+  Watch watch_{Nanoseconds(0)};
   bool ready_ = false;
   Nanoseconds notify_at_{0};
 };
@@ -163,10 +160,7 @@ int run_gateway(const std::string& config_file) {
   log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
   GatewayProcess process(config_file, config, **authenticator, log);
   Gateway gateway(config, server, **authenticator, log);
-  const auto web = start_read_only_server(
-      config.web,
-      [&](const ServerRequest& request) { return answer_gateway_request(gateway, config.appliance.site, request); },
-      log);
+  const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config.appliance.site), log);
   // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
   if (!process.supervise(gateway, signals)) {
     log.error("a thread hangs; exiting, to be restarted");

@@ -2,17 +2,18 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/web/metric_set.h"
-#include "appliance/web/page_style.h"
-#include "appliance/web/read_only_server.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
+
+constexpr std::chrono::seconds kGatewayPageRefresh{30};
 
 bool is_ready(const GatewayStatus& status) {
   return status.nats.subscribed && !status.stopping;
@@ -37,9 +38,10 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
   out.add("gateway_ready", "Whether the gateway receives bundles.", is_ready(status));
   out.add("gateway_uptime_seconds", "Time since the gateway started.", std::optional(status.uptime));
   std::set<std::pair<std::string_view, std::string_view>> listed;
-  for (const GatewayAlert& alert : status.alerts) {
+  for (const Alert& alert : status.alerts) {
     if (listed.emplace(alert.code, alert.about).second)
-      out.add("gateway_alert", "An active alert; always 1.", true, {{"about", alert.about}, {"code", alert.code}});
+      out.add("gateway_alert", "An active alert; always 1.", true,
+              {{"about", alert.about}, {"code", std::string(alert.code)}});
   }
   out.add("gateway_enrolled_keys", "Valid lines of the devices file.", status.devices);
   out.add("gateway_bad_device_lines", "Skipped lines of the devices file.", status.bad_lines);
@@ -58,14 +60,17 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
 
 Html gateway_summary(const GatewayStatus& status) {
   Html items;
-  for (const GatewayAlert& alert : status.alerts) {
+  Health health = is_ready(status) ? Health::ok : Health::attention;
+  for (const Alert& alert : status.alerts) {
     const std::string about = alert.about.empty() ? "" : "target " + alert.about + ": ";
-    items += Html::markup("<li>{}</li>", {html_sentence(about + alert.text)});
+    items += Html::markup("<li>{}</li>", {html_sentence(about + alert.text())});
+    health = std::max(health, alert.severity);
   }
-  const char* headline = status.alerts.empty() ? "Receiving bundles" : "Needs attention";
+  const char* headline = health == Health::ok        ? "Receiving bundles"
+                         : health == Health::waiting ? "Waiting for a target"
+                                                     : "Needs attention";
   return Html::markup("<section id=\"summary\" class=\"{}\"><h1>{}</h1><ul>{}</ul></section>",
-                      {status.alerts.empty() && is_ready(status) ? "ok" : "attention",
-                       is_ready(status) ? headline : "Not receiving bundles", items});
+                      {health_name(health), is_ready(status) ? headline : "Not receiving bundles", items});
 }
 
 Html gateway_figures(const GatewayStatus& status) {
@@ -90,7 +95,7 @@ Html gateway_rows(const GatewayStatus& status) {
     const bool is_ok = *code == '\0';
     const std::string dropped = target.required ? "" : ", " + count_text(target.dropped) + " dropped";
     targets += gateway_row(
-        target.name, is_ok ? "ok" : "attention", is_ok ? "ok" : code,
+        target.name, health_name(is_ok ? Health::ok : severity_of(code)), is_ok ? "ok" : code,
         fmt::format("{} delivered, {} duplicate, {} rejected, {} held{}", count_text(target.delivered),
                     count_text(target.duplicates), count_text(target.rejected), count_text(target.held), dropped));
   }
@@ -105,31 +110,28 @@ Html gateway_rows(const GatewayStatus& status) {
 }
 
 std::string gateway_page(const std::string& name, const GatewayStatus& status, const FleetView& fleet) {
-  return Html::markup(
-             "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">"
-             "<meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">"
-             "<meta http-equiv=\"refresh\" content=\"30\"><link rel=\"icon\" href=\"data:,\">"
-             "<title>{} · holdfast gateway</title><style>{}</style></head>\n"
-             "<body><header><b>{}</b><span>holdfast {}</span></header><main>{}{}{}{}</main></body></html>\n",
-             {name, Html::markup(kPageStyle), name, HOLDFAST_VERSION, gateway_summary(status), gateway_figures(status),
-              gateway_rows(status), fleet_section(fleet)})
-      .source();
+  const Html sections = Html::markup(
+      "{}{}{}{}", {gateway_summary(status), gateway_figures(status), gateway_rows(status), fleet_section(fleet)});
+  return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});
 }
 
 }  // namespace
 
-ServerResponse answer_gateway_request(const Gateway& gateway, const std::string& name, const ServerRequest& request) {
-  const std::string_view path = request.path();
-  const GatewayStatus status = gateway.status();
-  if (path == "/") return {200, kHtmlContent, gateway_page(name, status, gateway.fleet_view())};
-  if (path == "/metrics")
-    return {200, kMetricsContent, gateway_metrics(name, status) + fleet_metrics(gateway.fleet_view())};
-  if (path != "/live" && path != "/ready")
-    return {404, kPlainContent, "Not found. This server has /, /metrics, /live and /ready.\n"};
-  if (status.stopping || gateway.is_hung()) return {503, kPlainContent, "not running: holdfast is stopping or hung\n"};
-  if (path == "/live") return {200, kPlainContent, "live\n"};
-  if (is_ready(status)) return {200, kPlainContent, "ready\n"};
-  return {503, kPlainContent, "not ready: " + (status.nats.attempted ? status.nats.error : "connecting") + '\n'};
+WebContent gateway_web_content(const Gateway& gateway, const std::string& name) {
+  WebContent content;
+  content.page = [&gateway, name](std::string_view) {
+    return gateway_page(name, gateway.status(), gateway.fleet_view());
+  };
+  content.metrics = [&gateway, name] {
+    return gateway_metrics(name, gateway.status()) + fleet_metrics(gateway.fleet_view());
+  };
+  content.live = [&gateway] { return !gateway.status().stopping && !gateway.is_hung(); };
+  content.not_ready = [&gateway]() -> std::vector<std::string> {
+    const GatewayStatus status = gateway.status();
+    if (is_ready(status)) return {};
+    return {status.nats.attempted ? status.nats.error : "connecting"};
+  };
+  return content;
 }
 
 }  // namespace holdfast

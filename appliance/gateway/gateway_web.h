@@ -2,11 +2,11 @@
 #pragma once
 
 #include "appliance/gateway/gateway.h"
-#include "appliance/http/http_message.h"
+#include "appliance/web/read_only_server.h"
 
 namespace holdfast {
 
-// Never waits for the network or a target. `name` is the gateway's.
-ServerResponse answer_gateway_request(const Gateway& gateway, const std::string& name, const ServerRequest& request);
+// Its functions never wait for the network or a target. `name` is the gateway's. `gateway` outlives the result.
+WebContent gateway_web_content(const Gateway& gateway, const std::string& name);
 
 }  // namespace holdfast

@@ -28,7 +28,7 @@ void SharedKeySites::note(const AuthenticBundle& bundle, const DeviceTable& tabl
   use.until = now + kRemembered;
 }
 
-std::vector<std::string> SharedKeySites::alerts(Nanoseconds now) const {
+std::vector<Alert> SharedKeySites::alerts(Nanoseconds now) const {
   constexpr std::size_t kMostAlerts = 10;
   const std::lock_guard lock(mutex_);
   if (now < alerts_until_) return alerts_;
@@ -43,10 +43,11 @@ std::vector<std::string> SharedKeySites::alerts(Nanoseconds now) const {
   alerts_.clear();
   for (const auto& [key_site, sites] : senders) {
     if (sites.size() < 2 || alerts_.size() == kMostAlerts) continue;
-    alerts_.push_back(fmt::format(
-        "{} devices, such as {} and {}, send idempotency keys of the same site {}, so a target may discard one "
-        "device's records as duplicates of another's; upgrade holdfast on them, which gives new records their own site",
-        sites.size(), *sites.begin(), *std::next(sites.begin()), key_site));
+    alerts_.push_back({kSharedKeySite, "",
+                       fmt::format("{} devices, such as {} and {}, send idempotency keys of the same site {}, so a "
+                                   "target may discard one device's records as duplicates of another's",
+                                   sites.size(), *sites.begin(), *std::next(sites.begin()), key_site),
+                       "upgrade holdfast on them, which gives new records their own site"});
   }
   return alerts_;
 }

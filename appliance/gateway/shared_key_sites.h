@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/gateway/authenticator.h"
 #include "spool/base/clock.h"
 
@@ -20,8 +21,8 @@ class SharedKeySites {
   static constexpr Nanoseconds kRemembered = std::chrono::hours(25);
 
   void note(const AuthenticBundle& bundle, const DeviceTable& table, Nanoseconds now);
-  // One text for each shared site, for at most ten.
-  std::vector<std::string> alerts(Nanoseconds now) const;
+  // One alert for each shared site, for at most ten.
+  std::vector<Alert> alerts(Nanoseconds now) const;
 
  private:
   struct Use {
@@ -32,7 +33,7 @@ class SharedKeySites {
 
   mutable std::mutex mutex_;
   std::map<std::string, Use> uses_;  // by enrolled site
-  mutable std::vector<std::string> alerts_;
+  mutable std::vector<Alert> alerts_;
   mutable Nanoseconds alerts_until_ = Nanoseconds::min();
 };
 

@@ -19,6 +19,7 @@ constexpr std::size_t kMostShutOut = 256;
 constexpr std::size_t kMostBytesShutOut = 16u << 20;
 constexpr Nanoseconds kOfferAgain = std::chrono::seconds(1);  // for an operator to have made room
 constexpr Nanoseconds kLoopAlertLasts = std::chrono::minutes(10);  // longer than a target waits between attempts
+constexpr Nanoseconds kDeclinedAlertLasts = std::chrono::minutes(10);
 constexpr std::size_t kLoopPasses = 8;  // more than any chain of appliances that share a site name
 
 // The key that a message has though it is refused, as it would have travelled; empty: none. Of what cannot be read
@@ -158,10 +159,10 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
 void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
   status.own_output = own_output_;
   if (now >= loop_alert_until_.load()) return;
-  status.alerts.push_back({"source_loop",
-                           fmt::format("holdfast's own output loops back into the source ({} skipped so far); {}",
-                                       status.own_output, rules_.own_output->remedy()),
-                           false});
+  status.alerts.push_back(
+      {"source_loop", "",
+       fmt::format("holdfast's own output loops back into the source ({} skipped so far)", status.own_output),
+       std::string(rules_.own_output->remedy())});
 }
 
 // What is stored there is acknowledged at once, and has no part in the fate of its batch.
@@ -217,7 +218,7 @@ Result<IntakeRound> Intake::commit(Nanoseconds now) {
   }
   CHECK(verdicts->size() == arrivals_.size());
   tally(*verdicts);
-  const std::size_t taken = acknowledge(*verdicts);
+  const std::size_t taken = acknowledge(*verdicts, now);
   if (!shut_out_.empty() && now >= offer_again_at_) offer_again_at_ = now + kOfferAgain;
   return taken > 0 ? IntakeRound::took : IntakeRound::idle;
 }
@@ -257,7 +258,7 @@ VerdictTallies Intake::tallies() const {
 }
 
 // What was taken; how many. A failure is none of ours: what was not acknowledged comes again and is recognised.
-std::size_t Intake::acknowledge(std::span<const Verdict> verdicts) {
+std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds now) {
   std::size_t taken = 0;
   for (std::size_t place = 0; place < incoming_.size(); ++place) {
     Incoming& one = incoming_[place];
@@ -266,7 +267,11 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts) {
     one.key = std::move(arrivals_[place].identity.key);
     if (one.verdict.former_site != nullptr) one.key = key_with_site(one.key, *one.verdict.former_site);
     if (!verdicts[place].taken()) {
-      if (!source_.decline({&one, 1}, "the message is invalid and the quarantine is full")) keep(std::move(one));
+      if (source_.decline({&one, 1}, "the message is invalid and the quarantine is full")) {
+        declined_alert_until_ = now + kDeclinedAlertLasts;
+      } else {
+        keep(std::move(one));
+      }
     } else if (const std::size_t to = taken++; to != place) {
       incoming_[to] = std::move(one);
     }

@@ -74,6 +74,8 @@ class Intake {
   std::size_t shut_out() const { return shut_out_count_.load(std::memory_order_relaxed); }
   // They are so many that nothing more is pulled.
   bool held() const { return held_.load(std::memory_order_relaxed); }
+  // Whether a producer was turned away shortly before `now` because the quarantine was full.
+  bool declined_recently(Nanoseconds now) const { return now < declined_alert_until_.load(); }
   VerdictTallies tallies() const;
   // Adds the count of skipped own output, and an alert if there was a loop shortly before `now`.
   void report_loop(SourceStatus& status, Nanoseconds now) const;
@@ -86,7 +88,7 @@ class Intake {
   Result<IntakeRound> commit(Nanoseconds now);
   void tally(std::span<const Verdict> verdicts);
   void tally_published(std::span<const Arrival* const> published);
-  std::size_t acknowledge(std::span<const Verdict> verdicts);
+  std::size_t acknowledge(std::span<const Verdict> verdicts, Nanoseconds now);
   void keep(Incoming message);
   void count_hand();
 
@@ -103,7 +105,7 @@ class Intake {
   std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};
   std::atomic<bool> held_{false};
   std::atomic<std::uint64_t> own_output_{0};
-  std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()};
+  std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()}, declined_alert_until_{Nanoseconds::min()};
   mutable std::mutex tallies_mutex_;
   VerdictTallies tallies_;
 };

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "spool/arrival.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
@@ -40,13 +41,6 @@ enum class SourceState : std::uint8_t {
   held,  // something an operator must decide: `why` says it
 };
 
-// A problem that does not change the source's state. Each becomes an alert in `status`.
-struct SourceAlert {
-  const char* code = "";  // "source_stalled"
-  std::string text;       // what is wrong, why, and what to do
-  bool on_hold = false;   // messages are not being accepted
-};
-
 struct SourceStatus {
   std::string name;
   SourceState state = SourceState::connecting;
@@ -57,7 +51,8 @@ struct SourceStatus {
   std::uint64_t own_output = 0;  // messages skipped because this appliance had published them; set by Intake
   std::uint64_t finds = 0;       // events that the source recovered from, such as a rollback; each is logged
   std::string last_find;         // what was found then, and done; one line of ours
-  std::vector<SourceAlert> alerts;
+  // Problems that do not change `state`. The status adds the source's name. `on_hold`: messages are not accepted.
+  std::vector<Alert> alerts;
   // Specific to the source's type. Each key is a string literal and becomes a field of the source in `status --json`.
   std::map<std::string_view, std::uint64_t> counters;
   std::map<std::string_view, std::string> labels;

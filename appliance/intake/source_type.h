@@ -56,6 +56,11 @@ class SourceFactory {
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};
   }
+  // Where it reads or listens, for the status page. It must hold no login.
+  virtual std::string address() const {
+    const auto listen = listen_address();
+    return listen ? listen->text() : "";
+  }
   // Where the source accepts connections, if it does.
   virtual std::optional<ListenAddress> listen_address() const { return std::nullopt; }
 };

@@ -220,7 +220,9 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.monotonic = system_clock().monotonic();
   status.max_bytes = config.spool.limits.max_bytes;
   status.max_records = config.spool.limits.max_records;
+  status.min_free_bytes = config.spool.limits.min_free_bytes;
   status.evicts = !config.spool.evict.empty();
+  for (const RouteConfig& route : config.routes) status.expires |= route.expire_after > Nanoseconds(0);
   status.spool = spool.status();
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);

@@ -82,6 +82,7 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.uptime = status_->uptime;
     status.sources = status_->sources;
     status.targets = status_->targets;
+    status.full_in = status_->full_in;
     status.config_changed = status_->config_changed;
   }
   return device_report(status, target, config_.uplinks, ReportPath::network);

@@ -24,6 +24,20 @@ std::uint64_t total_inodes(FileSystem& files) {
   return space ? space->total_inodes : 0;
 }
 
+// The views are in the order of the configuration.
+void add_endpoints(ApplianceStatus& status, const Config& config) {
+  for (std::size_t index = 0; index < status.sources.size(); ++index) {
+    status.sources[index].type = config.sources[index].type->name;
+    status.sources[index].address = config.sources[index].factory->address();
+  }
+  for (std::size_t index = 0; index < status.targets.size(); ++index) {
+    const TargetConfig& target = config.targets[index];
+    status.targets[index].type = target.type;
+    status.targets[index].address = target.factory->address();
+    status.targets[index].rejectable_codes = target.factory->rejectable_codes();
+  }
+}
+
 Fixed hang_text(LoopKind kind) {
   switch (kind) {
     case LoopKind::upkeep:
@@ -166,14 +180,15 @@ void Service::watch() {
   for (std::size_t place = 0; place < status.sources.size(); ++place)
     tell_changes(sources_told_[place], status.sources[place]);
   sources_told_ = status.sources;
-  const std::vector<Attention> looks = attentions(status);
+  const std::vector<Alert> looks = attentions(status);
   const Watch::Changes changes = watch_.look(now, looks);
-  for (const Attention& one : changes.began)
-    log_.warning("needs attention", {{"code", OwnWords{one.code}}, {"what", OwnWords{one.text}}});
-  for (const Attention& one : changes.ended)
+  for (const Alert& one : changes.began)
+    log_.warning(one.severity == Health::waiting ? Fixed("waiting") : Fixed("needs attention"),
+                 {{"code", OwnWords{one.code}}, {"what", OwnWords{one.text()}}});
+  for (const Alert& one : changes.ended)
     log_.info("resolved", {{"code", OwnWords{one.code}}, {"about", ConfigName{one.about}}});
   const std::string waiting = count_text(status.spool.in_custody) + " records queued";
-  notify_status(looks.empty() ? waiting : waiting + "; " + looks.front().text);
+  notify_status(looks.empty() ? waiting : waiting + "; " + looks.front().text());
 }
 
 void Service::tell_notices(const SpoolStatus& spool) {
@@ -219,6 +234,7 @@ ApplianceStatus Service::view() const {
   status.uptime = Progress::now() - began_;
   for (const auto& source : sources_) status.sources.push_back(source->view());
   for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
+  add_endpoints(status, config_);
   // An uplink's estimate assumes that its targets take what is sent.
   for (const TargetView& target : status.targets) {
     const ForwarderStatus& one = target.status;

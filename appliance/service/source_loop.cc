@@ -44,6 +44,7 @@ std::optional<Nanoseconds> SourceLoop::step() {
   const Nanoseconds now = Progress::now();
   if (*round == IntakeRound::idle) return now - began < kPullWait / 2 ? kIdleRest : 0s;
   took_at_.store(now.count(), std::memory_order_relaxed);
+  received_at_.store(system_clock().monotonic(), std::memory_order_relaxed);
   return 0s;
 }
 
@@ -71,6 +72,7 @@ void SourceLoop::look(Nanoseconds now) {
 SourceView SourceLoop::view() const {
   SourceStatus status = source_->status();
   intake_.report_loop(status, Progress::now());
+  const Nanoseconds received_at = received_at_.load(std::memory_order_relaxed);
   return {.status = std::move(status),
           .in_hand = intake_.in_hand(),
           .shut_out = intake_.shut_out(),
@@ -78,7 +80,9 @@ SourceView SourceLoop::view() const {
           .per_second = per_second_.load(std::memory_order_relaxed),
           .hung = overdue(Progress::now()),
           .verdicts = intake_.tallies(),
-          .dead_letters = dead_letters_->counts()};
+          .dead_letters = dead_letters_->counts(),
+          .declined_recently = intake_.declined_recently(Progress::now()),
+          .last_received = received_at == Nanoseconds::min() ? std::nullopt : std::optional(received_at)};
 }
 
 }  // namespace holdfast

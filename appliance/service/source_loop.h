@@ -43,6 +43,7 @@ class SourceLoop {
   Intake intake_;
   const EndOfLife end_;
   std::atomic<std::int64_t> took_at_;  // Progress::now() of the last batch
+  std::atomic<Nanoseconds> received_at_{Nanoseconds::min()};  // the same by the status's clock, once there is one
   std::atomic<bool> paused_ = false;   // the last round was
   RateMeter meter_;
   std::atomic<double> per_second_{0};

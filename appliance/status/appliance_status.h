@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/intake/intake.h"
 #include "appliance/intake/source.h"
 #include "forwarder/delivery/forwarder_status.h"
@@ -23,12 +24,17 @@ struct SourceView {
   bool hung = false;                // its loop is overdue
   VerdictTallies verdicts;
   DeadLetterCounts dead_letters;  // what was published is not in the spool
+  bool declined_recently = false;              // it has turned producers away because the quarantine was full
+  std::optional<Nanoseconds> last_received{};  // monotonic
+  std::string type{}, address{};               // as configured, without a login
 };
 
 struct TargetView {
   ForwarderStatus status;
   double per_second = 0;  // delivered, lately
   bool hung = false;
+  std::string type{}, address{};                     // as configured, without a login
+  std::vector<std::string_view> rejectable_codes{};  // see TargetFactory
 };
 
 struct ApplianceStatus {
@@ -43,7 +49,9 @@ struct ApplianceStatus {
   std::string spool_directory;
   std::uint64_t max_bytes = 0;  // the limits of the configuration
   std::uint64_t max_records = 0;
-  bool evicts = false;  // spool.evict lists a priority
+  std::uint64_t min_free_bytes = 0;
+  bool evicts = false;   // spool.evict lists a priority
+  bool expires = false;  // a route has expire_after
   // Forecasts from recent rates; empty if the backlog is not shrinking, or not growing.
   std::optional<Nanoseconds> drained_in, full_in;
   bool config_changed = false;  // the file differs from the running configuration
@@ -52,15 +60,7 @@ struct ApplianceStatus {
   std::vector<UplinkStatus> uplinks;
 };
 
-// What somebody should look at.
-struct Attention {
-  const char* code = "";  // for a machine: "target_on_hold"
-  std::string about;      // which source, target or uplink; empty: the appliance
-  std::string text;       // for a human, one sentence
-  bool on_hold = false;   // something waits until somebody, or a server, does something; or was lost
-};
-
-// The worst first. Pure.
-std::vector<Attention> attentions(const ApplianceStatus& status);
+// The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.
+std::vector<Alert> attentions(const ApplianceStatus& status);
 
 }  // namespace holdfast

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "appliance/status/assessment.h"
 #include "appliance/status/record_age.h"
+#include "appliance/status/target_alerts.h"
 
 namespace holdfast {
 namespace {
@@ -52,26 +54,32 @@ std::optional<std::chrono::seconds> next_contact(const ApplianceStatus& status, 
 }
 
 // Whether the alert says that the gateway is out of reach. A report that arrives over the network disproves that.
-bool says_unreachable(const ApplianceStatus& status, const Attention& alert, const std::string& target) {
+bool says_unreachable(const ApplianceStatus& status, const Alert& alert, const std::string& target) {
   if (alert.about != target) return false;
-  const std::string_view code = alert.code;
   const auto fails = [&](const TargetView& view) {
-    return view.status.target == target && view.status.window.standing != StandingKind::good;
+    const WindowStatus& window = view.status.window;
+    return view.status.target == target && window.standing != StandingKind::good &&
+           !(window.costliest && needs_operator(*window.costliest));
   };
-  return code == "target_not_reached" || (code == "target_on_hold" && std::ranges::any_of(status.targets, fails));
+  const bool is_link_wait = alert.code.empty();
+  return is_link_wait || alert.code == "target_not_reached" ||
+         (alert.code == "target_on_hold" && std::ranges::any_of(status.targets, fails));
 }
 
-std::vector<std::string> alert_codes(const ApplianceStatus& status, const std::string& target, ReportPath path) {
-  std::vector<Attention> alerts = attentions(status);
-  std::stable_partition(alerts.begin(), alerts.end(), [](const Attention& alert) { return alert.on_hold; });
-  std::vector<std::string> codes;
-  for (const Attention& alert : alerts) {
+void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const std::string& target, ReportPath path) {
+  Assessment assessment = assess(status);
+  std::vector<Alert>& alerts = assessment.alerts;
+  std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.on_hold; });
+  alerts.insert(alerts.end(), assessment.waits.begin(), assessment.waits.end());
+  Health worst = Health::ok;
+  for (const Alert& alert : alerts) {
     const std::string_view code = alert.code;
     if (status.uptime < kStartupTime && (code == "source_not_connected" || code == "target_not_reached")) continue;
     if (path == ReportPath::network && says_unreachable(status, alert, target)) continue;
-    if (std::ranges::count(codes, code) == 0) codes.emplace_back(code);
+    worst = std::max(worst, alert.severity);
+    if (!code.empty() && std::ranges::count(health.holds, code) == 0) health.holds.emplace_back(code);
   }
-  return codes;
+  health.waiting = worst == Health::waiting;
 }
 
 }  // namespace
@@ -96,7 +104,7 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
     health.budget_left = health.budget_left.value_or(0) + uplink.budget->left;
   }
   health.next_contact_in = next_contact(status, target, uplinks);
-  health.holds = alert_codes(status, target.name, path);
+  add_assessment(health, status, target.name, path);
   return health;
 }
 

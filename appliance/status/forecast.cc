@@ -7,14 +7,15 @@ namespace {
 
 using FractionalSeconds = std::chrono::duration<double>;
 
-constexpr Nanoseconds kDrainPeriod = std::chrono::minutes(1);  // short, so that a new outage soon ends the estimate
-constexpr Nanoseconds kFillPeriod = std::chrono::minutes(5);   // long enough for a device that reports once a minute
-constexpr std::size_t kFewestReadings = 3;                     // one interval in each half
+constexpr Nanoseconds kDrainPeriod = std::chrono::minutes(1);   // short, so that a new outage soon ends the estimate
+constexpr Nanoseconds kFillPeriod = std::chrono::minutes(5);    // long enough for a device that reports once a minute
+constexpr Nanoseconds kOthersPeriod = std::chrono::minutes(4);  // other programs write in bursts
+constexpr double kSmallestFile = 4096;
+constexpr std::size_t kFewestReadings = 3;  // one interval in each half
 constexpr Nanoseconds kForecastHorizon = std::chrono::hours(24 * 3650);
 
 // What the records take on the disk, or will take once they leave the journal.
 double record_bytes_of(const SpoolStatus& spool) {
-  constexpr double kSmallestFile = 4096;
   constexpr double kPackedRecordOverhead = 256;  // a name, an index row and a share of the pack's last block
   double bytes = 0, records = 0;
   for (const TargetStatus& target : spool.targets) {
@@ -39,18 +40,32 @@ Forecaster::Reading Forecaster::read(Nanoseconds now, const SpoolStatus& spool) 
     reading.values[kInodesLeft] =
         difference(spool.free_inodes, limits_.min_free_inodes_percent / 100 * static_cast<double>(total_inodes_));
   reading.overhead_bytes = difference(spool.disk_bytes, record_bytes_of(spool));
+  std::uint64_t dropped = spool.totals.expired + spool.totals.discarded + spool.totals.lost;
+  for (const TargetStatus& target : spool.targets) dropped += target.rejected;
+  reading.dropped = static_cast<double>(dropped);
   return reading;
+}
+
+double Forecaster::fall_per_second(const Reading& from, const Reading& to, Quantity quantity, bool with_others) {
+  const auto fall_of = [&](Quantity one) { return from.values[one] - to.values[one]; };
+  const double overhead = to.overhead_bytes - from.overhead_bytes;
+  const double own_bytes = fall_of(kBytesLeft) - overhead;
+  double fall = fall_of(quantity);
+  if (quantity == kBacklog) fall -= to.dropped - from.dropped;
+  if (quantity == kBytesLeft) fall = own_bytes;
+  if (quantity == kDiskBytesLeft) fall = with_others ? std::max(own_bytes, fall - overhead) : own_bytes;
+  // A new file of the spool has at least one record and one block.
+  if (quantity == kInodesLeft && !with_others)
+    fall = std::min({fall, fall_of(kRecordsLeft), own_bytes / kSmallestFile});
+  return fall / FractionalSeconds(to.at - from.at).count();
 }
 
 std::optional<Nanoseconds> Forecaster::time_to_zero(const History& history, Quantity quantity) {
   if (history.size() < kFewestReadings) return std::nullopt;
-  const auto fall_per_second = [&](const Reading& from, const Reading& to) {
-    const bool in_bytes = quantity == kBytesLeft || quantity == kDiskBytesLeft;
-    const double overhead = in_bytes ? to.overhead_bytes - from.overhead_bytes : 0;
-    return (from.values[quantity] - to.values[quantity] - overhead) / FractionalSeconds(to.at - from.at).count();
-  };
+  const bool with_others = history.back().at - history.front().at >= kOthersPeriod;
   const Reading& middle = history[history.size() / 2];
-  const double rate = std::min(fall_per_second(history.front(), middle), fall_per_second(middle, history.back()));
+  const double rate = std::min(fall_per_second(history.front(), middle, quantity, with_others),
+                               fall_per_second(middle, history.back(), quantity, with_others));
   if (rate <= 0) return std::nullopt;
   const FractionalSeconds left(std::max(history.back().values[quantity], 0.0) / rate);
   if (left > kForecastHorizon) return std::nullopt;

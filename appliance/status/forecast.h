@@ -1,6 +1,7 @@
 // Estimates when the backlog will be drained or the spool will be full, from recent net rates. Pure. Threads: one.
 //
 // A trend counts only if it shows in both halves of the measured period. A single burst therefore gives no estimate.
+// Only deliveries count as draining. What other programs write counts only once it has gone on for minutes.
 #pragma once
 
 #include <array>
@@ -34,10 +35,12 @@ class Forecaster {
     std::uint64_t taken = 0;
     std::array<double, kQuantities> values{};
     double overhead_bytes = 0;  // journal and index: their early growth stops, so it is left out of the rates
+    double dropped = 0;         // records that have left the backlog without being delivered
   };
   using History = std::deque<Reading>;
 
   Reading read(Nanoseconds now, const SpoolStatus& spool) const;
+  static double fall_per_second(const Reading& from, const Reading& to, Quantity quantity, bool with_others);
   static std::optional<Nanoseconds> time_to_zero(const History& history, Quantity quantity);
 
   const SpoolLimits limits_;

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <optional>
 
+#include "appliance/status/assessment.h"
+#include "appliance/status/spool_use.h"
 #include "appliance/status/uplink_answer.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -27,8 +29,27 @@ void add_age(Json& json, const char* prefix, std::optional<std::int64_t> accepte
   if (now.trusted && age.count() >= 0) json.set(std::string(prefix) + "_age_s", seconds(age));
 }
 
-Json attention_fields(const Attention& one) {
-  return Json::Fields{{"code", one.code}, {"about", one.about}, {"text", one.text}, {"on_hold", one.on_hold}};
+Json attention_fields(const Alert& one) {
+  return Json::Fields{{"code", std::string(one.code)}, {"about", one.about},     {"text", one.text()},
+                      {"on_hold", one.on_hold},        {"problem", one.problem}, {"action", one.action},
+                      {"severity", health_name(one.severity)}};
+}
+
+Json wait_fields(const Alert& wait) {
+  return Json::Fields{{"about", wait.about}, {"text", wait.text()}, {"severity", health_name(wait.severity)}};
+}
+
+// One object for each source or target, with its condition.
+template <typename View, typename MakeFields>
+Json with_conditions(const std::vector<View>& views, const std::vector<EndpointHealth>& conditions, MakeFields fields) {
+  Json::List list;
+  list.reserve(views.size());
+  for (std::size_t index = 0; index < views.size(); ++index) {
+    Json& json = list.emplace_back(fields(views[index]));
+    json.set("health", health_name(conditions[index].health));
+    json.set("condition", conditions[index].word);
+  }
+  return list;
 }
 
 Json verdict_fields(const VerdictCounts& verdicts) {
@@ -75,10 +96,12 @@ const char* source_state(const SourceView& source, bool paused) {
   return "unknown";
 }
 
-Json source_fields(const SourceView& source, bool paused) {
+Json source_fields(const SourceView& source, bool paused, Nanoseconds now) {
   const SourceStatus& status = source.status;
   Json json;
   json.set("name", status.name);
+  json.set("type", source.type);
+  json.set("address", source.address);
   json.set("state", source_state(source, paused));
   json.set("why", status.why);
   json.set("hung", source.hung);
@@ -86,6 +109,7 @@ Json source_fields(const SourceView& source, bool paused) {
   json.set("in_hand", std::uint64_t{source.in_hand});
   json.set("shut_out", std::uint64_t{source.shut_out});
   json.set("pending", status.pending);
+  if (source.last_received) json.set("last_received_s", std::max(0.0, seconds(now - *source.last_received)));
   json.set("pulled", status.pulled);
   json.set("acknowledged", status.acknowledged);
   for (const auto& [key, count] : status.counters) json.set(std::string(key), count);
@@ -107,8 +131,21 @@ Json retention_fields(const RetentionFinding& finding) {
   return Json::Fields{{"risk", risk_text(finding.risk)}, {"code", finding.code}, {"text", finding.text}};
 }
 
+Json failing_record_fields(const FailingRecord& record, Nanoseconds now) {
+  Json json;
+  json.set("id", record.id.short_hex());
+  json.set("code", record.code);
+  json.set("bytes", record.bytes);
+  json.set("attempts", std::uint64_t{record.attempts});
+  json.set("wasted_bytes", record.wasted_bytes);
+  if (record.next_attempt) json.set("next_attempt_s", std::max(0.0, seconds(*record.next_attempt - now)));
+  return json;
+}
+
 void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   const ForwarderStatus& status = view.status;
+  json.set("type", view.type);
+  json.set("address", view.address);
   json.set("state", forwarder_state_text(status.state));
   json.set("code", status.window.code);
   json.set("detail", status.detail);
@@ -118,13 +155,16 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   json.set("hung", view.hung);
   json.set("per_second", rate(view.per_second));
   if (status.next_attempt) json.set("next_attempt_s", std::max(0.0, seconds(*status.next_attempt - now)));
-  if (status.last_settled) json.set("last_delivery_s", seconds(now - *status.last_settled));
+  if (status.last_delivered) json.set("last_delivery_s", seconds(now - *status.last_delivered));
   json.set("maybe_repeated", status.window.fates.maybe_repeated);
   json.set("failed_tries", std::uint64_t{status.window.failed_flights});
   json.set("in_window", std::uint64_t{status.window.records});
   json.set("lanes_on_hold", std::uint64_t{status.window.lanes_held});
   json.set("lane_records", status.window.lane_records);
   json.set("set_apart", std::uint64_t{status.window.apart});
+  json.set("subjects_blocked", std::uint64_t{status.window.subjects_blocked});
+  json.set("failing_records", std::uint64_t{status.window.stuck});
+  if (status.window.costliest) json.set("costliest_record", failing_record_fields(*status.window.costliest, now));
   json.set("last_error", status.last_error);
   if (!status.last_error.empty()) json.set("last_error_s", seconds(now - status.last_error_at));
   if (!status.link.uplinks.empty() || status.link.wait == LinkWait::stick) json.set("link", link_answer(status.link));
@@ -186,10 +226,12 @@ Json quarantine_fields(const SpoolStatus& spool) {
       {"records", spool.quarantined}, {"bytes", spool.quarantine_bytes}, {"by_reason", std::move(reasons)}};
 }
 
-Json disk_fields(const SpoolStatus& spool, std::uint64_t max_bytes) {
+Json disk_fields(const ApplianceStatus& status) {
+  const SpoolStatus& spool = status.spool;
   Json json;
   json.set("used_bytes", spool.disk_bytes);
-  json.set("max_bytes", max_bytes);
+  json.set("max_bytes", status.max_bytes);
+  json.set("capacity_bytes", capacity_bytes(status));
   json.set("free_bytes", spool.free_bytes);
   json.set("free_inodes", spool.free_inodes);
   json.set("keep_free_bytes", spool.keep_free_bytes);
@@ -252,12 +294,15 @@ void add_payload(Json& json, const Envelope& envelope, PayloadForm form) {
 }  // namespace
 
 Json status_answer(const ApplianceStatus& status) {
-  const std::vector<Attention> looks = attentions(status);
+  const Assessment assessment = assess(status);
+  const std::vector<Alert>& looks = assessment.alerts;
   Json json;
   json.set("running", status.running);
+  json.set("health", health_name(status.running ? assessment.health : Health::attention));
   json.set("good", looks.empty());
-  json.set("on_hold", std::ranges::any_of(looks, &Attention::on_hold));
+  json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));
   json.set("attention", json_list(looks, attention_fields));
+  json.set("waits", json_list(assessment.waits, wait_fields));
   json.set("version", status.version);
   json.set("site", status.site);
   json.set("configured_site", status.configured_site);
@@ -266,11 +311,13 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("clock", clock_fields(status.wall));
   json.set("backlog", backlog_fields(status));
   const bool paused = status.spool.pressure.paused();
-  json.set("sources", json_list(status.sources, [&](const auto& one) { return source_fields(one, paused); }));
-  json.set("targets", json_list(status.spool.targets, [&](const auto& one) { return target_fields(one, status); }));
+  json.set("sources", with_conditions(status.sources, assessment.sources,
+                                      [&](const auto& one) { return source_fields(one, paused, status.monotonic); }));
+  json.set("targets", with_conditions(status.spool.targets, assessment.targets,
+                                      [&](const auto& one) { return target_fields(one, status); }));
   json.set("uplinks", json_list(status.uplinks, [&](const auto& one) { return uplink_answer(one, status.wall); }));
   json.set("quarantine", quarantine_fields(status.spool));
-  json.set("disk", disk_fields(status.spool, status.max_bytes));
+  json.set("disk", disk_fields(status));
   json.set("spool_directory", status.spool_directory);
   json.set("verdicts", verdict_fields(status.spool.verdicts));
   json.set("accounting", accounting_fields(status.spool));

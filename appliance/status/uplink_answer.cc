@@ -82,6 +82,7 @@ Json budget_fields(const BudgetStatus& budget, const WallTime& now) {
   json.set("bytes", budget.bytes);
   json.set("period", budget.period.unit == BudgetPeriod::Unit::day ? "day" : "month");
   json.set("spent_bytes", budget.spent);
+  json.set("wasted_bytes", budget.wasted);
   json.set("left_bytes", budget.left);
   json.set("reserve_bytes", budget.reserve);
   add_event(json, "renews", budget.renews_in, now);

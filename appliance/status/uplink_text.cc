@@ -86,6 +86,8 @@ std::vector<std::string> uplink_detail_texts(const Json& uplink) {
   std::vector<std::string> texts;
   if (const Json& budget = uplink["budget"]; !budget.is_null()) {
     texts.push_back(spending_text(budget));
+    if (const std::uint64_t wasted = budget["wasted_bytes"].count(); wasted > 0)
+      texts.push_back(billed_bytes_text(wasted) + " was spent on failed attempts");
     texts.push_back(renewal_text(budget));
   }
   if (const Json& left = uplink["opened_bytes_left"]; !left.is_null())

@@ -7,16 +7,16 @@
 namespace holdfast {
 namespace {
 
-bool has_code(const Attention& alert, std::initializer_list<std::string_view> codes) {
+bool has_code(const Alert& alert, std::initializer_list<std::string_view> codes) {
   return std::ranges::find(codes, alert.code) != codes.end();
 }
 
 // Whether `other` prevents holdfast from seeing that `alert` is resolved: without a connection, for example, nobody
 // knows whether the stream is still missing.
-bool hides(const Attention& other, const Attention& alert) {
+bool hides(const Alert& other, const Alert& alert) {
   if (other.about != alert.about) return false;
   if (has_code(other, {"source_not_connected", "source_no_stream", "source_on_hold", "source_hung"}))
-    return std::string_view(alert.code).starts_with("source_") &&
+    return alert.code.starts_with("source_") &&
            !has_code(alert, {"source_not_connected", "source_hung"});
   return has_code(other, {"target_on_hold", "target_held", "target_hung"}) &&
          has_code(alert,
@@ -25,24 +25,23 @@ bool hides(const Attention& other, const Attention& alert) {
 
 }  // namespace
 
-Watch::Changes Watch::look(Nanoseconds now, const std::vector<Attention>& attentions) {
+Watch::Changes Watch::look(Nanoseconds now, const std::vector<Alert>& attentions) {
   Changes changes;
   for (auto& [name, known] : known_) known.still = false;
-  for (const Attention& one : attentions) {
+  for (const Alert& one : attentions) {
     const auto [place, fresh] = known_.try_emplace({one.code, one.about});
     Known& known = place->second;
     if (fresh) known.since = now;
     known.attention = one;
     known.still = true;
-    if (known.told || now - known.since < kWorthALine) continue;
-    known.told = true;
+    if (known.told >= one.severity || now - known.since < delay_) continue;
+    known.told = one.severity;
     changes.began.push_back(one);
   }
   for (auto& entry : known_) {
     Known& known = entry.second;
-    if (!known.told || known.still) continue;
-    known.still =
-        std::ranges::any_of(attentions, [&](const Attention& other) { return hides(other, known.attention); });
+    if (known.told == Health::ok || known.still) continue;
+    known.still = std::ranges::any_of(attentions, [&](const Alert& other) { return hides(other, known.attention); });
     if (!known.still) changes.ended.push_back(known.attention);
   }
   std::erase_if(known_, [](const auto& entry) { return !entry.second.still; });

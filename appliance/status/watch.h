@@ -7,7 +7,8 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/status/appliance_status.h"
+#include "appliance/base/alert.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 
@@ -15,20 +16,24 @@ class Watch {
  public:
   static constexpr Nanoseconds kWorthALine = std::chrono::seconds(3);
 
+  // `delay`: how long an alert must last to be reported.
+  explicit Watch(Nanoseconds delay = kWorthALine) : delay_(delay) {}
+
   struct Changes {
-    std::vector<Attention> began;
-    std::vector<Attention> ended;
+    std::vector<Alert> began;  // or became worse
+    std::vector<Alert> ended;
   };
-  Changes look(Nanoseconds now, const std::vector<Attention>& attentions);
+  Changes look(Nanoseconds now, const std::vector<Alert>& attentions);
 
  private:
   struct Known {
-    Attention attention;
+    Alert attention;
     Nanoseconds since{0};
-    bool told = false;
+    Health told = Health::ok;  // the worst severity that was reported
     bool still = false;
   };
-  std::map<std::pair<std::string, std::string>, Known> known_;  // by code and what it is about
+  const Nanoseconds delay_;
+  std::map<std::pair<std::string_view, std::string>, Known> known_;  // by code and what it is about
 };
 
 }  // namespace holdfast

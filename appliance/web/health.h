@@ -1,5 +1,4 @@
-// Interprets the status for the page, the metrics and /ready, so that all three agree. Unlike `holdfast status`, it
-// tells an outage, which holdfast exists to ride out, from a fault that needs a person. Pure.
+// The assessment of appliance/status/assessment.h, arranged for the page, the metrics and /ready. Pure.
 #pragma once
 
 #include <cstdint>
@@ -8,44 +7,29 @@
 #include <string_view>
 #include <vector>
 
-#include "appliance/status/appliance_status.h"
+#include "appliance/status/assessment.h"
 
 namespace holdfast {
 
-enum class Health : std::uint8_t { ok, waiting, attention };
-std::string_view health_name(Health health);
-
-struct HealthIssue {
-  Health health = Health::attention;
-  // An alert code of `holdfast status`, "spool_nearly_full" or "status_stale". Empty for a wait that is no alert.
-  std::string code;
-  std::string about;  // a source, target or uplink; empty for the whole device
-  std::string problem;
-  std::string action;
-  std::string awaited{};  // for the headline "Waiting for ...", if that is not `about`
-};
-
 struct SourceHealthEntry {
   SourceView view;
-  Health health = Health::ok;
-  std::string_view state;
-  bool accepting = false;
+  EndpointHealth condition;
   VerdictCounts verdicts{};  // of all identity strategies
+
+  bool accepting() const { return condition.health == Health::ok; }
 };
 
 struct TargetHealthEntry {
   TargetStatus queue;
   std::optional<TargetView> view;  // none if the target is no longer configured
-  Health health = Health::ok;
-  std::string_view state;
-  std::string_view failure;  // the code of the current failure, if any
+  EndpointHealth condition;
   std::optional<Nanoseconds> oldest_age;
   bool waits_for_uplink = false;  // which is not a failure
 };
 
 struct HealthReport {
   Health health = Health::ok;
-  std::vector<HealthIssue> issues;  // those that need attention come first
+  std::vector<Alert> issues;  // the alerts, the waits and `status_stale`; the worst first
   std::vector<SourceHealthEntry> sources;
   std::vector<TargetHealthEntry> targets;
   std::vector<std::string> not_ready;  // why the intake does not accept messages; empty if it does
@@ -56,7 +40,7 @@ struct HealthReport {
   Nanoseconds status_age{0};
 };
 
-// `status_age`: how long ago the status was read. `min_free_bytes` is the spool's limit of that name.
-HealthReport assess_health(const ApplianceStatus& status, Nanoseconds status_age, std::uint64_t min_free_bytes);
+// `status_age`: how long ago the status was read.
+HealthReport health_report(const ApplianceStatus& status, Nanoseconds status_age);
 
 }  // namespace holdfast

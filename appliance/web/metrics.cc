@@ -11,13 +11,13 @@ namespace {
 void add_device_metrics(MetricSet& out, const ApplianceStatus& status, const HealthReport& report) {
   out.add("info", "Version and site name; always 1.", true, {{"site", status.site}, {"version", status.version}});
   for (const Health health : {Health::ok, Health::waiting, Health::attention})
-    out.add("health", "1 for the state that the status page shows.", health == report.health,
-            {{"state", std::string(health_name(health))}});
+    out.add("health", "1 for the state that `status` and the status page show.", health == report.health,
+            {{"state", health_name(health)}});
   std::set<std::pair<std::string_view, std::string_view>> listed;
-  for (const HealthIssue& issue : report.issues) {
+  for (const Alert& issue : report.issues) {
     if (issue.code.empty() || !listed.emplace(issue.code, issue.about).second) continue;
     out.add("alert", "An active alert; always 1.", true,
-            {{"about", issue.about}, {"code", issue.code}, {"state", std::string(health_name(issue.health))}});
+            {{"about", issue.about}, {"code", std::string(issue.code)}, {"state", health_name(issue.severity)}});
   }
   out.add("ready", "Whether every source accepts messages.", report.not_ready.empty());
   out.add("uptime_seconds", "Time since the service started.", status.uptime);
@@ -63,7 +63,7 @@ void add_record_metrics(MetricSet& out, const SpoolStatus& spool) {
 void add_source_metrics(MetricSet& out, const SourceHealthEntry& source) {
   const MetricLabels name{{"source", source.view.status.name}};
   const VerdictCounts& verdicts = source.verdicts;
-  out.add("source_up", "Whether the source accepts messages.", source.accepting, name);
+  out.add("source_up", "Whether the source accepts messages.", source.accepting(), name);
   out.add("source_pending_messages", "Messages waiting at the source.", source.view.status.pending, name);
   out.add("source_accepted_total", "Messages accepted from the source.", verdicts.accepted, name);
   out.add("source_duplicates_total", "Messages recognized as duplicates.", verdicts.duplicates(), name);
@@ -74,10 +74,13 @@ void add_source_metrics(MetricSet& out, const SourceHealthEntry& source) {
 void add_target_metrics(MetricSet& out, const TargetHealthEntry& target) {
   const TargetStatus& queue = target.queue;
   const MetricLabels name{{"target", queue.name}};
-  const bool only_waits = target.waits_for_uplink && target.health == Health::waiting;
-  out.add("target_up", "Whether no failure of the target is known.", target.health == Health::ok || only_waits, name);
+  const Health health = target.condition.health;
+  const bool only_waits = target.waits_for_uplink && health == Health::waiting;
+  out.add("target_up", "Whether no failure of the target is known.", health == Health::ok || only_waits, name);
   out.add("target_waiting_for_uplink", "Whether the target waits for an uplink.", target.waits_for_uplink, name);
-  out.add("target_blocked", "Whether delivery needs an operator.", target.health == Health::attention, name);
+  out.add("target_blocked", "Whether delivery needs an operator.", health == Health::attention, name);
+  out.add("target_failing_records", "Records that keep failing at the target.",
+          std::uint64_t{target.view ? target.view->status.window.stuck : 0}, name);
   out.add("target_backlog_records", "Records waiting for the target.", queue.waiting_records, name);
   out.add("target_backlog_bytes", "Size of the records waiting for the target.", queue.waiting_bytes, name);
   out.add("target_oldest_age_seconds", "Age of the oldest record waiting for the target.", target.oldest_age, name);
@@ -104,6 +107,7 @@ void add_uplink_metrics(MetricSet& out, const UplinkStatus& uplink) {
   const BudgetStatus& budget = *uplink.budget;
   out.add("uplink_budget_bytes", "The configured budget of one period.", budget.bytes, name);
   out.add("uplink_spent_bytes", "Bytes spent in this budget period.", budget.spent, name);
+  out.add("uplink_wasted_bytes", "Bytes that failed attempts have cost in this budget period.", budget.wasted, name);
   out.add("uplink_left_bytes", "Bytes left in this period, including the reserve for urgent records.", budget.left,
           name);
   out.add("uplink_time_to_renewal_seconds", "Time until the budget renews.", budget.renews_in, name);

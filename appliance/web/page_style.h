@@ -36,6 +36,7 @@ h1 path{fill:none;stroke:var(--tint);stroke-width:2.4;stroke-linecap:round;strok
 #summary li+li{margin-top:.75rem;padding-top:.75rem;border-top:1px solid #8884}
 .action{margin-top:.35rem}
 .action b{color:var(--tone)}
+.safety{margin-top:.75rem;font-weight:600}
 dl{display:grid;grid-template-columns:1fr 1fr;gap:1rem}
 dd b{display:block;font-size:1.4rem;line-height:1.3;font-weight:650}
 .bar{height:.4rem;margin:.2rem 0 .3rem;border-radius:1rem;background:var(--rule);overflow:hidden}
@@ -65,8 +66,9 @@ footer{padding:1rem .25rem}
 footer a{display:inline-block;padding:.6rem 0}
 @media(max-width:22.5rem){body{padding:.6rem}h1{font-size:1.3rem}dd b{font-size:1.2rem}nav a{padding:.45rem .4rem}}
 @media(min-width:46rem){body{padding:1.5rem}main{grid-template-columns:1fr 1fr;gap:1rem}section{padding:1.25rem}
-#summary,#figures,#history,#uplinks,#quarantine{grid-column:1/-1}dl{grid-template-columns:repeat(4,1fr);gap:1.5rem}
-h1{font-size:1.8rem}dd b{font-size:1.7rem}.chart svg{height:11rem}}
+#summary,#figures,#history,#uplinks,#quarantine,#dropped{grid-column:1/-1}
+dl{grid-template-columns:repeat(auto-fit,minmax(8rem,1fr));gap:1.25rem}
+h1{font-size:1.8rem}dd b{font-size:1.55rem}.chart svg{height:11rem}}
 )css";
 
 }  // namespace holdfast

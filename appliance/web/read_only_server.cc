@@ -5,9 +5,14 @@
 #include <utility>
 
 #include "appliance/web/host_check.h"
+#include "appliance/web/page_style.h"
 
 namespace holdfast {
 namespace {
+
+constexpr std::string_view kHtmlContent = "text/html; charset=utf-8";
+constexpr std::string_view kPlainContent = "text/plain; charset=utf-8";
+constexpr std::string_view kMetricsContent = "text/plain; version=0.0.4; charset=utf-8";
 
 // Read for each request, because DHCP may set it after the service has started.
 std::string current_host_name() {
@@ -36,18 +41,46 @@ std::optional<ServerResponse> screen_request(const ServerRequest& request, const
   return std::nullopt;
 }
 
+ServerResponse route_request(const ServerRequest& request, const WebContent& content) {
+  const std::string_view path = request.path();
+  if (path == "/") {
+    const std::size_t mark = request.target.find('?');
+    return {200, kHtmlContent, content.page(mark == std::string::npos ? "" : request.target.substr(mark + 1))};
+  }
+  if (path == "/metrics") return {200, kMetricsContent, content.metrics()};
+  if (path != "/live" && path != "/ready")
+    return {404, kPlainContent, "Not found. This server has /, /metrics, /live and /ready.\n"};
+  if (!content.live()) return {503, kPlainContent, "not running: holdfast is stopping or hung\n"};
+  if (path == "/live") return {200, kPlainContent, "live\n"};
+  std::string reasons;
+  for (const std::string& reason : content.not_ready()) reasons.append("not ready: ").append(reason).append("\n");
+  if (reasons.empty()) return {200, kPlainContent, "ready\n"};
+  return {503, kPlainContent, std::move(reasons)};
+}
+
 }  // namespace
 
-std::unique_ptr<HttpServer> start_read_only_server(const WebConfig& web,
-                                                   std::function<ServerResponse(const ServerRequest&)> answer,
-                                                   Log& log) {
+std::string page_document(const PageParts& parts) {
+  const Html refresh =
+      Html::markup("<meta http-equiv=\"refresh\" content=\"{}\">", {std::to_string(parts.refresh.count())});
+  return Html::markup(
+             "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">"
+             "<meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">{}"
+             "<link rel=\"icon\" href=\"data:,\"><title>{}</title><style>{}</style></head>\n"
+             "<body><header><b>{}</b><span>holdfast {}</span></header><main>{}</main>{}</body></html>\n",
+             {parts.refresh.count() > 0 ? refresh : Html(), parts.title, Html::markup(kPageStyle), parts.name,
+              parts.version, parts.sections, parts.footer})
+      .source();
+}
+
+std::unique_ptr<HttpServer> start_read_only_server(const WebConfig& web, WebContent content, Log& log) {
   if (!web.listen) return nullptr;
   ServerOptions options;
   options.listen = *web.listen;
   ServerHandlers handlers;
   handlers.screen = [hosts = web.hosts](const ServerRequest& request) { return screen_request(request, hosts); };
-  handlers.handle = [answer = std::move(answer)](const ServerRequest& request, const Respond& respond) {
-    respond(secured(answer(request)));
+  handlers.handle = [content = std::move(content)](const ServerRequest& request, const Respond& respond) {
+    respond(secured(route_request(request, content)));
   };
   auto server = HttpServer::start(options, std::move(handlers));
   if (!server) {

@@ -1,24 +1,44 @@
-// An HTTP server for a [web] section. It accepts only GET and HEAD under this host's own names (host_check.h), and
-// gives every response the headers that keep a browser from caching, framing or running it.
+// The HTTP server of a [web] section, for a device and for a gateway: its four paths, and the frame of its page.
+//
+// It accepts only GET and HEAD under this host's own names (host_check.h), and gives every response the headers that
+// keep a browser from caching, framing or running it.
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <memory>
+#include <string>
 #include <string_view>
+#include <vector>
 
 #include "appliance/base/log.h"
 #include "appliance/config/web_config.h"
 #include "appliance/http/http_server.h"
+#include "appliance/web/html.h"
 
 namespace holdfast {
 
-inline constexpr std::string_view kHtmlContent = "text/html; charset=utf-8";
-inline constexpr std::string_view kPlainContent = "text/plain; charset=utf-8";
-inline constexpr std::string_view kMetricsContent = "text/plain; version=0.0.4; charset=utf-8";
+struct PageParts {
+  std::string title;
+  std::string name;  // of the device or the gateway
+  std::string version;
+  std::chrono::seconds refresh{0};  // 0: never
+  Html sections;
+  Html footer{};
+};
 
-// Null without a [web] section, or if it cannot listen, which is logged. `answer` runs on the server's thread.
-std::unique_ptr<HttpServer> start_read_only_server(const WebConfig& web,
-                                                   std::function<ServerResponse(const ServerRequest&)> answer,
-                                                   Log& log);
+// A complete HTML document. Pure.
+std::string page_document(const PageParts& parts);
+
+// Each function runs on the server's thread.
+struct WebContent {
+  std::function<std::string(std::string_view query)> page;  // `query` is without the "?"
+  std::function<std::string()> metrics;
+  std::function<bool()> live;
+  std::function<std::vector<std::string>()> not_ready;  // the reasons; empty if it is ready
+};
+
+// Null without a [web] section, or if it cannot listen, which is logged.
+std::unique_ptr<HttpServer> start_read_only_server(const WebConfig& web, WebContent content, Log& log);
 
 }  // namespace holdfast

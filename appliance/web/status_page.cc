@@ -8,12 +8,12 @@
 #include <functional>
 #include <vector>
 
+#include "appliance/status/status_text.h"
 #include "appliance/status/uplink_answer.h"
 #include "appliance/status/uplink_text.h"
 #include "appliance/web/backlog_chart.h"
 #include "appliance/web/html.h"
-#include "appliance/web/page_style.h"
-#include "forwarder/code.h"
+#include "appliance/web/read_only_server.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -21,10 +21,14 @@ namespace {
 
 // Of each list on the page. Together with the rest, which is about 12 KiB, they keep the page below 50 KiB.
 constexpr std::size_t kListBytes = std::size_t{7} << 10;
-constexpr const char* kRefreshSeconds = "5";
+constexpr std::chrono::seconds kPageRefresh{5};
 constexpr double kFillWarning = 0.9;
 constexpr std::size_t kHeadlineName = 28;  // characters; a longer name would push the action off a phone's screen
-constexpr Nanoseconds kRecentDelivery = std::chrono::seconds(10);  // is evident from the rate
+// Alerts about records that were dropped, or that may be lost.
+constexpr auto kLossAlerts = std::to_array<std::string_view>(
+    {"lost", "records_evicted", "records_expired", "target_left_behind", "duplicate_unexpected"});
+constexpr auto kRiskAlerts = std::to_array<std::string_view>(
+    {"unsafe_file_system", "target_at_risk", "source_consumer_shared", "source_consumer_expires"});
 
 struct PageInput {
   const ApplianceStatus& status;
@@ -46,10 +50,6 @@ std::string_view query_value(std::string_view query, std::string_view name_and_e
 // Relative, so that the page also works under a reverse proxy's prefix.
 std::string page_link(std::string_view range, bool refresh) {
   return fmt::format("?range={}{}", range, refresh ? "" : "&refresh=off");
-}
-
-std::string records_phrase(std::uint64_t count) {
-  return count_text(count) + (count == 1 ? " record" : " records");
 }
 
 std::string rate_phrase(double per_second) {
@@ -84,6 +84,7 @@ struct PageRow {
   std::string badge;
   std::string details{};
   Html note{};
+  std::string endpoint{};
 };
 
 // A card with a row for each source, target or the like, worst first. Nothing if there are no rows.
@@ -94,7 +95,7 @@ Html rows_section(const char* id, const char* title, std::vector<PageRow> rows) 
   for (const PageRow& row : rows) {
     Html item = Html::markup("<div class=\"head\"><b>{}</b><span class=\"badge {}\">{}</span></div>",
                              {row.name, health_name(row.health), row.badge});
-    for (const Html& line : {Html(row.details), row.note}) {
+    for (const Html& line : {Html(row.endpoint), Html(row.details), row.note}) {
       if (!line.source().empty()) item += Html::markup("<small>{}</small>", {line});
     }
     items.push_back(std::move(item));
@@ -103,12 +104,11 @@ Html rows_section(const char* id, const char* title, std::vector<PageRow> rows) 
 }
 
 std::string page_headline(const HealthReport& report) {
-  if (report.issues.empty()) return "All is well";
+  if (report.health == Health::ok) return "All is well";
   if (report.health == Health::attention) return "Needs attention";
-  const auto awaited = [](const HealthIssue& one) { return one.awaited.empty() ? one.about : one.awaited; };
-  const std::string first = awaited(report.issues.front());
-  const bool several =
-      std::ranges::any_of(report.issues, [&](const HealthIssue& one) { return awaited(one) != first; });
+  const std::string& first = report.issues.front().about;
+  const bool several = std::ranges::any_of(
+      report.issues, [&](const Alert& one) { return one.severity == Health::waiting && one.about != first; });
   const std::string name = first.size() <= kHeadlineName ? first : first.substr(0, kHeadlineName) + "…";
   return fmt::format("Waiting for {}{}", name.empty() ? "the disk" : name, several ? " and others" : "");
 }
@@ -120,50 +120,89 @@ Html health_icon(Health health) {
   return Html::markup(R"(<rect width="24" height="24" rx="5"/><path d="M12 6v7M12 17.5v.1"/>)");
 }
 
-Html summary_entry(std::string_view problem, std::string_view action) {
-  return Html::markup("<p>{}</p><p class=\"action\"><b>What to do:</b> {}</p>",
-                      {html_sentence(problem), html_sentence(action)});
+std::string safety_text(const PageInput& page) {
+  const auto any_of = [&](const auto& codes) {
+    return std::ranges::any_of(page.report.issues,
+                               [&](const Alert& alert) { return std::ranges::count(codes, alert.code) > 0; });
+  };
+  const ApplianceStatus& status = page.status;
+  std::string text = page.report.not_ready.empty() ? "" : "New messages may not be accepted. ";
+  if (any_of(kLossAlerts)) return text + "Some records were dropped or may be lost";
+  if (any_of(kRiskAlerts)) return text + "Records are at risk";
+  const std::uint64_t queued = status.spool.in_custody;
+  if (queued == 0) return text + (status.spool.quarantined == 0 ? "No records are waiting" : "The records are safe");
+  text += fmt::format("{} {} safe on this device", counted(queued, "queued record"), queued == 1 ? "is" : "are");
+  if (status.expires && status.evicts) return text + ", unless expire_after passes or the spool fills";
+  if (status.expires) return text + ", unless expire_after passes";
+  return status.evicts ? text + ", unless the spool fills" : text;
+}
+
+Html summary_entry(const Alert& alert) {
+  Html entry = Html::markup("<p>{}</p>", {html_sentence(alert.problem)});
+  if (!alert.action.empty())
+    entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});
+  return entry;
 }
 
 Html summary_section(const PageInput& page) {
   std::vector<Html> entries;
-  const HealthIssue* previous = nullptr;
-  for (const HealthIssue& issue : page.report.issues) {
-    // One outage can raise several alerts.
-    if (previous == nullptr || previous->problem != issue.problem)
-      entries.push_back(summary_entry(issue.problem, issue.action));
-    previous = &issue;
-  }
+  entries.reserve(page.report.issues.size());
+  for (const Alert& issue : page.report.issues) entries.push_back(summary_entry(issue));
   if (entries.empty()) {
     const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
                                                          : "holdfast accepts messages and is delivering them";
-    entries.push_back(summary_entry(text, "nothing"));
+    entries.push_back(summary_entry({"", "", text, "nothing"}));
   }
+  const Html safety = page.report.issues.empty()
+                          ? Html()
+                          : Html::markup("<p class=\"safety\">{}</p>", {html_sentence(safety_text(page))});
   return Html::markup(
-      "<section id=\"summary\" class=\"{}\"><h1><svg viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{}</h1>{}"
+      "<section id=\"summary\" class=\"{}\"><h1><svg viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{}</h1>{}{}"
       "</section>",
       {health_name(page.report.health), health_icon(page.report.health), page_headline(page.report),
-       bounded_list(entries)});
+       bounded_list(entries), safety});
 }
 
 Html key_figure(const char* label, const std::string& value, const std::string& note, const Html& bar = {}) {
   return Html::markup("<div><dt>{}</dt><dd><b>{}</b>{}<small>{}</small></dd></div>", {label, value, bar, note});
 }
 
+// `unseen`: it has happened, but holdfast does not know when, as with a delivery by stick.
+Html last_event_figure(const char* label, std::optional<Nanoseconds> at, Nanoseconds now, const std::string& note,
+                       bool unseen = false) {
+  if (at) return key_figure(label, rounded_duration_text(now - *at) + " ago", note);
+  return unseen ? key_figure(label, "Unknown", "by stick") : key_figure(label, "Not yet", "since this start");
+}
+
+Html received_figure(const ApplianceStatus& status) {
+  const auto last = std::ranges::max_element(status.sources, {}, &SourceView::last_received);
+  if (last == status.sources.end()) return {};
+  return last_event_figure("Last received", last->last_received, status.monotonic, "from " + last->status.name);
+}
+
+Html delivered_figure(const ApplianceStatus& status) {
+  const auto last =
+      std::ranges::max_element(status.targets, {}, [](const TargetView& one) { return one.status.last_delivered; });
+  if (last == status.targets.end()) return {};
+  const bool delivered = std::ranges::any_of(status.spool.targets, [](const auto& one) { return one.delivered > 0; });
+  return last_event_figure("Last delivered", last->status.last_delivered, status.monotonic, "to " + last->status.target,
+                           delivered);
+}
+
 Html oldest_figure(const PageInput& page) {
   const char* label = "Oldest record";
   const std::optional<Nanoseconds>& age = page.report.oldest_age;
-  if (page.status.spool.in_custody == 0) return key_figure(label, "None", "nothing is queued");
+  if (page.status.spool.in_custody == 0) return {};
   if (!age) return key_figure(label, "Unknown", "the clock was changed");
   return key_figure(label, duration_text(*age),
                     page.status.wall.trusted ? "since it arrived" : "by the device's clock");
 }
 
 Html forecast_figure(const ApplianceStatus& status) {
+  const char* note = "at the current rate";
   if (status.spool.pressure.paused()) return key_figure("Intake", "Paused", "the spool is full");
-  if (status.drained_in) return key_figure("Drained in", duration_text(*status.drained_in), "at the current rate");
-  if (status.full_in) return key_figure("Full in", duration_text(*status.full_in), "at the current rate");
-  return key_figure("Forecast", "None", "no clear trend");
+  if (status.drained_in) return key_figure("Drained in", duration_text(*status.drained_in), note);
+  return status.full_in ? key_figure("Full in", rounded_duration_text(*status.full_in), note) : Html();
 }
 
 Html figures_section(const PageInput& page) {
@@ -172,11 +211,13 @@ Html figures_section(const PageInput& page) {
   const Html bar = Html::markup("<div class=\"bar {}\"><i style=\"width:{}\"></i></div>",
                                 {page.report.fill >= kFillWarning ? "attention" : "ok", percent});
   const char* unit = spool.in_custody == 1 ? "record" : "records";
-  return Html::markup("<section id=\"figures\"><dl>{}{}{}{}</dl></section>",
-                      {key_figure("Backlog", count_text(spool.in_custody),
-                                  fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes))),
-                       oldest_figure(page), forecast_figure(page.status),
-                       key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar)});
+  return Html::markup(
+      "<section id=\"figures\"><dl>{}{}{}{}{}{}</dl></section>",
+      {received_figure(page.status), delivered_figure(page.status),
+       key_figure("Backlog", count_text(spool.in_custody),
+                  fmt::format("{}, {}", unit, bytes_text(page.report.backlog_bytes))),
+       oldest_figure(page), key_figure("Spool used", percent, bytes_text(spool.disk_bytes) + " on disk", bar),
+       forecast_figure(page.status)});
 }
 
 Html history_section(const PageInput& page) {
@@ -193,6 +234,10 @@ Html history_section(const PageInput& page) {
       {links, render_chart(page.history, shown, page.status.spool.in_custody)});
 }
 
+std::string endpoint_text(const std::string& type, const std::string& address) {
+  return address.empty() ? type : type + " · " + address;
+}
+
 Html sources_section(const PageInput& page) {
   std::vector<PageRow> rows;
   for (const SourceHealthEntry& source : page.report.sources) {
@@ -201,7 +246,11 @@ Html sources_section(const PageInput& page) {
     append_count(details, source.verdicts.duplicates(), "repeated");
     append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
     append_count(details, source.view.status.pending, "waiting at the source");
-    rows.push_back({source.view.status.name, source.health, std::string(source.state), std::move(details)});
+    const std::optional<Nanoseconds>& at = source.view.last_received;
+    rows.push_back(
+        {source.view.status.name, source.condition.health, std::string(source.condition.word), std::move(details),
+         at ? html_sentence("last received " + rounded_duration_text(page.status.monotonic - *at) + " ago") : Html(),
+         endpoint_text(source.view.type, source.view.address)});
   }
   return rows_section("sources", "Sources", std::move(rows));
 }
@@ -211,15 +260,10 @@ Html target_note(const TargetHealthEntry& entry, Nanoseconds now) {
   const ForwarderStatus& target = entry.view->status;
   Html note;
   const auto add = [&](std::string_view sentence) { note += Html::markup("{} ", {html_sentence(sentence)}); };
-  if (!entry.failure.empty()) {
-    const std::string_view cause = target.detail.empty() ? code_text(entry.failure) : target.detail;
-    add(cause.empty() ? entry.failure : cause.substr(0, cause.rfind("; ")));  // the summary has the remedy
-  }
   if (const std::string wait = link_wait_text(link_answer(target.link)); !wait.empty()) add(wait);
   if (!entry.waits_for_uplink && target.next_attempt && *target.next_attempt - now >= std::chrono::seconds(1))
     add("next attempt in " + duration_text(*target.next_attempt - now));
-  if (target.last_settled && now - *target.last_settled >= kRecentDelivery)
-    add("last delivery " + duration_text(now - *target.last_settled) + " ago");
+  if (target.last_delivered) add("last delivered " + rounded_duration_text(now - *target.last_delivered) + " ago");
   return note;
 }
 
@@ -234,15 +278,17 @@ Html targets_section(const PageInput& page) {
     if (target.view && !target.view->status.link.uplink.empty())
       details += " · over " + target.view->status.link.uplink;
     if (target.queue.optional) details += " · optional";
-    rows.push_back({target.queue.name, target.health, std::string(target.state), std::move(details),
-                    target_note(target, page.status.monotonic)});
+    rows.push_back({target.queue.name, target.condition.health, std::string(target.condition.word), std::move(details),
+                    target_note(target, page.status.monotonic),
+                    target.view ? endpoint_text(target.view->type, target.view->address) : ""});
   }
   return rows_section("targets", "Targets", std::move(rows));
 }
 
 PageRow uplink_row(const UplinkStatus& uplink, const WallTime& now) {
   const Json fields = uplink_answer(uplink, now);
-  PageRow row{uplink.name, Health::waiting, uplink.state == UplinkState::closed ? "closed" : "urgent only"};
+  const Health closed = uplink.reason == UplinkReason::link_down ? Health::waiting : Health::ok;
+  PageRow row{uplink.name, closed, uplink.state == UplinkState::closed ? "closed" : "urgent only"};
   if (uplink.state == UplinkState::open) row = {uplink.name, Health::ok, "open"};
   if (uplink.needs_clock || !uplink.state_error.empty()) row.health = Health::attention;
   row.note = html_sentence(uplink_condition_text(fields));
@@ -289,7 +335,7 @@ Html quarantine_section(const PageInput& page) {
   std::vector<PageRow> rows;
   for (const auto& [reason, records] : page.status.spool.quarantined_by_reason)
     rows.push_back(
-        {std::string(reason_text(reason)), Health::attention, records_phrase(records), quarantine_meaning(reason)});
+        {std::string(reason_text(reason)), Health::attention, counted(records, "record"), quarantine_meaning(reason)});
   return rows_section("quarantine", "Quarantine", std::move(rows));
 }
 
@@ -297,15 +343,17 @@ Html dropped_section(const PageInput& page) {
   const Totals& totals = page.status.spool.totals;
   std::vector<PageRow> rows;
   if (totals.expired > 0)
-    rows.push_back({"expired", Health::waiting, records_phrase(totals.expired), "Not delivered within expire_after."});
+    rows.push_back(
+        {"expired", Health::waiting, counted(totals.expired, "record"), "Not delivered within expire_after."});
   if (totals.evicted > 0)
-    rows.push_back({"evicted", Health::waiting, records_phrase(totals.evicted), "Dropped because the spool was full."});
+    rows.push_back(
+        {"evicted", Health::waiting, counted(totals.evicted, "record"), "Dropped because the spool was full."});
   return rows_section("dropped", "Dropped", std::move(rows));
 }
 
 // In the order in which they appear.
-constexpr std::array kPageSections{summary_section, figures_section, history_section,    sources_section,
-                                   targets_section, uplinks_section, quarantine_section, dropped_section};
+constexpr std::array kPageSections{summary_section, figures_section,    sources_section, targets_section,
+                                   uplinks_section, quarantine_section, dropped_section, history_section};
 
 Html page_footer(const PageInput& page) {
   const ApplianceStatus& status = page.status;
@@ -326,15 +374,8 @@ std::string render_status_page(const ApplianceStatus& status, const HealthReport
   const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
   Html sections;
   for (const auto& section : kPageSections) sections += section(page);
-  const Html refresh = Html::markup("<meta http-equiv=\"refresh\" content=\"{}\">", {kRefreshSeconds});
-  return Html::markup(
-             "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">"
-             "<meta name=\"viewport\" content=\"width=device-width,initial-scale=1\">{}"
-             "<link rel=\"icon\" href=\"data:,\"><title>{} · {} · holdfast</title><style>{}</style></head>\n"
-             "<body><header><b>{}</b><span>holdfast {}</span></header><main>{}</main>{}</body></html>\n",
-             {page.refresh ? refresh : Html(), page_headline(report), site, Html::markup(kPageStyle), site,
-              status.version, sections, page_footer(page)})
-      .source();
+  return page_document({fmt::format("{} · {} · holdfast", page_headline(report), site), site, status.version,
+                        page.refresh ? kPageRefresh : std::chrono::seconds(0), sections, page_footer(page)});
 }
 
 }  // namespace holdfast

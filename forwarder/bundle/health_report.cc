@@ -49,6 +49,7 @@ Bytes encode_health(const DeviceHealth& health) {
   const std::size_t holds = std::min(health.holds.size(), kMostHolds);
   out.number(holds);
   for (std::size_t i = 0; i < holds; ++i) out.text(std::string_view(health.holds[i]).substr(0, kLongestHealthText));
+  if (health.waiting) out.number(1);
   return out.bytes();
 }
 
@@ -66,7 +67,9 @@ std::optional<DeviceHealth> decode_health(ByteView bytes) {
   health.budget_left = read_optional_number(in);
   health.next_contact_in = read_optional_seconds(in);
   for (std::size_t left = in.size(kMostHolds); left > 0; --left) health.holds.push_back(read_health_text(in));
-  return in.good() ? std::optional(std::move(health)) : std::nullopt;
+  if (!in.good()) return std::nullopt;
+  health.waiting = in.number() == 1;  // 0 if the field is absent
+  return health;
 }
 
 }  // namespace holdfast

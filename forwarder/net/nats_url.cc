@@ -87,4 +87,11 @@ std::string place_of(const NatsEndpoint& endpoint) {
   return fmt::format("{}://{}", endpoint.tls ? "tls" : "nats", host_and_port(endpoint));
 }
 
+std::string nats_servers_text(std::string_view url) {
+  std::string text;
+  for (const NatsEndpoint& endpoint : parse_nats_url(url).value_or(std::vector<NatsEndpoint>()))
+    text.append(text.empty() ? "" : ", ").append(place_of(endpoint));
+  return text;
+}
+
 }  // namespace holdfast

@@ -39,5 +39,7 @@ std::string decode_login(std::string_view text);
 
 // For texts: scheme, host and port; never the login.
 std::string place_of(const NatsEndpoint& endpoint);
+// The same for each URL of a list. Empty if the list is invalid.
+std::string nats_servers_text(std::string_view url);
 
 }  // namespace holdfast

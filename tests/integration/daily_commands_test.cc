@@ -107,7 +107,7 @@ TEST_F(Backlog, ExportAndRawShow_GiveExactPayloads_WithAndWithoutTheService) {
     const Json target =
         parse_json(box.command({"target", "list", "--json"}).out).value_or(Json())["targets"].list().at(0);
     EXPECT_EQ(target["type"].text(), "file");
-    EXPECT_TRUE(has(box.command({"target", "list"}).out, running ? "held                 4" : "stopped"));
+    EXPECT_TRUE(has(box.command({"target", "list"}).out, running ? "paused                    4" : "stopped"));
     if (running) {
       ASSERT_EQ(box.terminate(), 0);
     }

@@ -24,6 +24,7 @@ TEST(FirstContact, IdleTargetThatIsDown_IsNotOkUntilItIsReached) {
   scene.box.start();
   ASSERT_TRUE(status_says(scene.box, 1, "unreachable"));
   EXPECT_TRUE(needs_attention(scene.box, "target_not_reached"));
+  EXPECT_TRUE(status_says(scene.box, 1, ": WAITING"));
   EXPECT_FALSE(scene.box.target("hub")["reached"].flag());
   scene.hub.start();
   EXPECT_TRUE(status_says(scene.box, 0, ": OK"));

@@ -510,12 +510,25 @@ TEST_F(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) 
   EXPECT_TRUE(has(moved.get("/").body, "badge attention\">no_stream"));
   EXPECT_TRUE(eventually([&] { return has(moved.log(), "records are held (no_stream)"); })) << moved.log();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
-  EXPECT_TRUE(eventually([&] { return has(status(), "(no_stream): at the gateway: no stream"); })) << status();
+  EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: no stream"); })) << status();
 
   client.make_stream("NEW", {"new.>"});
   ASSERT_TRUE(truck.drains());
   EXPECT_EQ(moved.metric(alert), -1);
   EXPECT_TRUE(eventually([&] { return has(moved.log(), "alert cleared code=no_stream"); })) << moved.log();
+}
+
+TEST_F(GatewayTest, StoppedGateway_IsAnOutageOnTheDevice) {
+  Truck truck(office, hub.url(), "truck-1");
+  const int port = free_port();
+  truck.box.configure(truck.setup(hub.url(), "truck-1", fmt::format("[web]\nlisten = \"127.0.0.1:{}\"\n", port)));
+  truck.publish(1, 1);
+  truck.box.start();
+  ASSERT_TRUE(eventually([&] { return truck.count("in_custody") == 1; }));
+  ASSERT_TRUE(truck.shows("no_gateway"));
+  EXPECT_TRUE(has(truck.box.command({"status"}).out, "truck-1: WAITING"));
+  EXPECT_TRUE(eventually([&] { return has(web_request(port, "/").body, "Waiting for office</h1>"); }));
+  EXPECT_EQ(metric_value(web_request(port, "/metrics").body, R"(holdfast_target_blocked{target="office"})"), 0);
 }
 
 TEST_F(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
@@ -526,7 +539,8 @@ TEST_F(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
   truck.publish(1, 1);
   truck.box.start();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
-  EXPECT_TRUE(eventually([&] { return has(status(), "(directory_missing): at the gateway"); })) << status();
+  EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: directory not found"); }))
+      << status();
 }
 
 TEST_F(GatewayTest, Check_NamesMistakesInTheDevicesFile) {

@@ -31,6 +31,7 @@ TEST(Retention, DuringAnOutage_RecordsExpireAndAreEvicted_AndOnlyTheRestArrives)
   post("/telemetry/alarm", 1, 2);
   post("/telemetry/brief", 3, 7);
   ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["expired"].count() == 5; }, kPatience));
+  EXPECT_TRUE(needs_attention(box, "records_expired"));
   post("/telemetry/bulk", 8, 67);
   EXPECT_EQ(box.status()["accounting"]["evicted"].count(), 34U);
   EXPECT_TRUE(needs_attention(box, "records_evicted"));

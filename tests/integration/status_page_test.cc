@@ -116,6 +116,8 @@ TEST_F(StatusPage, InEachState_FitsAPhoneAndADesktop_AndShowsNoMessageContent) {
   ASSERT_TRUE(taken(scene_.box, 25));
   pages.push_back(page_with(headlines[1]));
   EXPECT_TRUE(eventually([&] { return metric("holdfast_backlog_records") == 25; }));
+  page_with(" ago</b><small>from edge");
+  EXPECT_TRUE(has(pages.back(), "nats · " + scene_.hub.url()));
   EXPECT_EQ(web_request(port_, "/live").status, 200);
   EXPECT_EQ(web_request(port_, "/ready").status, 200);
 

@@ -136,19 +136,22 @@ ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, cons
   return fit;
 }
 
-std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli) {
+std::optional<Alert> expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli) {
   // nats-server 2.10 lets an operator raise the stream's limit, but not remove it while the consumer exists.
   constexpr Nanoseconds kHarmless = std::chrono::hours(24 * 365);
   if (made.inactive_threshold <= Nanoseconds(0) || made.inactive_threshold >= kHarmless) return {};
-  return fmt::format(
-      "consumer {0} expires when idle for {1} (inactive_threshold), for example while holdfast is stopped; {2}. "
-      "If the stream has consumer_limits, set inactive_threshold to 315360000000000000 (87600h) and max_ack_pending "
-      "to {4} there: save its configuration as stream.json, edit that, and run {5}. Then run {3}",
-      made.name, duration_text(made.inactive_threshold),
-      stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
-                         : "the stream keeps its messages, but the consumer must then be recreated",
-      cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"}), made.max_ack_pending,
-      cli.command({"stream", "edit", stream.name, "--config", "stream.json"}));
+  return Alert{
+      "source_consumer_expires", "",
+      fmt::format("consumer {} expires when idle for {} (inactive_threshold), for example while holdfast is "
+                  "stopped; {}",
+                  made.name, duration_text(made.inactive_threshold),
+                  stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
+                                     : "the stream keeps its messages, but the consumer must then be recreated"),
+      fmt::format("if the stream has consumer_limits, set inactive_threshold to 315360000000000000 (87600h) and "
+                  "max_ack_pending to {} there: save its configuration as stream.json, edit that, and run {}. Then "
+                  "run {}",
+                  made.max_ack_pending, cli.command({"stream", "edit", stream.name, "--config", "stream.json"}),
+                  cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"}))};
 }
 
 std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer,

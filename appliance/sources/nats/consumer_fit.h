@@ -1,9 +1,11 @@
 // The consumer that we ask for, and whether the one that is there will do. Pure.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/sources/nats/nats_cli.h"
 #include "forwarder/clients/nats/nats_messages.h"
 
@@ -47,8 +49,8 @@ struct ConsumerFit {
 ConsumerFit fit_of(const ConsumerConfig& asked, const ConsumerConfig& made, const StreamInfo& stream,
                    const NatsCli& cli);
 
-// A warning if the server deletes the consumer when it is idle; otherwise empty.
-std::string expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli);
+// A warning if the server deletes the consumer when it is idle.
+std::optional<Alert> expiry_warning(const ConsumerConfig& made, const StreamInfo& stream, const NatsCli& cli);
 // The cause and remedy of an error in creating a consumer.
 std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer,
                             const NatsCli& cli);

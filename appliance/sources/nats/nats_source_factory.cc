@@ -8,6 +8,7 @@
 #include "appliance/sources/nats/source_own_output.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/net/nats_url.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/nats/nats_factory.h"
 #include "spool/base/text_encoding.h"
@@ -174,6 +175,10 @@ void NatsSourceFactory::validate(const SourceConfig& source, std::span<const App
 
 void NatsSourceFactory::check_environment(const KeyLines& lines, Findings& findings) const {
   check_address_files(options_.nats, lines, findings);
+}
+
+std::string NatsSourceFactory::address() const {
+  return nats_servers_text(options_.nats.url);
 }
 
 std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, Spool& spool) const {

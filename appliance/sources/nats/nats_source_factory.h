@@ -17,6 +17,7 @@ class NatsSourceFactory final : public SourceFactory {
   std::unique_ptr<DeadLetters> create_dead_letters(const std::string& site) const override;
   Result<std::string> discover_subject() const override;
   Result<std::unique_ptr<Sender>> create_sender() const override;
+  std::string address() const override;
 
   const NatsSourceOptions& options() const { return options_; }
   const std::string& dead_letter() const { return dead_letter_; }

@@ -8,13 +8,21 @@ namespace {
 // Once a name is shared, each probe crosses the uplink.
 constexpr Nanoseconds kSharedProbeInterval = std::chrono::minutes(10);
 
+Alert denial_alert(std::string_view effect, std::string_view subject) {
+  return {.code = "source_not_permitted",
+          .about = "",
+          .problem = fmt::format("{}the NATS user lacks the permission to publish to {}", effect, subject),
+          .action = "add it to the user's permissions",
+          .on_hold = true};
+}
+
 }  // namespace
 
 std::string denial_text(std::string_view subject) {
-  return fmt::format("the NATS user lacks the permission to publish to {}; add it to the user's permissions", subject);
+  return denial_alert("", subject).text();
 }
 
-void SourceHealth::note_bound(std::string expiry_warning, std::string rename_advice) {
+void SourceHealth::note_bound(std::optional<Alert> expiry_warning, std::string rename_advice) {
   expiry_warning_ = std::move(expiry_warning);
   rename_advice_ = std::move(rename_advice);
   denied_request_.clear();
@@ -46,6 +54,7 @@ void SourceHealth::note_denial(std::string subject) {
     ack_denied_ = true;
   } else if (subject.find(".CONSUMER.MSG.NEXT.") != std::string::npos) {
     pull_problem_ = denial_text(subject);
+    denied_pull_ = std::move(subject);
     pull_denied_ = true;
   } else {
     denied_request_ = std::move(subject);
@@ -69,30 +78,30 @@ bool SourceHealth::probe_answered(std::optional<std::uint64_t> number, Moment no
   return !std::exchange(probe_.shared, true);
 }
 
-std::vector<SourceAlert> SourceHealth::alerts(const std::string& name, const ConsumerInfo& consumer,
-                                              bool may_be_shared) const {
-  std::vector<SourceAlert> all;
+std::vector<Alert> SourceHealth::alerts(const std::string& name, const ConsumerInfo& consumer,
+                                        bool may_be_shared) const {
+  std::vector<Alert> all;
   if (ack_denied_) {
-    all.push_back({"source_not_permitted", "messages cannot be acknowledged: " + denial_text("$JS.ACK.>"), true});
+    all.push_back(denial_alert("messages cannot be acknowledged: ", "$JS.ACK.>"));
   } else if (pull_denied_) {
-    all.push_back({"source_not_permitted", "messages cannot be pulled: " + pull_problem_, true});
+    all.push_back(denial_alert("messages cannot be pulled: ", denied_pull_));
   } else if (stall_.stalled()) {
     all.push_back(
-        {"source_stalled",
-         fmt::format("consumer {0} has {1} pending and {2} unacknowledged messages and makes no progress; "
-                     "{3}{4}check {5}, the user's permissions and the server's log",
-                     name, consumer.pending, consumer.unacknowledged, pull_problem_, pull_problem_.empty() ? "" : "; ",
+        {"source_stalled", "",
+         fmt::format("consumer {} has {} pending and {} unacknowledged messages and makes no progress{}{}", name,
+                     consumer.pending, consumer.unacknowledged, pull_problem_.empty() ? "" : "; ", pull_problem_),
+         fmt::format("check {}, the user's permissions and the server's log",
                      options_.cli().command({"consumer", "info", options_.stream, name})),
-         true});
+         Health::attention, true});
   }
   if (probe_.shared || may_be_shared) {
-    all.push_back({"source_consumer_shared",
+    all.push_back({"source_consumer_shared", "",
                    fmt::format("another site {} a consumer named {} on a stream named {}. Acknowledgements cross leaf "
-                               "node connections, so messages are at risk of loss at both sites; {}",
-                               probe_.shared ? "has" : "may have", name, options_.stream, rename_advice_),
-                   probe_.shared});
+                               "node connections, so messages are at risk of loss at both sites",
+                               probe_.shared ? "has" : "may have", name, options_.stream),
+                   rename_advice_, Health::attention, probe_.shared});
   }
-  if (!expiry_warning_.empty()) all.push_back({"source_consumer_expires", expiry_warning_, false});
+  if (expiry_warning_) all.push_back(*expiry_warning_);
   return all;
 }
 

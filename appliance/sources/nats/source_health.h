@@ -25,7 +25,7 @@ class SourceHealth {
 
   void note_connected() { probe_.next_at = {}; }
   void note_renamed() { probe_ = {.number = probe_.number + 1}; }
-  void note_bound(std::string expiry_warning, std::string rename_advice);
+  void note_bound(std::optional<Alert> expiry_warning, std::string rename_advice);
   void note_consumer(const ConsumerInfo& consumer);
   void note_delivery(bool first);
   void note_pull_status();
@@ -41,7 +41,7 @@ class SourceHealth {
   bool probe_answered(std::optional<std::uint64_t> number, Moment now);
   bool name_is_shared() const { return probe_.shared; }
 
-  std::vector<SourceAlert> alerts(const std::string& name, const ConsumerInfo& consumer, bool may_be_shared) const;
+  std::vector<Alert> alerts(const std::string& name, const ConsumerInfo& consumer, bool may_be_shared) const;
 
  private:
   // The search for other consumers that receive this one's acknowledgements.
@@ -56,7 +56,8 @@ class SourceHealth {
   StallDetector stall_;
   std::uint64_t watched_floor_ = 0;
   bool ack_denied_ = false, pull_denied_ = false;
-  std::string denied_request_, pull_problem_, expiry_warning_, rename_advice_;
+  std::string denied_request_, denied_pull_, pull_problem_, rename_advice_;
+  std::optional<Alert> expiry_warning_;
 };
 
 }  // namespace holdfast

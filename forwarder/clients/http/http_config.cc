@@ -71,4 +71,9 @@ std::string address_of(const HttpUrl& url) {
   return host + ':' + port;
 }
 
+std::string http_origin_text(std::string_view url) {
+  const auto parts = parse_http_url(url);
+  return parts ? parts->scheme + "://" + address_of(*parts) : "";
+}
+
 }  // namespace holdfast

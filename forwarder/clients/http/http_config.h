@@ -25,6 +25,8 @@ void check_http_client(const KeyLines& lines, const HttpClientOptions& client, c
 
 // host:port of a URL, its scheme's own port where it names none.
 std::string address_of(const HttpUrl& url);
+// scheme://host:port, without the path and the query. Empty if the URL is invalid.
+std::string http_origin_text(std::string_view url);
 
 // Fills in `make`, `upstream_address` and `deadline` for a target that reaches `url` with `options.client`.
 template <typename ConcreteTarget, typename Options>

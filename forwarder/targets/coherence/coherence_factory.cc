@@ -58,6 +58,8 @@ class CoherenceTargetFactory final : public TargetFactory {
     in.bytes("max_message_bytes", options_.max_message_bytes, 64U << 10U, 256U << 20U);
   }
 
+  std::string address() const override { return http_origin_text(options_.url); }
+
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {
     const KeyLines& lines = target.lines;
     const HttpClientOptions& client = options_.client;

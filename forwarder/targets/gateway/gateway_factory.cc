@@ -94,6 +94,10 @@ std::unique_ptr<Target> GatewayTargetFactory::create() const {
   return make_gateway_target(options_);
 }
 
+std::string GatewayTargetFactory::address() const {
+  return has_url_ ? nats_servers_text(options_.nats.url) : "by stick";
+}
+
 CertifiedTarget GatewayTargetFactory::for_certification(const std::string& /*subject*/) const {
   CertifiedTarget target;
   target.make = [options = options_](const std::string& connect_to) {

@@ -15,6 +15,7 @@ class GatewayTargetFactory final : public TargetFactory {
   // Without a URL, the target holds every record.
   std::unique_ptr<Target> create() const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
+  std::string address() const override;
   bool uses_network() const override { return has_url_; }
   const BundleSettings* bundle_settings() const override { return &options_.bundles; }
   // The gateway can publish to a hub whose messages reach this device's stream over a leaf connection.

@@ -205,6 +205,14 @@ void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
 }
 
+std::string HttpTargetFactory::address() const {
+  return http_origin_text(options_.url);
+}
+
+std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
+  return {"forbidden", "in_progress", "server_error", "unknown_status"};
+}
+
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {
   CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(options_.url));
   if (!verify_url_.empty()) target.readback = make_http_readback(verify_url_, options_);

@@ -14,6 +14,8 @@ class HttpTargetFactory final : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override { return std::make_unique<HttpTarget>(options_); }
   CertifiedTarget for_certification(const std::string& subject) const override;
+  std::string address() const override;
+  std::vector<std::string_view> rejectable_codes() const override;
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

@@ -119,6 +119,10 @@ void NatsTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   check_address_files(options_.nats, lines, findings);
 }
 
+std::string NatsTargetFactory::address() const {
+  return nats_servers_text(options_.nats.url);
+}
+
 CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject) const {
   // Without {key}, the template would give every test record the same key, and possibly that of a real value.
   const bool shared_key = !key_template_.empty() && key_template_.find("{key}") == std::string::npos;

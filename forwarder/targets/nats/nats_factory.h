@@ -14,6 +14,7 @@ class NatsTargetFactory final : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override { return std::make_unique<NatsTarget>(options_); }
   CertifiedTarget for_certification(const std::string& subject) const override;
+  std::string address() const override;
   bool may_loop_back() const override { return true; }
 
   const NatsTargetOptions& options() const { return options_; }

@@ -95,6 +95,8 @@ class NosqlTargetFactory final : public TargetFactory {
                                                     std::chrono::milliseconds(1));
   }
 
+  std::string address() const override { return http_origin_text(options_.endpoint); }
+
   void validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const override {
     const KeyLines& lines = target.lines;
     check_http_client(lines, options_.client, options_.proxy_login_file, options_.endpoint, "endpoint", findings);

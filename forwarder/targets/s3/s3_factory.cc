@@ -154,6 +154,10 @@ void S3TargetFactory::check_environment(const KeyLines& lines, Findings& finding
   if (!read.ok()) findings.error(lines, "credentials_file", secret_problem(read.error()));
 }
 
+std::string S3TargetFactory::address() const {
+  return http_origin_text(options_.place.endpoint) + ", bucket " + options_.place.bucket;
+}
+
 CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*/) const {
   auto url = parse_s3_endpoint(options_.place.endpoint);
   if (url && options_.place.virtual_host) url->host = options_.place.bucket + '.' + url->host;

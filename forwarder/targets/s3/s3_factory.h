@@ -14,6 +14,7 @@ class S3TargetFactory final : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override { return std::make_unique<S3Target>(options_); }
   CertifiedTarget for_certification(const std::string& subject) const override;
+  std::string address() const override;
 
   const S3TargetOptions& options() const { return options_; }
 

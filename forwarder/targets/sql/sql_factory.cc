@@ -1,5 +1,7 @@
 #include "forwarder/targets/sql/sql_factory.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <array>
 #include <utility>
@@ -412,6 +414,16 @@ void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findin
 
 std::unique_ptr<Target> SqlTargetFactory::create() const {
   return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server));
+}
+
+std::string SqlTargetFactory::address() const {
+  const SqlServer& server = options_.server;
+  if (server.host.empty()) {
+    const std::string name = data_source();
+    return name.substr(name.rfind('@') + 1);  // a connect string may begin with a login
+  }
+  return fmt::format("{}, port {}{}{}", server.host, server.port, server.database.empty() ? "" : ", database ",
+                     server.database);
 }
 
 CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) const {

@@ -17,6 +17,7 @@ class SqlTargetFactory : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
+  std::string address() const override;
   std::vector<std::string> subjects() const override;
   std::optional<std::string> schema() const override;
 

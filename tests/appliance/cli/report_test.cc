@@ -60,7 +60,7 @@ ApplianceStatus good_status() {
   view.status.target = "hub";
   view.status.state = ForwarderState::flowing;
   view.status.since = 1000s;
-  view.status.last_settled = 4999s;
+  view.status.last_delivered = 4999s;
   view.per_second = 1203.9;
   status.targets.push_back(view);
   return status;
@@ -132,11 +132,29 @@ TEST(Report, AGoodNight_FitsOneGlance) {
 TEST(Report, PauseWithoutABacklog_NamesWhatTakesTheSpace) {
   ApplianceStatus status = good_status();
   status.spool.pressure.kind = PressureKind::disk_bytes;
-  EXPECT_TRUE(attentions(status).at(0).text.ends_with("; remove other files from the disk, or lower that limit"));
+  EXPECT_TRUE(attentions(status).at(0).text().ends_with("; remove other files from the disk, or lower that limit"));
   status.spool.pressure.kind = PressureKind::max_bytes;
-  EXPECT_TRUE(attentions(status).at(0).text.ends_with("is reached; raise the limit"));
+  EXPECT_TRUE(attentions(status).at(0).text().ends_with("is reached; raise the limit"));
   status.spool.quarantine_bytes = 50U << 20;
-  EXPECT_TRUE(attentions(status).at(0).text.ends_with("quarantined records, which take 50.0 MiB, or raise the limit"));
+  EXPECT_TRUE(
+      attentions(status).at(0).text().ends_with("quarantined records, which take 50.0 MiB, or raise the limit"));
+}
+
+TEST(Report, SmallDisk_ShowsItsOwnCapacityInsteadOfMaxBytes) {
+  ApplianceStatus status = good_status();
+  status.spool.disk_bytes = 14U << 20;
+  status.spool.free_bytes = 40U << 20;
+  status.min_free_bytes = 5U << 20;
+  EXPECT_NE(status_text(status).find("14.0 MiB used of 49.0 MiB, 40.0 MiB free"), std::string::npos);
+  EXPECT_EQ(status_answer(status)["disk"]["max_bytes"].count(), status.max_bytes);
+}
+
+TEST(Report, ServiceOfAnEarlierRelease_IsShownWithItsOwnStates) {
+  const auto answer = parse_json(R"({"running": true, "good": false, "site": "a", "configured_site": "a",
+      "targets": [{"name": "hub", "configured": true, "state": "holding"}], "disk": {"max_bytes": 1024}})");
+  const std::string text = report_text("status", answer.value_or(Json()));
+  for (const char* part : {"NEEDS ATTENTION", "holding", "used of 1.0 KiB"})
+    EXPECT_NE(text.find(part), std::string::npos) << text;
 }
 
 TEST(Report, ShortenedLedger_SaysHowLongDuplicatesAreRecognised) {
@@ -152,24 +170,25 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
   const std::string text = status_text(bad_status());
   expect_fits(text);
   EXPECT_EQ(text,
-            "holdfast at truck-07: ATTENTION\n"
+            "holdfast at truck-07: NEEDS ATTENTION\n"
             "  - intake is paused, with 987,654 messages waiting at the source:\n"
             "    spool.max_bytes is reached; restore delivery or raise the limit\n"
             "  - the disk is slow: a sync took 2.4 s; check its health and load\n"
             "  - source local is on hold: the consumer holdfast of TELEMETRY was made by\n"
             "    somebody else and filters other subjects\n"
-            "  - target hub has been failing for 1 h 6 min, 1,234,560 records queued, next\n"
-            "    retry in 23 s (no_connection)\n"
+            "  - target hub: unrecognised failure (no_connection). It has accepted nothing\n"
+            "    for 1 h 6 min, with 1,234,560 records queued, next retry in 23 s; fix the\n"
+            "    cause, and delivery resumes by itself\n"
             "  - 1 acknowledged record lost (missing or corrupt); check the disk and run\n"
             "    `holdfast audit`\n"
             "  - target old-hub is no longer configured but has 7 records queued; restore it,\n"
             "    or run `holdfast spool retarget old-hub NEW`\n"
             "  - 3 records in quarantine; see `holdfast quarantine list`\n"
             "\n"
-            "sources     local          held       0/s, 987,654 waiting in the stream, 256\n"
-            "            unacknowledged\n"
+            "sources     local          needs attention 0/s, 987,654 waiting in the stream,\n"
+            "            256 unacknowledged\n"
             "backlog     1,234,567 records, 1.3 GiB; the oldest is 2 d 4 h old\n"
-            "targets     hub            holding    0/s, 1,234,560 queued, retry in 23 s\n"
+            "targets     hub            needs attention 0/s, 1,234,560 queued, retry in 23 s\n"
             "              since startup: delivered 1,234,567, duplicates 12, rejected 2;\n"
             "            last 1 s ago\n"
             "              last error, 40 s ago: cannot connect to hub.example:4222: no route\n"
@@ -234,11 +253,9 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   status.spool.targets[0].waiting_records = 900;
   std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub has been failing for 1 h 0 min, 900 records queued, next retry in\n"
-                      "    23 s (server_error): "),
-            std::string::npos)
-      << text;
-  EXPECT_TRUE(attentions(status).at(0).text.ends_with(": " + std::string(code_text("server_error"))));
+  EXPECT_EQ(attentions(status).at(0).problem,
+            "target hub: " + std::string(code_text("server_error")) +
+                " (server_error). It has accepted nothing for 1 h 0 min, with 900 records queued, next retry in 23 s");
   EXPECT_EQ(text.find("rejected"), std::string::npos) << text;
 
   hub.state = ForwarderState::holding;
@@ -253,8 +270,8 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   hub.window.refused = 1;
   text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub has not accepted 1 record for 1 h 0 min, next retry in 23 s\n    (no_answer): "),
-            std::string::npos)
+  EXPECT_TRUE(attentions(status).at(0).problem.ends_with(
+      "(no_answer). It has not accepted 1 record for 1 h 0 min, next retry in 23 s"))
       << text;
 }
 
@@ -268,8 +285,7 @@ TEST(Report, ARecordThatIsStuck_IsTold_ThoughItsTargetFlows) {
   hub.next_attempt = 5023s;
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - target hub keeps refusing 1 record but accepts others, next retry in 23 s\n    (raised): "),
-            std::string::npos)
+  EXPECT_TRUE(attentions(status).at(0).problem.ends_with("(raised). It keeps failing on 1 record, next retry in 23 s"))
       << text;
   EXPECT_TRUE(status_answer(status)["on_hold"].flag());
 }
@@ -404,7 +420,7 @@ TEST(StatusAnswer, EveryAttention_HasACodeOfItsOwn) {
   status.spool.site_changed = true;
   status.spool.unsafe_file_system = true;
   std::string codes;
-  for (const Attention& one : attentions(status)) codes += std::string(one.code) + ' ';
+  for (const Alert& one : attentions(status)) codes += std::string(one.code) + ' ';
   EXPECT_EQ(
       codes,
       "intake_paused slow_disk unsafe_file_system source_on_hold source_not_connected source_hung source_no_stream "
@@ -578,7 +594,7 @@ TEST(Report, Status_ShowsForecastsAndQuarantineReasons) {
   EXPECT_NE(status_text(status).find("3 records, 12.1 KiB: 2 no_route, 1 conflict\n"), std::string::npos);
   status.drained_in.reset();
   status.full_in = 26h;
-  EXPECT_NE(status_text(status).find("will be full in about 1 d 2 h\n"), std::string::npos) << status_text(status);
+  EXPECT_NE(status_text(status).find("will be full in about 26 h\n"), std::string::npos) << status_text(status);
   EXPECT_EQ(status_text(status).find("remaining"), std::string::npos);
 }
 
@@ -636,7 +652,7 @@ ApplianceStatus closed_uplink_status() {
 
 std::string alert_codes(const ApplianceStatus& status) {
   std::string codes;
-  for (const Attention& alert : attentions(status)) codes += std::string(alert.code) + ' ';
+  for (const Alert& alert : attentions(status)) codes += std::string(alert.code) + ' ';
   return codes;
 }
 
@@ -668,13 +684,11 @@ TEST(UplinkReport, ClosedUplink_IsShownInLocalTime_AndIsNoAlert) {
 TEST(UplinkReport, TargetWithUplinks_RaisesAnAlertOnlyIfItFailsWhileItMaySend) {
   ApplianceStatus status = closed_uplink_status();
   ForwarderStatus& target = status.targets[0].status;
-  target.window.stuck = 1;
   target.contact_code = "unreachable";
   for (const LinkWait wait : {LinkWait::closed, LinkWait::no_route, LinkWait::gathering, LinkWait::budget}) {
     target.link.wait = wait;
     EXPECT_EQ(alert_codes(status), "");
   }
-  target.window.stuck = 0;
   target.state = ForwarderState::idle;
   EXPECT_EQ(alert_codes(status), "");
   target.link.wait = LinkWait::none;

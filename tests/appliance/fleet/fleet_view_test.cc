@@ -14,6 +14,7 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/status/device_report.h"
+#include "forwarder/bundle/health_report.h"
 #include "forwarder/encoding/utc_time.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
@@ -94,6 +95,29 @@ TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   EXPECT_EQ(report().oldest_age, std::nullopt) << "the clock was not set then";
 }
 
+TEST_F(DeviceReport, TellsAnOutageFromAFault) {
+  status.spool.targets[0].active = true;
+  ForwarderStatus& other = status.targets.emplace_back().status;
+  other.target = "archive";
+  EXPECT_EQ(reported_health(report()), Health::ok);
+  other.state = ForwarderState::waiting;
+  other.link.wait = LinkWait::no_route;
+  EXPECT_EQ(reported_health(report()), Health::waiting);
+  other.state = ForwarderState::holding;
+  other.window.standing = StandingKind::cut_off;
+  other.window.code = "unreachable";
+  EXPECT_EQ(reported_health(report()), Health::waiting);
+  EXPECT_EQ(decode_health(encode_health(report())), report());
+  other.window.code = "credentials_refused";
+  EXPECT_EQ(reported_health(report()), Health::attention);
+
+  other.target = "office";
+  EXPECT_EQ(reported_health(report()), Health::ok) << "the report's arrival disproves it";
+  other.window.stuck = 1;
+  other.window.costliest = FailingRecord{{}, "no_answer", 1, 3, 3, 1h, true};
+  EXPECT_EQ(report().holds, Texts{"target_on_hold"});
+}
+
 TEST_F(DeviceReport, NextContact_AllowsForHoursBudgetAndClock) {
   EXPECT_EQ(next(), 25h + 5min);
   add_uplink("depot");
@@ -166,7 +190,7 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
 
   const FleetView view = make_fleet_view(members, entries, kNoon);
   EXPECT_EQ(sites_of(view), (Texts{"later", "late", "held", "new", "weekly", "stick", "heard", "idle"}));
-  EXPECT_EQ(fleet_summary(view.totals), "8 devices: 2 late, 1 with alerts, 1 never seen, 4 ok");
+  EXPECT_EQ(fleet_summary(view.totals), "8 devices: 2 late, 1 needs attention, 1 never seen, 4 ok");
   EXPECT_EQ(view.totals.backlog_records, 20U);
   EXPECT_EQ(view.rows[6].health, health_of(3));
   EXPECT_EQ(sites_of(make_fleet_view(members, entries, kNoon, 2)), (Texts{"later", "late"}));
@@ -192,6 +216,22 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
     EXPECT_NE(manual.find((*name)[1].str() + '`'), std::string::npos) << (*name)[1];
   for (const auto& [field, value] : heard.fields())
     EXPECT_NE(manual.find('`' + field + '`'), std::string::npos) << field;
+}
+
+TEST_F(FleetViews, DeviceInAnOutage_IsWaiting_AndKeepsItsJsonState) {
+  DeviceHealth outage = health_of(9, 25h, {"target_on_hold"});
+  outage.waiting = true;
+  store(enrol("outage"), 1h, outage);
+  store(enrol("fault"), 1h, health_of(1, 25h, {"target_on_hold"}));
+  const FleetView view = make_fleet_view(members, entries, kNoon);
+  EXPECT_EQ(sites_of(view), (Texts{"fault", "outage"}));
+  EXPECT_EQ(fleet_summary(view.totals), "2 devices: 1 needs attention, 1 waiting");
+  EXPECT_EQ(fleet_state_text(view.rows.at(0), kNoon), "needs attention");
+  EXPECT_NE(fleet_section(view).source().find("badge waiting\">waiting<"), std::string::npos);
+  const Json row = fleet_answer(view)["devices"].list().at(1);
+  EXPECT_EQ(row["state"].text(), "alert");
+  EXPECT_EQ(row["health"].text(), "waiting");
+  EXPECT_EQ(metric_value(fleet_metrics(view), R"(holdfast_fleet_unhealthy_devices{state="waiting"})"), 1);
 }
 
 TEST_F(FleetViews, ExtremeReports_StayTextAndBounded) {

@@ -307,7 +307,8 @@ TEST_F(Hub, OneKeySiteUnderSeveralEnrolledSites_RaisesAnAlertForADay) {
   EXPECT_TRUE(note(a, "image", false, 1h).empty());
   const auto alerts = note(b, "image", false, 2h);
   ASSERT_EQ(alerts.size(), 1u);
-  EXPECT_NE(alerts[0].find("a and b:1, send idempotency keys of the same site image"), std::string::npos) << alerts[0];
+  EXPECT_NE(alerts[0].problem.find("a and b:1, send idempotency keys of the same site image"), std::string::npos)
+      << alerts[0].problem;
   EXPECT_EQ(sites.alerts(25h).size(), 1u);
   EXPECT_TRUE(sites.alerts(26h).empty());
   EXPECT_TRUE(note(b, "a", false, 30h).empty()) << "a granted backlog";

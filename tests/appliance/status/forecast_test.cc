@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "appliance/status/status_text.h"
+
 namespace holdfast {
 namespace {
 
@@ -96,6 +98,48 @@ TEST(Forecast, ChangeOfDirection_ShowsWithinSeconds_WithTheNetRate) {
   const Forecast filling = backlog.run(30, 10, 0);
   EXPECT_FALSE(filling.drained_in);
   EXPECT_TRUE(filling.full_in);
+}
+
+TEST(Forecast, OnlyDeliveries_CountAsDraining) {
+  for (std::uint64_t Totals::*cause : {&Totals::expired, &Totals::discarded, &Totals::lost}) {
+    for (const std::uint64_t delivered : {0U, 10U}) {
+      SimulatedBacklog backlog;
+      backlog.run(1, 2000, 0);
+      Forecast forecast;
+      for (int second = 0; second < 10; ++second) {
+        backlog.spool.totals.*cause += 90;
+        forecast = backlog.run(1, 0, 90 + delivered);
+      }
+      EXPECT_EQ(forecast.drained_in, delivered == 0 ? std::nullopt : std::optional<Nanoseconds>(100s));
+    }
+  }
+}
+
+TEST(Forecast, OtherProgramsWrites_CountOnlyIfTheyGoOnForMinutes) {
+  SimulatedBacklog backlog;
+  backlog.spool.free_bytes = 4096ULL * 1'000'000;
+  backlog.total_inodes = 10'000'000;
+  backlog.spool.free_inodes = 2'000'000;
+  const auto run_beside_writer = [&](int seconds) {
+    Forecast forecast;
+    for (int second = 0; second < seconds; ++second) {
+      backlog.spool.free_bytes -= 4096ULL * 99;
+      backlog.spool.free_inodes -= 99;
+      forecast = backlog.run(1, 1, 0);
+    }
+    return forecast;
+  };
+  EXPECT_EQ(run_beside_writer(10).full_in, 999'000s);
+  EXPECT_EQ(backlog.run(10, 1, 0).full_in, 998'990s);
+  EXPECT_EQ(run_beside_writer(400).full_in.value_or(0s) / 1min, 159);
+}
+
+TEST(Forecast, Estimates_AreRoundedToOneUnit) {
+  EXPECT_EQ(rounded_duration_text(-1s), "0 s");
+  EXPECT_EQ(rounded_duration_text(303s), "5 min");
+  EXPECT_EQ(rounded_duration_text(30h + 10min), "30 h");
+  EXPECT_EQ(rounded_duration_text(24h * 20), "3 weeks");
+  EXPECT_EQ(rounded_duration_text(24h * 128 + 17h), "4 months");
 }
 
 TEST(Forecast, BurstsAndRecordsInFlight_AreNoTrend) {

@@ -4,14 +4,15 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/base/rate_meter.h"
+#include "appliance/status/appliance_status.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
 
-const Attention kHub{"target_on_hold", "hub", "target hub takes nothing for 0 s", true};
-const Attention kShelf{"target_on_hold", "shelf", "target shelf takes nothing", true};
+const Alert kHub{"target_on_hold", "hub", "target hub takes nothing for 0 s"};
+const Alert kShelf{"target_on_hold", "shelf", "target shelf takes nothing"};
 
 TEST(Watch, WhatLasts_IsToldOnce_AndOnceWhenItIsOver) {
   Watch watch;
@@ -39,9 +40,9 @@ TEST(Watch, WhatPasses_IsNotWorthALine) {
 TEST(Watch, TheWords_AreThoseOfTheMoment) {
   Watch watch;
   (void)watch.look(0s, {kHub});
-  Attention later = kHub;
-  later.text = "target hub takes nothing for 5 s";
-  EXPECT_EQ(watch.look(5s, {later}).began.at(0).text, later.text);
+  Alert later = kHub;
+  later.problem = "target hub takes nothing for 5 s";
+  EXPECT_EQ(watch.look(5s, {later}).began.at(0).problem, later.problem);
 }
 
 TEST(Watch, TwoTargets_AreTwoThings) {
@@ -54,8 +55,8 @@ TEST(Watch, TwoTargets_AreTwoThings) {
 }
 
 TEST(Watch, AlertThatCannotBeChecked_IsNotResolved) {
-  const Attention no_stream{"source_no_stream", "edge", "", true}, offline{"source_not_connected", "edge", "", true};
-  const Attention lane{"lane_on_hold", "hub", "", true}, held{"target_held", "hub", "", true};
+  const Alert no_stream{"source_no_stream", "edge", ""}, offline{"source_not_connected", "edge", ""};
+  const Alert lane{"lane_on_hold", "hub", ""}, held{"target_held", "hub", ""};
   Watch watch;
   (void)watch.look(0s, {no_stream, lane});
   EXPECT_EQ(watch.look(3s, {no_stream, lane}).began.size(), 2u);
@@ -64,9 +65,20 @@ TEST(Watch, AlertThatCannotBeChecked_IsNotResolved) {
   const auto back = watch.look(9s, {no_stream, lane});
   EXPECT_TRUE(back.began.empty());
   ASSERT_EQ(back.ended.size(), 2u);
-  EXPECT_STREQ(back.ended[0].code, offline.code);
-  EXPECT_STREQ(back.ended[1].code, held.code);
+  EXPECT_EQ(back.ended[0].code, offline.code);
+  EXPECT_EQ(back.ended[1].code, held.code);
   EXPECT_EQ(watch.look(10s, {}).ended.size(), 2u);
+}
+
+TEST(Watch, OutageThatBecomesAFault_IsReportedAgain) {
+  Alert outage = kHub;
+  outage.severity = Health::waiting;
+  Watch watch(0s);
+  EXPECT_EQ(watch.look(0s, {outage}).began.size(), 1u);
+  EXPECT_EQ(watch.look(1s, {kHub}).began.size(), 1u);
+  EXPECT_TRUE(watch.look(2s, {outage}).began.empty());
+  EXPECT_TRUE(watch.look(3s, {kHub}).began.empty());
+  EXPECT_EQ(watch.look(4s, {}).ended.size(), 1u);
 }
 
 TEST(RateMeter, IsTheGrowthOfTheLastTenSeconds) {
@@ -108,8 +120,9 @@ TEST(Attention, HeldSubject_IsExplainedOnceAndNotAsAFailingTarget) {
   hub.window.lane_records = 4;
   const auto alerts = attentions(status);
   ASSERT_EQ(alerts.size(), 2u);
-  EXPECT_EQ(alerts[0].text, "target hub has not accepted 4 records");
-  EXPECT_TRUE(alerts[1].text.ends_with("4 records queued (no_stream): cause; remedy")) << alerts[1].text;
+  EXPECT_EQ(alerts[0].text(), "target hub has not accepted 4 records");
+  EXPECT_TRUE(alerts[1].problem.starts_with("target hub: cause; remedy (no_stream). It refuses 1 subject, with 4"))
+      << alerts[1].problem;
 }
 
 }  // namespace

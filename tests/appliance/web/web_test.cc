@@ -9,8 +9,10 @@
 #include <regex>
 #include <set>
 
+#include "appliance/cli/report.h"
 #include "appliance/config/config_file.h"
 #include "appliance/demo/child_process.h"
+#include "appliance/status/status_answer.h"
 #include "appliance/web/backlog_chart.h"
 #include "appliance/web/history_file.h"
 #include "appliance/web/host_check.h"
@@ -101,7 +103,7 @@ ApplianceStatus waiting_for_uplink(LinkWait wait = LinkWait::closed) {
 }
 
 HealthReport assessed(const ApplianceStatus& status) {
-  return assess_health(status, 0s, 0);
+  return health_report(status, 0s);
 }
 
 std::string page_of(const ApplianceStatus& status, const BacklogHistory& history = {}, const std::string& query = "") {
@@ -120,11 +122,241 @@ BacklogHistory ramp(std::chrono::seconds length, std::chrono::seconds step = 1s)
   return history;
 }
 
+std::string status_text_of(const ApplianceStatus& status) {
+  return std::regex_replace(report_text("status", status_answer(status)), std::regex("\\s+"), " ");
+}
+
+// `status`, its JSON, the page and the metrics all show this state.
+void expect_everywhere(const ApplianceStatus& status, Health health) {
+  const std::string text = status_text_of(status);
+  SCOPED_TRACE(text);
+  const auto index = static_cast<std::size_t>(health);
+  EXPECT_EQ(assess(status).health, health);
+  EXPECT_TRUE(has(text, std::array{"pump-7: OK ", "pump-7: WAITING ", "pump-7: NEEDS ATTENTION "}.at(index)));
+  EXPECT_TRUE(
+      has(page_of(status), std::array{"</svg>All is well", "</svg>Waiting", "</svg>Needs attention"}.at(index)));
+  EXPECT_EQ(status_answer(status)["health"].text(), health_name(health));
+  EXPECT_EQ(metric_value(metrics_of(status), fmt::format("holdfast_health{{state=\"{}\"}}", health_name(health))), 1);
+}
+
+// The same, and the target's row and metric agree.
+void expect_target_everywhere(const ApplianceStatus& status, Health health) {
+  expect_everywhere(status, health);
+  EXPECT_TRUE(has(status_text_of(status), fmt::format("targets hub {} ", health_text(health))));
+  EXPECT_TRUE(has(page_of(status),
+                  fmt::format("<b>hub</b><span class=\"badge {}\">{}<", health_name(health), health_text(health))));
+  EXPECT_EQ(metric_value(metrics_of(status), R"(holdfast_target_blocked{target="hub"})"),
+            health == Health::attention ? 1 : 0);
+}
+
+// A photo has failed five times, and is tried again in 12 minutes.
+ApplianceStatus with_failing_record(ApplianceStatus status, const char* code, bool others_accepted = false) {
+  FailingRecord record{{}, code, 2'000'000, 5, 10'000'000, status.monotonic + 12min, others_accepted};
+  record.id.bytes[0] = 0xab;
+  status.targets[0].status.window.stuck = 1;
+  status.targets[0].status.window.costliest = record;
+  return status;
+}
+
+TEST(Health, OutageAndFault_HaveTheSameWordEverywhere_AndTheSameExitStatus) {
+  expect_everywhere(healthy(), Health::ok);
+  for (const ForwarderState state : {ForwarderState::holding, ForwarderState::retrying, ForwarderState::flowing}) {
+    for (const StandingKind standing : {StandingKind::cut_off, StandingKind::doubted}) {
+      for (const auto& [code, health] :
+           {std::pair("no_gateway", Health::waiting), std::pair("device_unknown", Health::attention)}) {
+        ApplianceStatus status = failing(code);
+        status.targets[0].status.state = state;
+        status.targets[0].status.window.standing = standing;
+        expect_target_everywhere(status, health);
+        const Json answer = status_answer(status);
+        EXPECT_TRUE(answer["on_hold"].flag());
+        const Json& alert = answer["attention"].list().at(0);
+        EXPECT_EQ(alert["code"].text(), "target_on_hold");
+        EXPECT_EQ(alert["text"].text(), alert["problem"].text() + "; " + alert["action"].text());
+      }
+    }
+  }
+}
+
+TEST(Health, ConfiguredWait_IsOk_ButALinkThatIsDownIsAnOutage) {
+  for (const LinkWait wait : {LinkWait::closed, LinkWait::gathering, LinkWait::budget, LinkWait::stick})
+    expect_everywhere(waiting_for_uplink(wait), Health::ok);
+  expect_target_everywhere(waiting_for_uplink(LinkWait::no_route), Health::waiting);
+  ApplianceStatus status = waiting_for_uplink();
+  status.uplinks[0].reason = UplinkReason::link_down;
+  expect_target_everywhere(status, Health::waiting);
+  EXPECT_TRUE(has(status_text_of(status), "WAITING - uplink satellite is down"));
+  EXPECT_TRUE(status_answer(status)["good"].flag()) << "it is no alert";
+  status.targets[0].status.state = ForwarderState::idle;
+  status.spool.in_custody = status.spool.targets[0].waiting_records = 0;
+  expect_everywhere(status, Health::ok);
+}
+
+TEST(Health, RecordThatKeepsFailing_IsNamedInEveryState) {
+  for (const ForwarderState state : {ForwarderState::idle, ForwarderState::flowing, ForwarderState::retrying,
+                                     ForwarderState::holding, ForwarderState::waiting}) {
+    SCOPED_TRACE(forwarder_state_text(state));
+    ApplianceStatus base = state == ForwarderState::waiting ? waiting_for_uplink(LinkWait::gathering) : healthy();
+    base.targets[0].status.state = state;
+    base.targets[0].status.reached = true;
+    ApplianceStatus status = with_failing_record(base, "no_answer");
+    expect_target_everywhere(status, Health::waiting);
+    const std::vector<Alert> alerts = attentions(status);
+    ASSERT_EQ(alerts.size(), 1U);
+    EXPECT_EQ(alerts[0].code, "target_on_hold");
+    for (const char* part :
+         {"(no_answer)", "Record ab00000000000000 (2 MB) has failed 5 times", "cost of 10 MB", "next retry in 12 min",
+          "`holdfast target kick hub`", "discard id=ab00000000000000 target=hub"})
+      EXPECT_TRUE(has(alerts[0].text(), part)) << alerts[0].text();
+
+    expect_target_everywhere(with_failing_record(base, "no_answer", true), Health::attention);
+    expect_target_everywhere(with_failing_record(base, "raised"), Health::attention);
+    status.targets[0].status.window.costliest = FailingRecord{{}, "no_answer", 1, 3, 3, std::nullopt, false};
+    expect_target_everywhere(status, Health::attention);
+    EXPECT_TRUE(has(status_text_of(status), "waits for the next budget period"));
+    EXPECT_EQ(status_answer(status)["targets"].list().at(0)["costliest_record"]["attempts"].count(), 3U);
+  }
+}
+
+TEST(Health, FailingRecordDuringAnotherFailure_SharesItsAlert_WithTheWorseSeverity) {
+  const ApplianceStatus status = with_failing_record(failing("credentials_refused"), "no_answer");
+  expect_target_everywhere(status, Health::attention);
+  ASSERT_EQ(attentions(status).size(), 1U);
+  EXPECT_TRUE(has(attentions(status)[0].problem, "(credentials_refused). It has accepted nothing"));
+  EXPECT_TRUE(has(attentions(status)[0].problem, "5 times (no_answer)"));
+  expect_target_everywhere(with_failing_record(failing("unreachable"), "no_answer"), Health::waiting);
+  expect_target_everywhere(with_failing_record(failing("unreachable"), "no_answer", true), Health::attention);
+}
+
+TEST(Health, RejectOn_IsSuggestedOnlyForResponsesThatConcernTheRecords) {
+  const auto suggests = [](ApplianceStatus status, bool has_key = true) {
+    if (has_key) status.targets[0].rejectable_codes = {"in_progress", "server_error"};
+    return has(attentions(status).at(0).action, "reject_on");
+  };
+  EXPECT_TRUE(suggests(with_failing_record(healthy(), "in_progress", true)));
+  EXPECT_FALSE(suggests(with_failing_record(healthy(), "in_progress", true), false));
+  EXPECT_FALSE(suggests(with_failing_record(healthy(), "no_answer", true)));
+  EXPECT_FALSE(suggests(with_failing_record(failing("server_error"), "server_error")));
+  ApplianceStatus lane = healthy();
+  lane.targets[0].status.window.lanes_held = 1;
+  lane.targets[0].status.window.code = "server_error";
+  EXPECT_TRUE(suggests(lane));
+}
+
+TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
+  ApplianceStatus status = healthy();
+  WindowStatus& window = status.targets[0].status.window;
+  window.code = "no_stream";
+  window.lanes_held = 3;
+  window.subjects_blocked = 2;
+  expect_target_everywhere(status, Health::attention);
+  EXPECT_TRUE(has(status_text_of(status), "refuses 1 subject and has 2 subjects waiting behind a failed record"));
+  window.lanes_held = 2;
+  EXPECT_TRUE(has(status_text_of(status), "It has 2 subjects waiting behind a failed record because of keep_order"));
+  window.subjects_blocked = 0;
+  window.code = "no_answer";
+  expect_target_everywhere(status, Health::waiting);
+  EXPECT_TRUE(has(status_text_of(status), "does not receive some subjects or large records"));
+  status.targets[0].status.state = ForwarderState::holding;
+  EXPECT_EQ(assessed(status).issues.at(0).code, "lane_on_hold") << "it has the cause";
+}
+
+TEST(Health, WaitForABudgetThatFailuresSpent_NeedsAttention) {
+  for (const LinkWait wait : {LinkWait::budget, LinkWait::closed}) {
+    ApplianceStatus status = waiting_for_uplink(wait);
+    const auto waste = [&](std::uint64_t bytes) {
+      status.uplinks[0].budget = BudgetStatus{10'000'000, 8'000'000, 2'000'000, 2'000'000, {}, 48h, bytes};
+    };
+    status.uplinks[0].reason = UplinkReason::budget_spent;
+    waste(1'600'000);
+    expect_everywhere(status, Health::ok);
+    EXPECT_TRUE(has(status_text_of(status), "1.6 MB was spent on failed attempts"));
+    waste(7'350'000);
+    expect_target_everywhere(status, Health::attention);
+    const Json answer = status_answer(status);
+    EXPECT_EQ(answer["attention"].list().at(0)["code"].text(), "budget_wasted");
+    EXPECT_FALSE(answer["on_hold"].flag());
+    EXPECT_EQ(answer["uplinks"].list().at(0)["budget"]["wasted_bytes"].count(), 7'350'000U);
+    EXPECT_EQ(metric_value(metrics_of(status), R"(holdfast_uplink_wasted_bytes{uplink="satellite"})"), 7'350'000);
+    status.targets[0].status.link.wait = LinkWait::gathering;
+    expect_everywhere(status, Health::ok);
+  }
+}
+
+TEST(Health, RecentExpiry_NeedsAttentionForTenMinutes) {
+  ApplianceStatus status = waiting_for_uplink();
+  status.spool.last_expiry = LastDrop{status.monotonic - 9min, 50};
+  expect_everywhere(status, Health::attention);
+  EXPECT_EQ(attentions(status).at(0).code, "records_expired");
+  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+  status.monotonic += 1min;
+  expect_everywhere(status, Health::ok);
+}
+
+TEST(Health, ProducerThatAFullQuarantineTurnedAway_IsAWarning) {
+  ApplianceStatus status = healthy();
+  status.sources[0].declined_recently = true;
+  EXPECT_EQ(attentions(status).at(0).code, "quarantine_full");
+  EXPECT_FALSE(status_answer(status)["on_hold"].flag());
+  EXPECT_TRUE(assessed(status).not_ready.empty());
+}
+
+TEST(Page, SaysWhetherTheRecordsAreSafe) {
+  ApplianceStatus status = failing("credentials_refused");
+  EXPECT_TRUE(has(page_of(status), "</h1><ul><li><p>Target hub: authentication failed"));
+  EXPECT_TRUE(has(page_of(status), "1,234,567 queued records are safe on this device."));
+  status.expires = true;
+  EXPECT_TRUE(has(page_of(status), "safe on this device, unless expire_after passes."));
+  status.spool.unsafe_file_system = true;
+  EXPECT_TRUE(has(page_of(status), "Records are at risk."));
+  status.spool.targets[0].duplicates_unexpected = 1;
+  EXPECT_TRUE(has(page_of(status), "Some records were dropped or may be lost."));
+  EXPECT_FALSE(has(page_of(status), " safe on"));
+}
+
+TEST(Page, ShowsTheLastMessageAndDelivery_AndTheTargetsAboveTheChart) {
+  ApplianceStatus status = healthy();
+  EXPECT_TRUE(has(page_of(status), "Last delivered</dt><dd><b>Not yet"));
+  add_target(status, "archive");
+  status.sources[0].last_received = status.monotonic - 3s;
+  status.targets[0].status.last_delivered = status.monotonic - 2h;
+  status.targets[1].status.last_delivered = status.monotonic - 5min;
+  status.targets[0].type = "http";
+  status.targets[0].address = "https://hub.example:443";
+  const std::string page = page_of(status);
+  for (const char* part :
+       {"Last received</dt><dd><b>3 s ago</b><small>from devices",
+        "Last delivered</dt><dd><b>5 min ago</b><small>to archive", "http · https://hub.example:443"})
+    EXPECT_TRUE(has(page, part)) << part;
+  EXPECT_LT(page.find("id=\"targets\""), page.find("id=\"history\""));
+}
+
+TEST(Page, Addresses_HaveNoLoginAndNoPath) {
+  const LoadedConfig loaded = parse_config(R"(
+    appliance = { site = "s" }
+    spool = { key_file = "/k" }
+    source = [{ name = "a", type = "nats", url = "tls://pump:secret@edge.example", stream = "S" },
+              { name = "b", type = "http", listen = "127.0.0.1:8080" }]
+    target = [{ name = "c", type = "http", url = "https://api.example/hooks/secret?key=secret" },
+              { name = "d", type = "nats", url = "tls://secret@one.example,tls://secret@two.example:4223" },
+              { name = "e", type = "file", directory = "/srv/out" },
+              { name = "f", type = "s3", endpoint = "https://s3.example", bucket = "data", credentials_file = "/c" }]
+  )");
+  ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
+  std::vector<std::string> addresses;
+  addresses.reserve(loaded.config.sources.size() + loaded.config.targets.size());
+  for (const SourceConfig& source : loaded.config.sources) addresses.push_back(source.factory->address());
+  for (const TargetConfig& target : loaded.config.targets) addresses.push_back(target.factory->address());
+  EXPECT_EQ(addresses, (std::vector<std::string>{"tls://edge.example:4222", "127.0.0.1:8080", "https://api.example:443",
+                                                 "tls://one.example:4222, tls://two.example:4223", "/srv/out",
+                                                 "https://s3.example:443, bucket data"}));
+}
+
 TEST(Health, Outage_IsWaitingAndStillReady) {
-  for (const char* code : {"unreachable", "no_answer", "throttled", "server_error"}) {
+  for (const char* code : {"unreachable", "no_answer", "throttled", "server_error", "no_gateway", "gateway_busy"}) {
     const HealthReport report = assessed(failing(code));
     EXPECT_EQ(report.health, Health::waiting) << code;
-    EXPECT_EQ(report.targets.at(0).state, "waiting") << code;
+    EXPECT_EQ(report.targets.at(0).condition.word, "waiting") << code;
     EXPECT_TRUE(report.not_ready.empty()) << code;
   }
 }
@@ -132,8 +364,8 @@ TEST(Health, Outage_IsWaitingAndStillReady) {
 TEST(Health, FaultOfATarget_NeedsAttentionAndNamesTheRemedy) {
   const HealthReport report = assessed(failing("credentials_refused"));
   EXPECT_EQ(report.health, Health::attention);
-  EXPECT_EQ(report.issues.at(0).action, "check the credentials");
-  EXPECT_EQ(report.targets.at(0).state, "blocked");
+  EXPECT_TRUE(report.issues.at(0).problem.starts_with("target hub: authentication failed; check the credentials"));
+  EXPECT_EQ(report.targets.at(0).condition.word, "needs attention");
   EXPECT_TRUE(report.not_ready.empty());
 }
 
@@ -142,7 +374,8 @@ TEST(Health, TargetThatWasNeverReached_IsNotWell) {
   status.targets[0].status.reached = false;
   EXPECT_EQ(assessed(status).health, Health::waiting);
   status.targets[0].status.contact_code = "unreachable";
-  EXPECT_TRUE(has(assessed(status).issues.at(0).problem, "unreachable since holdfast started"));
+  EXPECT_TRUE(
+      has(assessed(status).issues.at(0).problem, "(unreachable). It has not been reached since holdfast started"));
   status.targets[0].status.contact_code = "certificate_refused";
   EXPECT_EQ(assessed(status).health, Health::attention);
 }
@@ -153,14 +386,16 @@ TEST(Health, FaultDuringAnOutage_ComesFirst) {
   const HealthReport report = assessed(status);
   EXPECT_EQ(report.health, Health::attention);
   EXPECT_EQ(report.issues.at(0).code, "lost");
-  EXPECT_EQ(report.issues.at(1).health, Health::waiting);
+  EXPECT_EQ(report.issues.at(1).severity, Health::waiting);
 }
 
 TEST(Health, OutageThatWillSoonFillTheSpool_NeedsAttention) {
   ApplianceStatus status = failing("unreachable");
   status.spool.free_bytes = kGiB + kGiB / 9;
-  EXPECT_EQ(assess_health(status, 0s, 0).health, Health::waiting);
-  const HealthReport report = assess_health(status, 0s, kGiB);
+  EXPECT_EQ(assessed(status).health, Health::waiting);
+  status.min_free_bytes = kGiB;
+  const HealthReport report = assessed(status);
+  expect_everywhere(status, Health::attention);
   EXPECT_NEAR(report.fill, 0.9, 0.001);
   EXPECT_EQ(report.issues.at(0).code, "spool_nearly_full");
 }
@@ -170,7 +405,7 @@ TEST(Health, PackedRecords_DoNotCountAsAnInodeEach) {
   status.spool.in_files = 1'000'000;
   status.spool.total_inodes = 100'000;
   status.spool.free_inodes = 90'000;
-  EXPECT_NEAR(assess_health(status, 0s, 0).fill, 0.1, 0.001);
+  EXPECT_NEAR(assessed(status).fill, 0.1, 0.001);
 }
 
 TEST(Health, IntakeThatDoesNotAccept_IsNotReady) {
@@ -179,7 +414,7 @@ TEST(Health, IntakeThatDoesNotAccept_IsNotReady) {
       [](auto& status) { status.sources[0].status.state = SourceState::connecting; },
       [](auto& status) { status.sources[0].status.state = SourceState::no_stream; },
       [](auto& status) {
-        status.sources[0].status.alerts.push_back({"source_stalled", "stalled", true});
+        status.sources[0].status.alerts.push_back({"source_stalled", "", "stalled", "", Health::attention, true});
       },
       [](auto& status) { status.sources[0].held_by_quarantine = true; },
       [](auto& status) { status.sources[0].hung = true; }};
@@ -188,7 +423,7 @@ TEST(Health, IntakeThatDoesNotAccept_IsNotReady) {
     faults[index](status);
     EXPECT_FALSE(assessed(status).not_ready.empty()) << index;
   }
-  const HealthReport stale = assess_health(healthy(), 1min, 0);
+  const HealthReport stale = health_report(healthy(), 1min);
   EXPECT_FALSE(stale.not_ready.empty());
   EXPECT_EQ(stale.issues.at(0).code, "status_stale");
 }
@@ -322,10 +557,11 @@ TEST(Page, LeadsWithOneState_AndShowsTheFigures) {
 }
 
 TEST(Page, WaitForAnUplink_LeadsThePage_AndIsNoAlert) {
-  for (const auto& [wait, headline] : {std::pair(LinkWait::closed, "Waiting for satellite</h1>"),
-                                       std::pair(LinkWait::no_route, "Waiting for satellite</h1>"),
-                                       std::pair(LinkWait::budget, "Waiting for satellite</h1>"),
-                                       std::pair(LinkWait::gathering, "Waiting for more records</h1>")}) {
+  for (const auto& [wait, headline] :
+       {std::pair(LinkWait::closed, "All is well</h1><ul><li><p>Target hub waits for uplink satellite to open"),
+        std::pair(LinkWait::no_route, "Waiting for hub</h1><ul><li><p>Target hub waits for a route"),
+        std::pair(LinkWait::budget, "All is well</h1><ul><li><p>Target hub waits for more budget"),
+        std::pair(LinkWait::gathering, "All is well</h1><ul><li><p>Target hub gathers records")}) {
     const ApplianceStatus status = waiting_for_uplink(wait);
     const std::string page = std::regex_replace(page_of(status), std::regex("\u00a0"), " ");
     const std::string metrics = metrics_of(status);
@@ -356,7 +592,7 @@ TEST(Health, FaultOfAnUplink_NeedsAttentionAndNamesTheRemedy) {
   status = waiting_for_uplink(LinkWait::budget);
   status.targets[0].status.link.record_exceeds_budget = true;
   EXPECT_TRUE(has(assessed(status).issues.at(0).action, "raise the budget"));
-  EXPECT_EQ(assessed(status).targets.at(0).state, "blocked");
+  EXPECT_EQ(assessed(status).targets.at(0).condition.word, "needs attention");
 }
 
 TEST(Page, WithHundredsOfFailingSourcesAndTargets_StaysBelow50KiB) {
@@ -390,7 +626,7 @@ ApplianceStatus eventful() {
   status.spool.quarantined = status.spool.quarantined_by_reason[Reason::conflict] = 2;
   status.sources[0].verdicts[0].counts.accepted = 5;
   status.sources[0].verdicts[1].counts.accepted = 6;
-  status.sources[0].status.alerts.assign(2, {"source_loop", "loops", false});
+  status.sources[0].status.alerts.assign(2, {"source_loop", "", "loops"});
   add_target(status, "archive");
   status.uplinks = waiting_for_uplink().uplinks;
   return status;

@@ -143,7 +143,10 @@ TEST_F(HttpSourceTest, MessageIdStrategy_ReadsTheIdempotencyKey) {
 TEST_F(HttpSourceTest, FullQuarantine_Is503_AndBlocksNothingElse) {
   world_.options.limits.quarantine_max_bytes = 1;
   start();
+  EXPECT_FALSE(intake_->declined_recently(1h));
   EXPECT_EQ(post("/valve/1", "a").status, 503);
+  EXPECT_TRUE(intake_->declined_recently(1h + 9min));
+  EXPECT_FALSE(intake_->declined_recently(1h + 10min));
   EXPECT_EQ(intake_->in_hand(), 0U);
   EXPECT_EQ(post("/pump/1", "a").status, 201);
 }

@@ -30,7 +30,7 @@ TEST(ConsumerFit, ExpiryWarning_SaysHowToEditTheStreamsLimits) {
   made.inactive_threshold = std::chrono::minutes(1);
   StreamInfo stream;
   stream.name = "T";
-  const std::string warning = expiry_warning(made, stream, NatsCli("nats://edge:4222", "hub"));
+  const std::string warning = expiry_warning(made, stream, NatsCli("nats://edge:4222", "hub")).value_or(Alert()).action;
   for (const char* command : {"stream edit T --config stream.json`", "consumer edit T holdfast --inactive-threshold"})
     EXPECT_NE(warning.find(std::string("`nats --server nats://edge:4222 --js-domain hub ") + command), warning.npos);
 }

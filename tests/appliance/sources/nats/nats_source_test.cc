@@ -600,7 +600,7 @@ TEST_F(SourceStall, AcknowledgementsVanish_RaisesAnAlertUntilProgressResumes) {
   NatsRelay relay(server_.port());
   relay.drop_acks(true);
   auto source = start_with_backlog(relay.url());
-  std::vector<SourceAlert> alerts;
+  std::vector<Alert> alerts;
   ASSERT_TRUE(eventually(
       [&] {
         take(*source, 30, milliseconds(100));
@@ -608,9 +608,9 @@ TEST_F(SourceStall, AcknowledgementsVanish_RaisesAnAlertUntilProgressResumes) {
         return !alerts.empty();
       },
       seconds(60)));
-  EXPECT_STREQ(alerts[0].code, "source_stalled");
+  EXPECT_EQ(alerts[0].code, "source_stalled");
   EXPECT_TRUE(alerts[0].on_hold);
-  EXPECT_NE(alerts[0].text.find("10 pending and 20 unacknowledged"), std::string::npos) << alerts[0].text;
+  EXPECT_NE(alerts[0].problem.find("10 pending and 20 unacknowledged"), std::string::npos) << alerts[0].problem;
   relay.drop_acks(false);
   EXPECT_EQ(sorted(take(*source, 10)), numbers(21, 10));
   EXPECT_TRUE(source->status().alerts.empty());

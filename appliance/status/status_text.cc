@@ -1,0 +1,28 @@
+#include "appliance/status/status_text.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+
+std::string counted(std::uint64_t count, std::string_view noun) {
+  return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
+}
+
+std::string rounded_duration_text(Nanoseconds duration) {
+  namespace chrono = std::chrono;
+  duration = std::max(duration, Nanoseconds(0));
+  if (duration < chrono::seconds(90)) return fmt::format("{} s", chrono::round<chrono::seconds>(duration).count());
+  if (duration < chrono::minutes(90)) return fmt::format("{} min", chrono::round<chrono::minutes>(duration).count());
+  if (duration < chrono::days(2)) return fmt::format("{} h", chrono::round<chrono::hours>(duration).count());
+  if (duration < chrono::weeks(2)) return fmt::format("{} d", chrono::round<chrono::days>(duration).count());
+  if (duration < chrono::months(2)) return fmt::format("{} weeks", chrono::round<chrono::weeks>(duration).count());
+  if (duration < chrono::years(2)) return fmt::format("{} months", chrono::round<chrono::months>(duration).count());
+  return fmt::format("{} years", chrono::round<chrono::years>(duration).count());
+}
+
+}  // namespace holdfast

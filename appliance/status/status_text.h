@@ -1,0 +1,18 @@
+// Phrases that alerts, `status` and the status page share. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+// "1 record", "1,234 records".
+std::string counted(std::uint64_t count, std::string_view noun);
+
+// In one unit, for an estimate or an age: "40 s", "26 h", "4 months".
+std::string rounded_duration_text(Nanoseconds duration);
+
+}  // namespace holdfast
