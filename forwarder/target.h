@@ -72,11 +72,15 @@ class Target {
   void on_unsent(Unsent unsent) { unsent_ = std::move(unsent); }
   // Before the first call.
   virtual void set_device(const DeviceContext&) {}
+  // Likewise. Urgent records then no longer overtake others that wait in the target.
+  void ignore_priorities() { urgent_first_ = false; }
   RetentionCheck& retention() { return retention_; }
 
  protected:
+  bool urgent_first() const { return urgent_first_; }
   std::span<const Delivery> grown(std::span<const Delivery> window) const { return grow_ ? grow_() : window; }
-  // Optional, for `count` records from `place` on. A duplicate at their next attempt is then known to be unexpected.
+  // For `count` records from `place` on, before their reports. The attempt then costs them nothing, and a duplicate at
+  // the next one is known to be unexpected.
   void note_unsent(std::size_t place, std::size_t count = 1) const {
     for (; unsent_ && count > 0; --count) unsent_(place++);
   }
@@ -84,6 +88,7 @@ class Target {
  private:
   Grow grow_;
   Unsent unsent_;
+  bool urgent_first_ = true;
   RetentionCheck retention_;
 };
 

@@ -54,6 +54,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     forwarder.contact_at_start = options.contact_at_start;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     auto made = make_target(target);
+    if (target.order == Drain::fifo) made->ignore_priorities();
     made->set_device(
         {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),

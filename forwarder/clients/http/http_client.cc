@@ -42,9 +42,8 @@ std::string_view trimmed(std::string_view text) {
 }
 
 ConnectionCost connection_cost(std::string_view url) {
-  const auto uplink = ConnectScope::current();
-  if (uplink && uplink->is_metered()) return ConnectionCost::money;
-  return is_on_this_machine(url) && !uplink ? ConnectionCost::none : ConnectionCost::time;
+  if (on_metered_uplink()) return ConnectionCost::money;
+  return is_on_this_machine(url) && !ConnectScope::current() ? ConnectionCost::none : ConnectionCost::time;
 }
 
 }  // namespace
@@ -73,6 +72,10 @@ struct HttpClient::Exchange {
   curl_off_t uploaded = 0;        // at the last check
   bool connect_only = false;
   std::chrono::steady_clock::time_point began{};
+  std::chrono::steady_clock::time_point uploaded_at{};  // when its upload last moved
+  bool metered = false;
+  std::span<const int> whole_body_statuses;
+  bool error_cut = false;  // at kMeteredErrorBytes
   HttpResponse response;
   std::size_t header_bytes = 0;
   bool head_is_whole = false;
@@ -84,12 +87,18 @@ struct HttpClient::Exchange {
   void end(CURLcode code);
   bool is_whole() const;
   bool take_header(std::string_view line);
+  bool may_cut_body() const;
 
   static std::size_t on_header(char* bytes, std::size_t, std::size_t size, void* exchange) {
     return static_cast<Exchange*>(exchange)->take_header({bytes, size}) ? size : 0;
   }
   static std::size_t on_body(char* bytes, std::size_t, std::size_t size, void* exchange) {
     auto& self = *static_cast<Exchange*>(exchange);
+    if (self.response.body.size() + size > kMeteredErrorBytes && self.may_cut_body()) {
+      self.response.body.append(bytes, kMeteredErrorBytes - self.response.body.size());
+      self.error_cut = true;
+      return 0;
+    }
     self.too_large = size > self.options.response_bytes - self.response.body.size();
     if (self.too_large) return 0;
     self.response.body.append(bytes, size);
@@ -118,10 +127,12 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   body_bytes = request.body.size();
   uploaded = 0;
   connect_only = request.connect_only;
-  began = std::chrono::steady_clock::now();
+  began = uploaded_at = std::chrono::steady_clock::now();
+  metered = on_metered_uplink();
+  whole_body_statuses = request.whole_body_statuses;
   response = {};
   header_bytes = 0;
-  head_is_whole = seen_whole = too_large = false;
+  head_is_whole = seen_whole = too_large = error_cut = false;
   curl_slist_free_all(std::exchange(headers, nullptr));
   std::size_t head_bytes = 0;
   const auto append = [&](const std::string& line) {
@@ -177,6 +188,12 @@ bool HttpClient::Exchange::take_header(std::string_view line) {
   return true;
 }
 
+bool HttpClient::Exchange::may_cut_body() const {
+  long status = 0;
+  (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
+  return metered && status >= 300 && std::ranges::find(whole_body_statuses, status) == whole_body_statuses.end();
+}
+
 // All of the answer is there, whatever the library still waits for.
 bool HttpClient::Exchange::is_whole() const {
   long status = 0;
@@ -186,6 +203,7 @@ bool HttpClient::Exchange::is_whole() const {
 
 void HttpClient::Exchange::end(CURLcode code) {
   if (connect_only && code == CURLE_OK) return;
+  if (error_cut) code = CURLE_OK;
   long status = 0, proxy_status = 0;
   (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
@@ -267,9 +285,10 @@ Result<bool> HttpClient::start(const HttpRequest& request) {
   return true;
 }
 
-Result<void> HttpClient::fill(const Next& next, const Ended& ended) {
-  while (going_.size() < (ramp_ ? ramp_->limit() : 1) && (going_.size() < 2 || !room_.is_full())) {
-    const std::optional<HttpRequest> request = next();
+Result<void> HttpClient::fill(const Choose& next, const Ended& ended) {
+  for (;;) {
+    const std::optional<HttpRequest> request =
+        next({going_.size(), options_.window, ramp_ ? ramp_->limit() : 1, going_.size() >= 2 && room_.is_full()});
     if (!request) return {};
     if (!ramp_) ramp_.emplace(options_.window, connection_cost(request->url));
     const Result<bool> started = start(*request);
@@ -279,7 +298,6 @@ Result<void> HttpClient::fill(const Next& next, const Ended& ended) {
     refused.fault = HttpFault::refused;
     ended(request->tag, std::move(refused));
   }
-  return {};
 }
 
 void HttpClient::hand_over(const Ended& ended) {
@@ -301,6 +319,7 @@ void HttpClient::finish(std::size_t place, int code, const Ended& ended) {
   suspect_ |= code == CURLE_OPERATION_TIMEDOUT;
   if (exchange->response.fault == HttpFault::none) {
     progress_at_ = now;
+    answered_began_ = std::max(answered_began_, exchange->began);
     long connections = 0;
     (void)curl_easy_getinfo(exchange->easy, CURLINFO_NUM_CONNECTS, &connections);
     ramp_->answered(now - exchange->began, going_.size() + 1, connections > 0);
@@ -326,20 +345,28 @@ void HttpClient::end_stalled(const Ended& ended) {
   for (const auto& one : going_) {
     curl_off_t uploaded = 0;
     (void)curl_easy_getinfo(one->easy, CURLINFO_SIZE_UPLOAD_T, &uploaded);
-    if (uploaded > std::exchange(one->uploaded, uploaded)) progress_at_ = now;
+    if (uploaded > std::exchange(one->uploaded, uploaded)) progress_at_ = one->uploaded_at = now;
     const std::size_t bytes = one->request_bytes + one->response.body.size();
     total += bytes;
     largest = std::max(largest, bytes);
   }
   // fill() starts more than this only on a link that has proved to be fast.
   const std::size_t outstanding = std::min(total, LinkRoom::kLeast + 2 * largest);
-  const Nanoseconds limit = options_.deadline + slowdown_ * time_on_slowest_link(outstanding, options_.slowest_link);
-  const std::size_t before = going_.size();
-  for (std::size_t index = before; index-- > 0;) {
-    if (now - std::max(progress_at_, going_[index]->began) >= limit) finish(index, CURLE_OPERATION_TIMEDOUT, ended);
+  const auto limit = [&](std::size_t bytes) {
+    return options_.deadline + slowdown_ * time_on_slowest_link(bytes, options_.slowest_link);
+  };
+  bool slow_link = false;
+  for (std::size_t index = going_.size(); index-- > 0;) {
+    const Exchange& one = *going_[index];
+    const std::size_t own = one.request_bytes + one.response.body.size();
+    const bool stalled = now - std::max(progress_at_, one.began) >= limit(outstanding);
+    const bool overtaken = answered_began_ > one.uploaded_at && now - one.uploaded_at >= limit(own);
+    if (!stalled && !overtaken) continue;
+    slow_link |= (stalled ? largest : own) >= options_.slowest_link;
+    finish(index, CURLE_OPERATION_TIMEDOUT, ended);
   }
   // With the same limit, a large request on a still slower link would start over for ever.
-  if (going_.size() < before && largest >= options_.slowest_link) slowdown_ = std::min(2 * slowdown_, kMaxSlowdown);
+  if (slow_link) slowdown_ = std::min(2 * slowdown_, kMaxSlowdown);
 }
 
 // Their connections go with them, but for those of HTTP/2: whether these are well is not known.
@@ -351,6 +378,10 @@ void HttpClient::abandon() {
 }
 
 Result<void> HttpClient::carry(const Next& next, const Ended& ended) {
+  return carry([&](const HttpCapacity& capacity) { return capacity.has_room() ? next() : std::nullopt; }, ended);
+}
+
+Result<void> HttpClient::carry(const Choose& next, const Ended& ended) {
   if (interrupted_.exchange(false)) return interrupted();
   HOLDFAST_TRY(prepare());
   Result<void> result = fill(next, ended);
@@ -393,6 +424,11 @@ void HttpClient::interrupt() {
   const std::lock_guard lock(mutex_);
   interrupted_ = true;
   if (multi_) (void)curl_multi_wakeup(multi_->handle);
+}
+
+bool on_metered_uplink() {
+  const auto uplink = ConnectScope::current();
+  return uplink && uplink->is_metered();
 }
 
 bool http2_is_enabled() {

@@ -8,7 +8,8 @@
 //
 // Every wait is bounded: connecting by connect_limit, an exchange by the time without progress. The exchanges share one
 // link, so an upload or a response of any of them is progress for all. They time out after `deadline` plus the time
-// that their bytes need on a slow link, because a relay may have accepted the bytes long before it passes them on.
+// that their bytes need on a slow link, because a relay may have accepted the bytes long before it passes them on. Once
+// a later exchange has been answered, only an exchange's own upload is progress for it.
 // Fewer go at once where the link is slow (link_room.h). Names are resolved on threads of the library's, which an
 // interruption leaves behind. A connection that timed out is not used again.
 //
@@ -20,12 +21,14 @@
 // peer's words.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -64,6 +67,23 @@ struct HttpRequest {
   ByteView body = {};            // lives until the exchange has ended
   std::string proxy_login = {};  // "user:password" for the proxy; a secret
   bool connect_only = false;     // connect, complete the TLS handshake and send nothing
+  // Exempt from kMeteredErrorBytes. Lives until the exchange has ended.
+  std::span<const int> whole_body_statuses = {};
+};
+
+// On a metered uplink, the body of a response other than 2xx ends after so many bytes, without a fault.
+inline constexpr std::size_t kMeteredErrorBytes = 4096;
+// Of the calling thread's ConnectScope.
+bool on_metered_uplink();
+
+// What a client can take at the moment.
+struct HttpCapacity {
+  std::size_t open = 0;       // exchanges
+  std::size_t most = 0;       // must not be exceeded
+  std::size_t advised = 0;    // what the link has proved to carry
+  bool link_is_full = false;  // of bodies
+
+  bool has_room() const { return open < std::min(most, advised) && !link_is_full; }
 };
 
 enum class HttpFault : std::uint8_t {
@@ -111,6 +131,9 @@ class HttpClient {
   // `unavailable` when interrupted, or when the library could not be set up: those that had not ended by then are
   // given up, and may have arrived.
   Result<void> carry(const Next& next, const Ended& ended);
+  // Likewise, but the caller decides whether there is room. It is asked about four times a second or more.
+  using Choose = std::function<std::optional<HttpRequest>(const HttpCapacity&)>;
+  Result<void> carry(const Choose& next, const Ended& ended);
   // One exchange.
   Result<HttpResponse> exchange(HttpRequest request);
 
@@ -124,7 +147,7 @@ class HttpClient {
   struct Exchange;  // one, and its handle, used again
   Result<void> prepare();
   Result<bool> start(const HttpRequest& request);
-  Result<void> fill(const Next& next, const Ended& ended);
+  Result<void> fill(const Choose& next, const Ended& ended);
   void hand_over(const Ended& ended);
   void finish(std::size_t place, int code, const Ended& ended);
   void end_what_is_whole(const Ended& ended);
@@ -140,6 +163,7 @@ class HttpClient {
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
   std::chrono::steady_clock::time_point progress_at_{};
+  std::chrono::steady_clock::time_point answered_began_{};  // the latest start of an exchange that was answered
   int slowdown_ = 1;  // the link may be this many times slower than slowest_link
   std::atomic<bool> interrupted_ = false;
 

@@ -479,7 +479,7 @@ struct NatsConnection::Parts {
   std::uint64_t last_number = 0;  // of inboxes and requests
   std::string replies;            // the inbox for replies, once there is one
 
-  std::mutex ping_mutex;
+  std::recursive_mutex ping_mutex;
   std::optional<BoundedCall> ping;  // the latest; at most one is outstanding, because each occupies a thread
 
   void abort() {

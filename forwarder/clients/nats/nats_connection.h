@@ -121,7 +121,7 @@ class NatsConnection {
   // Everything published so far has reached the server. Late: the connection is ended.
   Result<void> flush(Nanoseconds limit);
   // Like flush(), but the limit starts again whenever data moves. Returns false, and keeps the connection, if
-  // `unneeded` returns true before the server has responded.
+  // `unneeded` returns true before the server has responded. It may use the connection, even for another ping.
   Result<bool> ping(Nanoseconds limit, const std::function<bool()>& unneeded);
 
   std::string server_id() const;

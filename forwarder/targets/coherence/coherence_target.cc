@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/code.h"
 #include "forwarder/targets/coherence/coherence_entry.h"
 
@@ -29,47 +30,42 @@ std::vector<RetentionFinding> stated_retention(const CoherenceOptions& options) 
 class CoherenceTarget::Round {
  public:
   Round(CoherenceTarget& target, std::string proxy_login, std::span<const Delivery> window, const Report& report)
-      : target_(target), proxy_login_(std::move(proxy_login)), window_(window), report_(report) {}
+      : target_(target),
+        proxy_login_(std::move(proxy_login)),
+        queue_(
+            {.urgent_first = target.urgent_first(), .in_flight = options().client.window, .fault_text = fault_text},
+            window, report, [&target](std::span<const Delivery> known) { return target.grown(known); },
+            [&target](std::size_t place) { target.note_unsent(place); }) {}
 
-  std::optional<HttpRequest> next() {
-    while (!hold_ && !link_fault_) {
-      if (next_ == window_.size()) window_ = target_.grown(window_);
-      if (next_ == window_.size()) break;
-      const std::size_t index = next_++;
-      std::optional<std::string> body = encode(window_[index]);
+  std::optional<HttpRequest> next(const HttpCapacity& capacity) {
+    for (;;) {
+      const RequestQueue::Places places = queue_.take(capacity);
+      if (places.empty()) return std::nullopt;
+      const std::size_t index = places.front();
+      std::optional<std::string> body = encode(queue_[index]);
       if (!body) {
-        settle(index, rejected(Reason::oversize, "the request would exceed max_message_bytes"));
+        queue_.not_sent(index, rejected(Reason::oversize, "the request would exceed max_message_bytes"));
         continue;
       }
-      const Call& call = calls_[index] = {*std::move(body), replies_};
-      HttpRequest request = coherence_request(options(), method(), call.body);
+      HttpRequest request = coherence_request(options(), method(), bodies_[index] = *std::move(body));
       request.tag = index;
       request.proxy_login = proxy_login_;
       return request;
     }
-    return std::nullopt;
   }
 
   void ended(std::size_t index, const HttpResponse& response) {
-    const std::size_t replies_before = calls_.extract(index).mapped().replies_before;
+    bodies_.erase(index);
     const auto reply = parse_coherence_reply(method(), response);
-    if (!reply) {
-      // If other calls were answered meanwhile, the link works and the failure may be specific to this record.
-      if (!response.may_have_arrived || replies_ == replies_before) link_fault_ = response.fault;
-      if (response.may_have_arrived) settle(index, with_detail(retry("no_answer"), fault_text(response.fault)));
-      return;
-    }
-    ++replies_;
-    const Outcome outcome = reply->failure ? *reply->failure : outcome_of(window_[index], reply->value);
-    if (outcome.kind == OutcomeKind::hold_target) hold_ = outcome;
-    settle(index, outcome);
+    if (!reply || !response.may_have_arrived) return queue_.unanswered(index, response);
+    (void)queue_.answered(index);
+    const Outcome outcome = reply->failure ? *reply->failure : outcome_of(queue_[index], reply->value);
+    queue_.settle(index, outcome);
+    if (outcome.kind == OutcomeKind::hold_target) queue_.stop(outcome);
+    if (outcome.kind == OutcomeKind::retry) queue_.refused(outcome);
   }
 
-  Result<void> end() {
-    while (hold_ && next_ < window_.size()) settle(next_++, *hold_);
-    if (reported_ == window_.size()) return {};
-    return Error{ErrorKind::unavailable, fault_text(link_fault_.value_or(HttpFault::other))};
-  }
+  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
 
   static const char* fault_text(HttpFault fault) {
     // A port that expects TLS closes a plain connection, and one that expects a client certificate may do so too.
@@ -79,11 +75,6 @@ class CoherenceTarget::Round {
   }
 
  private:
-  struct Call {
-    std::string body;
-    std::size_t replies_before = 0;
-  };
-
   const CoherenceOptions& options() const { return target_.options_; }
   CoherenceMethod method() const {
     return options().on_existing == OnExisting::replace ? CoherenceMethod::put : CoherenceMethod::put_if_absent;
@@ -105,19 +96,10 @@ class CoherenceTarget::Round {
     return outcome_of_existing(options().on_existing, match != CoherenceMatch::different);
   }
 
-  void settle(std::size_t index, const Outcome& outcome) {
-    ++reported_;
-    report_(index, outcome);
-  }
-
   CoherenceTarget& target_;
   const std::string proxy_login_;
-  std::span<const Delivery> window_;
-  const Report& report_;
-  std::map<std::size_t, Call> calls_;  // in flight, by index in the window
-  std::size_t next_ = 0, reported_ = 0, replies_ = 0;
-  std::optional<Outcome> hold_;          // also applies to the records that were not sent
-  std::optional<HttpFault> link_fault_;  // ends the delivery
+  RequestQueue queue_;
+  std::map<std::size_t, std::string> bodies_;  // in flight, by index in the window
 };
 
 CoherenceTarget::CoherenceTarget(CoherenceOptions options)
@@ -131,13 +113,13 @@ CoherenceTarget::CoherenceTarget(CoherenceOptions options)
 Result<void> CoherenceTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const auto proxy_login = proxy_login_.read_if_named();
   if (!proxy_login.ok()) {
+    note_unsent(0, window.size());
     for (std::size_t index = 0; index < window.size(); ++index) report(index, hold_target("file_unusable"));
     return {};
   }
   Round round(*this, *proxy_login, window, report);
-  HOLDFAST_TRY(client_.carry([&] { return round.next(); },
-                             [&](std::size_t index, const HttpResponse& response) { round.ended(index, response); }));
-  return round.end();
+  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
+                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
 }
 
 Result<void> CoherenceTarget::contact() {

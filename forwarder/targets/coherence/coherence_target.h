@@ -23,6 +23,7 @@ class CoherenceTarget final : public Target {
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   // Looks up a key, which checks the scope, the cache and the JSON format.
   Result<void> contact() override;
+  std::size_t wire_bytes(const DueRecord& record) const override { return record.bytes + record.bytes / 3; }  // base64
   void interrupt() override { client_.interrupt(); }
   void disconnect() override { client_.disconnect(); }
 

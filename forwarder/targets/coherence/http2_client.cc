@@ -36,7 +36,7 @@ class Http2Client::Session {
   struct Stream {
     std::size_t tag = 0;
     ByteView body;
-    SteadyTime began;
+    SteadyTime began, uploaded_at;
     std::size_t sent = 0, header_bytes = 0;
     HttpResponse response = {};
     std::vector<Header> block = {};  // headers or trailers that are still arriving; a part of them would mislead
@@ -75,6 +75,8 @@ class Http2Client::Session {
   const std::map<std::int32_t, Stream>& streams() const { return streams_; }
   std::vector<Stream> take_finished() { return std::exchange(finished_, {}); }
   SteadyTime progress_at() const { return progress_at_; }
+  // Whether a request that began after this one's upload has been answered.
+  bool is_overtaken(const Stream& stream) const { return answered_began_ > stream.uploaded_at; }
   bool has_output() const { return !output_.empty() || nghttp2_session_want_write(handle_) != 0; }
   // False after a failure, a GOAWAY from the server, or the last stream id.
   bool accepts_requests() const { return !failed_ && nghttp2_session_check_request_allowed(handle_) != 0; }
@@ -90,7 +92,7 @@ class Http2Client::Session {
     const std::int32_t id = nghttp2_submit_request(handle_, nullptr, fields.data(), fields.size(), &body, nullptr);
     CHECK(id > 0);
     progress_at_ = std::chrono::steady_clock::now();
-    streams_[id] = {request.tag, request.body, progress_at_};
+    streams_[id] = {request.tag, request.body, progress_at_, progress_at_};
   }
 
   // Sends and receives without blocking. Returns true if more input may be ready.
@@ -105,6 +107,11 @@ class Http2Client::Session {
   void fail(HttpFault fault) {
     failed_ = true;
     while (!streams_.empty()) finish(streams_.begin()->first, fault);
+  }
+
+  void cancel(std::int32_t id, HttpFault fault) {
+    (void)nghttp2_submit_rst_stream(handle_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
+    finish(id, fault);
   }
 
  private:
@@ -149,13 +156,11 @@ class Http2Client::Session {
     if (node.empty()) return;
     node.mapped().response.fault = fault;
     node.mapped().response.may_have_arrived = true;
-    if (fault == HttpFault::none) progress_at_ = std::chrono::steady_clock::now();
+    if (fault == HttpFault::none) {
+      progress_at_ = std::chrono::steady_clock::now();
+      answered_began_ = std::max(answered_began_, node.mapped().began);
+    }
     finished_.push_back(std::move(node.mapped()));
-  }
-
-  void cancel(std::int32_t id, HttpFault fault) {
-    (void)nghttp2_submit_rst_stream(handle_, NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
-    finish(id, fault);
   }
 
   static ssize_t read_body(nghttp2_session* /*handle*/, std::int32_t id, std::uint8_t* buffer, std::size_t capacity,
@@ -167,7 +172,7 @@ class Http2Client::Session {
     std::ranges::copy(stream->body.subspan(stream->sent, size), buffer);
     stream->sent += size;
     if (stream->sent == stream->body.size()) *flags |= NGHTTP2_DATA_FLAG_EOF;
-    self.progress_at_ = std::chrono::steady_clock::now();
+    self.progress_at_ = stream->uploaded_at = std::chrono::steady_clock::now();
     return static_cast<ssize_t>(size);
   }
 
@@ -190,7 +195,10 @@ class Http2Client::Session {
     auto& self = *static_cast<Session*>(session);
     Stream* stream = self.find(id);
     if (stream == nullptr) return 0;
-    if (size > self.options_.response_bytes - stream->response.body.size()) {
+    if (stream->response.status >= 300 && stream->response.body.size() + size > kMeteredErrorBytes &&
+        on_metered_uplink()) {
+      self.cancel(id, HttpFault::none);
+    } else if (size > self.options_.response_bytes - stream->response.body.size()) {
       self.cancel(id, HttpFault::too_large);
     } else {
       stream->response.body.append(as_text(ByteView(bytes, size)));
@@ -223,7 +231,8 @@ class Http2Client::Session {
   std::vector<Stream> finished_;
   std::string output_;
   std::array<char, kIoBytes> input_{};
-  SteadyTime progress_at_;  // the last upload, or complete response
+  SteadyTime progress_at_;     // the last upload, or complete response
+  SteadyTime answered_began_;  // the latest start of a request that was answered
   bool failed_ = false;
 };
 
@@ -237,15 +246,12 @@ void Http2Client::disconnect() {
   room_.end_all();
 }
 
-Result<void> Http2Client::start_requests(const HttpClient::Next& next, const HttpClient::Ended& ended) {
+Result<void> Http2Client::start_requests(const HttpClient::Choose& next, const HttpClient::Ended& ended) {
   for (;;) {
     const std::size_t in_flight = session_ ? session_->streams().size() : 0;
-    if (session_ && !session_->accepts_requests()) {
-      if (in_flight > 0) return {};
-      disconnect();
-    }
-    if (in_flight >= options_.window || (in_flight >= 2 && room_.is_full())) return {};
-    const std::optional<HttpRequest> request = next();
+    if (session_ && !session_->accepts_requests() && in_flight == 0) disconnect();
+    const std::size_t most = session_ && !session_->accepts_requests() ? 0 : options_.window;
+    const std::optional<HttpRequest> request = next({in_flight, most, most, in_flight >= 2 && room_.is_full()});
     if (!request) return {};
     if (!session_) {
       auto opened = connection_.open(options_, request->url, request->proxy_login);
@@ -278,7 +284,20 @@ bool Http2Client::has_timed_out() {
   return true;
 }
 
-Result<void> Http2Client::run(const HttpClient::Next& next, const HttpClient::Ended& ended) {
+// The progress of others must not keep a request open for ever.
+void Http2Client::cancel_overtaken() {
+  const SteadyTime now = std::chrono::steady_clock::now();
+  for (auto next = session_->streams().begin(); next != session_->streams().end();) {
+    const auto& [id, stream] = *next++;
+    const std::size_t bytes = stream.body.size() + stream.response.body.size();
+    const Nanoseconds limit = options_.deadline + slowdown_ * time_on_slowest_link(bytes, options_.slowest_link);
+    if (!session_->is_overtaken(stream) || now - stream.uploaded_at < limit) continue;
+    if (bytes >= options_.slowest_link) slowdown_ = std::min(2 * slowdown_, kMaxLinkSlowdown);
+    session_->cancel(id, HttpFault::timeout);
+  }
+}
+
+Result<void> Http2Client::run(const HttpClient::Choose& next, const HttpClient::Ended& ended) {
   if (session_) session_->transfer();  // notices if the server has closed the idle connection
   for (;;) {
     HOLDFAST_TRY(connection_.check_interrupt());
@@ -286,6 +305,7 @@ Result<void> Http2Client::run(const HttpClient::Next& next, const HttpClient::En
     if (!session_ || session_->streams().empty()) return {};
     const bool more_input = session_->transfer();
     if (has_timed_out()) session_->fail(HttpFault::timeout);
+    cancel_overtaken();
     std::vector<Session::Stream> finished = session_->take_finished();
     if (finished.empty() && !more_input) connection_.wait(session_->has_output(), kTimeoutCheck);
     for (Session::Stream& stream : finished) {
@@ -299,7 +319,7 @@ Result<void> Http2Client::run(const HttpClient::Next& next, const HttpClient::En
   }
 }
 
-Result<void> Http2Client::carry(const HttpClient::Next& next, const HttpClient::Ended& ended) {
+Result<void> Http2Client::carry(const HttpClient::Choose& next, const HttpClient::Ended& ended) {
   Result<void> result = run(next, ended);
   if (!result.ok()) disconnect();  // its streams refer to the caller's bodies
   return result;
@@ -308,7 +328,7 @@ Result<void> Http2Client::carry(const HttpClient::Next& next, const HttpClient::
 Result<HttpResponse> Http2Client::exchange(HttpRequest request) {
   std::optional<HttpRequest> only = std::move(request);
   HttpResponse response;
-  HOLDFAST_TRY(carry([&] { return std::exchange(only, std::nullopt); },
+  HOLDFAST_TRY(carry([&](const HttpCapacity& /*capacity*/) { return std::exchange(only, std::nullopt); },
                      [&](std::size_t /*tag*/, HttpResponse ended) { response = std::move(ended); }));
   return response;
 }

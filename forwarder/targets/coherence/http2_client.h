@@ -2,7 +2,7 @@
 // needs.
 //
 // The interface and the timeouts are those of HttpClient, with these differences: a response's trailers follow its
-// headers, a timeout ends every request on the connection, and no request is ever sent twice.
+// headers, a timeout without any progress ends every request on the connection, and no request is ever sent twice.
 //
 // nghttp2 does the framing, because the HTTP/2 code of libcurl 7.88 repeats parts of a body when the socket is full,
 // loses trailers, and cannot reuse a connection without TLS.
@@ -22,16 +22,17 @@ class Http2Client {
   Http2Client(const Http2Client&) = delete;
   Http2Client& operator=(const Http2Client&) = delete;
 
-  Result<void> carry(const HttpClient::Next& next, const HttpClient::Ended& ended);
+  Result<void> carry(const HttpClient::Choose& next, const HttpClient::Ended& ended);
   Result<HttpResponse> exchange(HttpRequest request);
   void interrupt() { connection_.interrupt(); }
   void disconnect();
 
  private:
   class Session;  // the state of one connection
-  Result<void> run(const HttpClient::Next& next, const HttpClient::Ended& ended);
-  Result<void> start_requests(const HttpClient::Next& next, const HttpClient::Ended& ended);
+  Result<void> run(const HttpClient::Choose& next, const HttpClient::Ended& ended);
+  Result<void> start_requests(const HttpClient::Choose& next, const HttpClient::Ended& ended);
   bool has_timed_out();
+  void cancel_overtaken();
 
   const HttpClientOptions options_;
   RawConnection connection_;

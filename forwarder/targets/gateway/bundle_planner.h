@@ -1,7 +1,11 @@
 // Decides which records go into the next bundle, and when. Several bundles in flight keep the link and the gateway
-// busy, but each costs a few hundred bytes and compresses worse the smaller it is. Pure; times are monotonic.
+// busy, but each costs a few hundred bytes and compresses worse the smaller it is.
+//
+// Large records travel apart from small ones, and an urgent record is accompanied by little else. Compression is
+// learned for each size class, because readings say nothing about photos. Pure; times are monotonic.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -34,28 +38,42 @@ class BundlePlanner {
   };
   using Plan = std::vector<Entry>;
 
-  explicit BundlePlanner(bool compress);
+  explicit BundlePlanner(bool compress) : compress_(compress) {}
+
+  // The record's share of a sealed bundle. Its size class counts as incompressible until a bundle has shown otherwise.
+  std::size_t wire_bytes(const DueRecord& record) const;
 
   // The record must be within kMaxBundledRecordBytes. Records of different groups never share a bundle.
   void add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group = 0);
   bool empty() const { return urgent_.empty() && others_.empty(); }
-  // Forgets the records, and keeps what it has learned.
-  void clear();
+  // Removes all records, and keeps what it has learned.
+  Plan clear();
 
   // Takes the records of the next bundle, in window order and within the format's limits. Empty if there are none, or
   // if they should wait for bundles in flight. The bundle is likely, but not certain, to be smaller than `max_bytes`.
   Plan next(Load in_flight, std::size_t max_bytes, Nanoseconds now);
-  void learn(const Plan& plan, std::size_t sealed_bytes);
-  // Takes back the second half of a plan with at least two records.
-  void halve(Plan& plan);
+  // Returns true if it has seen a size class for the first time. The plan was then based on a guess.
+  bool learn(const Plan& plan, std::size_t sealed_bytes);
+  // Takes back all but the first `kept` records of a plan, where urgent ones count as first.
+  void shorten(Plan& plan, std::size_t kept);
 
  private:
-  double ratio() const { return sealed_ / content_; }
-  bool should_wait(double estimate, Load in_flight, Nanoseconds now) const;
+  static constexpr std::size_t kSizeClasses = 32;  // powers of two
+  struct SizeClass {
+    double sealed = 0, content = 0;  // sums over recent bundles, in which older ones count less
+    std::uint64_t queued = 0;        // content
 
+    double ratio() const { return content > 0 ? sealed / content : 1; }
+  };
+
+  static std::size_t class_of(std::size_t content);
+  double estimate(std::size_t content) const;
+  bool should_wait(double queued, Load in_flight, Nanoseconds now) const;
+  void put_back(const Entry& entry);
+
+  const bool compress_;
   std::deque<Entry> urgent_, others_;
-  std::uint64_t queued_content_ = 0;
-  double sealed_, content_;  // sums over recent bundles, in which older ones count less
+  std::array<SizeClass, kSizeClasses> classes_;
 };
 
 }  // namespace holdfast

@@ -63,7 +63,7 @@ Result<std::uint64_t> GatewayLink::send(ByteView message) {
   const std::uint64_t number = ++last_number_;
   {
     const std::lock_guard lock(mutex_);
-    requests_[number].bytes = message.size();
+    requests_[number] = {message.size(), steady_clock::now(), std::nullopt, {}};
     if (cannot_subscribe_) {
       finish(number, kGatewayNotPermitted);
       return number;
@@ -79,7 +79,7 @@ Result<std::uint64_t> GatewayLink::send(ByteView message) {
   return number;
 }
 
-Result<std::vector<GatewayLink::Response>> GatewayLink::receive() {
+Result<std::vector<GatewayLink::Response>> GatewayLink::receive(const std::function<void()>& meanwhile) {
   std::unique_lock lock(mutex_);
   changed_.wait_for(lock, kReceivePoll, [&] { return !responses_.empty() || !alive(); });
   if (!responses_.empty()) return std::exchange(responses_, {});
@@ -89,9 +89,14 @@ Result<std::vector<GatewayLink::Response>> GatewayLink::receive() {
   if (std::exchange(bytes_arrived_, arrived) != arrived) moved_at_ = now;
   if (!needs_test(now)) return std::vector<Response>();
   lock.unlock();
-  const Result<void> tested = test_link();
+  const Result<void> tested = test_link(meanwhile);
   lock.lock();
   if (!tested.ok() && responses_.empty()) return tested.error();
+  return std::exchange(responses_, {});
+}
+
+std::vector<GatewayLink::Response> GatewayLink::take_responses() {
+  const std::lock_guard lock(mutex_);
   return std::exchange(responses_, {});
 }
 
@@ -115,6 +120,7 @@ void GatewayLink::on_reply(const NatsMessage& message) {
   if (found == requests_.end()) return;  // it has ended, and its records may be in another bundle by now
   note_reached(found->first, now);
   Request& request = found->second;
+  const Moment sent_at = request.sent_at;
   if (!message.payload().empty()) {
     finish(found->first, nullptr, message.payload());
   } else if (message.status() == kNoResponders) {
@@ -125,6 +131,7 @@ void GatewayLink::on_reply(const NatsMessage& message) {
     return;
   }
   ++replies_;
+  give_up_silent(sent_at);
 }
 
 // The server does not say which message it refused, but all have the same subject.
@@ -142,6 +149,15 @@ void GatewayLink::note_reached(std::uint64_t last, Moment now) {
   }
 }
 
+// A round trip has ended, so a reply that was sent before it began would have arrived.
+void GatewayLink::give_up_silent(Moment round_trip_began) {
+  for (auto next = requests_.begin(); next != requests_.end();) {
+    const auto current = next++;
+    if (current->second.reached_at && round_trip_began - current->second.heard_at >= silence_limit_)
+      finish(current->first, kGatewayNoAnswer);
+  }
+}
+
 void GatewayLink::finish(std::uint64_t number, const char* failure, ByteView reply) {
   requests_.erase(number);
   responses_.push_back({number, failure, Bytes(reply.begin(), reply.end())});
@@ -151,8 +167,10 @@ void GatewayLink::finish(std::uint64_t number, const char* failure, ByteView rep
 bool GatewayLink::needs_test(Moment now) const {
   return std::ranges::any_of(requests_, [&](const auto& entry) {
     const Request& request = entry.second;
-    return request.reached_at ? now - request.heard_at >= silence_limit_
-                              : now - moved_at_ >= silence_limit_ / kTestsPerLimit;
+    if (request.reached_at) return now - request.heard_at >= silence_limit_;
+    // Later requests keep the link moving, even if none of them gets a reply.
+    const bool followed = entry.first != last_number_ && now - request.sent_at >= silence_limit_;
+    return followed || now - moved_at_ >= silence_limit_ / kTestsPerLimit;
   });
 }
 
@@ -169,15 +187,16 @@ double GatewayLink::transfer_limits() const {
 
 // A ping queues behind the requests, and its pong behind the replies. So the pong proves that the server has every
 // request, and that a silence was the gateway's and not the link's.
-Result<void> GatewayLink::test_link() {
+Result<void> GatewayLink::test_link(const std::function<void()>& meanwhile) {
   std::unique_lock lock(mutex_);
-  const std::uint64_t replies = replies_;
+  const std::uint64_t replies = replies_, last = last_number_;
   const double needed = transfer_limits();
   const auto limit =
       std::chrono::duration_cast<Nanoseconds>(silence_limit_ * (1 + std::min(needed, patience_.transfer_limits)));
   lock.unlock();
   const Moment began = steady_clock::now();
   const auto pong = connection_->ping(limit, [&] {
+    meanwhile();
     const std::lock_guard inner(mutex_);
     return replies_ != replies || !responses_.empty();
   });
@@ -188,11 +207,8 @@ Result<void> GatewayLink::test_link() {
   }
   if (!*pong) return {};
   lock.lock();
-  note_reached(last_number_, now);
-  for (auto next = requests_.begin(); next != requests_.end();) {
-    const auto current = next++;
-    if (began - current->second.heard_at >= silence_limit_) finish(current->first, kGatewayNoAnswer);
-  }
+  note_reached(last, now);
+  give_up_silent(began);
   return {};
 }
 

@@ -9,6 +9,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -51,13 +52,16 @@ class GatewayLink {
   // Returns the request's number.
   Result<std::uint64_t> send(ByteView message);
   // Waits briefly, and returns the requests that have ended, each once. If nothing has moved for a while, it waits
-  // until the server responds.
-  Result<std::vector<Response>> receive();
+  // until the server responds, and calls `meanwhile` often. That may send.
+  Result<std::vector<Response>> receive(const std::function<void()>& meanwhile);
+  // The requests that have ended, without waiting.
+  std::vector<Response> take_responses();
   void abort();
 
  private:
   struct Request {
     std::size_t bytes = 0;
+    Moment sent_at;
     std::optional<Moment> reached_at;  // when the server was first known to have it
     Moment heard_at;                   // likewise, or the latest keep-alive
   };
@@ -66,13 +70,14 @@ class GatewayLink {
   void on_reply(const NatsMessage& message);
   void on_denied(bool subscription);
   void wake();
-  // The caller of these four holds the mutex.
+  // The caller of these five holds the mutex.
   void note_reached(std::uint64_t last, Moment now);
+  void give_up_silent(Moment round_trip_began);
   void finish(std::uint64_t number, const char* failure, ByteView reply = {});
   bool needs_test(Moment now) const;
   double transfer_limits() const;
 
-  Result<void> test_link();
+  Result<void> test_link(const std::function<void()>& meanwhile);
 
   const std::string subject_;
   const std::string inbox_;  // ends with a dot

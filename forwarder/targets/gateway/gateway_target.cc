@@ -10,6 +10,7 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
+#include "forwarder/send_queue.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -49,23 +50,16 @@ class GatewayTarget::Exchange {
         max_bytes_(std::min(link_.max_payload(), kMaxMessageBytes)) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) {
-    planner_.clear();
-    for (;; window = target_.grown(window)) {
-      enqueue(window, report);
-      const Result<void> sent = send_due(report);
-      if (sent.ok() && in_flight_.empty()) return {};
-      // Receipts that arrived before a failure still count.
-      const auto responses = link_.receive();
-      if (!responses.ok()) return sent.ok() ? responses.error() : sent.error();
-      for (const GatewayLink::Response& response : *responses) report_bundle(response, report);
-      if (!sent.ok()) return sent.error();
-    }
+    enqueue(window, report);
+    Result<void> result = run(report);
+    for (const BundlePlanner::Entry& entry : planner_.clear()) target_.note_unsent(entry.place);
+    return result;
   }
 
   Result<void> send_empty_bundle() {
     HOLDFAST_TRY(send({}, seal({}, true)));
     for (;;) {
-      const auto responses = link_.receive();
+      const auto responses = link_.receive([] {});
       if (!responses.ok()) return responses.error();
       if (responses->empty()) continue;
       const char* failure = conclude(responses->front()).failure;
@@ -84,6 +78,7 @@ class GatewayTarget::Exchange {
     ShortDigest digest{};
     BundlePlanner::Load load;
     std::optional<Moment> health_at;
+    std::size_t receipts_before = 0;  // for any bundle
   };
   struct Conclusion {
     BundlePlanner::Plan records;
@@ -91,10 +86,33 @@ class GatewayTarget::Exchange {
     std::vector<Outcome> outcomes;
   };
 
+  Result<void> run(const Report& report) {
+    for (;; grow(report)) {
+      Result<void> sent = send_due(report);
+      if (sent.ok() && in_flight_.empty()) return {};
+      // Receipts that arrived before a failure still count.
+      const auto responses = link_.receive([&] {
+        if (!sent.ok() || !is_time_to_grow()) return;
+        grow(report);
+        sent = send_due(report, false);
+      });
+      if (!responses.ok()) return sent.ok() ? responses.error() : sent.error();
+      for (const GatewayLink::Response& response : *responses) report_bundle(response, report);
+      if (!sent.ok()) return sent.error();
+    }
+  }
+
+  bool is_time_to_grow() const { return std::chrono::steady_clock::now() - grown_at_ >= kGrowInterval; }
+  void grow(const Report& report) {
+    grown_at_ = std::chrono::steady_clock::now();
+    enqueue(target_.grown(window_), report);
+  }
+
   void enqueue(std::span<const Delivery> window, const Report& report) {
     const Nanoseconds now = system_clock().monotonic();
     for (std::size_t place = std::exchange(window_, window).size(); place < window.size(); ++place) {
       if (auto refusal = refuse_unbundled(*window[place].record)) {
+        target_.note_unsent(place);
         report(place, *std::move(refusal));
       } else {
         planner_.add(place, *window[place].record, now, group_of(window[place]));
@@ -112,26 +130,40 @@ class GatewayTarget::Exchange {
     return sites_[plan.empty() ? 0 : plan.front().group];
   }
 
-  Result<void> send_due(const Report& report) {
+  // A send blocks while the link is full, so the window grows between bundles.
+  Result<void> send_due(const Report& report, bool takes_responses = true) {
     for (;;) {
+      if (is_time_to_grow()) {
+        if (takes_responses) {
+          for (const GatewayLink::Response& response : link_.take_responses()) report_bundle(response, report);
+        }
+        grow(report);
+      }
       BundlePlanner::Plan plan = planner_.next(load_, max_bytes_, system_clock().monotonic());
       if (plan.empty()) return {};
-      Sealed sealed = seal_within_limit(plan);
+      const Sealed sealed = seal_within_limit(plan);
+      if (plan.empty()) continue;
       if (sealed.message.size() <= max_bytes_) {
         HOLDFAST_TRY(send(std::move(plan), sealed));
         continue;
       }
+      target_.note_unsent(plan.front().place);
       report(plan.front().place,
              rejected(Reason::oversize, fmt::format("its bundle of {} bytes exceeds the server's max_payload of {}",
                                                     sealed.message.size(), max_bytes_)));
     }
   }
 
-  // Shortens the plan until its bundle fits, or only one record is left.
+  // Shortens the plan until its bundle fits, or only one record is left. Empties a plan that should be made again,
+  // because its records compress far better than was guessed.
   Sealed seal_within_limit(BundlePlanner::Plan& plan) {
-    for (;; planner_.halve(plan)) {
+    for (;; planner_.shorten(plan, plan.size() / 2)) {
       Sealed sealed = seal(plan, true);
-      planner_.learn(plan, sealed.message.size());
+      const bool guessed = planner_.learn(plan, sealed.message.size());
+      if (guessed && !planner_.empty() && sealed.message.size() < BundlePlanner::kPreferredBytes) {
+        planner_.shorten(plan, 0);
+        return {};
+      }
       if (sealed.message.size() <= max_bytes_) return sealed;
       if (plan.size() == 1) return sealed.health_at ? seal(plan, false) : sealed;
     }
@@ -168,7 +200,7 @@ class GatewayTarget::Exchange {
     if (!request.ok()) return request.error();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;
-    in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at};
+    in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at, receipts_};
     load_ = {load_.sealed + load.sealed, load_.bundled + load.bundled};
     return {};
   }
@@ -178,9 +210,16 @@ class GatewayTarget::Exchange {
     if (node.empty()) return {};  // its publish failed
     SentBundle& bundle = node.mapped();
     load_ = {load_.sealed - bundle.load.sealed, load_.bundled - bundle.load.bundled};
+    // Others got their receipts, so the fault lies with this bundle or with one of several gateways.
+    if (response.failure != nullptr && response.failure == std::string_view(kGatewayNoAnswer) &&
+        receipts_ > bundle.receipts_before) {
+      std::vector<Outcome> retries(bundle.records.size(), retry(kGatewayNoAnswer));
+      return {std::move(bundle.records), nullptr, std::move(retries)};
+    }
     if (response.failure != nullptr) return {std::move(bundle.records), response.failure, {}};
     auto outcomes = outcomes_of_reply(channel_, response.reply, bundle.digest, bundle.records.size());
     if (const auto* refusal = std::get_if<Refusal>(&outcomes)) return refused(std::move(bundle.records), *refusal);
+    ++receipts_;
     target_.site_accepted_ = true;
     target_.health_received_ = std::max(target_.health_received_, bundle.health_at);
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
@@ -199,13 +238,21 @@ class GatewayTarget::Exchange {
 
   void report_bundle(const GatewayLink::Response& response, const Report& report) {
     Conclusion conclusion = conclude(response);
-    for (Outcome& outcome : conclusion.outcomes) attribute_to_gateway(outcome);
+    if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
       Outcome outcome =
           conclusion.failure != nullptr ? hold_target(conclusion.failure) : std::move(conclusion.outcomes[at]);
       const std::string_view code = outcome.state;
-      if (code == kNoGateway || is_refused_on_arrival(code)) target_.note_unsent(conclusion.records[at].place);
+      // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
+      const bool held = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::hold_lane;
+      if (held && (code == kNoGateway || is_refused_on_arrival(code)))
+        target_.note_unsent(conclusion.records[at].place);
       report(conclusion.records[at].place, std::move(outcome));
+    }
+    if (conclusion.failure == nullptr) return;
+    for (const BundlePlanner::Entry& entry : planner_.clear()) {
+      target_.note_unsent(entry.place);
+      report(entry.place, hold_target(conclusion.failure));
     }
   }
 
@@ -218,6 +265,8 @@ class GatewayTarget::Exchange {
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request
   BundlePlanner::Load load_;                               // of those
+  std::size_t receipts_ = 0;
+  Moment grown_at_ = std::chrono::steady_clock::now();
 };
 
 GatewayTarget::GatewayTarget(GatewayTargetOptions options)

@@ -1,7 +1,8 @@
 // Sends records to a gateway as bundles, in NATS requests (docs/targets/gateway.md).
 //
 // A record is reported as delivered, duplicate or rejected by the gateway only through an authentic receipt for its own
-// bundle. Any other reply, or none, holds the target. Connects when first needed.
+// bundle. Any other reply holds the target. So does none, unless other bundles got receipts meanwhile. Connects when
+// first needed.
 //
 // Records that were accepted under a former site go in bundles of their own. If the gateway refuses that site, only
 // they are held.
@@ -42,6 +43,7 @@ class GatewayTarget final : public Target {
   // When no call is in progress, the next one returns at once.
   void interrupt() override;
   void disconnect() override;
+  std::size_t wire_bytes(const DueRecord& record) const override { return planner_.wire_bytes(record); }
   void set_device(const DeviceContext& device) override { device_ = device; }
 
  private:

@@ -1,97 +1,72 @@
 #include "forwarder/targets/http/http_target.h"
 
-#include <deque>
 #include <map>
+#include <memory>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/http/request_queue.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kBatchBytes = 1u << 20;  // of payloads: what is sent again when a request is lost
+// Halving stops once the rejected requests add up to so many times the batch. That isolates one or two records.
+constexpr std::size_t kHalvingCost = 3;
+
+std::vector<int> statuses_judged_by_body(const HttpTargetOptions& options) {
+  std::vector<int> statuses = options.expect.statuses;
+  for (const auto* rules : {&options.rules.duplicate, &options.rules.reject}) {
+    for (const HttpExpect& rule : *rules) {
+      if (!rule.body.empty()) statuses.insert(statuses.end(), rule.statuses.begin(), rule.statuses.end());
+    }
+  }
+  return statuses;
+}
+
+RequestQueue::Options http_queue_options(const HttpTargetOptions& options, bool urgent_first) {
+  // A request has one Holdfast-Site header.
+  const auto same_site = [&options](const Delivery& first, const Delivery& other) {
+    return first.site_or(options.site) == other.site_or(options.site);
+  };
+  return {urgent_first, options.client.window, options.batch, same_site};
+}
 
 }  // namespace
 
-// Places in the window that go, or went, in one request.
 class HttpTarget::Round {
  public:
   Round(const HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
-      : of_(target), options_(target.options_), secrets_(secrets), report_(report) {
-    grow(window);
-  }
+      : options_(target.options_),
+        secrets_(secrets),
+        queue_(
+            http_queue_options(options_, target.urgent_first()), window, report,
+            [&target](std::span<const Delivery> known) { return target.grown(known); },
+            [&target](std::size_t place) { target.note_unsent(place); }) {}
 
-  std::optional<HttpRequest> next();
+  std::optional<HttpRequest> next(const HttpCapacity& capacity);
   void ended(std::size_t tag, const HttpResponse& response);
-  // After the last: what was not sent waits with the target, when it is known for what.
-  Result<void> end();
+  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
 
  private:
-  struct Lot {
-    std::size_t begin = 0;
-    std::size_t count = 0;
-  };
-  struct Going {
-    Lot lot;
-    Bytes body;
-    std::size_t answers = 0;  // of all requests, when it went
-  };
+  using Places = RequestQueue::Places;
+  // The bytes that the parts of one rejected batch may still waste.
+  using Allowance = std::shared_ptr<std::size_t>;
 
-  void grow(std::span<const Delivery> window);
-  Lot lot_from(std::size_t begin) const;
-  std::span<const Delivery> records(const Lot& lot) const { return window_.subspan(lot.begin, lot.count); }
-  void answered(const Lot& lot, const HttpResponse& response);
-  void unanswered(const Going& gone, const HttpResponse& response);
-  void hear_verdicts(const Lot& lot, HttpVerdicts said);
-  void settle(const Lot& lot, const Outcome& outcome);
-  void stop(const Outcome& rest);
+  void split(const Places& places, std::size_t bytes, const Allowance& allowance);
+  void hear_verdicts(const Places& places, HttpVerdicts said);
 
-  const HttpTarget& of_;
   const HttpTargetOptions& options_;
   const HttpSecrets& secrets_;
-  std::span<const Delivery> window_;
-  const Report& report_;
-  std::deque<Lot> waiting_;
-  std::map<std::size_t, Going> going_;
-  std::size_t next_tag_ = 0;
-  std::size_t answers_ = 0;
-  std::size_t unreported_ = 0;
-  std::optional<Outcome> rest_;          // of what was not sent
-  std::optional<HttpFault> no_contact_;  // nothing is known of it
+  const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
+  RequestQueue queue_;
+  std::map<std::size_t, Bytes> bodies_;          // by tag
+  std::map<std::size_t, Allowance> allowances_;  // by tag, of the parts of batches
 };
 
-void HttpTarget::Round::grow(std::span<const Delivery> window) {
-  std::size_t begin = window_.size();
-  unreported_ += window.size() - begin;
-  for (window_ = window; begin < window.size();) {
-    const Lot lot = lot_from(begin);
-    begin += lot.count;
-    waiting_.push_back(lot);
-  }
-}
-
-HttpTarget::Round::Lot HttpTarget::Round::lot_from(std::size_t begin) const {
-  Lot lot{begin, 1};
-  std::size_t bytes = window_[begin].record->envelope.payload.size();
-  while (lot.count < options_.batch && begin + lot.count < window_.size()) {
-    bytes += window_[begin + lot.count].record->envelope.payload.size();
-    if (bytes > kBatchBytes) break;
-    // A request has one Holdfast-Site header.
-    if (window_[begin + lot.count].site_or(options_.site) != window_[begin].site_or(options_.site)) break;
-    ++lot.count;
-  }
-  return lot;
-}
-
-std::optional<HttpRequest> HttpTarget::Round::next() {
-  if (rest_ || no_contact_) return std::nullopt;
-  if (waiting_.empty()) grow(of_.grown(window_));
-  if (waiting_.empty()) return std::nullopt;
-  const std::size_t tag = next_tag_++;
-  Going& going = going_[tag];
-  going.lot = waiting_.front();
-  going.answers = answers_;
-  waiting_.pop_front();
-  const Delivery& first = window_[going.lot.begin];
+std::optional<HttpRequest> HttpTarget::Round::next(const HttpCapacity& capacity) {
+  const Places places = queue_.take(capacity);
+  if (places.empty()) return std::nullopt;
+  const std::size_t tag = places.front();
+  const Delivery& first = queue_[tag];
   const bool raw = options_.body == HttpBody::raw && options_.batch == 1;
 
   HttpRequest request;
@@ -99,7 +74,8 @@ std::optional<HttpRequest> HttpTarget::Round::next() {
   request.method = options_.method;
   request.url = options_.url;
   request.proxy_login = secrets_.proxy_login;
-  if (going.lot.count == 1) {
+  request.whole_body_statuses = whole_body_statuses_;
+  if (places.size() == 1) {
     request.headers = http_record_headers(first, options_.site, raw ? HttpBody::raw : HttpBody::envelope);
     request.headers.push_back({options_.key_header, first.wire_key});
   } else {
@@ -109,19 +85,18 @@ std::optional<HttpRequest> HttpTarget::Round::next() {
   request.headers.push_back({"Content-Type", raw ? options_.content_type : json});
   request.headers.insert(request.headers.end(), options_.headers.begin(), options_.headers.end());
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
-  if (!raw) going.body = http_envelopes(records(going.lot));
-  request.body = raw ? ByteView(first.record->envelope.payload) : ByteView(going.body);
+  std::vector<Delivery> records;
+  for (std::size_t at = 0; !raw && at < places.size(); ++at) records.push_back(queue_[places[at]]);
+  const Bytes& body = bodies_[tag] = http_envelopes(records);
+  request.body = raw ? ByteView(first.record->envelope.payload) : ByteView(body);
   return request;
 }
 
 void HttpTarget::Round::ended(std::size_t tag, const HttpResponse& response) {
-  const auto gone = going_.extract(tag);
-  if (response.status == 0) return unanswered(gone.mapped(), response);
-  ++answers_;
-  answered(gone.mapped().lot, response);
-}
-
-void HttpTarget::Round::answered(const Lot& lot, const HttpResponse& response) {
+  const std::size_t bytes = bodies_.extract(tag).mapped().size();
+  if (response.status == 0) return queue_.unanswered(tag, response);
+  const Places places = queue_.answered(tag);
+  const auto allowance = allowances_.extract(tag);
   HttpExpect expect = options_.expect;
   HttpVerdicts verdicts;
   if (options_.batch > 1) {
@@ -129,65 +104,49 @@ void HttpTarget::Round::answered(const Lot& lot, const HttpResponse& response) {
     if (verdicts.present) expect.statuses.push_back(207);  // says that each item has a status of its own
   }
   if (verdicts.present && response.fault == HttpFault::none && is_expected(response, expect)) {
-    return hear_verdicts(lot, std::move(verdicts));
+    return hear_verdicts(places, std::move(verdicts));
   }
   const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
   const Outcome outcome =
       declared ? *declared
                : with_http_status(apply_retry_after(outcome_of_response(response, expect), response), response.status);
   // A declared duplicate, like a rejection, may be about only one record of the batch.
-  if ((declared || outcome.kind == OutcomeKind::rejected) && lot.count > 1) {
-    const std::size_t half = lot.count / 2;
-    waiting_.push_front({lot.begin + half, lot.count - half});
-    waiting_.push_front({lot.begin, half});
-    return;
-  }
-  settle(lot, outcome);
-  if (outcome.kind == OutcomeKind::hold_target) stop(outcome);
-  if (!asks_for_less(response)) return;
-  Outcome less = hold_target("throttled");
-  less.retry_after = outcome.retry_after;
-  stop(with_http_status(less, response.status));
+  if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1)
+    return split(places, bytes, allowance ? allowance.mapped() : std::make_shared<std::size_t>(kHalvingCost * bytes));
+  for (const std::size_t place : places) queue_.settle(place, outcome);
+  if (outcome.kind == OutcomeKind::hold_target) return queue_.stop(outcome);
+  if (asks_for_less(response) && outcome.kind == OutcomeKind::retry)
+    return queue_.pause(with_http_status(hold_target("throttled"), response.status));
+  if (outcome.kind == OutcomeKind::retry) queue_.refused(outcome);
 }
 
-// Where others were answered meanwhile, it is this request that fails: a peer that hangs over one record, or hangs up
-// on it, does not hold the others. Where nothing is answered there is no contact.
-void HttpTarget::Round::unanswered(const Going& gone, const HttpResponse& response) {
-  if (const auto outcome = outcome_of_fault(response)) {
-    settle(gone.lot, *outcome);
-    return stop(*outcome);
+// In halves, or into single records if many of them seem to be affected.
+void HttpTarget::Round::split(const Places& places, std::size_t bytes, const Allowance& allowance) {
+  *allowance -= std::min(*allowance, bytes);
+  const std::size_t parts = *allowance > 0 ? 2 : places.size();
+  for (std::size_t part = 0; part < parts; ++part) {
+    const auto boundary = [&](std::size_t at) {
+      return places.begin() + static_cast<std::ptrdiff_t>(at * places.size() / parts);
+    };
+    allowances_[*boundary(part)] = allowance;
+    queue_.resume({boundary(part), boundary(part + 1)});
   }
-  if (!response.may_have_arrived || answers_ == gone.answers) no_contact_ = response.fault;
-  if (response.may_have_arrived) settle(gone.lot, with_detail(retry("no_answer"), http_fault_text(response.fault)));
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.
-void HttpTarget::Round::hear_verdicts(const Lot& lot, HttpVerdicts said) {
+void HttpTarget::Round::hear_verdicts(const Places& places, HttpVerdicts said) {
   std::map<std::string, Outcome> outcomes;
   for (HttpVerdict& one : said.verdicts) outcomes.emplace(std::move(one.key), std::move(one.outcome));
-  for (std::size_t place = lot.begin; place < lot.begin + lot.count; ++place) {
-    const auto outcome = outcomes.find(window_[place].wire_key);
-    settle({place, 1}, outcome == outcomes.end() ? hold_lane("no_verdict") : outcome->second);
+  std::optional<Outcome> refusal;
+  bool any_accepted = false;
+  for (const std::size_t place : places) {
+    const auto found = outcomes.find(queue_[place].wire_key);
+    const Outcome outcome = found == outcomes.end() ? hold_lane("no_verdict") : found->second;
+    any_accepted |= is_accepted(outcome);
+    if (outcome.kind == OutcomeKind::retry) refusal = outcome;
+    queue_.settle(place, outcome);
   }
-}
-
-void HttpTarget::Round::settle(const Lot& lot, const Outcome& outcome) {
-  for (std::size_t place = lot.begin; place < lot.begin + lot.count; ++place) report_(place, outcome);
-  unreported_ -= lot.count;
-}
-
-void HttpTarget::Round::stop(const Outcome& rest) {
-  if (!rest_) rest_ = rest;
-}
-
-Result<void> HttpTarget::Round::end() {
-  if (rest_) {
-    for (const Lot& lot : waiting_) settle(lot, *rest_);
-    waiting_.clear();
-  }
-  if (unreported_ == 0) return {};  // what hangs over its only record says nothing of the next
-  if (answers_ == 0 && unreported_ == window_.size()) of_.note_unsent(0, unreported_);
-  return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
+  if (refusal && !any_accepted) queue_.refused(*refusal);
 }
 
 HttpTarget::HttpTarget(HttpTargetOptions options)
@@ -199,6 +158,11 @@ HttpTarget::HttpTarget(HttpTargetOptions options)
   });
 }
 
+std::size_t HttpTarget::wire_bytes(const DueRecord& record) const {
+  const bool raw = options_.body == HttpBody::raw && options_.batch == 1;
+  return raw ? record.bytes : record.bytes + record.bytes / 3;  // base64
+}
+
 Result<void> HttpTarget::contact() {
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) return secrets.error();
@@ -208,13 +172,13 @@ Result<void> HttpTarget::contact() {
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) {
+    note_unsent(0, window.size());
     for (std::size_t place = 0; place < window.size(); ++place) report(place, hold_target("file_unusable"));
     return {};
   }
   Round round(*this, *secrets, window, report);
-  HOLDFAST_TRY(client_.carry([&] { return round.next(); },
-                             [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
-  return round.end();
+  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
+                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
 }
 
 }  // namespace holdfast

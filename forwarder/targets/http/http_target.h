@@ -24,6 +24,7 @@ class HttpTarget : public Target {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> contact() override;
+  std::size_t wire_bytes(const DueRecord& record) const override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { client_.interrupt(); }
   void disconnect() override { client_.disconnect(); }

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <condition_variable>
+#include <deque>
 #include <map>
 #include <vector>
 
@@ -11,6 +12,7 @@
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/connect_progress.h"
+#include "forwarder/send_queue.h"
 #include "forwarder/targets/nats/nats_upstream.h"
 #include "forwarder/targets/nats/nats_wire.h"
 
@@ -117,6 +119,20 @@ struct NatsTarget::Round {
     std::string subject;  // as published
     std::size_t bytes = 0;
     NatsCatalog::Stream* stream = nullptr;
+    bool sent = false;
+    Step step = first_put;     // of its latest request
+    std::uint64_t serial = 0;  // likewise: its position on the connection
+  };
+  struct Request {
+    std::size_t place = 0;
+    std::uint64_t serial = 0;
+    Moment sent_at;
+  };
+  // The oldest open request, since the server is known to have it.
+  struct Overtaken {
+    std::uint64_t serial = 0;
+    std::uint64_t last_answered = 0;  // at that time
+    Moment since;
   };
 
   Round(std::span<const Delivery> records, const Report& to, Link& on, NatsTarget& owner)
@@ -125,7 +141,8 @@ struct NatsTarget::Round {
         target(owner),
         upstream(*owner.upstream_),
         options(owner.options_),
-        first(on.next_number) {
+        first(on.next_number),
+        waiting(owner.urgent_first()) {
     grow(records);
     link.round = this;
   }
@@ -140,7 +157,12 @@ struct NatsTarget::Round {
   NatsUpstream& upstream;
   const NatsTargetOptions& options;
   const std::uint64_t first;  // the number of the first record's publish
+  SendQueue waiting;
   std::vector<Slot> slots;
+  std::deque<Request> requests;  // in the order of sending; the first is open after oldest_request()
+  std::uint64_t last_serial = 0, last_answered = 0;
+  std::optional<Overtaken> overtaken;
+  Moment answered_at = steady_clock::now(), grown_at = answered_at;
   std::map<std::size_t, Outcome> fallbacks;  // by place: the outcome if no better response arrives
   std::map<std::size_t, std::string> looks;  // by place: the API subject on which the stored message is requested
   std::map<std::uint64_t, StreamId> bystanders;  // by number: a responder that did not settle the record
@@ -163,12 +185,60 @@ struct NatsTarget::Round {
     open += more;
     link.next_number += more * steps;
     slots.resize(records.size());
+    waiting.extend(records);
+  }
+  void ask_for_more() {
+    grown_at = steady_clock::now();
+    grow(target.grown(window));
+  }
+  bool is_time_to_grow() const { return steady_clock::now() - grown_at >= kGrowInterval; }
+
+  void note_request(std::size_t place, Step step) {
+    slots[place].step = step;
+    slots[place].serial = ++last_serial;
+    moved_at = steady_clock::now();
+    requests.push_back({place, last_serial, moved_at});
+  }
+  bool is_open(const Request& request) const {
+    return !slots[request.place].reported && slots[request.place].serial == request.serial;
+  }
+  const Request* oldest_request() {
+    while (!requests.empty() && !is_open(requests.front())) requests.pop_front();
+    return requests.empty() ? nullptr : &requests.front();
+  }
+  void give_up_until(std::uint64_t serial) {
+    for (; !requests.empty() && requests.front().serial <= serial; requests.pop_front()) {
+      if (!is_open(requests.front())) continue;
+      const auto fallback = fallbacks.find(requests.front().place);
+      settle(requests.front().place, fallback == fallbacks.end() ? hold_lane("no_answer") : fallback->second);
+    }
+  }
+  // Responses to later requests must not keep one open for ever. A stream that is merely behind responds in order, so
+  // its oldest request keeps changing.
+  void give_up_overtaken() {
+    const Request* oldest = oldest_request();
+    if (oldest == nullptr || oldest->serial > last_answered) return;
+    const Moment now = steady_clock::now();
+    if (!overtaken || overtaken->serial != oldest->serial) overtaken = {oldest->serial, last_answered, now};
+    const Slot& slot = slots[oldest->place];
+    const std::size_t download = slot.step == look ? std::min(slot.bytes / kBytesPerLimit, target.max_allowance_) : 0;
+    if (now - overtaken->since >= options.progress_limit * static_cast<std::int64_t>(1 + download))
+      give_up_until(overtaken->last_answered);
+  }
+  // New requests keep bytes moving, even if none of them gets a response.
+  bool is_stalled() {
+    const Moment now = steady_clock::now();
+    if (now - moved_at >= options.progress_limit) return true;
+    const Request* oldest = oldest_request();
+    return oldest != nullptr && now - requests.back().sent_at < options.progress_limit &&
+           now - std::max(oldest->sent_at, answered_at) >= options.progress_limit;
   }
 
   void settle(std::size_t place, Outcome outcome) {
     if (std::exchange(slots[place].reported, true)) return;
     --open;
     if (outcome.kind == OutcomeKind::hold_lane) upstream.not_accepted(slots[place].stream);
+    if (!slots[place].sent) target.note_unsent(place);
     report(place, std::move(outcome));
   }
   // Answers to earlier rounds are dropped: those records are on their way again, or settled.
@@ -180,11 +250,13 @@ struct NatsTarget::Round {
       if (sample != link.samples.end()) upstream.also_responded(answer.responder);
       if (answer.number < first || answer.number - first >= window.size() * steps) continue;
       const auto place = static_cast<std::size_t>((answer.number - first) / steps);
-      HOLDFAST_TRY(hear_one(place, static_cast<Step>((answer.number - first) % steps), answer));
+      const auto step = static_cast<Step>((answer.number - first) % steps);
+      if (step == slots[place].step) last_answered = std::max(last_answered, slots[place].serial);
+      HOLDFAST_TRY(hear_one(place, step, answer));
       if (!slots[place].reported) bystanders.try_emplace(answer.number, answer.responder);
     }
     for (const std::string& subject : refused) hear_refusal(subject);
-    if (!answers.empty() || !refused.empty()) moved_at = steady_clock::now();
+    if (!answers.empty() || !refused.empty()) moved_at = answered_at = steady_clock::now();
     return {};
   }
 
@@ -414,9 +486,10 @@ bool NatsTarget::take_interruption() {
 Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
   const auto connected = connect();
-  if (!connected.ok()) note_unsent(0, window.size());
   const Publishing publishing(*this);
-  if (take_interruption()) return interrupted();
+  const bool stopped = take_interruption();
+  if (stopped || !connected.ok()) note_unsent(0, window.size());
+  if (stopped) return interrupted();
   if (!connected.ok()) return connected.error();
   const std::shared_ptr<Link> link = link_;
   Round round(window, report, *link, *this);
@@ -425,23 +498,28 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   if (result.ok()) result = publish(round);
   if (result.ok()) result = collect(round);
   if (result.ok()) result = round.await_overlap();
+  for (std::size_t place = 0; !result.ok() && place < round.slots.size(); ++place) {
+    if (!round.slots[place].reported && !round.slots[place].sent) note_unsent(place);
+  }
   if (!result.ok() && take_interruption()) return interrupted();
   return result;
 }
 
-// What has not been yet.
+// What has not been yet. A publish blocks while the link is full, so the window grows between them.
 Result<void> NatsTarget::publish(Round& round) {
-  if (round.published == round.window.size()) return {};
+  if (round.waiting.empty()) return {};
   round.max_payload = round.link.connection->max_payload();
-  while (round.published < round.window.size()) {
-    const std::size_t place = round.published++;
+  while (const auto next = round.waiting.pop()) {
+    const std::size_t place = *next;
     auto wire = wire_for(round.window[place], options_.to, options_.site);
     if (wire && subject_fits_wire(wire->subject)) {
       HOLDFAST_TRY(put(round, place, *std::move(wire), false));
     } else {
       round.settle(place, rejected(Reason::unencodable));
     }
-    if (place % kPublishesBetweenLooks == kPublishesBetweenLooks - 1) HOLDFAST_TRY(drain(round));
+    const bool grows = round.is_time_to_grow();
+    if (++round.published % kPublishesBetweenLooks == 0 || grows) HOLDFAST_TRY(drain(round));
+    if (grows) round.ask_for_more();
   }
   round.moved_at = steady_clock::now();
   return {};
@@ -456,7 +534,7 @@ Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool ag
   const HeaderBlock& headers = round.headers;
   wire_headers(delivery, options_.site, wire, round.headers);
   Round::Slot& slot = round.slots[place];
-  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream};
+  slot = {false, wire.subject, stored_size(wire, headers, payload), route->stream, slot.sent};
 
   auto refusal = refuse_unsent(wire, headers, payload, round.max_payload);
   if (!refusal) refusal = std::move(route->hold);
@@ -471,7 +549,11 @@ Result<void> NatsTarget::put(Round& round, std::size_t place, Wire wire, bool ag
   const fmt::format_int number(round.number(place, step));
   round.reply_to.assign(round.link.inbox).append(1, '.').append(number.data(), number.size());
   const auto sent = round.link.connection->publish_block(wire.subject, round.reply_to, headers, payload);
-  if (sent.ok() || sent.error().kind != ErrorKind::invalid) return sent;
+  if (sent.ok() || sent.error().kind != ErrorKind::invalid) {
+    slot.sent = true;
+    round.note_request(place, step);
+    return sent;
+  }
   round.settle(place, rejected(Reason::unencodable));
   return {};
 }
@@ -491,6 +573,7 @@ Result<void> NatsTarget::go_on(Round& round) {
     const std::string reply_to = fmt::format("{}.{}", round.link.looks, round.number(next.place, Round::look));
     HOLDFAST_TRY(round.link.connection->publish(round.looks.at(next.place), reply_to, {},
                                                 as_bytes(last_message_request(wire->subject))));
+    round.note_request(next.place, Round::look);
   }
   return {};
 }
@@ -516,9 +599,11 @@ Result<void> NatsTarget::collect(Round& round) {
   for (;;) {
     HOLDFAST_TRY(drain(round));
     HOLDFAST_TRY(go_on(round));
-    round.grow(grown(round.window));
+    round.give_up_overtaken();
+    round.ask_for_more();
     HOLDFAST_TRY(publish(round));
     if (round.open == 0) return {};
+    if (!round.next.empty()) continue;
     std::unique_lock lock(link.mutex);
     const auto news = [&] { return !link.answers.empty() || !link.refused.empty() || link.lost || link.woken; };
     link.changed.wait_for(lock, kLook, news);
@@ -529,9 +614,7 @@ Result<void> NatsTarget::collect(Round& round) {
     if (!quiet) continue;
     if (lost) return Error{ErrorKind::unavailable, "the connection was lost before all records were acknowledged"};
     round.look_at_bytes();
-    if (steady_clock::now() - round.moved_at < options_.progress_limit) continue;
-    HOLDFAST_TRY(give_up(round));
-    if (round.open == 0) return {};
+    if (round.is_stalled()) HOLDFAST_TRY(give_up(round));
   }
 }
 
@@ -539,7 +622,19 @@ Result<void> NatsTarget::collect(Round& round) {
 // without a response are then held. If a response comes first, within the allowance, the link is only slow.
 Result<void> NatsTarget::give_up(Round& round) {
   const Moment allowed_until = steady_clock::now() + round.allowed_time();
+  const Moment answered_before = round.answered_at;
+  const std::uint64_t last_before_ping = round.last_serial;
+  Result<void> published;
+  // New records do not wait for the pong. Returns false if that failed, or if it has handled responses.
+  const auto keep_publishing = [&] {
+    if (round.is_time_to_grow()) {
+      round.ask_for_more();
+      published = publish(round);
+    }
+    return published.ok() && round.answered_at == answered_before;
+  };
   const auto responded = [&] {
+    if (!keep_publishing()) return true;
     const std::lock_guard lock(round.link.mutex);
     return !round.link.answers.empty() && round.allowance() > 0;
   };
@@ -551,17 +646,17 @@ Result<void> NatsTarget::give_up(Round& round) {
     HOLDFAST_TRY(drain(round));
     return pong.error();
   }
-  if (!*pong) return {};
-  {
-    // A slow pong followed the last record closely, and can overtake its confirmation.
+  if (!*pong) return published;
+  // A slow pong followed the last record closely, and can overtake its confirmation.
+  const Moment until = steady_clock::now() + std::min<Nanoseconds>(limit, steady_clock::now() - sent);
+  do {
+    if (!keep_publishing()) return published;
     std::unique_lock lock(round.link.mutex);
-    round.link.changed.wait_for(lock, std::min<Nanoseconds>(limit, steady_clock::now() - sent),
-                                [&] { return !round.link.answers.empty() || round.link.woken; });
-    if (!round.link.answers.empty() || round.link.woken) return {};
-  }
+    const auto news = [&] { return !round.link.answers.empty() || round.link.woken; };
+    if (round.link.changed.wait_until(lock, std::min<Moment>(until, steady_clock::now() + kLook), news)) return {};
+  } while (steady_clock::now() < until);
   HOLDFAST_TRY(drain(round));
-  for (const auto& [place, outcome] : round.fallbacks) round.settle(place, outcome);
-  for (std::size_t i = 0; i < round.window.size(); ++i) round.settle(i, hold_lane("no_answer"));
+  round.give_up_until(last_before_ping);
   return {};
 }
 

@@ -1,10 +1,10 @@
 #include "forwarder/targets/oracle_nosql/nosql_target.h"
 
-#include <deque>
 #include <map>
 
 #include "crypto/text.h"
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/targets/oracle_nosql/nosql_json.h"
 #include "forwarder/targets/oracle_nosql/nosql_outcome.h"
 
@@ -31,139 +31,97 @@ Outcome outcome_of_put(const NosqlResponse& response, const NosqlRequests& reque
 class NosqlTarget::Batch {
  public:
   Batch(NosqlTarget& target, std::span<const Delivery> window, const Report& report)
-      : target_(target), options_(target.options_), window_(window), report_(report) {}
+      : target_(target),
+        options_(target.options_),
+        queue_(
+            {target.urgent_first(), options_.client.window}, window, report,
+            [&target](std::span<const Delivery> known) { return target.grown(known); },
+            [&target](std::size_t place) { target.note_unsent(place); }) {}
 
   Result<void> run();
 
  private:
-  struct Put {
-    std::string body;
-    std::size_t responses_before = 0;
-  };
-
-  std::optional<std::size_t> next_index();
-  std::optional<HttpRequest> next_request();
+  Result<void> run_passes();
+  std::optional<HttpRequest> next_request(HttpCapacity capacity);
   void finish(std::size_t index, const HttpResponse& http);
-  void finish_unanswered(std::size_t index, const Put& put, const HttpResponse& http);
-  void settle(std::size_t index, const Outcome& outcome);
-  void stop(const Outcome& outcome);
-  Result<void> end();
 
   NosqlTarget& target_;
   const NosqlOptions& options_;
-  std::span<const Delivery> window_;
-  const Report& report_;
-  std::size_t next_ = 0;
-  std::deque<std::size_t> unauthorized_;  // to be sent again after a login
-  std::map<std::size_t, Put> in_flight_;
-  std::size_t reported_ = 0;
-  std::size_t responses_ = 0;
-  std::size_t retries_in_row_ = 0;
-  NosqlHold hold_;                       // for the records that were not sent
-  NosqlHold token_refusal_;              // in this pass
-  std::optional<HttpFault> no_contact_;  // the remaining records stay unreported
+  RequestQueue queue_;
+  std::map<std::size_t, std::string> bodies_;  // in flight
+  NosqlHold token_refusal_;                    // in this pass
 };
 
 Result<void> NosqlTarget::Batch::run() {
-  for (bool first_pass = true; !hold_ && !no_contact_; first_pass = false) {
-    const auto hold = target_.prepare();
-    if (!hold.ok()) return hold.error();
-    hold_ = *hold;
-    if (hold_) break;
+  const Result<void> sent = run_passes();
+  if (queue_.is_failing()) target_.retention().expire();
+  return queue_.finish(sent);
+}
+
+Result<void> NosqlTarget::Batch::run_passes() {
+  for (bool first_pass = true; !queue_.is_failing(); first_pass = false) {
+    const auto prepared = target_.prepare();
+    if (!prepared.ok()) return prepared.error();
+    if (const NosqlHold& hold = *prepared) {
+      queue_.stop(*hold);
+      break;
+    }
     token_refusal_.reset();
-    const std::size_t reported_before = reported_;
-    HOLDFAST_TRY(target_.session_.client().carry(
-        [&] { return next_request(); }, [&](std::size_t index, const HttpResponse& http) { finish(index, http); }));
+    const std::size_t reported_before = queue_.reported();
+    HOLDFAST_TRY(
+        target_.session_.client().carry([&](const HttpCapacity& capacity) { return next_request(capacity); },
+                                        [&](std::size_t index, const HttpResponse& http) { finish(index, http); }));
     if (!token_refusal_) break;
     target_.session_.forget_token();
-    if (!first_pass && reported_ == reported_before) hold_ = token_refusal_;  // a new token did not help
+    const bool new_token_failed = !first_pass && queue_.reported() == reported_before;
+    if (new_token_failed || queue_.is_failing()) queue_.stop(*token_refusal_);
   }
-  return end();
+  return {};
 }
 
-std::optional<std::size_t> NosqlTarget::Batch::next_index() {
-  if (hold_ || no_contact_ || token_refusal_) return std::nullopt;
-  if (!unauthorized_.empty()) {
-    const std::size_t index = unauthorized_.front();
-    unauthorized_.pop_front();
-    return index;
-  }
-  if (next_ == window_.size()) window_ = target_.grown(window_);
-  if (next_ == window_.size()) return std::nullopt;
-  return next_++;
-}
-
-std::optional<HttpRequest> NosqlTarget::Batch::next_request() {
-  while (const auto index = next_index()) {
-    const Delivery& delivery = window_[*index];
+std::optional<HttpRequest> NosqlTarget::Batch::next_request(HttpCapacity capacity) {
+  if (token_refusal_) capacity.most = 0;
+  for (;;) {
+    const RequestQueue::Places places = queue_.take(capacity);
+    if (places.empty()) return std::nullopt;
+    const std::size_t index = places.front();
+    const Delivery& delivery = queue_[index];
     // The proxy would replace invalid bytes, so that different keys could name one row.
     if (!is_utf8(delivery.wire_key)) {
-      settle(*index, rejected(Reason::unencodable, "the key is not UTF-8"));
+      queue_.not_sent(index, rejected(Reason::unencodable, "the key is not UTF-8"));
       continue;
     }
     const bool may_fit = delivery.record->envelope.payload.size() <= kMaxNosqlRequest / 4 * 3;  // as base64
     std::string body = may_fit ? options_.requests.put(delivery) : "";
     if (!may_fit || body.size() > kMaxNosqlRequest) {
-      settle(*index, rejected(Reason::oversize, "the row exceeds the proxy's limit of 64 MiB"));
+      queue_.not_sent(index, rejected(Reason::oversize, "the row exceeds the proxy's limit of 64 MiB"));
       continue;
     }
-    const Put& put = in_flight_[*index] = {std::move(body), responses_};
-    HttpRequest request = target_.session_.request(put.body);
-    request.tag = *index;
+    HttpRequest request = target_.session_.request(bodies_[index] = std::move(body));
+    request.tag = index;
     return request;
   }
-  return std::nullopt;
 }
 
 void NosqlTarget::Batch::finish(std::size_t index, const HttpResponse& http) {
-  const Put put = std::move(in_flight_.extract(index).mapped());
+  bodies_.erase(index);
   if (http.status == 0 || (http.status / 100 == 2 && http.fault != HttpFault::none))
-    return finish_unanswered(index, put, http);
-  ++responses_;
+    return queue_.unanswered(index, http);
+  (void)queue_.answered(index);
   const auto response = http.status == 200 ? read_nosql_response(http.body) : std::nullopt;
   if (response && needs_nosql_login(*response)) {
     token_refusal_ = outcome_of_nosql_error(*response);
-    return unauthorized_.push_back(index);
+    return queue_.resume({index});
   }
   const Outcome outcome =
-      response ? outcome_of_put(*response, options_.requests, window_[index].record->envelope, target_.table_has_ttl_)
+      response ? outcome_of_put(*response, options_.requests, queue_[index].record->envelope, target_.table_has_ttl_)
                : outcome_of_nosql_status(http);
-  settle(index, outcome);
+  queue_.settle(index, outcome);
   if (response && response->error == kNosqlIllegalArgument) target_.retention().expire();  // the table may have changed
-  // A store that only fails is not sent the whole window.
-  retries_in_row_ = outcome.kind == OutcomeKind::retry ? retries_in_row_ + 1 : 0;
-  if (outcome.kind == OutcomeKind::hold_target || std::string_view(outcome.state) == "throttled" ||
-      retries_in_row_ >= options_.client.window)
-    stop(outcome);
-}
-
-// If other requests got a response meanwhile, only this record has failed.
-void NosqlTarget::Batch::finish_unanswered(std::size_t index, const Put& put, const HttpResponse& http) {
-  if (const auto outcome = outcome_of_fault(http)) {
-    settle(index, *outcome);
-    return stop(*outcome);
-  }
-  if (!http.may_have_arrived || responses_ == put.responses_before) no_contact_ = http.fault;
-  if (http.may_have_arrived) settle(index, with_detail(retry("no_answer"), http_fault_text(http.fault)));
-}
-
-void NosqlTarget::Batch::settle(std::size_t index, const Outcome& outcome) {
-  ++reported_;
-  report_(index, outcome);
-}
-
-void NosqlTarget::Batch::stop(const Outcome& outcome) {
-  if (!hold_ || outcome.retry_after > hold_->retry_after) hold_ = as_nosql_hold(outcome);
-}
-
-Result<void> NosqlTarget::Batch::end() {
-  if (hold_ || no_contact_) target_.retention().expire();
-  if (const NosqlHold hold = hold_) {
-    for (const std::size_t index : unauthorized_) settle(index, *hold);
-    while (next_ < window_.size()) settle(next_++, *hold);
-  }
-  if (reported_ == window_.size()) return {};
-  return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
+  if (outcome.kind == OutcomeKind::hold_target) return queue_.stop(outcome);
+  if (outcome.kind != OutcomeKind::retry) return;
+  if (std::string_view(outcome.state) == "throttled") return queue_.pause(as_nosql_hold(outcome));
+  queue_.refused(outcome);
 }
 
 // Sets `hold` and returns an error if no record may be sent, so that the result is not cached.

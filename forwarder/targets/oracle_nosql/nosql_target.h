@@ -22,6 +22,7 @@ class NosqlTarget : public Target {
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   // Logs in and checks the table.
   Result<void> contact() override;
+  std::size_t wire_bytes(const DueRecord& record) const override { return record.bytes + record.bytes / 3; }  // base64
   // Ends the call in progress, or the next one if there is none.
   void interrupt() override { session_.client().interrupt(); }
   // Keeps the session token, which does not depend on a connection.

@@ -1,9 +1,9 @@
 #include "forwarder/targets/s3/s3_target.h"
 
-#include <deque>
 #include <map>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/targets/s3/s3_error.h"
 
 namespace holdfast {
@@ -47,12 +47,22 @@ const char* content_type(const S3Naming& naming) {
 class S3Target::Round {
  public:
   Round(S3Target& target, const std::string& proxy_login, std::span<const Delivery> window, const Report& report)
-      : of_(target), options_(target.options_), proxy_login_(proxy_login), window_(window), report_(report) {}
+      : of_(target),
+        options_(target.options_),
+        proxy_login_(proxy_login),
+        queue_(
+            {.urgent_first = target.urgent_first(), .in_flight = options_.client.window, .finishes_started = true},
+            window,
+            [this, &report](std::size_t place, Outcome outcome) {
+              going_.erase(place);  // it refers to the record
+              report(place, std::move(outcome));
+            },
+            [&target](std::span<const Delivery> known) { return target.grown(known); },
+            [&target](std::size_t place) { target.note_unsent(place); }) {}
 
-  std::optional<HttpRequest> next();
+  std::optional<HttpRequest> next(HttpCapacity capacity);
   void ended(std::size_t place, const HttpResponse& response);
-  // After the last: what was not sent waits with the target, when it is known for what.
-  Result<void> end();
+  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
 
  private:
   enum class Step : std::uint8_t {
@@ -69,14 +79,14 @@ class S3Target::Round {
     bool checksum = true;       // its PUT has the checksum header
     bool was_there = false;     // this record, when its name was looked at
     std::uint64_t lessons = 0;  // of the bucket, when the request was signed
-    std::size_t answers = 0;    // of all requests, when it went
+
+    bool is_put() const { return step == Step::put || step == Step::prove || step == Step::put_bare; }
   };
 
   Step first_step() const;
   HttpRequest request(std::size_t place);
   HttpRequest put_request(const Going& going);
   void go_on(std::size_t place, Step step);
-  void unanswered(std::size_t place, const Going& going, const HttpResponse& response);
   void put_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void proof_ended(std::size_t place, const Going& going, const HttpResponse& response);
   void look_ended(std::size_t place, const Going& going, const HttpResponse& response);
@@ -88,23 +98,15 @@ class S3Target::Round {
   void confirm(std::size_t place, const Outcome& outcome);
   void settle_by_likeness(std::size_t place, const S3Object& object, S3Likeness likeness);
   void refused(std::size_t place, const Going& going, const HttpResponse& response);
-  void settle(std::size_t place, const Outcome& outcome);
-  void stop(const Outcome& rest);
-  void grow();
+  // Whatever refers to the record is gone after this.
+  void settle(std::size_t place, const Outcome& outcome) { queue_.settle(place, outcome); }
+  void stop(const Outcome& rest) { queue_.stop(rest); }
 
   S3Target& of_;
   const S3TargetOptions& options_;
   const std::string& proxy_login_;
-  std::span<const Delivery> window_;
-  const Report& report_;
-  std::size_t next_place_ = 0;
-  std::deque<std::size_t> again_;  // with their next step
   std::map<std::size_t, Going> going_;
-  std::size_t answers_ = 0;
-  std::size_t failures_in_row_ = 0;
-  std::size_t unreported_ = window_.size();
-  std::optional<Outcome> rest_;          // of what was not sent
-  std::optional<HttpFault> no_contact_;  // nothing is known of it
+  RequestQueue queue_;
 };
 
 S3Target::Round::Step S3Target::Round::first_step() const {
@@ -114,37 +116,24 @@ S3Target::Round::Step S3Target::Round::first_step() const {
   return of_.condition_ == Condition::unproven ? Step::put : Step::put_bare;
 }
 
-void S3Target::Round::grow() {
-  const std::size_t before = window_.size();
-  window_ = of_.grown(window_);
-  unreported_ += window_.size() - before;
-}
-
-// What was begun is ended first. Until it is known what the store makes of the condition, one record goes at a time.
-std::optional<HttpRequest> S3Target::Round::next() {
-  if (no_contact_ || (rest_ && rest_->retry_after)) return std::nullopt;
-  if (!again_.empty()) {
-    const std::size_t place = again_.front();
-    again_.pop_front();
-    return request(place);
+// Until it is known what the store makes of the condition, one record goes at a time, unless that one is slow.
+std::optional<HttpRequest> S3Target::Round::next(HttpCapacity capacity) {
+  if (of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace) capacity.advised = 1;
+  const RequestQueue::Places places = queue_.take(capacity);
+  if (places.empty()) return std::nullopt;
+  const std::size_t place = places.front();
+  if (!going_.contains(place)) {
+    Going& going = going_[place];
+    going.object = s3_object(queue_[place], options_.naming);
+    going.step = first_step();
+    going.checksum = of_.checksum_ != Checksum::refused;
   }
-  if (rest_) return std::nullopt;
-  if (next_place_ == window_.size()) grow();
-  if (next_place_ == window_.size()) return std::nullopt;
-  const bool alone = of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace;
-  if (alone && !going_.empty()) return std::nullopt;
-  const std::size_t place = next_place_++;
-  Going& going = going_[place];
-  going.object = s3_object(window_[place], options_.naming);
-  going.step = first_step();
-  going.checksum = of_.checksum_ != Checksum::refused;
   return request(place);
 }
 
 HttpRequest S3Target::Round::request(std::size_t place) {
   Going& going = going_.at(place);
   going.lessons = of_.bucket_.lessons();
-  going.answers = answers_;
   const auto bare = [&](const char* method) {
     return of_.bucket_.request(method, going.object.key, of_.credentials_.credentials());
   };
@@ -172,15 +161,15 @@ HttpRequest S3Target::Round::put_request(const Going& going) {
 
 void S3Target::Round::go_on(std::size_t place, Step step) {
   going_.at(place).step = step;
-  again_.push_back(place);
+  queue_.resume({place});
 }
 
 void S3Target::Round::ended(std::size_t place, const HttpResponse& response) {
   const Going& going = going_.at(place);
   const bool accepts = response.status / 100 == 2;
   // Who accepts must have said all of it; who refuses has said enough.
-  if (response.status == 0 || (accepts && response.fault != HttpFault::none)) return unanswered(place, going, response);
-  ++answers_;
+  if (response.status == 0 || (accepts && response.fault != HttpFault::none)) return queue_.unanswered(place, response);
+  (void)queue_.answered(place, going.is_put());
   if (accepts) {
     const S3Expiry expiry = s3_expiry(response);
     if (std::exchange(of_.expiry_, expiry) != expiry) of_.retention().expire();
@@ -197,19 +186,6 @@ void S3Target::Round::ended(std::size_t place, const HttpResponse& response) {
     case Step::read:
       return read_ended(place, going, response);
   }
-}
-
-// Where others were answered meanwhile, it is this request that fails: a peer that hangs over one record, or hangs up
-// on it, does not hold the others. Where nothing is answered there is no contact.
-void S3Target::Round::unanswered(std::size_t place, const Going& going, const HttpResponse& response) {
-  if (const auto outcome = outcome_of_fault(response)) {
-    settle(place, *outcome);
-    return stop(*outcome);
-  }
-  const bool sent = response.may_have_arrived;
-  if (!sent || answers_ == going.answers) no_contact_ = response.fault;
-  if (sent) return settle(place, with_detail(retry("no_answer"), http_fault_text(response.fault)));
-  going_.erase(place);
 }
 
 void S3Target::Round::put_ended(std::size_t place, const Going& going, const HttpResponse& response) {
@@ -333,7 +309,7 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   if (is_of_signature(response) && (other_clock || of_.bucket_.learn_time(response))) {
     return settle(place, retry("clock_skew"));
   }
-  const bool put = going.step == Step::put || going.step == Step::prove || going.step == Step::put_bare;
+  const bool put = going.is_put();
   const bool forbidden = response.status == 403 && outcome.kind == OutcomeKind::hold_lane;
   if (!put && outcome.kind == OutcomeKind::rejected) outcome = hold_lane("unknown_error");
   if (!put && (forbidden || s3_error_code(response.body) == "AccessDenied")) outcome = hold_target("read_refused");
@@ -343,10 +319,9 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   outcome = explained(apply_retry_after(outcome, response));
   settle(place, outcome);
   if (outcome.kind == OutcomeKind::hold_target) stop(outcome);
-  failures_in_row_ = response.status / 100 == 5 ? failures_in_row_ + 1 : 0;
-  if (failures_in_row_ >= options_.client.window) stop(explained(hold_target("server_error")));
-  if (outcome.kind == OutcomeKind::retry && std::string_view(outcome.state) == "throttled")
-    stop(explained(hold_target("throttled")));
+  if (outcome.kind != OutcomeKind::retry) return;
+  if (std::string_view(outcome.state) == "throttled") return queue_.pause(explained(hold_target("throttled")));
+  queue_.refused(outcome);
 }
 
 void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpResponse& response) {
@@ -362,32 +337,17 @@ void S3Target::Round::confirm(std::size_t place, const Outcome& outcome) {
   if (held->has_value()) stop(**held);
 }
 
-// Whatever refers to the record is gone after this.
-void S3Target::Round::settle(std::size_t place, const Outcome& outcome) {
-  going_.erase(place);
-  --unreported_;
-  if (outcome.kind == OutcomeKind::delivered) failures_in_row_ = 0;
-  report_(place, outcome);
-}
-
-void S3Target::Round::stop(const Outcome& rest) {
-  if (!rest_ || rest.retry_after > rest_->retry_after) rest_ = rest;
-}
-
-Result<void> S3Target::Round::end() {
-  for (; rest_ && !again_.empty(); again_.pop_front()) settle(again_.front(), *rest_);
-  while (rest_ && next_place_ < window_.size()) settle(next_place_++, *rest_);
-  if (unreported_ == 0) return {};  // what hangs over its only record says nothing of the next
-  if (answers_ == 0 && unreported_ == window_.size()) of_.note_unsent(0, unreported_);
-  return Error{ErrorKind::unavailable, http_fault_text(no_contact_.value_or(HttpFault::other))};
-}
-
 S3Target::S3Target(S3TargetOptions options)
     : options_(std::move(options)),
       credentials_(options_.credentials_file, options_.profile),
       proxy_login_(options_.proxy_login_file, SecretKind::password),
       bucket_(options_.place, *options_.clock),
       client_(options_.client) {}
+
+std::size_t S3Target::wire_bytes(const DueRecord& record) const {
+  const bool base64 = options_.naming.format == FileFormat::json && options_.naming.compression == Compression::none;
+  return base64 ? record.bytes + record.bytes / 3 : record.bytes;
+}
 
 Result<void> S3Target::contact() {
   HOLDFAST_TRY(credentials_.refresh());
@@ -398,6 +358,7 @@ Result<void> S3Target::contact() {
 
 Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& report) {
   const auto all_wait = [&](const Outcome& hold) {
+    note_unsent(0, window.size());
     for (std::size_t place = 0; place < window.size(); ++place) report(place, hold);
     return Result<void>();
   };
@@ -406,9 +367,8 @@ Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& r
   const bool held = condition_ == Condition::ignored && options_.conditional == S3Conditional::required;
   if (held) return all_wait(hold_target("condition_ignored"));
   Round round(*this, *proxy_login, window, report);
-  HOLDFAST_TRY(client_.carry([&] { return round.next(); },
-                             [&](std::size_t place, const HttpResponse& response) { round.ended(place, response); }));
-  return round.end();
+  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
+                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
 }
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 #include <future>
 #include <system_error>
 
+#include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/sql_inspection.h"
 #include "spool/record/subject.h"
 
@@ -22,10 +23,10 @@ Error interrupted_error() {
   return {ErrorKind::unavailable, "interrupted"};
 }
 
-// On a thread of its own, if that is worth while and there is one to be had; else by who waits for it.
-std::future<Result<SqlCarried>> start(bool worth_a_thread, const std::function<Result<SqlCarried>()>& work) {
+// On a thread of its own, if there is one to be had; else by who waits for it.
+std::future<Result<SqlCarried>> start(const std::function<Result<SqlCarried>()>& work) {
   try {
-    if (worth_a_thread) return std::async(std::launch::async, work);
+    return std::async(std::launch::async, work);
   } catch (const std::system_error&) {
   }
   return std::async(std::launch::deferred, work);
@@ -33,11 +34,12 @@ std::future<Result<SqlCarried>> start(bool worth_a_thread, const std::function<R
 
 }  // namespace
 
-// The records of a window that go to one table.
+// The records of a window that go to one table, and have the same urgency.
 struct SqlTarget::Lot {
   std::size_t number = 0;
   const SqlTable& table;
   Round& round;
+  bool urgent = false;
   std::vector<std::size_t> places = {};
   std::size_t made = 0;  // of the places: into rows
   std::vector<SqlRow> next = {};
@@ -60,13 +62,30 @@ struct SqlTarget::Lot {
 // One delivery. What became of a batch is told while the next one is on its way: the forwarder settles and reads then,
 // and a near database does nothing while it waits for us.
 struct SqlTarget::Round {
-  const Report& report;
-  std::span<const Delivery> window = {};
-  std::map<std::size_t, Lot> lots = {};                     // by the number of their table
-  std::vector<std::pair<std::size_t, Outcome>> known = {};  // by place, not told yet
+  enum class Progress : std::uint8_t { waiting, sent, reported };
 
+  const SqlTarget& target;
+  const Report& report_to;
+  std::span<const Delivery> window = {};
+  std::map<std::pair<bool, std::size_t>, Lot> lots = {};    // by urgency and the number of their table
+  std::vector<std::pair<std::size_t, Outcome>> known = {};  // by place, not told yet
+  std::vector<Progress> progress = {};                      // by place
+
+  // A retry that is noted as unsent would count as no attempt, although the server was asked about the table.
+  void report(std::size_t place, Outcome outcome) {
+    const bool unsent = std::exchange(progress[place], Progress::reported) == Progress::waiting;
+    if (unsent && outcome.kind != OutcomeKind::retry) target.note_unsent(place);
+    report_to(place, std::move(outcome));
+  }
   void tell() {
     for (auto& [place, outcome] : std::exchange(known, {})) report(place, std::move(outcome));
+  }
+  void note_sent(std::span<const SqlRow> rows) {
+    for (const SqlRow& row : rows) progress[row.place] = Progress::sent;
+  }
+  bool has_urgent() const {
+    const auto waits = [](const auto& entry) { return entry.second.urgent && entry.second.is_pending(); };
+    return std::ranges::any_of(lots, waits);
   }
 };
 
@@ -151,20 +170,21 @@ Result<void> SqlTarget::connect() {
 
 Result<void> SqlTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
-  HOLDFAST_TRY(begin());
-  auto result = connect();
+  auto result = begin();
+  if (result.ok()) result = connect();
   if (!result.ok()) note_unsent(0, window.size());
   if (result.ok()) result = deliver_rows(window, report);
   return end(std::move(result));
 }
 
 Result<void> SqlTarget::deliver_rows(std::span<const Delivery> window, const Report& report) {
-  Round round{report};
+  Round round{*this, report};
   Result<void> result;
   for (grow(round, window); result.ok();) {
     std::vector<Lot*> pending;
-    for (auto& [number, lot] : round.lots) {
-      if (lot.is_pending()) pending.push_back(&lot);
+    const bool urgent = round.has_urgent();
+    for (auto& [key, lot] : round.lots) {
+      if (lot.is_pending() && lot.urgent == urgent) pending.push_back(&lot);
     }
     if (!pending.empty()) {
       const bool together = pending.size() > 1 && connection_->always_begins();
@@ -177,15 +197,21 @@ Result<void> SqlTarget::deliver_rows(std::span<const Delivery> window, const Rep
     if (round.window.size() == before) return {};
   }
   round.tell();
+  for (std::size_t place = 0; place < round.progress.size(); ++place) {
+    if (round.progress[place] == Round::Progress::waiting) note_unsent(place);
+  }
   return result;
 }
 
 void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
   std::size_t place = round.window.size();
+  round.progress.resize(window.size());
   for (round.window = window; place < window.size(); ++place) {
     const auto number = table_for(options_.tables, window[place].record->envelope.subject);
     if (number) {
-      const auto lot = round.lots.try_emplace(*number, Lot{*number, options_.tables[*number], round}).first;
+      const bool urgent = urgent_first() && has_urgent_priority(*window[place].record);
+      const auto lot =
+          round.lots.try_emplace({urgent, *number}, Lot{*number, options_.tables[*number], round, urgent}).first;
       lot->second.places.push_back(place);
     } else {
       round.report(place, hold_lane("no_table_for_subject"));
@@ -193,8 +219,14 @@ void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
   }
 }
 
+// The connection is busy until then, but the window can grow.
+Result<SqlCarried> SqlTarget::await(Round& round, std::future<Result<SqlCarried>>& carrying) {
+  while (carrying.wait_for(kGrowInterval) == std::future_status::timeout) grow(round, grown(round.window));
+  return carrying.get();
+}
+
 Result<void> SqlTarget::deliver_lot(Lot& lot) {
-  while (lot.is_pending()) {
+  while (lot.is_pending() && (lot.urgent || !lot.round.has_urgent())) {
     const auto hold = refresh(lot);
     if (!hold.ok()) return hold.error();
     if (*hold) {
@@ -239,10 +271,11 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   for (const auto& [lot, rows] : parts)
     batches.push_back({dialect_, &lot->table, &lot->layout, guard_, false, rows, &stored[lot]});
   Round& round = lots[0]->round;
-  auto carrying = start(!round.known.empty(), [&] { return carry_together(*connection_, batches); });
+  for (const auto& part : parts) round.note_sent(part.second);
+  auto carrying = start([&] { return carry_together(*connection_, batches); });
   round.tell();
   grow(round, grown(round.window));
-  const Result<SqlCarried> carried = carrying.get();
+  const Result<SqlCarried> carried = await(round, carrying);
   if (!carried.ok()) {
     connection_->abort();
     return carried.error();
@@ -284,6 +317,8 @@ void SqlTarget::make_batch(Lot& lot, std::size_t max_rows, std::size_t max_bytes
     if (!lot.beyond) return;
     bytes += lot.beyond->bytes;
     if (bytes > most_bytes && !lot.next.empty()) return;
+    const auto is_large = [&](const SqlRow& row) { return has_large_payload(*lot.round.window[row.place].record); };
+    if (lot.urgent && !lot.next.empty() && is_large(*lot.beyond) != is_large(lot.next.front())) return;
     lot.next.push_back(*std::exchange(lot.beyond, std::nullopt));
   }
 }
@@ -307,14 +342,14 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
 
 Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   if (interrupted()) return interrupted_error();
-  const bool more_to_do = !lot.round.known.empty() || lot.made < lot.places.size();
+  lot.round.note_sent(rows);
   std::vector<Sequence> stored;
-  auto carrying = start(more_to_do, [&, batch = SqlBatch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new,
-                                                         rows, &stored}] { return carry(*connection_, batch); });
+  auto carrying = start([&, batch = SqlBatch{dialect_, &lot.table, &lot.layout, guard_, lot.expected_new, rows,
+                                             &stored}] { return carry(*connection_, batch); });
   lot.round.tell();
   grow(lot.round, grown(lot.round.window));
   make_batch(lot, options_.batch, options_.batch_bytes);
-  const Result<SqlCarried> carried = carrying.get();
+  const Result<SqlCarried> carried = await(lot.round, carrying);
   if (!carried.ok()) {
     connection_->abort();  // with whatever it still holds
     return carried.error();

@@ -9,6 +9,7 @@
 // Errors of deliver and probe are `unavailable` and begin with their code. Threads: as Target.
 #pragma once
 
+#include <future>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -50,6 +51,7 @@ class SqlTarget : public Target {
   Result<void> end(Result<void> result);
   Result<void> deliver_rows(std::span<const Delivery> window, const Report& report);
   void grow(Round& round, std::span<const Delivery> window);
+  Result<SqlCarried> await(Round& round, std::future<Result<SqlCarried>>& carrying);
   Result<void> deliver_lot(Lot& lot);
   Result<void> deliver_together(std::span<Lot* const> lots);
   void make_batch(Lot& lot, std::size_t max_rows, std::size_t max_bytes);

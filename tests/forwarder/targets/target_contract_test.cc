@@ -6,6 +6,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdio>
+#include <random>
 #include <regex>
 #include <set>
 #include <thread>
@@ -18,6 +19,7 @@
 #include "tests/forwarder/targets/coherence/coherence_world.h"
 #include "tests/forwarder/targets/file/file_worlds.h"
 #include "tests/forwarder/targets/gateway/gateway_world.h"
+#include "tests/forwarder/targets/growing_call.h"
 #include "tests/forwarder/targets/http/worlds_http.h"
 #include "tests/forwarder/targets/nats/nats_bucket_world.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
@@ -50,6 +52,7 @@ class ScriptedWorld : public TargetWorld {
     upstream_.hang();
     return true;
   }
+  bool uses_network() const override { return false; }
 
  private:
   class Way : public Target {
@@ -71,6 +74,7 @@ class FileWorld : public TargetWorld {
  public:
   explicit FileWorld(FileFormat format) : format_(format) { repair_upstream(); }
 
+  bool uses_network() const override { return false; }
   std::unique_ptr<Target> target() override {
     return std::make_unique<FileTarget>([this] { return open_posix_file_system(path()); },
                                         FileTargetOptions{format_, "contract"});
@@ -123,7 +127,7 @@ class NatsWorld : public TargetWorld {
     options.site = "truck-07";
     options.nats.url = server_.url();
     options.nats.connect_limit = std::chrono::minutes(2);  // a test that waits for it has failed
-    options.progress_limit = std::chrono::minutes(2);
+    options.progress_limit = timeout();
     return std::make_unique<NatsTarget>(std::move(options));
   }
   std::multimap<std::string, std::string> upstream() override {
@@ -140,9 +144,20 @@ class NatsWorld : public TargetWorld {
     server_.freeze();
     return true;
   }
+  // A subscriber that is no stream keeps the server from saying that nobody listens.
+  bool hang_on_subject() override {
+    NatsOptions nats;
+    nats.url = server_.url();
+    auto connection = NatsConnection::connect(nats);
+    CHECK(connection.ok());
+    listener_ = *std::move(connection);
+    return listener_->subscribe(kHangingSubject, [](const NatsMessage&) {}).ok() &&
+           listener_->flush(std::chrono::seconds(20)).ok();
+  }
 
  private:
   NatsServer server_;
+  std::unique_ptr<NatsConnection> listener_;
 };
 
 }  // namespace
@@ -363,6 +378,89 @@ TEST_P(TargetContract, InterruptedWhileIdle_ItWorksSoonAfter) {
     accepted = delivered.count(OutcomeKind::delivered) + delivered.count(OutcomeKind::duplicate);
   }
   EXPECT_EQ(accepted, 5U);
+}
+
+TEST_P(TargetContract, UnreachableUpstream_EveryRecordIsNotedAsUnsent) {
+  if (!world->uses_network()) GTEST_SKIP() << "there is no link to pay for";
+  const auto target = world->target();
+  world->break_upstream();
+  GrowingCall call;
+  call.add_readings(50);
+  EXPECT_FALSE(call.run(*target).ok());
+  world->repair_upstream();
+  EXPECT_EQ(call.unsent.size(), 50U);
+}
+
+TEST_P(TargetContract, SilentUpstream_IsNoReasonToStopAskingForRecords) {
+  if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
+  const auto target = world->target();
+  expect_all(deliver(*target, records(1)), 1, OutcomeKind::delivered);
+  if (!world->hang(*target)) GTEST_SKIP() << "this upstream cannot be made to hang";
+  GrowingCall call;
+  call.add_readings(1);
+  // Asking in a tight loop at the start proves nothing.
+  int asked = 0;
+  const auto result = call.run(*target, [&] {
+    if (call.elapsed() > std::chrono::milliseconds(100) && ++asked == 2) target->interrupt();
+  });
+  EXPECT_FALSE(result.ok());
+  EXPECT_LT(call.elapsed(), std::chrono::seconds(10));
+  EXPECT_TRUE(call.unsent.empty()) << "the upstream may have it";
+}
+
+TEST_P(TargetContract, UnansweredRecords_AreNoBarrier) {
+  if (!world->hang_on_subject()) GTEST_SKIP() << "this upstream cannot hang over one subject";
+  const auto target = world->target();
+  GrowingCall call;
+  call.add(ordinary_record(1, std::string(200'000, 'x'), kHangingSubject));
+  (void)call.run(*target, [&] {
+    if (call.size() == 1 && call.elapsed() > std::chrono::milliseconds(100)) call.add(urgent_record(2));
+    if (call.size() == 2 && call.accepted(1)) call.add_readings(20);
+    if (call.outcomes.size() == 21) target->interrupt();
+  });
+  EXPECT_EQ(call.count(OutcomeKind::delivered), 21U);
+  EXPECT_FALSE(call.outcomes.contains(0));
+  EXPECT_TRUE(call.unsent.empty());
+}
+
+TEST_P(TargetContract, UnansweredRecord_TimesOutAlone_WhileOthersFlow) {
+  if (!world->hang_on_subject()) GTEST_SKIP() << "this upstream cannot hang over one subject";
+  world->set_timeout(std::chrono::seconds(1));
+  const auto target = world->target();
+  expect_all(deliver(*target, records(1)), 1, OutcomeKind::delivered);
+  GrowingCall call;
+  call.add(ordinary_record(2, "reading", kHangingSubject));
+  std::optional<std::size_t> last;  // is given after the timeout
+  const auto result = call.run(*target, [&] {
+    if (last) return;
+    if (call.outcomes.contains(0)) {
+      last = call.add(urgent_record(3));
+    } else if (call.elapsed() > std::chrono::milliseconds(50) * static_cast<std::int64_t>(call.size())) {
+      call.add(urgent_record(1000 + call.size()));
+    }
+  });
+  ASSERT_TRUE(result.ok()) << result.error().text;
+  EXPECT_TRUE(last);
+  EXPECT_EQ(call.count(OutcomeKind::retry) + call.count(OutcomeKind::hold_lane), 1U);
+  EXPECT_EQ(call.count(OutcomeKind::delivered), call.size() - 1);
+}
+
+// Requests in parallel are answered in any order, so only a clear lead can be required.
+TEST_P(TargetContract, UrgentRecord_OvertakesThoseThatHaveNotStarted) {
+  if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
+  const auto target = world->target();
+  GrowingCall call;
+  std::mt19937 random(1);  // payloads that compress would all fit into one bundle
+  for (std::uint64_t number = 2; call.size() < 150; ++number) {
+    DueRecord record = ordinary_record(number, std::string(100, 'x'));
+    std::ranges::generate(record.envelope.payload, std::ref(random));
+    call.add(std::move(record));
+  }
+  const std::size_t alarm = call.add(urgent_record(1));
+  ASSERT_TRUE(call.run(*target).ok());
+  EXPECT_EQ(call.count(OutcomeKind::delivered), call.size());
+  EXPECT_LT(std::ranges::find(call.order, alarm) - call.order.begin(), 140);
+  EXPECT_TRUE(call.unsent.empty());
 }
 
 INSTANTIATE_TEST_SUITE_P(Targets, TargetContract, ::testing::ValuesIn(all_targets()),

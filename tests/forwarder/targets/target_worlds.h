@@ -11,6 +11,8 @@
 
 namespace holdfast {
 
+inline constexpr const char* kHangingSubject = "hanging.subject";
+
 // An upstream, and the way to it.
 class TargetWorld {
  public:
@@ -26,6 +28,17 @@ class TargetWorld {
   virtual void repair_upstream() = 0;
   // The next delivery hangs until it is interrupted, where the upstream can be made to do so.
   virtual bool hang(Target&) { return false; }
+  // From now on, records with kHangingSubject get no response, and the others do. False if that cannot be arranged.
+  virtual bool hang_on_subject() { return false; }
+  virtual bool uses_network() const { return true; }
+  // For the targets that are made from now on: how long they wait for a response.
+  void set_timeout(Nanoseconds timeout) { timeout_ = timeout; }
+
+ protected:
+  Nanoseconds timeout() const { return timeout_; }
+
+ private:
+  Nanoseconds timeout_ = std::chrono::minutes(2);  // a test that waits for it has failed
 };
 
 struct TargetCase {

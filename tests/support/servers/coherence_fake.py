@@ -66,6 +66,11 @@ def serve(journal: Path, port: str, tls_files: list[str]) -> None:
     log.truncate(journal.read_bytes().rfind(b"\n") + 1)
 
     def call(method: str, request: bytes, context: Any) -> bytes:
+        if b'"hanging.subject"' in request:  # gets no response
+            cancelled = threading.Event()
+            if context.add_callback(cancelled.set):
+                cancelled.wait()
+            return b""
         fields = read_fields(request)
         if fields.get(1):
             context.abort(grpc.StatusCode.INTERNAL, "cannot locate ConfigurableCacheFactory with that scope")
@@ -85,7 +90,7 @@ def serve(journal: Path, port: str, tls_files: list[str]) -> None:
 
     methods = {name: grpc.unary_unary_rpc_method_handler(partial(call, name))
                for name in ("putIfAbsent", "put", "get", "remove", "containsKey")}
-    server = grpc.server(ThreadPoolExecutor(2), [grpc.method_handlers_generic_handler("coherence.NamedCacheService", methods)])
+    server = grpc.server(ThreadPoolExecutor(4), [grpc.method_handlers_generic_handler("coherence.NamedCacheService", methods)])
     if tls_files:
         certificate, key, *ca = (Path(file).read_bytes() for file in tls_files)
         server.add_secure_port(f"127.0.0.1:{port}",

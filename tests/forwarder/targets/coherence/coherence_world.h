@@ -34,7 +34,11 @@ class CoherenceWorld final : public TargetWorld {
  public:
   ~CoherenceWorld() override { server_.thaw(); }
 
-  std::unique_ptr<Target> target() override { return std::make_unique<CoherenceTarget>(options_); }
+  std::unique_ptr<Target> target() override {
+    CoherenceOptions options = options_;
+    options.client.deadline = timeout();
+    return std::make_unique<CoherenceTarget>(options);
+  }
   std::multimap<std::string, std::string> upstream() override {
     std::multimap<std::string, std::string> copies;
     for (const auto& [key, value] : server_.entries(options_.cache)) copies.emplace(key, stored_payload(value));
@@ -46,6 +50,7 @@ class CoherenceWorld final : public TargetWorld {
     server_.freeze();
     return true;
   }
+  bool hang_on_subject() override { return !coherence_is_real(); }  // the fake always does
 
  private:
   CoherenceServer& server_ = shared_coherence();

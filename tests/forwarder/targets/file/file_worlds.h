@@ -16,6 +16,7 @@ namespace holdfast {
 // A directory that can be taken away.
 class DirectoryWorld : public TargetWorld {
  public:
+  bool uses_network() const override { return false; }
   DirectoryWorld() { EXPECT_EQ(::mkdir(path().c_str(), 0700), 0); }
   void break_upstream() override { ASSERT_EQ(std::rename(path().c_str(), (path() + ".away").c_str()), 0); }
   void repair_upstream() override { ASSERT_EQ(std::rename((path() + ".away").c_str(), path().c_str()), 0); }

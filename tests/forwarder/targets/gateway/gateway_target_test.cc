@@ -14,6 +14,7 @@
 #include "forwarder/uplink/target_link.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/gateway/gateway_world.h"
+#include "tests/forwarder/targets/growing_call.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
@@ -383,7 +384,61 @@ TEST(GatewayTarget, Disconnect_OpensANewConnection) {
   EXPECT_NE(inbox(1), inbox(2));
 }
 
+TEST(GatewayTarget, WireBytes_AreLearnedForEachSizeClass) {
+  GatewayWorld world;
+  const auto target = world.target();
+  const DueRecord reading = ordinary_record(0, std::string(100, 'x'));
+  const DueRecord photo = random_records(1, 20'000).front();
+  EXPECT_GE(target->wire_bytes(reading), 100U);
+  std::vector<DueRecord> readings;
+  readings.reserve(200);
+  for (std::uint64_t n = 1; n <= 200; ++n) readings.push_back(ordinary_record(n, std::string(100, 'x')));
+  expect_delivered(*target, readings);
+  EXPECT_EQ(world.requests().size(), 1U) << "the first guess splits nothing";
+  EXPECT_LT(target->wire_bytes(reading), 20U);
+  EXPECT_GE(target->wire_bytes(photo), 20'000U);
+  expect_delivered(*target, random_records(3, 20'000, 1000));
+  EXPECT_LT(target->wire_bytes(reading), 20U);
+  EXPECT_GE(target->wire_bytes(photo), 19'900U);
+}
+
+TEST(GatewayTarget, SilentGateway_IsNoticed_WhileNewRecordsKeepComing) {
+  GatewayWorld world;
+  world.set_timeout(1s);
+  const auto target = world.target();
+  world.hang(*target);
+  GrowingCall call;
+  call.add(urgent_record(0));
+  (void)call.run(*target, [&] {
+    if (!call.outcomes.empty()) target->interrupt();
+    if (call.elapsed() > 50ms * static_cast<std::int64_t>(call.size())) call.add(urgent_record(call.size()));
+  });
+  EXPECT_LT(call.elapsed(), 15s);
+  EXPECT_GT(call.count(OutcomeKind::hold_target), 0U);
+}
+
 // --- Planning
+
+TEST(BundlePlanner, LargeRecords_ShareNoBundleWithSmallOrUrgentOnes) {
+  BundlePlanner planner(true);
+  std::size_t place = 0;
+  for (const std::size_t bytes : {20'000, 100, 100, 900'000})
+    planner.add(place++, random_records(1, bytes).front(), 0s);
+  planner.add(place, urgent_record(1), 0s);
+  std::vector<std::pair<std::size_t, std::size_t>> bundles;  // the first place, and the count
+  for (BundlePlanner::Plan plan; !(plan = planner.next({}, 8U << 20, 0s)).empty();)
+    bundles.emplace_back(plan.front().place, plan.size());
+  EXPECT_EQ(bundles, (decltype(bundles){{4, 1}, {0, 1}, {1, 2}, {3, 1}}));
+}
+
+TEST(BundlePlanner, UrgentRecord_PassesAFullLoad) {
+  constexpr BundlePlanner::Load kFull{1U << 20, BundlePlanner::kMostInFlight};
+  BundlePlanner planner(true);
+  planner.add(0, random_records(1, 100'000).front(), 0s);
+  planner.add(1, urgent_record(2), 0s);
+  EXPECT_EQ(planner.next(kFull, 1U << 20, 0s).size(), 1U);
+  EXPECT_TRUE(planner.next(kFull, 1U << 20, 5s).empty());
+}
 
 // The records in each bundle, if every record compresses to `sealed_each` bytes.
 std::vector<std::size_t> plan_all(BundlePlanner& planner, std::size_t count, std::size_t payload,

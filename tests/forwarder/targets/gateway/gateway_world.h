@@ -1,6 +1,7 @@
 // A real NATS server and a small responder that opens bundles and writes receipts, for tests of the gateway target.
 #pragma once
 
+#include <algorithm>
 #include <fstream>
 #include <functional>
 #include <map>
@@ -58,6 +59,14 @@ class GatewayWorld : public TargetWorld {
     script([](const Request&) { return std::nullopt; });
     return true;
   }
+  bool hang_on_subject() override {
+    script([this](const Request& request) -> std::optional<Bytes> {
+      const auto hangs = [](const DueRecord& record) { return record.envelope.subject == kHangingSubject; };
+      if (std::ranges::any_of(request.bundle.records, hangs)) return std::nullopt;
+      return store(request);
+    });
+    return true;
+  }
 
   GatewayTargetOptions options() const {
     GatewayTargetOptions options;
@@ -65,7 +74,7 @@ class GatewayWorld : public TargetWorld {
     options.nats.url = server_.url();
     options.bundles.key_file = key_file();
     options.bundles.gateway_key = gateway_key();
-    options.silence_limit = std::chrono::minutes(2);  // a test that waits for it has failed
+    options.silence_limit = timeout();
     return options;
   }
   NatsServer& server() { return server_; }

@@ -3,9 +3,12 @@
 #include <gtest/gtest.h>
 
 #include <fstream>
+#include <numeric>
 #include <thread>
 
+#include "forwarder/net/connect_hook.h"
 #include "tests/forwarder/delivered.h"
+#include "tests/forwarder/targets/growing_call.h"
 #include "tests/forwarder/targets/http/worlds_http.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/patience.h"
@@ -412,6 +415,177 @@ TEST(HttpTarget, UploadThatMakesProgress_DoesNotTimeOut) {
   options.client.slowest_link = 1u << 30;
   HttpTarget target(options);
   EXPECT_EQ(deliver(target, {made_record(1, std::string(1'000'000, 'x'))}).kinds(), Kinds{OutcomeKind::delivered});
+}
+
+struct MeteredUplink : ConnectObserver {
+  bool admit_connection(int, const PeerAddress&) override { return true; }
+  bool is_metered() const override { return true; }
+};
+
+TEST(HttpTarget, OneInFlight_StartsUrgentRecordsFirst_UnlessPrioritiesAreIgnored) {
+  for (const bool ignored : {false, true}) {
+    HttpStub stub;
+    HttpTargetOptions options = http_options(stub.url());
+    options.client.window = 1;
+    HttpTarget target(options);
+    if (ignored) target.ignore_priorities();
+    GrowingCall call;
+    call.add(ordinary_record(1, std::string(100'000, 'x')));
+    call.add(urgent_record(2));
+    call.add_readings(1);
+    call.add(urgent_record(3));
+    ASSERT_TRUE(call.run(target).ok());
+    EXPECT_EQ(call.order, (ignored ? std::vector<std::size_t>{0, 1, 2, 3} : std::vector<std::size_t>{1, 3, 0, 2}));
+    EXPECT_EQ(stub.connections(), 1);
+  }
+}
+
+TEST(HttpTarget, Alarm_GetsASlotBesideALargeAndASmallRequest_WithinInFlight) {
+  for (const std::size_t in_flight : {32, 2}) {
+    HttpStub stub([](const StubRequest& request) { return request.body == "alarm" ? said(204) : badly(Manner::hang); });
+    const ConnectScope scope(std::make_shared<MeteredUplink>());
+    HttpTargetOptions options = http_options(stub.url());
+    options.client.window = in_flight;
+    HttpTarget target(options);
+    GrowingCall call;
+    call.add(ordinary_record(1, std::string(500'000, 'x')));
+    call.add_readings(5);
+    int asked = 0;
+    (void)call.run(target, [&] {
+      if (call.size() == 6 && stub.requests() == 2) call.add(urgent_record(2));
+      if (call.accepted(6) || (in_flight == 2 && call.size() == 7 && ++asked == 3)) target.interrupt();
+    });
+    EXPECT_EQ(call.accepted(6), in_flight > 2);
+    EXPECT_EQ(call.unsent, (in_flight > 2 ? std::set<std::size_t>{2, 3, 4, 5} : std::set<std::size_t>{2, 3, 4, 5, 6}));
+  }
+}
+
+TEST(HttpTarget, Batch_HoldsNeitherUrgentWithOrdinaryNorLargeWithSmall) {
+  std::vector<std::ptrdiff_t> lines;
+  HttpStub stub([&](const StubRequest& request) {
+    lines.push_back(std::ranges::count(request.body, '\n'));
+    return said(204);
+  });
+  HttpTargetOptions options = http_options(stub.url(), Takes::batch);
+  options.client.window = 1;
+  HttpTarget target(options);
+  GrowingCall call;
+  call.add_readings(3);
+  call.add(ordinary_record(1, std::string(20'000, 'x')));
+  call.add(made_record(2, std::string(20'000, 'x')));
+  call.add(urgent_record(3));
+  call.add(urgent_record(4));
+  ASSERT_TRUE(call.run(target).ok());
+  EXPECT_EQ(lines, (std::vector<std::ptrdiff_t>{1, 2, 3, 1}));
+  EXPECT_EQ(target.wire_bytes(made_record(5, std::string(3000, 'x'))), 4000u);
+}
+
+TEST(HttpTarget, RefusalsInARow_HandTheRestBackAsUnsent) {
+  for (const bool metered : {false, true}) {
+    HttpStub stub([](const StubRequest&) { return said(503); });
+    const ConnectScope scope(metered ? std::make_shared<MeteredUplink>() : nullptr);
+    HttpTarget target(http_options(stub.url()));
+    GrowingCall call;
+    call.add_readings(1000);
+    ASSERT_TRUE(call.run(target).ok());
+    EXPECT_GE(stub.requests(), metered ? 2 : 32);
+    EXPECT_LE(stub.requests(), metered ? 2 : 64);
+    EXPECT_EQ(call.unsent.size(), 1000u - stub.requests());
+    EXPECT_EQ(call.count(OutcomeKind::retry), 1000u);
+    EXPECT_EQ(call.outcomes.at(999).detail, call.outcomes.at(0).detail);
+  }
+}
+
+TEST(HttpTarget, RefusalsBetweenAcceptedRecords_StopNothing) {
+  HttpStub stub([](const StubRequest& request) { return said(request.body == "bad" ? 500 : 204); });
+  const ConnectScope scope(std::make_shared<MeteredUplink>());
+  HttpTargetOptions options = http_options(stub.url());
+  options.client.window = 1;
+  HttpTarget target(options);
+  GrowingCall call;
+  for (std::uint64_t n = 0; n < 40; ++n) call.add(ordinary_record(n, n % 2 == 0 ? "bad" : "good"));
+  ASSERT_TRUE(call.run(target).ok());
+  EXPECT_EQ(call.count(OutcomeKind::delivered), 20u);
+  EXPECT_TRUE(call.unsent.empty());
+}
+
+TEST(HttpTarget, RefusalsBesideASlowRequest_DoNotBlockLaterRecords) {
+  HttpStub stub([](const StubRequest& request) {
+    return request.body.size() > 1000 ? badly(Manner::hang) : said(request.body == "alarm" ? 204 : 503);
+  });
+  const ConnectScope scope(std::make_shared<MeteredUplink>());
+  HttpTarget target(http_options(stub.url()));
+  GrowingCall call;
+  call.add(ordinary_record(1, std::string(100'000, 'x')));
+  call.add_readings(10);
+  (void)call.run(target, [&] {
+    if (call.size() == 11 && call.outcomes.size() == 10) call.add(urgent_record(2));
+    if (call.accepted(11)) target.interrupt();
+  });
+  EXPECT_TRUE(call.accepted(11));
+  EXPECT_EQ(call.unsent.size(), 8u);
+}
+
+TEST(HttpTarget, HeldRecords_AreUnsent_OnlyIfNoRequestCarriedThem) {
+  HttpStub stub(
+      [](const StubRequest& request) { return said(std::ranges::count(request.body, '\n') == 7 ? 400 : 401); });
+  HttpTargetOptions options = http_options(stub.url(), Takes::batch);
+  options.client.window = 1;
+  HttpTarget target(options);
+  GrowingCall call;
+  call.add_readings(9);
+  ASSERT_TRUE(call.run(target).ok());
+  EXPECT_EQ(call.count(OutcomeKind::hold_target), 9u);
+  EXPECT_EQ(call.unsent, (std::set<std::size_t>{7, 8}));
+
+  options.bearer_file = "/nonexistent/token";
+  HttpTarget without_token(options);
+  GrowingCall held;
+  held.add_readings(3);
+  ASSERT_TRUE(held.run(without_token).ok());
+  EXPECT_EQ(held.unsent.size(), 3u);
+}
+
+// An endless body would otherwise end as too large, and no rule matches that.
+TEST(HttpTarget, MeteredErrorBody_IsCutShort_UnlessARuleReadsIt) {
+  HttpStub stub;
+  const ConnectScope scope(std::make_shared<MeteredUplink>());
+  HttpTargetOptions options = http_options(stub.url());
+  options.rules.duplicate = {{{409}, "", "", ""}};
+  options.rules.reject = {{{500}, "", "", "*bad value"}};
+  options.expect.body = "*stored";
+  HttpTarget target(options);
+  const std::string page(50'000, 'x');
+  for (const auto& row : {std::pair{badly(Manner::endless, 409), OutcomeKind::duplicate},
+                          {said(500, {}, page + "bad value"), OutcomeKind::rejected},
+                          {said(200, {}, page + "stored"), OutcomeKind::delivered},
+                          {said(503, {}, page), OutcomeKind::retry}}) {
+    stub.answer_with([answer = row.first](const StubRequest&) { return answer; });
+    EXPECT_EQ(deliver(target, records(1)).kinds(), Kinds{row.second}) << row.first.status;
+  }
+  HttpClient client(options.client);
+  EXPECT_EQ(client.exchange({.url = stub.url(), .headers = {}})->body.size(), kMeteredErrorBytes);
+}
+
+TEST(HttpTarget, SplittingARejectedBatch_CostsASmallMultipleOfIt) {
+  for (const std::size_t bad_every : {256, 16, 1}) {
+    std::vector<std::size_t> sizes;
+    HttpStub stub([&](const StubRequest& request) {
+      sizes.push_back(request.body.size());
+      return said(request.body.find("telemetry.bad") == std::string::npos ? 204 : 400);
+    });
+    HttpTargetOptions options = http_options(stub.url(), Takes::batch);
+    options.batch = 256;
+    HttpTarget target(options);
+    GrowingCall call;
+    for (std::uint64_t n = 0; n < 256; ++n)
+      call.add(ordinary_record(n, "reading", n % bad_every == 0 ? "telemetry.bad" : "telemetry.fit"));
+    ASSERT_TRUE(call.run(target).ok());
+    EXPECT_EQ(call.count(OutcomeKind::rejected), 256 / bad_every);
+    EXPECT_EQ(call.count(OutcomeKind::delivered), 256 - 256 / bad_every);
+    EXPECT_LE(std::accumulate(sizes.begin(), sizes.end(), std::size_t{0}), (bad_every == 256 ? 3 : 5) * sizes.front());
+    EXPECT_LE(sizes.size(), bad_every == 256 ? 17u : 300u);
+  }
 }
 
 }  // namespace

@@ -22,7 +22,11 @@ class HttpWorld : public TargetWorld {
  public:
   explicit HttpWorld(HttpInbox::Takes takes) : takes_(takes), inbox_(takes) {}
 
-  std::unique_ptr<Target> target() override { return std::make_unique<HttpTarget>(http_options(inbox_.url(), takes_)); }
+  std::unique_ptr<Target> target() override {
+    HttpTargetOptions options = http_options(inbox_.url(), takes_);
+    options.client.deadline = timeout();
+    return std::make_unique<HttpTarget>(options);
+  }
   std::multimap<std::string, std::string> upstream() override { return inbox_.held(); }
   // 422 says that it does not take the record, and not why; the verdicts of a batch do.
   bool tells_conflicts() const override { return takes_ == HttpInbox::Takes::batch; }
@@ -32,6 +36,13 @@ class HttpWorld : public TargetWorld {
     StubAnswer nothing;
     nothing.manner = Manner::hang;
     inbox_.answer_all(nothing);
+    return true;
+  }
+  bool hang_on_subject() override {
+    inbox_.stub().answer_with([](const StubRequest& request) {
+      const bool hangs = (request.header("holdfast-subject") + request.body).find(kHangingSubject) != std::string::npos;
+      return StubAnswer{204, {}, "", {}, hangs ? Manner::hang : Manner::whole};
+    });
     return true;
   }
 

@@ -11,6 +11,7 @@
 #include "forwarder/targets/nats/nats_wire.h"
 #include "spool/record/identity.h"
 #include "tests/forwarder/targets/documented_answers.h"
+#include "tests/forwarder/targets/growing_call.h"
 #include "tests/support/net/odd_peer.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/servers/jetstream_client.h"
@@ -348,6 +349,42 @@ TEST_F(NatsTargetTest, SomebodyListensWhereNoStreamIs_HoldsThatLane) {
   EXPECT_EQ(sending.count(OutcomeKind::hold_lane), 8u);
   EXPECT_STREQ(sending.outcome(0).state, "no_answer");
   EXPECT_EQ(sending.kind(8), OutcomeKind::delivered);
+}
+
+TEST_F(NatsTargetTest, NoResponseAtAll_IsNoticed_WhileNewRecordsKeepComing) {
+  NatsServer server;
+  auto listener = NatsConnection::connect(options_for(server.url()).nats);
+  ASSERT_TRUE(listener.ok());
+  ASSERT_TRUE((*listener)->subscribe("telemetry.>", [](const NatsMessage&) {}).ok());
+  ASSERT_TRUE((*listener)->flush(seconds(5)).ok());
+  NatsTargetOptions options = options_for(server.url());
+  options.progress_limit = seconds(1);
+  NatsTarget target(options);
+  GrowingCall call;
+  call.add_readings(1);
+  (void)call.run(target, [&] {
+    if (!call.outcomes.empty()) target.interrupt();
+    if (call.elapsed() > milliseconds(50) * static_cast<std::int64_t>(call.size())) call.add_readings(1);
+  });
+  EXPECT_LT(call.elapsed(), seconds(15));
+  ASSERT_TRUE(call.outcomes.contains(0));
+  EXPECT_STREQ(call.outcomes.at(0).state, "no_answer");
+  EXPECT_FALSE(call.unsent.contains(0));
+}
+
+TEST_F(NatsTargetTest, IgnoredPriorities_KeepTheGivenOrder_AndALocalRejectionIsUnsent) {
+  NatsServer server;
+  JetStreamClient(server.url()).make_stream("HUB", {"telemetry.>"});
+  NatsTarget target(options_for(server.url()));
+  target.ignore_priorities();
+  GrowingCall call;
+  call.add(ordinary_record(1, std::string(2'000'000, 'x')));
+  call.add_readings(2);
+  call.add(urgent_record(2));
+  ASSERT_TRUE(call.run(target).ok());
+  EXPECT_EQ(call.order, (std::vector<std::size_t>{0, 1, 2, 3}));
+  EXPECT_EQ(call.outcomes.at(0).reason, Reason::oversize);
+  EXPECT_EQ(call.unsent, std::set<std::size_t>{0});
 }
 
 TEST_F(NatsTargetTest, ServerDown_IsUnavailableAndComesBack) {

@@ -201,7 +201,11 @@ class NosqlProxy {
 
 class NosqlWorld : public TargetWorld {
  public:
-  std::unique_ptr<Target> target() override { return std::make_unique<NosqlTarget>(proxy_.options()); }
+  std::unique_ptr<Target> target() override {
+    NosqlOptions options = proxy_.options();
+    options.client.deadline = timeout();
+    return std::make_unique<NosqlTarget>(options);
+  }
   std::multimap<std::string, std::string> upstream() override {
     std::multimap<std::string, std::string> copies;
     for (const auto& [key, row] : proxy_.state().rows) {
@@ -214,6 +218,15 @@ class NosqlWorld : public TargetWorld {
   void repair_upstream() override { proxy_.stub().start(); }
   bool hang(Target&) override {
     proxy_.answer(NosqlProxy::kPutIfAbsent, http_answer(200, "", Manner::hang));
+    return true;
+  }
+  bool hang_on_subject() override {
+    proxy_.change([](NosqlProxy::State& state) {
+      state.intercept = [](NosqlProxy::State&, int, const StubRequest& request) -> std::optional<StubAnswer> {
+        if (request.body.find(kHangingSubject) == std::string::npos) return std::nullopt;
+        return http_answer(200, "", Manner::hang);
+      };
+    });
     return true;
   }
 

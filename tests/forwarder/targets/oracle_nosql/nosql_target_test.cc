@@ -191,7 +191,7 @@ TEST_F(OracleNosql, ResponseWithoutAConfirmation_SettlesNothing) {
 
 TEST_F(OracleNosql, FailingStore_IsNotSentTheWholeWindow) {
   options_.client.window = 4;
-  for (const auto& [code, held] : {std::pair{101, "hold the target `server_error`"},
+  for (const auto& [code, held] : {std::pair{101, "retry `server_error`"},
                                    {51, "hold the target `throttled`"},
                                    {12, "hold the target `table_forbidden`"}}) {
     proxy_.answer(kPutIfAbsent, nosql_error(code));

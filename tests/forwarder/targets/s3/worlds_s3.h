@@ -44,6 +44,7 @@ class S3StubWorld : public TargetWorld {
     S3TargetOptions options = s3_options(store_.url(), credentials_);
     if (condition_ != S3Stub::Condition::kept) options.conditional = S3Conditional::if_supported;
     options.naming.compression = compression_;
+    options.client.deadline = timeout();
     return options;
   }
   std::unique_ptr<Target> target() override { return std::make_unique<S3Target>(options()); }
@@ -62,6 +63,13 @@ class S3StubWorld : public TargetWorld {
       StubAnswer nothing;
       nothing.manner = Manner::hang;
       return nothing;
+    });
+    return true;
+  }
+  bool hang_on_subject() override {
+    store_.first_ask([](const StubRequest& request) -> std::optional<StubAnswer> {
+      if (request.header("x-amz-meta-holdfast-subject") != kHangingSubject) return std::nullopt;
+      return StubAnswer{200, {}, "", {}, Manner::hang};
     });
     return true;
   }
