@@ -1,24 +1,23 @@
-// Carries records of one spool to one target: a step, not a loop. What goes when is the window's to say (window.h);
-// this joins it to the spool, the target and the clock.
+// Delivers the records of one spool to one target. RULES.md says what goes when; this joins the parts that decide it to
+// the spool, the target and the clock:
 //
-// A round: what is due is read, a target that was cut off is asked whether it is back, what may go is delivered, and
-// exactly what the target reported is settled, while the delivery still runs; what that makes room for is read
-// meanwhile, so that neither the disk nor the target waits for the other. What was not reported is tried again under
-// the same key, for ever. Losing the process at any point costs a duplicate, nothing else.
+//   Backlog    what is pending          Scheduler  what goes next, or why nothing does
+//   Blame      what failures mean       Batch      what is in flight, and its outcomes
+//   LinkGate   what the uplinks allow
 //
-// Threads: one calls step(); the others from any, at any time. Threads, sleeping and stopping are the appliance's. One
-// forwarder's target that hangs holds its own step and nothing else; status() says since when.
-// Ownership: spool, target and clock outlive it.
+// A step reads, asks the scheduler for a plan and carries it out. Exactly what the target reports is settled, while the
+// delivery still runs. Everything else is sent again under the same key, so a crash costs only duplicates.
+//
+// Threads: one calls step(); the other methods may be called from any. A target that hangs blocks only its own step.
+// The spool, the target and the clock outlive it.
 #pragma once
 
 #include <atomic>
 #include <functional>
 #include <mutex>
 
-#include "forwarder/delivery/flight_limit.h"
-#include "forwarder/delivery/link_gate.h"
-#include "forwarder/delivery/sent_records.h"
-#include "forwarder/delivery/window.h"
+#include "forwarder/delivery/batch.h"
+#include "forwarder/delivery/heartbeat.h"
 
 namespace holdfast {
 
@@ -66,70 +65,58 @@ class Forwarder {
   ForwarderStatus status() const;
 
  private:
-  struct Sent {
-    std::size_t bytes = 0;  // 0 once it is reported
-    Nanoseconds at{0};
-  };
-
   void obey();
   Result<Nanoseconds> wait_for_stick();
+  Result<Nanoseconds> advance();
   Result<void> forget_removed();
-  Result<void> recall(Nanoseconds now);
-  Result<Nanoseconds> read_and_deliver();
-  Result<bool> read(int turns);
-  Result<bool> read_with(DueCursor& cursor, Window::Room room);
-  Result<void> read_fresh();
-  Admission admit(const DueRecord& record, bool scout);
-  void note_report(std::size_t place, bool accepted, Nanoseconds now);
-  std::span<const Delivery> note_sent(std::span<const Delivery> flight);
-  Result<void> note_stall();
-  bool flight_may_last() const;
-  Nanoseconds until_contact() const;
+  Result<void> read(int turns);
+  Result<void> make_plan();
+  Nanoseconds contact_at() const;
   void contact();
-  void probe(Nanoseconds now);
+  bool probe();
   Result<void> deliver();
-  Result<void> go_on();
+  std::span<const Delivery> grow();
+  void report(std::size_t place, const Outcome& outcome);
+  Result<void> catch_up();
+  void note_sent(std::size_t first_place);
+  Result<void> note_stall();
   Result<void> settle();
-  Nanoseconds pause(const Error& error);
   void note_error(const Error& error);
   void note_target_error(const Error& error);
   void note_outcome(const Outcome& outcome);
-  void publish();
   ForwarderState state_of(const WindowStatus& window) const;
+  void publish();
 
   Spool& spool_;
   Target& target_;
   const Clock& clock_;
   const ForwarderOptions options_;
-  Window window_;
-  std::optional<LinkGate> gate_;  // for a target with uplinks
-  FlightLimit flight_limit_;
-  const Admit admit_ = [this](const DueRecord& record, bool scout) { return admit(record, scout); };
-  Nanoseconds admitting_at_{0};           // saves reading the clock for each record
-  std::vector<Sent> in_flight_;           // by place
-  std::optional<Nanoseconds> rate_wait_;  // that the uplink last asked for, in this step
-  bool sent_ = false;                     // anything, in this step
-  std::size_t noted_ = 0;                 // the records of the flight that options_.sent knows of
-  bool none_accepted_ = false;            // since the last flight began
-  bool stalled_ = false;                  // likewise, and nothing else can be sent
-  std::atomic<bool> finishing_ = false;
-  bool held_ = false;
-  bool settled_ = false;                      // something, in this step
-  std::optional<Nanoseconds> trouble_began_;  // since something was settled
-  std::function<void()> wake_;
-  std::atomic<bool> window_full_ = false;
-  std::atomic<std::uint64_t> removals_seen_ = 0;  // Spool::removals() when the window was last checked
-  std::uint64_t receipts_seen_ = 0;               // likewise, CarriedRecords::receipts()
-  bool waits_for_stick_ = false;
-  bool reached_;
-  Nanoseconds heard_at_;  // the last accepted record or successful contact
-  Wait contact_;  // for the next attempt at a first contact
+  LinkGate link_;
+  Backlog backlog_;
+  Blame blame_;
+  Scheduler scheduler_;
+  Batch batch_;
+  Heartbeat heartbeat_;
   std::mt19937_64 random_;
+  std::function<void()> wake_;
+
+  Plan plan_;  // the latest; its record is valid only until something is sent or read
+  bool held_ = false, waits_for_stick_ = false;
+  bool sent_ = false, settled_ = false;  // anything, in this step
+  bool none_accepted_ = false;           // since the last batch began
+  bool stalled_ = false;                 // likewise, and nothing else can be sent
+  Result<void> spool_result_;            // the first failure of the spool during a batch
+  Nanoseconds read_at_{0};
+  std::optional<Nanoseconds> delivered_at_;
+  std::optional<Nanoseconds> trouble_began_;         // since something was settled
   std::map<std::string_view, std::string> details_;  // the latest for each code
+  std::uint64_t receipts_seen_ = 0;                  // CarriedRecords::receipts() when the backlog was last checked
+  std::atomic<std::uint64_t> removals_seen_ = 0;     // likewise, Spool::removals()
+  bool removed_in_flight_ = false;                   // possibly: the check leaves out the records in flight
+  std::atomic<bool> window_full_ = false, finishing_ = false;
+  std::atomic<bool> hold_ordered_ = false, kick_ordered_ = false;
 
   mutable std::mutex mutex_;  // of what follows
-  bool hold_ordered_ = false;
-  bool kick_ordered_ = false;
   ForwarderStatus status_;
 };
 

@@ -7,11 +7,17 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/delivery/standing.h"
+#include "crypto/digest.h"
 #include "forwarder/retention.h"
 #include "forwarder/uplink/uplink_status.h"
 
 namespace holdfast {
+
+enum class StandingKind : std::uint8_t {
+  good,
+  doubted,  // several records or lanes have failed, and none was accepted since
+  cut_off,  // no connection, or a refusal that does not depend on the record
+};
 
 // Records settled since the forwarder was made.
 struct FateCounts {

@@ -30,6 +30,13 @@ class FreshShare {
     std::size_t old = 0, fresh = 0, fresh_bytes = 0;
     Sequence first = std::numeric_limits<Sequence>::max(), last = 0;  // of the fresh ones
   };
+  void count(const DueRecord& record, Unsent& unsent) const {
+    ++(is_fresh(record.sequence) ? unsent.fresh : unsent.old);
+    if (!is_fresh(record.sequence)) return;
+    unsent.fresh_bytes += record.bytes;
+    unsent.first = std::min(unsent.first, record.sequence);
+    unsent.last = std::max(unsent.last, record.sequence);
+  }
   // Call before each read. `most_bytes` is what fresh records may take in the window. `outage`: nothing can be sent.
   void update(Sequence next, const Unsent& unsent, std::size_t most_bytes, bool outage) {
     const Sequence previous = std::exchange(seen_, next);

@@ -19,7 +19,8 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/delivery/outside.h"
+#include "forwarder/delivery/tracked_record.h"
+#include "spool/base/clock.h"
 #include "spool/fs/file_system.h"
 
 namespace holdfast {

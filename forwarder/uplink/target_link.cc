@@ -180,15 +180,34 @@ void TargetLink::measure() {
   flight_carried_ += measured;
   sample_.measured += bytes;
   if (sample_.records < kFlightsPerSample * flight_records_) return;
-  // An interrupted flight shows only the least that its records cost.
-  if (!interrupted_ || std::cmp_greater(sample_.measured, estimate_.of(sample_.bytes, sample_.records)))
-    estimate_.learn(sample_.bytes, sample_.records, sample_.measured);
+  // A failed record may have been cut short, or have caused a long response.
+  if (!sample_.has_failures) estimate_.learn(sample_.bytes, sample_.records, sample_.measured);
   sample_ = {};
+}
+
+// An urgent record is always worth an attempt, and the budget's next period too.
+std::int64_t TargetLink::cost_locked(std::size_t bytes, bool urgent) const {
+  const bool expects_response = response_bytes_ > 0 && !urgent && current_ != nullptr &&
+                                current_->retry_share().value_or(RetryShare{}).period == response_period_;
+  return estimate_.of(bytes) + (expects_response ? response_bytes_ : 0);
+}
+
+std::int64_t TargetLink::cost(std::size_t bytes) const {
+  const std::lock_guard lock(mutex_);
+  return cost_locked(bytes, false);
+}
+
+void TargetLink::forget_responses() {
+  const std::lock_guard lock(mutex_);
+  response_bytes_ = 0;
 }
 
 BudgetFit TargetLink::fit(std::size_t bytes, bool urgent) {
   const std::lock_guard lock(mutex_);
-  return current_ == nullptr ? BudgetFit::not_now : current_->fit({estimate_.of(bytes), urgent});
+  if (current_ == nullptr) return BudgetFit::not_now;
+  const BudgetFit fit = current_->fit({estimate_.of(bytes), urgent});
+  if (fit != BudgetFit::fits || response_bytes_ == 0) return fit;
+  return current_->fit({cost_locked(bytes, urgent), urgent}) == BudgetFit::fits ? fit : BudgetFit::not_now;
 }
 
 std::optional<Nanoseconds> TargetLink::admit(const DueRecord& record, bool at_once) {
@@ -196,16 +215,21 @@ std::optional<Nanoseconds> TargetLink::admit(const DueRecord& record, bool at_on
   if (current_ == nullptr || superseded_) return Nanoseconds::max();
   const Nanoseconds now = environment_.clock.monotonic();
   if (now - measured_at_ >= kMeasureEvery || admitted_since_measure_ >= kMeasureAfterBytes) measure();
-  const std::int64_t cost = estimate_.of(record.bytes);
+  const std::int64_t cost = cost_locked(record.bytes, is_urgent(record));
+  // One record may exceed the limit, and must not be a barrier for the others.
   const auto limit = current_->flight_limit();
-  if (limit && flight_records_ > 0 && estimate_.of(flight_bytes_, flight_records_) + cost > *limit)
-    return Nanoseconds::max();
+  const std::uint64_t records = flight_records_ - (beyond_limit_ ? 1 : 0);
+  const std::int64_t in_flight = estimate_.of(flight_bytes_ - beyond_limit_.value_or(0), records) +
+                                 static_cast<std::int64_t>(records) * response_bytes_;
+  const bool is_beyond = limit && in_flight + cost > *limit && !at_once;
+  if (is_beyond && (beyond_limit_ || (cost <= *limit && flight_records_ > 0))) return Nanoseconds::max();
   const auto wait = current_->admit(target_, {cost, is_urgent(record)}, at_once);
   if (wait != Nanoseconds(0)) return wait;
   if (!flight_began_) {
     flight_began_ = now;
     current_->begin_flight();
   }
+  if (is_beyond) beyond_limit_ = record.bytes;
   prepaid_ += cost;
   admitted_since_measure_ += cost;
   flight_bytes_ += record.bytes;
@@ -213,28 +237,36 @@ std::optional<Nanoseconds> TargetLink::admit(const DueRecord& record, bool at_on
   return wait;
 }
 
-void TargetLink::reported(std::size_t bytes, bool accepted) {
+void TargetLink::reported(std::size_t bytes, bool accepted, bool unsent) {
   const std::lock_guard lock(mutex_);
   flight_bytes_ -= bytes;
   --flight_records_;
-  if (!accepted) return;
-  sample_.bytes += bytes;
-  ++sample_.records;
+  if (beyond_limit_ == bytes) beyond_limit_.reset();
+  if (unsent) return;
+  for (Sample* sample : {&sample_, accepted ? &accepted_ : &failed_}) {
+    sample->bytes += bytes;
+    ++sample->records;
+  }
+  sample_.has_failures = sample_.has_failures || !accepted;
 }
 
-void TargetLink::landed() {
+std::int64_t TargetLink::landed() {
   const std::lock_guard lock(mutex_);
-  if (!flight_began_) return;
+  if (!flight_began_) return 0;
   const Nanoseconds took = environment_.clock.monotonic() - *flight_began_;
-  const bool complete = flight_records_ == 0;
-  sample_.bytes += std::exchange(flight_bytes_, 0);
-  sample_.records += std::exchange(flight_records_, 0);
-  interrupted_ = !complete;
   measure();
-  interrupted_ = false;
   flight_began_.reset();
   const std::int64_t carried = std::exchange(flight_carried_, 0);
-  current_->end_flight(complete ? carried : 0, took);
+  const Sample accepted = std::exchange(accepted_, {}), failed = std::exchange(failed_, {});
+  if (accepted.records > 0) {
+    response_bytes_ = 0;
+  } else if (failed.records > 0) {
+    const std::int64_t excess = carried - estimate_.of(failed.bytes, failed.records) - kConnectionBytes;
+    response_bytes_ = std::max<std::int64_t>(excess, 0) / static_cast<std::int64_t>(failed.records);
+    response_period_ = current_->retry_share().value_or(RetryShare{}).period;
+  }
+  current_->end_flight(failed.records == 0 && accepted.records > 0 ? carried : 0, took);
+  return carried;
 }
 
 void TargetLink::monitor() {

@@ -51,12 +51,15 @@ class TargetLink : public ConnectObserver {
 
   // For a record of this stored size.
   BudgetFit fit(std::size_t bytes, bool urgent);
+  std::int64_t cost(std::size_t bytes) const;
+  // Large responses to failed records make further ones cost more, until one is accepted or this is called.
+  void forget_responses();
   // As Uplink::admit. A wait without a known end, for records in flight, is Nanoseconds::max().
   std::optional<Nanoseconds> admit(const DueRecord& record, bool at_once);
   // An admitted record of this size has its outcome.
-  void reported(std::size_t bytes, bool accepted);
-  // Nothing is in flight any more.
-  void landed();
+  void reported(std::size_t bytes, bool accepted, bool unsent);
+  // Nothing is in flight any more. Returns what the link has carried since the first record was admitted.
+  std::int64_t landed();
 
   // Call once a second. Ends connections whose uplink has closed or whose route has changed.
   void monitor();
@@ -79,10 +82,12 @@ class TargetLink : public ConnectObserver {
   };
   struct Sample {  // what the estimate learns from
     std::uint64_t bytes = 0, records = 0, measured = 0;
+    bool has_failures = false;
   };
 
   bool carries(const Uplink& uplink, const NetworkRoute& route) const;
   LinkChoice choose_locked();
+  std::int64_t cost_locked(std::size_t bytes, bool urgent) const;
   void measure();
   void close_sockets();
 
@@ -104,8 +109,11 @@ class TargetLink : public ConnectObserver {
 
   WireEstimate estimate_;
   Sample sample_;
-  bool interrupted_ = false;                             // the sample includes records that got no outcome
   std::uint64_t flight_bytes_ = 0, flight_records_ = 0;  // admitted, and not reported
+  std::optional<std::size_t> beyond_limit_;              // the size of the one among them that the flight limit ignores
+  Sample accepted_, failed_;                             // in this flight
+  std::int64_t response_bytes_ = 0;                      // what a failed record has cost beyond its estimate
+  std::int64_t response_period_ = 0;                     // RetryShare::period at that time
   std::optional<Nanoseconds> flight_began_;
   std::int64_t flight_carried_ = 0;
   std::int64_t prepaid_ = 0, admitted_since_measure_ = 0;

@@ -239,7 +239,7 @@ std::optional<RetryShare> Uplink::retry_share() {
 void Uplink::note_waste(std::int64_t bytes, std::int64_t of_retry_share) {
   const std::lock_guard lock(mutex_);
   waste().bytes += bytes;
-  waste().of_retry_share += of_retry_share;
+  waste().of_retry_share = std::max<std::int64_t>(waste().of_retry_share + of_retry_share, 0);
 }
 
 void Uplink::reserve_connection() {

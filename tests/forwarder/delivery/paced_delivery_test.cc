@@ -431,10 +431,10 @@ TEST_F(PacedDelivery, SpentBudget_StillRetriesAHeldUrgentSubject_AndReadsLittleO
 }
 
 TEST_F(PacedDelivery, MeteredFailures_BackOffToAnHour_UntilTheLinkReturns) {
-  add_uplink("satellite", "wwan0", 100'000'000);
+  add_uplink("satellite", "wwan0", 100'000'000).budget.value().gather = 0s;
   start();
   hub.down = true;
-  put(1, kUrgentPriority);
+  put(1);
   run_for(3h);
   EXPECT_LE(hub.attempts, 25);
   EXPECT_EQ(forwarder->status().state, ForwarderState::holding);
@@ -452,6 +452,51 @@ TEST_F(PacedDelivery, MeteredFailures_BackOffToAnHour_UntilTheLinkReturns) {
   EXPECT_EQ(reconnect(35s), 1);
   while (forwarder->status().next_attempt < world.clock.monotonic() + 1min) run_for(10s);
   EXPECT_EQ(reconnect(35s), 0) << "at most once in ten minutes";
+}
+
+TEST_F(PacedDelivery, UrgentRecord_CausesAnAttemptAtOnce_AndKeepsTheBackoffWithinFiveMinutes) {
+  add_uplink("satellite", "wwan0", 100'000'000).budget.value().gather = 0s;
+  start();
+  hub.down = true;
+  put(1);
+  run_for(2h);
+  while (forwarder->status().next_attempt < world.clock.monotonic() + 10min) run_for(1min);
+  hub.attempts = 0;
+  for (int second = 0; second < 100; ++second) {
+    put(1, kUrgentPriority);
+    run_for(1s);
+    EXPECT_EQ(hub.attempts, 1 + second / 60) << second;
+  }
+  run_for(20min);
+  hub.down = false;
+  run_for(5min + 2s);
+  EXPECT_EQ(hub.arrived.size(), last);
+}
+
+TEST_F(PacedDelivery, Gathering_EndsBeforeARecordExpires) {
+  options.expire_after = [](const DueRecord&) { return 12s; };
+  add_uplink("satellite", "wwan0", 100'000'000);
+  start();
+  const std::uint64_t number = put(1);
+  run_for(12s);
+  EXPECT_GT(delay_of(number), 3s);
+  EXPECT_LT(delay_of(number), 8s);
+}
+
+TEST_F(PacedDelivery, Gathering_EndsBeforeTheUplinksHoursDo) {
+  const Nanoseconds wall = world.clock.wall().since_1970;
+  const auto hour = std::chrono::floor<std::chrono::hours>(wall + utc_offset_at(wall)).count() + 23;
+  const std::vector hours{fmt::format("{:02}:00-{:02}:00", hour % 24, (hour + 3) % 24)};
+  UplinkConfig& uplink = add_uplink("satellite", "wwan0", 100'000'000);
+  uplink.hours = *Schedule::parse(hours);
+  const Nanoseconds closes_in = uplink.hours.at(wall).until.value_or(wall) - wall;
+  start();
+  run_for(closes_in - 20min);
+  const std::uint64_t number = put(1);
+  run_for(15min);
+  EXPECT_EQ(hub.attempts, 0);
+  run_for(5min);
+  EXPECT_TRUE(hub.arrived.contains(number));
 }
 
 TEST_F(PacedDelivery, Target_FollowsTheRoute_AndNeverUsesAClosedUplink) {

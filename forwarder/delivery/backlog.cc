@@ -1,0 +1,266 @@
+// Where each record is kept. backlog_reading.cc has the part that reads the spool.
+#include "forwarder/delivery/backlog.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+constexpr BackoffOptions kUntrackedBackoff{.first = std::chrono::minutes(2), .cap = std::chrono::hours(1)};
+
+void unload(TrackedRecord& pending) {
+  if (!std::exchange(pending.loaded, false)) return;
+  pending.record.envelope.payload = Bytes();
+  pending.record.envelope.headers = std::vector<Header>();
+}
+
+}  // namespace
+
+Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, BacklogOptions options)
+    : spool_(spool),
+      clock_(clock),
+      link_(link),
+      options_(std::move(options)),
+      first_of_run_(spool.next_sequence()),
+      ordinary_limit_(window().records) {
+  CHECK(window().records > 0 && window().bytes > 0);
+  if (options_.fresh_share > 0) fresh_.emplace(options_.fresh_share, first_of_run_);
+}
+
+Lane* Backlog::lane_of(const DueRecord& record) {
+  const auto found = find_lane(lanes_, record);
+  return found == lanes_.end() ? nullptr : &found->second;
+}
+
+bool Backlog::is_empty() const {
+  return ready_.empty() && in_flight_.empty() && parked_.empty() && lanes_.empty() && untracked() == 0 &&
+         over_budget_.first == 0 && on_stick_.first == 0;
+}
+
+std::size_t Backlog::window_bytes() const {
+  std::size_t bytes = 0;
+  for (const Usage& usage : usage_) bytes += usage.bytes;
+  return bytes;
+}
+
+bool Backlog::is_tracked(Mark mark) const {
+  const Place place = place_of(mark);
+  return ready_.contains(place) || in_flight_.contains(place) || parked_.contains(place);
+}
+
+void Backlog::count(const TrackedRecord& pending, bool add) {
+  Usage& usage = usage_.at(place_of(pending.mark()).first);
+  usage = add ? Usage{usage.records + 1, usage.bytes + pending.record.bytes}
+              : Usage{usage.records - 1, usage.bytes - pending.record.bytes};
+}
+
+Backlog::Records::iterator Backlog::erase(Records::iterator at) {
+  if (at->second.parked) return parked_.erase(at);
+  count(at->second, false);
+  return ready_.erase(at);
+}
+
+// For a record that will not be sent from here.
+void Backlog::forget(TrackedRecord& pending) {
+  const auto lane = find_lane(lanes_, pending.record);
+  const bool blocks = pending.blocks;
+  if (lane != lanes_.end() && pending.is_untried() && !pending.is_newest) lane->second.has_next = false;
+  erase((pending.parked ? parked_ : ready_).find(place_of(pending.mark())));
+  if (blocks && lane != lanes_.end()) release_lane(lane);
+}
+
+void Backlog::offer(DueRecord record) {
+  if (is_tracked({record.sequence, record.priority}) || untracked_.contains(record.sequence)) return;
+  if (!window().keep_order && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
+  const Lane* lane = lane_of(record);
+  if (is_urgent(record) && (lane == nullptr || record.sequence > lane->last)) urgent_news_ = true;
+  place(describe(std::move(record)));
+}
+
+void Backlog::place(TrackedRecord pending) {
+  if (Lane* lane = lane_of(pending.record)) {
+    const bool is_newest = pending.record.sequence > lane->last;
+    lane->skip(pending.mark());
+    pending.was_skipped = true;
+    if (is_newest && !window().keep_order) keep_as_newest(lane->newest, std::move(pending));
+    return;
+  }
+  count(pending, true);
+  const Place at = place_of(pending.mark());
+  TrackedRecord& ready = ready_.emplace_hint(ready_.end(), at, std::move(pending))->second;
+  if (!window().keep_order) skip_if_over_budget(ready);
+}
+
+void Backlog::skip(Skipped& group, Sequence sequence) {
+  if (group.first == 0) group = {sequence, clock_.monotonic(), spool_.removals(), link_.stick_releases()};
+  group.first = std::min(group.first, sequence);
+}
+
+bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
+  const DueRecord& record = pending.record;
+  if (link_.fit(record.bytes, is_urgent(record)) == BudgetFit::fits) return false;
+  if (window().keep_order) {
+    TrackedRecord blocker = std::move(pending);
+    erase(ready_.find(place_of(blocker.mark())));
+    hold_lane(blocker.record.envelope.subject)->is_blocked = blocker.blocks = true;
+    park(std::move(blocker));
+    return true;
+  }
+  skip(over_budget_, record.sequence);
+  Sizes& sizes = over_budget_sizes_.at(is_urgent(record) ? 1 : 0);
+  sizes = {sizes.smallest == 0 ? record.bytes : std::min(sizes.smallest, record.bytes),
+           std::max(sizes.largest, record.bytes)};
+  forget(pending);
+  return true;
+}
+
+// An urgent record is replaced only by another.
+void Backlog::keep_as_newest(std::optional<Mark>& newest, TrackedRecord pending) {
+  if (newest) {
+    const auto before = parked_.find(place_of(*newest));
+    const bool waits = before != parked_.end() && before->second.is_untried();
+    if (waits && is_urgent(before->second.record) && !is_urgent(pending.record)) return;
+    drop_if_untried(*newest);
+  }
+  newest = pending.mark();
+  pending.is_newest = true;
+  park(std::move(pending));
+}
+
+// The cursor comes by it again, or it counts as skipped in its lane.
+void Backlog::drop_if_untried(Mark mark) {
+  const auto found = parked_.find(place_of(mark));
+  if (found == parked_.end() || !found->second.is_untried()) return;
+  if (Lane* lane = lane_of(found->second.record)) {
+    lane->first = std::min(lane->first == 0 ? mark.sequence : lane->first, mark.sequence);
+  } else {
+    read_again(mark.sequence);
+  }
+  parked_.erase(found);
+}
+
+void Backlog::drop_payloads() {
+  for (auto& [place, pending] : ready_) unload(pending);
+  for (auto& [place, pending] : parked_) unload(pending);
+}
+
+void Backlog::pause() {
+  drop_payloads();
+  if (fresh_) fresh_->update(spool_.next_sequence(), {}, window().bytes, true);
+}
+
+// Each priority has a window of its own, so several together may hold too many payloads. The last in order lose theirs.
+void Backlog::limit_payloads() {
+  const std::size_t most = window().bytes + window().bytes / 2;
+  if (window_bytes() <= most) return;
+  std::size_t bytes = bytes_in_flight_;
+  for (auto& [place, pending] : ready_) {
+    const bool is_only = bytes == 0;
+    bytes += pending.record.bytes;
+    if (bytes > most && !is_only) unload(pending);
+  }
+}
+
+void Backlog::send(TrackedRecord& pending) {
+  if (pending.parked) count(pending, true);
+  bytes_in_flight_ += pending.record.bytes;
+  if (window().keep_order) subjects_in_flight_.insert(pending.record.envelope.subject);
+  in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
+}
+
+void Backlog::land(TrackedRecord& pending) {
+  count(pending, false);
+  bytes_in_flight_ -= pending.record.bytes;
+  subjects_in_flight_.erase(pending.record.envelope.subject);
+  unload(pending);
+  landed_.push_back(in_flight_.extract(place_of(pending.mark())));
+}
+
+void Backlog::put_back(TrackedRecord pending) {
+  if (pending.parked) return park(std::move(pending));
+  place(std::move(pending));
+}
+
+void Backlog::park(TrackedRecord pending) {
+  pending.parked = true;
+  // One that was just read for a test is about to be sent.
+  if (pending.is_newest || pending.is_returning || pending.is_large()) unload(pending);
+  const Place at = place_of(pending.mark());
+  parked_.emplace(at, std::move(pending));
+  if (parked_.size() > window().held + 2 * lanes_.size() + kReturnTogether) untrack_one();
+}
+
+// The one with the longest wait goes, and a large one last, because its wait is what protects the budget.
+void Backlog::untrack_one() {
+  const TrackedRecord* chosen = nullptr;
+  const auto rank = [](const TrackedRecord& one) { return std::pair(!one.is_large(), one.failures.backoff_until); };
+  for (const auto& [place, pending] : parked_) {
+    if (pending.blocks || pending.is_returning || pending.is_untried()) continue;
+    if (chosen == nullptr || rank(pending) > rank(*chosen)) chosen = &pending;
+  }
+  if (chosen == nullptr) return;
+  const Mark mark = chosen->mark();
+  Lane* lane = window().keep_order ? nullptr : lane_of(chosen->record);
+  if (lane != nullptr) {
+    lane->skip(mark);
+  } else if (mark.sequence <= cursor_.after.at(mark.priority)) {
+    if (untracked() == 0) untracked_pause_ = {};
+    if (!untracked_pause_.is_active()) pause_untracked();
+    untracked_.insert({mark.sequence, mark.sequence + 1});
+    ++untracked_count_;
+    untracked_without_strikes_ = untracked_without_strikes_ || chosen->failures.strikes == 0;
+  }
+  parked_.erase(place_of(mark));
+}
+
+void Backlog::pause_untracked() {
+  const Nanoseconds wait = Backoff::ceiling(kUntrackedBackoff, untracked_pause_.failures() + 1);
+  untracked_pause_.extend({}, 0, wait, clock_.monotonic());
+}
+
+Lane* Backlog::hold_lane(const std::string& name) {
+  if (const auto found = lanes_.find(name); found != lanes_.end()) return &found->second;
+  if (lanes_.size() >= window().held && !window().keep_order) return nullptr;
+  Lane& lane = lanes_[name];
+  for (auto at = ready_.begin(); at != ready_.end();) {
+    const bool is_member = lane_of(at->second.record) == &lane;
+    if (!is_member) {
+      ++at;
+      continue;
+    }
+    TrackedRecord member = std::move(at->second);
+    at = erase(at);
+    place(std::move(member));
+  }
+  has_unread_ = true;
+  return &lane;
+}
+
+void Backlog::release_lane(Lanes::iterator lane) {
+  std::erase_if(parked_, [&](const auto& entry) {
+    const TrackedRecord& pending = entry.second;
+    if (!pending.is_untried() || find_lane(lanes_, pending.record) != lane) return false;
+    read_again(pending.record.sequence);
+    return true;
+  });
+  if (lane->second.first != 0) read_again(lane->second.first);
+  lanes_.erase(lane);
+}
+
+// What failed only together with the whole target is tried at once.
+void Backlog::note_recovery() {
+  if (newest_) drop_if_untried(*newest_);
+  newest_.reset();
+  for (auto& [name, lane] : lanes_) {
+    if (!lane.is_proven) lane.pause.skip(false);
+  }
+  if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) retry_untracked_now();
+}
+
+void Backlog::read_again(Sequence from) {
+  for (Sequence& after : cursor_.after) after = std::min(after, std::max<Sequence>(from, 1) - 1);
+  has_unread_ = true;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,297 @@
+// The part of Backlog that reads the spool.
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "forwarder/delivery/backlog.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kFewRecords = 2;
+constexpr int kSearchesPerRead = 64;  // single records, in search of one for a lane's test
+constexpr std::size_t kFetchBytes = std::size_t{1} << 20;
+// Skipped records may have been removed. Finding out means reading them again, which for a stick is a whole backlog.
+constexpr Nanoseconds kOverBudgetRecheck = std::chrono::minutes(1), kStickRecheck = std::chrono::hours(1);
+constexpr Nanoseconds kLongAgo = std::chrono::days(365);
+
+// The spool never rewinds it.
+DueCursor fixed_cursor(Sequence after) {
+  DueCursor cursor;
+  cursor.generation = std::numeric_limits<std::uint64_t>::max();
+  cursor.after.fill(after);
+  return cursor;
+}
+
+}  // namespace
+
+Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std::size_t records, std::size_t bytes) {
+  auto found = spool_.due(options_.number, drain, cursor, records, bytes);
+  if (found.ok() && options_.on_read) std::ranges::for_each(*found, options_.on_read);
+  return found;
+}
+
+Result<std::vector<DueRecord>> Backlog::due_from(Sequence first, std::size_t records) {
+  DueCursor cursor = fixed_cursor(first - 1);
+  return due(Drain::fifo, cursor, records, kFetchBytes);
+}
+
+// A record has only its wall time. If that lies in the future, the clock was set back, and it may have waited long.
+TrackedRecord Backlog::describe(DueRecord record) const {
+  const WallTime wall = clock_.wall();
+  const Nanoseconds age = wall.since_1970 - Nanoseconds(record.accepted_wall_ns);
+  TrackedRecord pending{std::move(record)};
+  pending.accepted_at = clock_.monotonic() - (age < Nanoseconds(0) ? kLongAgo : std::min(age, kLongAgo));
+  pending.round = round_;
+  const Nanoseconds expiry = options_.expire_after ? options_.expire_after(pending.record) : Nanoseconds(0);
+  const bool age_is_known = pending.record.sequence >= first_of_run_ || (wall.trusted && pending.record.clock_trusted);
+  // The second half of its time is for the transfer and for retries.
+  if (expiry > Nanoseconds(0)) pending.send_by = pending.accepted_at + (age_is_known ? expiry / 2 : Nanoseconds(0));
+  return pending;
+}
+
+// A priority's room is what the priorities above it and its own records leave, so a backlog never hides an alarm (D2).
+Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
+  const bool by_priority = window().drain == Drain::priority;
+  Room room;
+  Usage used;
+  for (Priority priority = 0; priority < kPriorities; ++priority) {
+    used = {used.records + usage_.at(priority).records, used.bytes + usage_.at(priority).bytes};
+    const std::size_t limit = by_priority && priority <= kUrgentPriority ? window().records : ordinary_limit;
+    if (used.records >= limit || used.bytes >= window().bytes) break;
+    room = {static_cast<Priority>(priority + 1), limit - used.records, window().bytes - used.bytes};
+  }
+  return room;
+}
+
+Result<void> Backlog::read(Reading reading, int turns) {
+  ordinary_limit_ = reading.needs_few ? std::min(kFewRecords, window().records) : window().records;
+  reconsider_skipped();
+  bool more = true;
+  for (int turn = 0; turn < turns && more; ++turn) {
+    const Result<bool> found = read_in_order(turn > 0);
+    if (!found.ok()) return found.error();
+    more = *found;
+  }
+  has_unread_ = more;
+  if (fresh_) HOLDFAST_TRY(read_fresh(*fresh_, reading.is_outage || reads_only_urgent()));
+  limit_payloads();
+  if (!link_.is_open()) return {};
+  const Nanoseconds now = clock_.monotonic();
+  for (auto lane = lanes_.begin(); lane != lanes_.end();) {
+    const auto current = lane++;
+    if (now >= current->second.pause.end(Urgency::ordinary)) HOLDFAST_TRY(fetch_for_lane(current));
+  }
+  return now >= untracked_at() ? fetch_untracked() : Result<void>();
+}
+
+// Once it is known that records wait, there is no use in reading more that the budget has no room for.
+bool Backlog::reads_only_urgent() const {
+  return !is_empty() && link_.fit(0, false) != BudgetFit::fits;
+}
+
+// Returns whether there may be more.
+Result<bool> Backlog::read_in_order(bool may_be_many) {
+  Room room = this->room(ordinary_limit_);
+  // With keep_order, every further subject might need a lane.
+  const bool has_no_lane_left = window().keep_order && lanes_.size() >= window().held;
+  if (reads_only_urgent() || has_no_lane_left)
+    room.priorities = std::min<Priority>(room.priorities, kUrgentPriority + 1);
+  if (room.priorities == 0 || lanes_.size() >= 2 * window().held + window().records) return false;
+  // Asking for one record leaves the spool's cache of the other priorities in place.
+  const bool is_partial = room.priorities < kPriorities;
+  DueCursor cursor = cursor_;
+  std::fill(cursor.after.begin() + room.priorities, cursor.after.end(), kBeyondAll);
+  const auto before = cursor.after;
+  auto found = due(window().drain, cursor, is_partial && !may_be_many ? 1 : room.records, room.bytes);
+  if (!found.ok()) return found.error();
+  cursor_.generation = cursor.generation;
+  for (Priority priority = 0; priority < kPriorities; ++priority) {
+    if (cursor.after.at(priority) != kBeyondAll) cursor_.after.at(priority) = cursor.after.at(priority);
+  }
+  for (DueRecord& record : *found) offer(std::move(record));
+  // Records that cannot be opened are passed over, so only a cursor that stands still means that there are none.
+  return !found->empty() || cursor.after != before;
+}
+
+// Fresh records may be read into a full window.
+Result<void> Backlog::read_fresh(FreshShare& fresh, bool is_outage) {
+  const auto count_unsent = [&] {
+    FreshShare::Unsent unsent;
+    for (const auto& [place, pending] : ready_) fresh.count(pending.record, unsent);
+    return unsent;
+  };
+  const std::size_t most = std::max(window().records / 2, 2 * FreshShare::kNewestKept), most_bytes = window().bytes / 2;
+  fresh.update(spool_.next_sequence(), count_unsent(), most_bytes, is_outage);
+  // Those that have joined the backlog are read again when the main cursor reaches them.
+  for (auto at = ready_.begin(); at != ready_.end();) {
+    const Mark mark = at->second.mark();
+    const bool has_joined = mark.sequence > cursor_.after.at(mark.priority) && !fresh.is_fresh(mark.sequence);
+    at = has_joined ? erase(at) : std::next(at);
+  }
+  const FreshShare::Unsent unsent = count_unsent();
+  if (is_outage || unsent.fresh >= most || unsent.fresh_bytes >= most_bytes) return {};
+  auto found = due(window().drain, fresh.cursor(), most - unsent.fresh, most_bytes - unsent.fresh_bytes);
+  if (!found.ok()) return found.error();
+  for (DueRecord& record : *found) offer(std::move(record));
+  return {};
+}
+
+void Backlog::reconsider_skipped() {
+  if (!link_.is_open()) return;
+  const auto may_be_gone = [&](const Skipped& group, Nanoseconds recheck) {
+    return group.removals != spool_.removals() && clock_.monotonic() - group.since >= recheck;
+  };
+  const auto fits = [&](bool urgent) {
+    return over_budget(urgent).smallest > 0 && link_.fit(over_budget(urgent).smallest, urgent) == BudgetFit::fits;
+  };
+  if (over_budget_.first != 0 && (fits(false) || fits(true) || may_be_gone(over_budget_, kOverBudgetRecheck))) {
+    read_again(std::exchange(over_budget_, {}).first);
+    over_budget_sizes_ = {};
+  }
+  const std::uint64_t releases = link_.stick_releases();
+  if (on_stick_.first == 0) return;
+  if (!link_.is_metered() || releases != on_stick_.releases || may_be_gone(on_stick_, kStickRecheck))
+    read_again(std::exchange(on_stick_, {}).first);
+}
+
+Nanoseconds Backlog::next_fetch() const {
+  Nanoseconds next = untracked_at();
+  for (const auto& [name, lane] : lanes_) {
+    if (lane.can_supply_next()) next = std::min(next, lane.pause.end(Urgency::ordinary));
+  }
+  return next;
+}
+
+// Parks the lane's first untried record, so that its tests advance through it (D1).
+Result<void> Backlog::fetch_for_lane(Lanes::iterator held) {
+  Lane& lane = held->second;
+  for (int turn = 0; turn < kSearchesPerRead && lane.can_supply_next(); ++turn) {
+    auto found = due_from(std::max(lane.search_from, lane.first), 1);
+    if (!found.ok()) return found.error();
+    lane.search_from = (found->empty() ? lane.last : found->front().sequence) + 1;
+    if (found->empty() || find_lane(lanes_, found->front()) != held) continue;
+    TrackedRecord next = describe(std::move(found->front()));
+    if (is_tracked(next.mark()) || untracked_.contains(next.record.sequence)) continue;
+    lane.has_next = next.was_skipped = true;
+    lane.is_blocked = next.blocks = window().keep_order;
+    park(std::move(next));
+  }
+  if (lane.can_supply_next() || lane.in_test || lane.is_blocked) return {};
+  const auto is_member = [&](const auto& entry) { return find_lane(lanes_, entry.second.record) == held; };
+  if (std::ranges::none_of(parked_, is_member) && std::ranges::none_of(in_flight_, is_member)) release_lane(held);
+  return {};
+}
+
+// Other targets' records lie in between, so it looks further and further back.
+Result<void> Backlog::fetch_newest() {
+  const Sequence end = spool_.next_sequence();
+  for (Sequence back = 1; back < end; back *= 4) {
+    auto found = due_from(end - back, 1);
+    if (!found.ok()) return found.error();
+    if (found->empty()) continue;
+    TrackedRecord newest = describe(std::move(found->front()));
+    const Mark mark = newest.mark();
+    if (const auto ready = ready_.find(place_of(mark)); ready != ready_.end()) ready->second.is_newest = true;
+    const bool is_unread = mark.sequence > cursor_.after.at(mark.priority) && !is_tracked(mark);
+    if (is_unread && lane_of(newest.record) == nullptr) keep_as_newest(newest_, std::move(newest));
+    break;
+  }
+  return {};
+}
+
+Nanoseconds Backlog::untracked_at() const {
+  if (untracked() == 0) return kNever;
+  const auto returning = std::ranges::count_if(parked_, [](const auto& entry) { return entry.second.is_returning; });
+  if (std::cmp_greater(returning, kReturnTogether / 2)) return kNever;
+  return untracked_from_ != 0 ? Nanoseconds(0) : untracked_pause_.end(Urgency::ordinary);
+}
+
+Result<void> Backlog::fetch_untracked() {
+  const auto range = std::ranges::upper_bound(untracked_.ranges(), untracked_from_, {}, &RangeSet::Range::end);
+  if (range == untracked_.ranges().end()) {
+    untracked_from_ = 0;
+    pause_untracked();
+    return {};
+  }
+  const Sequence first = std::max(untracked_from_, range->first), end = range->end;
+  auto found = due_from(first, static_cast<std::size_t>(std::min<Sequence>(kReturnTogether / 2, end - first)));
+  if (!found.ok()) return found.error();
+  untracked_from_ = found->empty() ? end : std::min(end, found->back().sequence + 1);
+  untracked_.erase({first, untracked_from_});
+  for (DueRecord& record : *found) {
+    if (record.sequence >= end || is_tracked({record.sequence, record.priority})) continue;
+    untracked_count_ -= std::min<std::size_t>(untracked_count_, 1);
+    TrackedRecord pending = describe(std::move(record));
+    // A range may include records that have not failed. They keep their order.
+    if (Lane* lane = lane_of(pending.record)) {
+      lane->skip(pending.mark());
+      continue;
+    }
+    pending.is_returning = true;
+    pending.failures = {.attempts = kQuickAttempts, .strikes = 1, .code = "refused"};
+    park(std::move(pending));
+  }
+  if (untracked_.ranges().empty()) untracked_from_ = untracked_count_ = 0;
+  return {};
+}
+
+Result<bool> Backlog::load(TrackedRecord& pending) {
+  DueRecord& record = pending.record;
+  if (!pending.loaded) {
+    DueCursor cursor = fixed_cursor(kBeyondAll);
+    cursor.after.at(record.priority) = record.sequence - 1;
+    auto found = due(Drain::priority, cursor, 1, window().bytes);
+    if (!found.ok()) return found.error();
+    if (found->empty() || found->front().sequence != record.sequence) {
+      forget(pending);
+      return false;
+    }
+    record.envelope.payload = std::move(found->front().envelope.payload);
+    record.envelope.headers = std::move(found->front().envelope.headers);
+    pending.loaded = true;
+  }
+  if (window().keep_order || !link_.leaves_to_stick(record)) return true;
+  skip(on_stick_, record.sequence);
+  forget(pending);
+  return false;
+}
+
+Result<void> Backlog::forget_removed() {
+  std::vector<Sequence> known;
+  for (const Records* records : {&ready_, &parked_}) {
+    for (const auto& [place, pending] : *records) known.push_back(place.second);
+  }
+  for (const auto& [name, lane] : lanes_) {
+    if (lane.last != 0) known.push_back(lane.last);
+  }
+  std::ranges::sort(known);
+  known.erase(std::unique(known.begin(), known.end()), known.end());
+  const auto gone = spool_.no_longer_due(options_.number, known);
+  if (!gone.ok()) return gone.error();
+  const auto is_gone = [&](Sequence sequence) { return std::ranges::binary_search(*gone, sequence); };
+  for (Records* records : {&ready_, &parked_}) {
+    // Forgetting one record can drop others.
+    for (auto at = records->begin(); at != records->end();) {
+      const Place place = at->first;
+      if (is_gone(place.second)) forget(at->second);
+      at = records->upper_bound(place);
+    }
+  }
+  // The oldest records go first, so a lane that has lost its last is probably empty.
+  for (auto lane = lanes_.begin(); lane != lanes_.end();) {
+    const auto current = lane++;
+    if (is_gone(current->second.last) && !current->second.is_blocked) release_lane(current);
+  }
+  if (untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0 && lanes_.empty()) return {};
+  const auto oldest = spool_.oldest_due(options_.number);
+  if (!oldest.ok()) return oldest.error();
+  untracked_.erase({0, oldest->value_or(kBeyondAll)});
+  if (oldest->has_value()) return {};
+  lanes_.clear();
+  over_budget_ = on_stick_ = {};
+  over_budget_sizes_ = {};
+  return {};
+}
+
+}  // namespace holdfast

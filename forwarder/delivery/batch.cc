@@ -1,0 +1,181 @@
+#include "forwarder/delivery/batch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "forwarder/code.h"
+
+namespace holdfast {
+namespace {
+
+// A little of each record is kept until the batch ends. The last places are for urgent records.
+constexpr std::size_t kLongestBatch = 8192, kUrgentPlaces = 256;
+// Targets check their upstream's retention between batches, so a batch ends after this time. It goes on while a record
+// has been open for kSlowRecord, because everything else would have to wait for that one.
+constexpr Nanoseconds kGrowsFor = std::chrono::seconds(30), kSlowRecord = std::chrono::seconds(12);
+constexpr Nanoseconds kUrgentPassEvery = std::chrono::seconds(5);  // so often an alarm need not wait for the rate
+
+}  // namespace
+
+Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, const Target& target,
+             bool adapts_to_link)
+    : backlog_(backlog),
+      blame_(blame),
+      scheduler_(scheduler),
+      link_(link),
+      target_(target),
+      adapts_to_link_(adapts_to_link) {
+  deliveries_.reserve(std::max(backlog.window().records, kLongestBatch) + kUrgentPlaces);
+}
+
+Result<void> Batch::fill(Nanoseconds now) {
+  rate_wait_.reset();
+  if (entries_.empty()) accepted_before_ = blame_.accepted();
+  while (!target_hold_ && backlog_.in_flight().size() < backlog_.window().records) {
+    TrackedRecord* pending = scheduler_.next(now);
+    if (pending == nullptr || !takes(*pending, now)) break;
+    const std::size_t bytes = adapts_to_link_ ? target_.wire_bytes(pending->record) : 0;
+    const auto slot = limit_.find_slot(bytes, is_urgent(pending->record), now);
+    if (!slot) break;
+    const Result<bool> loaded = backlog_.load(*pending);
+    if (!loaded.ok()) return loaded.error();
+    if (!*loaded) continue;
+    if (!admit(*pending, now)) break;
+    add(*pending, *slot, now);
+  }
+  return {};
+}
+
+bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
+  if (entries_.empty()) return true;
+  const bool urgent = is_urgent(pending.record);
+  if (backlog_.bytes_in_flight() >= backlog_.window().bytes && (!urgent || pending.is_large())) return false;
+  if (deliveries_.size() + (urgent ? 0 : kUrgentPlaces) >= deliveries_.capacity()) return false;
+  while (oldest_open_ < entries_.size() && entries_[oldest_open_].is_reported) ++oldest_open_;
+  if (oldest_open_ == entries_.size()) return now - entries_.front().sent_at < kGrowsFor;
+  return urgent || now - entries_.front().sent_at < kGrowsFor || now - entries_[oldest_open_].sent_at >= kSlowRecord;
+}
+
+// A test must not be delayed by the rate, and nor should an alarm.
+bool Batch::admit(const TrackedRecord& pending, Nanoseconds now) {
+  if (link_.uplinks() == nullptr) return true;
+  const bool passes = is_urgent(pending.record) && !pending.is_large() && now >= next_urgent_pass_;
+  const auto wait = link_.uplinks()->admit(pending.record, passes || (blame_.is_down() && !pending.is_large()));
+  if (wait != Nanoseconds(0)) rate_wait_ = wait;
+  if (wait == Nanoseconds(0) && passes) next_urgent_pass_ = now + kUrgentPassEvery;
+  return wait == Nanoseconds(0);
+}
+
+// A retry is paid from the retry share in advance, so that several in flight cannot overdraw it.
+void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now) {
+  Entry entry{blame_.begin(pending, now), slot, now};
+  const auto share = scheduler_.uses_retry_share(pending) ? link_.retry_share() : std::nullopt;
+  if (share) {
+    entry.attempt.cost = link_.cost(pending.record.bytes);
+    entry.in_retry_share = entry.attempt.cost + kConnectionBytes <= share->bytes;
+    if (entry.in_retry_share) link_.note_waste(0, entry.attempt.cost);
+    entry.retried_in = share->period;
+  }
+  scheduler_.note_sent(pending);
+  limit_.sent(slot);
+  backlog_.send(pending);
+  entries_.push_back(entry);
+  deliveries_.push_back({&pending.record, wire_key(pending.record.key), pending.record.former_site});
+}
+
+void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
+  Entry& entry = entries_.at(place);
+  if (std::exchange(entry.is_reported, true)) return;
+  TrackedRecord& pending = *entry.attempt.pending;
+  const bool holds_target = outcome.kind == OutcomeKind::hold_target;
+  const bool is_final = outcome.kind == OutcomeKind::rejected && pending.failures.has_proof(blame_.accepted());
+  const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
+  entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
+  limit_.reported(entry.slot, is_accepted(outcome), now - entry.sent_at, now);
+  if (TargetLink* uplinks = link_.uplinks())
+    uplinks->reported(pending.record.bytes, is_accepted(outcome), was_not_tried);
+  if (entry.in_retry_share) link_.note_waste(0, -entry.attempt.cost);
+  if (entry.has_failed) {
+    entry.attempt.cost = link_.cost(pending.record.bytes);
+    link_.note_waste(entry.attempt.cost, entry.in_retry_share ? entry.attempt.cost : 0);
+    if (entry.retried_in && !entry.in_retry_share) pending.failures.retried_in = entry.retried_in;
+  }
+  if (is_accepted(outcome) || is_final) settle(pending.record, outcome);
+  pending.record.surely_unsent = false;
+  backlog_.land(pending);
+
+  if (holds_target && (!target_hold_ || outcome.retry_after > target_hold_->retry_after)) target_hold_ = outcome;
+  if (is_accepted(outcome)) {
+    blame_.record_accepted(entry.attempt);
+  } else if (is_final) {
+    blame_.record_quarantined(entry.attempt);
+  } else if (was_not_tried) {
+    blame_.record_unsent(entry.attempt);
+  } else if (holds_target) {
+    entry.is_charged = blame_.record_unanswered(entry.attempt, outcome.state, now);
+  } else {
+    blame_.record_refused(entry.attempt, outcome, now);
+  }
+  scheduler_.reconsider();
+}
+
+void Batch::settle(const DueRecord& record, const Outcome& outcome) {
+  Settlement settlement;
+  settlement.sequence = record.sequence;
+  if (outcome.kind == OutcomeKind::duplicate) {
+    const bool unexpected = record.surely_unsent && !outcome.harmless;
+    settlement.fate = unexpected ? Fate::duplicate_unexpected : Fate::duplicate;
+    ++(unexpected ? fates_.duplicates_unexpected : fates_.duplicates);
+  } else if (outcome.kind == OutcomeKind::rejected) {
+    settlement.fate = Fate::rejected;
+    settlement.reason = outcome.reason == Reason::none ? Reason::rejected : outcome.reason;
+    settlement.words = outcome.words;
+    ++fates_.rejected;
+  } else {
+    ++fates_.delivered;
+    fates_.maybe_repeated += record.surely_unsent ? 0U : 1U;
+  }
+  settlements_.push_back(std::move(settlement));
+}
+
+void Batch::finish(const Result<void>& result, Nanoseconds now) {
+  const std::optional<Outcome> named = target_hold_;
+  const Outcome silence = hold_target(result.ok() ? "unreported" : code_of(result.error()));
+  bool is_cut = !result.ok();
+  for (std::size_t place = 0; place < entries_.size(); ++place) {
+    is_cut = is_cut || !entries_[place].is_reported;
+    report(place, silence, now);
+  }
+  const bool any_accepted = blame_.accepted() > accepted_before_;
+  const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0, any_accepted);
+  if (!any_accepted) blame_.batch_failed(cost, now);
+  if (is_cut || named) {
+    const char* code = is_cut ? silence.state : named->state;
+    blame_.target_down(*code != '\0' ? code : "refused", named ? named->retry_after : std::nullopt, now);
+  }
+  limit_.end_batch(is_cut);
+  entries_.clear();
+  deliveries_.clear();
+  backlog_.end_batch();
+  oldest_open_ = 0;
+  target_hold_.reset();
+}
+
+// Returns what the failed attempts have cost. If nothing was accepted, the link's own count replaces the estimates.
+std::int64_t Batch::account_for_waste(std::int64_t measured, bool any_accepted) {
+  std::int64_t estimated = 0;
+  for (const Entry& entry : entries_) estimated += entry.has_failed ? entry.attempt.cost : 0;
+  if (any_accepted || measured == 0) return estimated;
+  if (estimated == 0) link_.note_waste(measured, 0);
+  for (const Entry& entry : entries_) {
+    if (!entry.has_failed) continue;
+    const double share = static_cast<double>(entry.attempt.cost) / static_cast<double>(estimated);
+    const auto correction = static_cast<std::int64_t>(share * static_cast<double>(measured - estimated));
+    link_.note_waste(correction, entry.in_retry_share ? correction : 0);
+    const auto parked = backlog_.parked().find(backlog_.place_of(entry.attempt.pending->mark()));
+    if (entry.is_charged && parked != backlog_.parked().end()) parked->second.failures.wasted += correction;
+  }
+  return measured;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,76 @@
+// The records of one call of Target::deliver: takes them from the scheduler as the link has room, and applies each
+// outcome when it is reported, so that a slow record is no barrier for others.
+//
+// Threads: one. The arguments outlive it.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "forwarder/delivery/flight_limit.h"
+#include "forwarder/delivery/scheduler.h"
+
+namespace holdfast {
+
+class Batch {
+ public:
+  // Without `adapts_to_link`, only the window limits what is in flight.
+  Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGate& link, const Target& target,
+        bool adapts_to_link);
+
+  // The view stays where it is until finish().
+  std::span<const Delivery> deliveries() const { return deliveries_; }
+  DueRecord& record_at(std::size_t place) { return entries_.at(place).attempt.pending->record; }
+  // Adds the records that may go now. Errors are the spool's, which must know every settlement.
+  Result<void> fill(Nanoseconds now);
+  // How long the uplink's rate made the last fill() wait.
+  std::optional<Nanoseconds> rate_wait() const { return rate_wait_; }
+
+  // Returns false if that was known already.
+  bool note_unsent(std::size_t place) { return !std::exchange(entries_.at(place).is_unsent, true); }
+  // A second outcome for a place changes nothing.
+  void report(std::size_t place, const Outcome& outcome, Nanoseconds now);
+  // Records without an outcome count against the target, whatever `result` says.
+  void finish(const Result<void>& result, Nanoseconds now);
+
+  std::size_t unsettled() const { return settlements_.size(); }
+  std::vector<Settlement> take_settlements() { return std::exchange(settlements_, {}); }
+  const FateCounts& fates() const { return fates_; }
+
+ private:
+  struct Entry {
+    SendAttempt attempt;
+    FlightLimit::Slot slot;
+    Nanoseconds sent_at{0};
+    std::optional<std::int64_t> retried_in{};  // the budget period, for a retry on a budget
+    bool in_retry_share = false, is_unsent = false, is_reported = false;
+    bool has_failed = false, is_charged = false;  // after leaving the device
+  };
+
+  bool takes(const TrackedRecord& pending, Nanoseconds now);
+  bool admit(const TrackedRecord& pending, Nanoseconds now);
+  void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
+  void settle(const DueRecord& record, const Outcome& outcome);
+  std::int64_t account_for_waste(std::int64_t measured, bool any_accepted);
+
+  Backlog& backlog_;
+  Blame& blame_;
+  Scheduler& scheduler_;
+  const LinkGate& link_;
+  const Target& target_;
+  const bool adapts_to_link_;
+  FlightLimit limit_;
+
+  std::vector<Entry> entries_;
+  std::vector<Delivery> deliveries_;
+  std::size_t oldest_open_ = 0;  // every entry before it has its outcome
+  std::uint64_t accepted_before_ = 0;
+  std::optional<Outcome> target_hold_;  // the one with the longest wait
+  std::optional<Nanoseconds> rate_wait_;
+  Nanoseconds next_urgent_pass_{0};
+  std::vector<Settlement> settlements_;
+  FateCounts fates_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,252 @@
+#include "forwarder/delivery/blame.h"
+
+#include <algorithm>
+#include <string_view>
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kMeteredBackoffCap = std::chrono::hours(1);
+// A long run of bad records looks like an outage. Each false alarm multiplies the patience, so few are needed to get
+// past the run.
+constexpr std::uint32_t kPatienceFactor = 8, kMostPatience = 1U << 16, kMostMeteredPatience = 16;
+constexpr std::uint64_t kAcceptedToResetPatience = 16;
+constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
+
+const char* code_for_status(const Outcome& outcome) {
+  if (outcome.kind == OutcomeKind::rejected) return kRejectedUnproven;
+  return *outcome.state != '\0' ? outcome.state : "refused";
+}
+
+// The lane that a failure may be about. `is_cut`: there was no response.
+std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_cut) {
+  std::string name;
+  if (is_cut) name = size_lane(record);
+  if (outcome.state == std::string_view(kSiteRefused)) name = site_lane(record);
+  return name.empty() ? record.envelope.subject : name;
+}
+
+}  // namespace
+
+StandingKind Blame::standing() const {
+  if (streak_.is_down) return StandingKind::cut_off;
+  return streak_.several_failed ? StandingKind::doubted : StandingKind::good;
+}
+
+Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
+  if (!link_.is_metered() || streak_.failed_batches < kQuickAttempts || streak_.last_cost == 0) return Nanoseconds(0);
+  return streak_.last_at + wait_for_waste(std::min(streak_.last_cost, link_.cost(record_bytes)), true);
+}
+
+// A cap that the owner has chosen also holds on a budget.
+void Blame::extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now) {
+  BackoffOptions options = backlog_.window().backoff;
+  if (link_.is_metered() && options.cap == BackoffOptions{}.cap) options.cap = kMeteredBackoffCap;
+  pause.extend(options, random_(), asked, now);
+}
+
+SendAttempt Blame::begin(TrackedRecord& pending, Nanoseconds now) {
+  SendAttempt attempt{&pending, holds_new_records() || (pending.parked && pause().is_active())};
+  Lane* lane = pending.parked ? backlog_.lane_of(pending.record) : nullptr;
+  if (lane != nullptr) attempt.tests_lane = lane->in_test = true;
+  if (attempt.tests_target) ++tests_;
+  if (is_urgent(pending.record) && backlog_.take_urgent_news()) {
+    if (attempt.tests_target) (holds_new_records() ? streak_.outage : streak_.retries).note_new_urgent(now);
+    if (lane != nullptr) lane->pause.note_new_urgent(now);
+  }
+  return attempt;
+}
+
+// Returns the lane that it has tested, if that is still held.
+Lane* Blame::end_attempt(const SendAttempt& attempt) {
+  if (attempt.tests_target) --tests_;
+  Lane* lane = attempt.tests_lane ? backlog_.lane_of(attempt.pending->record) : nullptr;
+  if (lane != nullptr) lane->in_test = false;
+  return lane;
+}
+
+void Blame::record_accepted(const SendAttempt& attempt) {
+  end_attempt(attempt);
+  if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience) patience_ = kLeastPatience;
+  Lanes& lanes = backlog_.lanes();
+  for (auto lane = find_lane(lanes, attempt.pending->record); lane != lanes.end();) {
+    if (lane->second.is_blocked && !attempt.pending->blocks) break;
+    backlog_.release_lane(lane);
+    lane = find_lane(lanes, attempt.pending->record);
+  }
+  if (streak_.lost_patience || attempt.pending->is_newest)
+    patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
+  if (*streak_.code == '\0') return;
+  streak_ = {};
+  backlog_.note_recovery();
+}
+
+void Blame::record_quarantined(const SendAttempt& attempt) {
+  end_attempt(attempt);
+  streak_.is_down = false;
+  const auto lane = find_lane(backlog_.lanes(), attempt.pending->record);
+  if (attempt.pending->blocks && lane != backlog_.lanes().end()) backlog_.release_lane(lane);
+}
+
+void Blame::record_unsent(const SendAttempt& attempt) {
+  end_attempt(attempt);
+  backlog_.put_back(*attempt.pending);
+}
+
+// Returns the record with this failure counted. The failure of a lane's test is charged to that lane too.
+TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+  TrackedRecord pending = *attempt.pending;
+  if (Lane* lane = end_attempt(attempt)) {
+    lane->is_proven = lane->is_proven || (lane->pause.is_active() && accepted_ > lane->accepted_before);
+    if (pending.is_untried() && !pending.is_newest) lane->has_next = false;
+    if (!lane->pause.is_active()) lane->accepted_before = accepted_;
+    extend(lane->pause, outcome.kind == OutcomeKind::hold_lane ? outcome.retry_after : std::nullopt, now);
+  }
+  const bool is_rejection = outcome.kind == OutcomeKind::rejected;
+  Failures& failures = pending.failures;
+  if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection) ++failures.strikes;
+  if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
+  ++failures.attempts;
+  failures.wasted += attempt.cost;
+  failures.code = streak_.code = code_for_status(outcome);
+  failures.last_at = now;
+  failures.asked_until = now + asked_wait(backlog_.window().backoff, outcome.retry_after);
+  failures.accepted_at_last = accepted_at_failure_ = accepted_;
+  failures.kicked = false;
+  failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
+  if (attempt.tests_target || attempt.tests_lane) backlog_.next_round();
+  pending.round = backlog_.round();
+  pending.is_newest = false;
+  pending.is_returning = pending.is_returning && is_rejection;  // until its rejection is final
+  return pending;
+}
+
+// False if too many lanes are held already.
+bool Blame::hold(const std::string& name, const Outcome& outcome, Nanoseconds now) {
+  Lane* lane = backlog_.hold_lane(name);
+  if (lane == nullptr) return false;
+  const bool is_named = outcome.kind == OutcomeKind::hold_lane;
+  lane->is_proven = lane->is_proven || is_named;
+  if (lane->pause.is_active()) return true;
+  lane->accepted_before = accepted_;
+  extend(lane->pause, is_named ? outcome.retry_after : std::nullopt, now);
+  return true;
+}
+
+// D5. After its second rejection a record lets one successor pass, whose acceptance is the proof.
+void Blame::block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now) {
+  const bool may_block = pending.failures.rejections < kQuickAttempts;
+  if (may_block) hold(pending.record.envelope.subject, outcome, now);
+  Lane* lane = backlog_.lane_of(pending.record);
+  if (lane != nullptr && (pending.blocks || !lane->is_blocked)) lane->is_blocked = pending.blocks = may_block;
+}
+
+// Records of a lane that the target has named count as one.
+void Blame::doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now) {
+  const Sequence sequence = attempt.pending->record.sequence;
+  if (streak_.first_failed == 0) {
+    streak_.first_failed = sequence;
+    streak_.first_held_lane = held_lane;
+  } else if (sequence != streak_.first_failed && (held_lane.empty() || held_lane != streak_.first_held_lane)) {
+    streak_.several_failed = true;
+  }
+  if (streak_.several_failed && (attempt.tests_target || !streak_.retries.is_active()))
+    extend(streak_.retries, std::nullopt, now);
+}
+
+std::uint32_t Blame::patience() const {
+  return link_.is_metered() ? std::min(patience_, kMostMeteredPatience) : patience_;
+}
+
+// Counts a failed first attempt.
+bool Blame::loses_patience(const std::string& lane) {
+  if (streak_.new_failed++ == 0) streak_.first_new_lane = lane;
+  streak_.several_new_lanes = streak_.several_new_lanes || lane != streak_.first_new_lane;
+  if (streak_.new_failed < patience()) return false;
+  streak_.lost_patience = true;
+  return true;
+}
+
+void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+  const bool is_new = !attempt.pending->parked, was_untried = attempt.pending->is_untried();
+  const bool is_cut = outcome.state == std::string_view("no_answer");
+  const bool names_lane = outcome.kind == OutcomeKind::hold_lane, keeps_order = backlog_.window().keep_order;
+  TrackedRecord pending = charge(attempt, outcome, now);
+  const std::string lane = lane_name(pending.record, outcome, is_cut);
+  doubt(attempt, names_lane ? lane : std::string(), now);
+
+  // A record that has failed before, in a lane that works again, fails by itself.
+  const bool is_believed =
+      names_lane && (attempt.tests_lane || (was_untried && ++streak_.lanes_named + 1 >= patience()));
+  bool blames_lane = is_believed || (is_cut && pending.is_large() && pending.failures.attempts >= kQuickAttempts);
+  // A rejection or a held lane names its cause. Only a budget is reason enough to look for a wider one.
+  const bool has_no_lane = backlog_.lanes().size() >= backlog_.window().held;
+  const bool is_vague = outcome.kind == OutcomeKind::retry || link_.is_metered() || (names_lane && has_no_lane);
+  const bool is_too_many = is_new && is_vague && loses_patience(lane);
+  blames_lane = blames_lane || is_too_many;
+  if (keeps_order) block_subject(pending, outcome, now);
+  if (!keeps_order && blames_lane) hold(lane, outcome, now);
+
+  const bool was_failing = streak_.is_failing;
+  streak_.is_failing = was_failing || (is_too_many && (streak_.several_new_lanes || has_no_lane));
+  streak_.is_down = false;
+  if (!streak_.is_failing) streak_.outage = {};
+  if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
+  backlog_.park(std::move(pending));
+}
+
+// A small record among others was only a passenger.
+bool Blame::record_unanswered(const SendAttempt& attempt, const char* code, Nanoseconds now) {
+  if (!attempt.tests_target && !attempt.tests_lane && !attempt.pending->is_large()) {
+    record_unsent(attempt);
+    return false;
+  }
+  const bool is_new = !attempt.pending->parked;
+  const Outcome outcome = retry(code);
+  TrackedRecord pending = charge(attempt, outcome, now);
+  if (streak_.first_failed == 0) streak_.first_failed = pending.record.sequence;
+  const bool is_too_large = pending.is_large() && pending.failures.attempts >= kQuickAttempts;
+  if (backlog_.window().keep_order) {
+    block_subject(pending, outcome, now);
+  } else if (is_too_large || (is_new && streak_.outage.failures() >= kTestsBeforeLaneIsSuspected)) {
+    hold(lane_name(pending.record, outcome, true), outcome, now);
+  }
+  backlog_.park(std::move(pending));
+  return true;
+}
+
+void Blame::batch_failed(std::int64_t cost, Nanoseconds now) {
+  ++streak_.failed_batches;
+  streak_.was_reached = cost > 0 && suspects_records();
+  streak_.last_cost = cost;
+  streak_.last_at = now;
+}
+
+void Blame::target_down(const char* code, std::optional<Nanoseconds> asked, Nanoseconds now) {
+  streak_.is_down = true;
+  streak_.code = code;
+  extend(streak_.outage, asked, now);
+}
+
+void Blame::probe_failed(const char* code, Nanoseconds began, Nanoseconds now) {
+  if (backlog_.take_urgent_news()) streak_.outage.note_new_urgent(began);
+  batch_failed(0, now);
+  target_down(code, std::nullopt, now);
+}
+
+void Blame::skip_waits(bool by_operator) {
+  streak_.outage.skip(by_operator);
+  streak_.retries.skip(by_operator);
+  for (auto& [name, lane] : backlog_.lanes()) lane.pause.skip(by_operator);
+  for (auto& [place, pending] : backlog_.parked()) {
+    if (pending.failures.strikes == 0) pending.failures.backoff_until = Nanoseconds(0);
+    pending.failures.kicked = pending.failures.kicked || by_operator;
+  }
+  if (!by_operator) return;
+  streak_.retries = {};
+  streak_.last_cost = 0;
+  backlog_.retry_untracked_now();
+}
+
+}  // namespace holdfast

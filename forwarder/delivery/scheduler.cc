@@ -1,0 +1,220 @@
+#include "forwarder/delivery/scheduler.h"
+
+#include <algorithm>
+#include <bit>
+#include <set>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kGatherBytes = std::size_t{32} << 10;        // then a connection's 5 KB are a small part
+constexpr Nanoseconds kSendBeforeClose = std::chrono::minutes(2);  // enough for kGatherBytes on the slowest link
+constexpr auto kMostRetryCredit = static_cast<std::int64_t>(kLargeRecord);
+// The first tests keep the order. Later ones mostly use the newest record, which is the least likely to share a fault.
+constexpr std::uint32_t kTestsInOrder = 3, kInOrderEvery = 4;
+constexpr std::uint64_t kRoundsPerAttempt = 4;  // so long a wait makes up for one failed attempt
+
+bool prefers_newest(const Pause& pause) {
+  return pause.failures() >= kTestsInOrder && pause.failures() % kInOrderEvery != 0;
+}
+
+}  // namespace
+
+// The ready records that may go next: with keep_order, the first of each subject (D5).
+template <typename Visit>
+void Scheduler::for_each_head(Visit visit) {
+  std::set<std::string_view> seen;
+  for (auto& [place, pending] : backlog_.ready()) {
+    if (!backlog_.window().keep_order || seen.insert(pending.record.envelope.subject).second) visit(pending);
+  }
+}
+
+Plan Scheduler::plan(Nanoseconds now) {
+  if (!link_.is_open()) return {.reason = link_.status().wait};
+  if (link_.is_metered()) {
+    std::vector<TrackedRecord*> heads;
+    for_each_head([&](TrackedRecord& pending) { heads.push_back(&pending); });
+    for (TrackedRecord* pending : heads) backlog_.skip_if_over_budget(*pending);
+  }
+  reconsider();
+  const Choice choice = choose(now);
+  if (backlog_.ready().empty() && !backlog_.has_unread()) is_draining_ = false;
+  if (choice.pending == nullptr) {
+    // A budget is not spent on a target that has nothing to receive.
+    if (blame_.is_down() && backlog_.is_empty() && !link_.is_metered()) {
+      const Nanoseconds due = blame_.pause().end(Urgency::ordinary);
+      return {.probes = now >= due, .until = due};
+    }
+    const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
+    return {.until = until, .reason = until == kNever ? reason_for_silence() : LinkWait::none};
+  }
+  if (const Nanoseconds gathered = gathered_at(now); gathered > now && !choice.has_retry)
+    return {.until = gathered, .reason = LinkWait::gathering};
+  is_draining_ = true;
+  return {.first = choice.pending, .probes = blame_.is_down()};
+}
+
+LinkWait Scheduler::reason_for_silence() {
+  const bool is_over_budget = backlog_.over_budget(false).largest + backlog_.over_budget(true).largest > 0;
+  if (link_.is_metered() && (is_over_budget || !backlog_.parked().empty())) return LinkWait::budget;
+  return backlog_.waits_for_stick() ? LinkWait::stick : LinkWait::none;
+}
+
+// When the ready records are worth a connection, or can wait no longer (D6).
+Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
+  const UplinkAccess& access = link_.access();
+  if (!link_.is_metered() || is_draining_ || backlog_.is_full()) return now;
+  const auto needs_proof = [&](const auto& entry) {
+    const Failures& failures = entry.second.failures;
+    return failures.rejections > 0 && !failures.has_proof(blame_.accepted());
+  };
+  if (std::ranges::any_of(backlog_.parked(), needs_proof)) return now;
+  Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;
+  for (const auto& [place, pending] : backlog_.ready()) {
+    if (is_urgent(pending.record)) return now;
+    at = std::min({at, pending.accepted_at + access.gather, pending.send_by});
+  }
+  // With compression, it takes more records to be worth a connection.
+  const std::size_t bytes = backlog_.window_bytes();
+  const std::int64_t on_link = link_.uplinks()->estimate(bytes, backlog_.ready().size());
+  return bytes >= kGatherBytes && std::cmp_greater_equal(on_link, kGatherBytes) ? now : at;
+}
+
+Scheduler::Choice Scheduler::choose(Nanoseconds now) {
+  if (blame_.holds_new_records()) return choose_waiting(now);
+  TrackedRecord* ready = first_ready();
+  if (backlog_.parked().empty()) return {ready};
+  Choice choice = now >= retry_at_ ? choose_waiting(now) : Choice{.until = retry_at_};
+  if (choice.pending == nullptr) retry_at_ = choice.until;
+  if (ready == nullptr) return choice;
+  const auto rank = [&](const TrackedRecord* pending) { return backlog_.place_of(pending->mark()).first; };
+  const bool retry_goes =
+      choice.pending != nullptr &&
+      (rank(choice.pending) != rank(ready) ? rank(choice.pending) < rank(ready) : retry_credit_ >= 0);
+  if (!retry_goes) choice.pending = ready;
+  return choice;
+}
+
+void Scheduler::note_sent(const TrackedRecord& pending) {
+  const auto bytes = static_cast<std::int64_t>(pending.record.bytes);
+  retry_credit_ = std::min(retry_credit_ + (pending.parked ? -bytes : bytes), kMostRetryCredit);
+  // A retry owes nothing for a link that no other record wanted.
+  if (pending.parked && backlog_.ready().empty() && !pending.is_large()) retry_credit_ = 0;
+  FreshShare* fresh = backlog_.fresh();
+  if (fresh != nullptr && !pending.parked)
+    fresh->sent(fresh->is_fresh(pending.record.sequence), pending.record.bytes, competes_);
+}
+
+// Spool order within a priority (D5). With fresh_share, old and fresh records each keep theirs.
+TrackedRecord* Scheduler::first_ready() {
+  const FreshShare* share = backlog_.fresh();
+  if (share == nullptr) return first_ready_where(std::nullopt);
+  TrackedRecord *old = first_ready_where(false), *fresh = first_ready_where(true);
+  competes_ = false;
+  if (old == nullptr || fresh == nullptr) return old != nullptr ? old : fresh;
+  TrackedRecord* first = backlog_.place_of(old->mark()) < backlog_.place_of(fresh->mark()) ? old : fresh;
+  const bool by_priority = backlog_.window().drain == Drain::priority && old->record.priority != fresh->record.priority;
+  if (by_priority && is_urgent(first->record)) return first;
+  competes_ = true;
+  return share->is_fresh_next() ? fresh : old;
+}
+
+TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
+  Backlog::Records& ready = backlog_.ready();
+  for (auto at = ready.begin(); at != ready.end();) {
+    const Backlog::Place place = at->first;
+    TrackedRecord& pending = (at++)->second;
+    if (fresh && backlog_.fresh()->is_fresh(place.second) != *fresh) continue;
+    if (backlog_.is_in_flight(pending.record.envelope.subject)) continue;
+    if (!backlog_.skip_if_over_budget(pending)) return &pending;
+    at = ready.upper_bound(place);
+  }
+  return nullptr;
+}
+
+// Among the parked records, and the ready ones too while only tests may go.
+Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
+  const std::optional<RetryShare> share = link_.retry_share();
+  // Urgent records take turns with the others, in case they are what fails.
+  const bool varies = blame_.suspects_records() && blame_.pause().is_active();
+  const bool urgent_first = backlog_.has_urgent_news() || backlog_.round() % 2 == 0;
+  Choice choice;
+  std::tuple<Priority, std::int64_t, Backlog::Place> best;
+  const auto consider = [&](TrackedRecord& pending) {
+    const Lane* lane = backlog_.lane_of(pending.record);
+    const Nanoseconds at = allowed_at(pending, lane, share);
+    if (at > now) {
+      choice.until = std::min(choice.until, at);
+      return;
+    }
+    const Backlog::Place place = backlog_.place_of(pending.mark());
+    const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.is_untried());
+    const Priority tier = varies ? static_cast<Priority>(goes_first ? 0 : 1) : place.first;
+    const std::int64_t cost = varies || lane != nullptr ? test_cost(pending, lane ? lane->pause : blame_.pause()) : 0;
+    choice.has_retry = choice.has_retry || pending.parked;
+    if (choice.pending != nullptr && std::tuple(tier, cost, place) >= best) return;
+    choice.pending = &pending;
+    best = {tier, cost, place};
+  };
+  for (auto& [place, pending] : backlog_.parked()) consider(pending);
+  if (blame_.holds_new_records()) for_each_head(consider);
+  return choice;
+}
+
+// The lowest goes first: a small record that has failed least and has waited longest (D3).
+std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Pause& pause) const {
+  constexpr std::int64_t kAlways = std::int64_t{1} << 32;
+  const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecord));
+  const auto age = static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
+  if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
+  const bool is_affordable = !link_.is_metered() || !pending.is_large();
+  if (pending.is_newest && is_affordable && prefers_newest(pause)) return -kAlways;
+  return (link_.is_metered() ? 2 : 1) * doublings + pending.failures.attempts - (pending.is_newest ? 0 : age);
+}
+
+bool Scheduler::wants_newest(Nanoseconds now) const {
+  return blame_.holds_new_records() && blame_.suspects_records() && !blame_.is_unreachable() &&
+         !backlog_.window().keep_order && prefers_newest(blame_.pause()) &&
+         now >= blame_.pause().end(Urgency::ordinary);
+}
+
+// kNever if it waits for something other than the time.
+Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane,
+                                  const std::optional<RetryShare>& share) const {
+  const DueRecord& record = pending.record;
+  const bool urgent = is_urgent(record), is_new_urgent = urgent && pending.is_untried();
+  if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
+  if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
+  const Urgency urgency = urgent ? Urgency::urgent : Urgency::ordinary;
+  Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
+  // D2: a new urgent record brings the next test forward.
+  const bool hurries = urgent && backlog_.has_urgent_news();
+  if (lane != nullptr) at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
+  if (!blame_.pause().is_active() || (is_new_urgent && !blame_.holds_new_records())) return at;
+  if (blame_.is_in_test() && !hurries) return kNever;
+  return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));
+}
+
+Nanoseconds Scheduler::own_wait(const TrackedRecord& pending) const {
+  const bool is_alarm = is_urgent(pending.record) && !pending.is_large();
+  return pending.failures.next_attempt(blame_.accepted(), link_.is_metered(), is_alarm);
+}
+
+bool Scheduler::uses_retry_share(const TrackedRecord& pending) const {
+  return pending.failures.attempts >= kQuickAttempts && !is_urgent(pending.record) && !pending.failures.kicked;
+}
+
+// The last fifth of the share is kept for small records that may have failed only because the target was down.
+bool Scheduler::fits_retry_share(const TrackedRecord& pending, const std::optional<RetryShare>& share) const {
+  if (!share || !uses_retry_share(pending)) return true;
+  const std::int64_t cost = link_.cost(pending.record.bytes) + kConnectionBytes;
+  if (cost > share->bytes) return pending.failures.retried_in != share->period;
+  const Failures& failures = pending.failures;
+  const bool is_promising = !pending.is_large() && failures.strikes == 0 && failures.others_accepted(blame_.accepted());
+  return share->used == 0 || share->used + cost <= (is_promising ? share->bytes : share->bytes / 5 * 4);
+}
+
+}  // namespace holdfast

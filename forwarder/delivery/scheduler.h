@@ -1,0 +1,66 @@
+// Decides what one target is sent next, or why it must wait and for how long. RULES.md has the rules. It does no I/O;
+// times are monotonic. The backlog, the blame and the link outlive it.
+#pragma once
+
+#include <optional>
+
+#include "forwarder/delivery/blame.h"
+
+namespace holdfast {
+
+struct Plan {
+  TrackedRecord* first = nullptr;    // send, beginning with this record
+  bool probes = false;               // ask the target whether it is back, before any record
+  Nanoseconds until = kNever;        // with neither: when to ask again
+  LinkWait reason = LinkWait::none;  // with none, `until` is that of a retry
+};
+
+class Scheduler {
+ public:
+  Scheduler(Backlog& backlog, Blame& blame, const LinkGate& link) : backlog_(backlog), blame_(blame), link_(link) {}
+
+  // Between batches.
+  Plan plan(Nanoseconds now);
+  // The record that should join the batch now, if any. It may need Backlog::load().
+  TrackedRecord* next(Nanoseconds now) { return choose(now).pending; }
+  void note_sent(const TrackedRecord& pending);
+  // Call when a waiting record may have become due for another reason than the time.
+  void reconsider() { retry_at_ = Nanoseconds(0); }
+  // Sends what is pending without gathering.
+  void flush() { is_draining_ = true; }
+  // Whether the next test should be able to use the newest record.
+  bool wants_newest(Nanoseconds now) const;
+
+  // Whether a failure of the record's next attempt counts against the retry share (D4).
+  bool uses_retry_share(const TrackedRecord& pending) const;
+  bool fits_retry_share(const TrackedRecord& pending, const std::optional<RetryShare>& share) const;
+  Nanoseconds own_wait(const TrackedRecord& pending) const;
+
+ private:
+  struct Choice {
+    TrackedRecord* pending = nullptr;
+    bool has_retry = false;  // a parked record is due, whether or not it was chosen
+    Nanoseconds until = kNever;
+  };
+
+  template <typename Visit>
+  void for_each_head(Visit visit);
+  Choice choose(Nanoseconds now);
+  TrackedRecord* first_ready();
+  TrackedRecord* first_ready_where(std::optional<bool> fresh);
+  Choice choose_waiting(Nanoseconds now);
+  Nanoseconds allowed_at(const TrackedRecord& pending, const Lane* lane, const std::optional<RetryShare>& share) const;
+  std::int64_t test_cost(const TrackedRecord& pending, const Pause& pause) const;
+  Nanoseconds gathered_at(Nanoseconds now);
+  LinkWait reason_for_silence();
+
+  Backlog& backlog_;
+  Blame& blame_;
+  const LinkGate& link_;
+  bool is_draining_ = false;       // gathering has ended, until nothing is ready
+  Nanoseconds retry_at_{0};        // no parked record is due before
+  std::int64_t retry_credit_ = 0;  // bytes; retries and first attempts share the link equally
+  bool competes_ = false;          // the chosen ready record was picked by its share, against one of the other kind
+};
+
+}  // namespace holdfast

@@ -1,0 +1,49 @@
+// What the scheduler knows about one pending record, and the settings that it works with. Values; times are monotonic.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+#include "forwarder/delivery/retry_wait.h"
+#include "spool/due.h"
+
+namespace holdfast {
+
+struct WindowOptions {
+  std::size_t records = 1024;  // that are read ahead or in flight
+  std::size_t bytes = std::size_t{16} << 20;
+  std::size_t held = 1024;  // failed records that are tracked singly, and as many held lanes
+  Drain drain = Drain::fifo;
+  BackoffOptions backoff{};
+  bool keep_order = false;
+};
+
+// Enough to read a record again.
+struct Mark {
+  Sequence sequence = 0;
+  Priority priority = 0;
+};
+
+// From this size on, an attempt costs more than the connection that it needs.
+inline constexpr std::size_t kLargeRecord = std::size_t{16} << 10;
+
+struct TrackedRecord {
+  DueRecord record;  // without payload and headers unless `loaded`
+  bool loaded = true;
+  Nanoseconds accepted_at{0};
+  Nanoseconds send_by = Nanoseconds::max();  // to arrive before it expires (D6)
+  Failures failures{};
+  std::uint64_t round = 0;  // Backlog::round() when it was read or last failed
+
+  bool parked = false;        // it has failed, or is kept for a test
+  bool blocks = false;        // with keep_order: its subject waits for it
+  bool is_newest = false;     // it was taken from the end of the backlog for a test
+  bool was_skipped = false;   // it counts in Lane::skipped
+  bool is_returning = false;  // it had failed, was no longer tracked singly, and has been read again
+
+  Mark mark() const { return {record.sequence, record.priority}; }
+  bool is_large() const { return record.bytes >= kLargeRecord; }
+  bool is_untried() const { return failures.attempts == 0; }
+};
+
+}  // namespace holdfast

@@ -1,0 +1,318 @@
+// The rules of forwarder/delivery/RULES.md on a free link, one example at a time, with the real spool.
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <numeric>
+
+#include "forwarder/delivery/forwarder.h"
+#include "forwarder/former_site.h"
+#include "tests/support/sim/spool_world.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+using Numbers = std::vector<std::uint64_t>;
+
+// Answers one record after the other. Without an answer, the connection is lost.
+struct AnsweringTarget : Target {
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    if (refuses_connections) {
+      note_unsent(0, window.size());
+      return Error{ErrorKind::unavailable, "connection refused"};
+    }
+    for (std::size_t place = 0; place < window.size(); ++place) {
+      const std::uint64_t number = message_number(window[place].record->envelope);
+      attempts.push_back(number);
+      const std::optional<Outcome> outcome = answer(number);
+      if (!outcome) {
+        note_unsent(place + 1, window.size() - place - 1);
+        return Error{ErrorKind::unavailable, "connection lost"};
+      }
+      if (is_accepted(outcome)) arrived.push_back(number);
+      report(place, *outcome);
+      window = grown(window);
+    }
+    return {};
+  }
+
+  std::function<std::optional<Outcome>(std::uint64_t)> answer = [](std::uint64_t) { return accepted(); };
+  bool refuses_connections = false;
+  Numbers attempts, arrived;
+};
+
+class Scheduling : public testing::Test {
+ protected:
+  Scheduling() {
+    options.name = "hub";
+    options.adapt_to_link = true;
+    EXPECT_TRUE(world.open()) << world.last_error;
+  }
+
+  // Returns the number of the last record. Without a subject, each record has its own.
+  std::uint64_t put(std::size_t count, const std::string& subject, std::size_t bytes = 100,
+                    Priority priority = kNormalPriority) {
+    std::vector<Arrival> arrivals;
+    arrivals.reserve(count);
+    while (arrivals.size() < count) {
+      Arrival& arrival = arrivals.emplace_back(world.message(++last));
+      arrival.envelope.subject = subject.empty() ? "own." + std::to_string(last) : subject;
+      arrival.envelope.payload.resize(bytes, 'x');
+      arrival.priority = priority;
+    }
+    EXPECT_TRUE(world.spool->put_batch(arrivals).ok());
+    return last;
+  }
+  void run_for(Nanoseconds time) {
+    options.number = world.hub;
+    if (!forwarder) forwarder = std::make_unique<Forwarder>(*world.spool, hub, world.clock, options, 1);
+    const Nanoseconds end = world.clock.monotonic() + time;
+    for (int without_sleep = 0; world.clock.monotonic() < end;) {
+      const auto sleep = forwarder->step();
+      ASSERT_TRUE(sleep.ok());
+      without_sleep = *sleep == 0s ? without_sleep + 1 : 0;
+      ASSERT_LT(without_sleep, 2000) << "the forwarder spins";
+      world.clock.advance(std::min(*sleep, end - world.clock.monotonic()));
+    }
+  }
+  void answer(const std::function<bool(std::uint64_t)>& fails, const std::optional<Outcome>& failure) {
+    hub.answer = [=](std::uint64_t number) { return fails(number) ? failure : accepted(); };
+  }
+  void heal() {
+    answer([](std::uint64_t) { return false; }, {});
+  }
+  std::ptrdiff_t attempts_of(std::uint64_t number) const { return std::ranges::count(hub.attempts, number); }
+  bool has_arrived(std::uint64_t number) const { return std::ranges::count(hub.arrived, number) > 0; }
+  Numbers all_in_order() const {
+    Numbers all(last);
+    std::iota(all.begin(), all.end(), 1);
+    return all;
+  }
+  WindowStatus window() const { return forwarder->status().window; }
+
+  SpoolWorld world;
+  AnsweringTarget hub;
+  ForwarderOptions options;
+  std::unique_ptr<Forwarder> forwarder;
+  std::uint64_t last = 0;
+};
+
+bool always(std::uint64_t) {
+  return true;
+}
+
+TEST_F(Scheduling, RefusedConnections_ChangeNoOrder) {
+  hub.refuses_connections = true;
+  for (int turn = 0; turn < 10; ++turn) {
+    put(4, "a", turn % 3 == 0 ? 40'000 : 100);
+    run_for(20s);
+  }
+  EXPECT_EQ(forwarder->status().state, ForwarderState::holding);
+  hub.refuses_connections = false;
+  run_for(61s);
+  EXPECT_EQ(hub.attempts, all_in_order());
+}
+
+TEST_F(Scheduling, TargetThatRefusesEverything_IsOnlyTested_AndNewRecordsWait) {
+  for (const std::string subject : {"one", ""}) {
+    answer(always, retry("throttled"));
+    hub.attempts.clear();
+    for (int second = 0; second < 180; ++second) {
+      put(1, subject);
+      run_for(1s);
+    }
+    EXPECT_LE(hub.attempts.size(), 20U) << subject;
+    EXPECT_EQ(forwarder->status().state, ForwarderState::retrying);
+    EXPECT_EQ(window().lanes_held, 0U);
+    heal();
+    run_for(65s);
+    EXPECT_EQ(hub.arrived.size(), last);
+    EXPECT_EQ(window().standing, StandingKind::good);
+  }
+}
+
+TEST_F(Scheduling, BadRecords_DelayOthersByAtMostAMinute_WhateverTheirNumberAndFailure) {
+  options.window = {.records = 32, .held = 16};
+  const std::vector<std::optional<Outcome>> failures{retry("server_error"), hold_lane("unknown_error"),
+                                                     rejected(Reason::rejected), retry("no_answer")};
+  for (const std::string subject : {"same", ""}) {
+    for (const std::optional<Outcome>& failure : failures) {
+      SCOPED_TRACE(subject + " " + failure.value_or(Outcome{}).state);
+      const std::uint64_t first = last + 1, bad = put(400, subject);
+      answer([=](std::uint64_t number) { return number >= first && number <= bad; }, failure);
+      put(20, subject);
+      run_for(60s);
+      for (std::uint64_t number = bad + 1; number <= last; ++number) EXPECT_TRUE(has_arrived(number)) << number;
+      heal();
+      run_for(2h);
+      EXPECT_EQ(hub.arrived.size() + window().fates.rejected, last);
+    }
+  }
+}
+
+TEST_F(Scheduling, RecordThatEndsEveryConnection_DelaysNoOther) {
+  for (const std::optional<Outcome>& failure : {std::optional<Outcome>(), std::optional(hold_target("redirect"))}) {
+    const std::uint64_t bad = put(1, "a");
+    answer([=](std::uint64_t number) { return number == bad; }, failure);
+    put(30, "a");
+    run_for(60s);
+    EXPECT_EQ(hub.arrived.size(), last - 1);
+    heal();
+    run_for(1h);
+    EXPECT_EQ(hub.arrived.size(), last);
+  }
+}
+
+TEST_F(Scheduling, LargeRecordsThatTheLinkAlwaysCuts_ArePassedBySmallOnes) {
+  const std::uint64_t photos = put(12, "same", 100'000);
+  answer([=](std::uint64_t number) { return number <= photos; }, std::nullopt);
+  put(50, "same");
+  run_for(30s);
+  EXPECT_EQ(hub.arrived.size(), 50U);
+  run_for(2min);
+  EXPECT_GT(window().lanes_held + window().stuck, 0U);
+}
+
+TEST_F(Scheduling, RecordThatKeepsFailingAmongAcceptedOnes_WaitsLongerAndLonger_AndIsNamed) {
+  const std::uint64_t bad = put(1, "a", 1000);
+  answer([=](std::uint64_t number) { return number == bad; }, retry("in_progress"));
+  for (int minute = 0; minute < 6 * 60; ++minute) {
+    put(1, "a");
+    run_for(1min);
+  }
+  EXPECT_EQ(hub.arrived.size(), last - 1);
+  EXPECT_LE(attempts_of(bad), 35);
+  const FailingRecord named = window().costliest.value_or(FailingRecord{});
+  EXPECT_EQ(named.attempts, attempts_of(bad));
+  EXPECT_GE(named.wasted_bytes, named.attempts * std::uint64_t{1000});
+  EXPECT_TRUE(named.others_accepted);
+  heal();
+  forwarder->kick();
+  run_for(1ms);
+  EXPECT_TRUE(has_arrived(bad));
+}
+
+TEST_F(Scheduling, LargeRecord_IsSentAtMostTwiceInQuickSuccession) {
+  put(1, "a", 1'000'000);
+  answer(always, retry("server_error"));
+  run_for(20s);
+  EXPECT_EQ(hub.attempts.size(), 2U);
+}
+
+TEST_F(Scheduling, RetryAfter_IsHonoured_UnlessTheOperatorKicks) {
+  Outcome throttled = hold_target("throttled");
+  throttled.retry_after = 10min;
+  for (const Outcome& outcome : {throttled, retry("in_progress", 10min), hold_lane("stream_full", 10min)}) {
+    answer(always, outcome);
+    const std::uint64_t number = put(1, "a", 100, kUrgentPriority);
+    run_for(10min - 1s);
+    EXPECT_EQ(attempts_of(number), 1) << outcome.state;
+    heal();
+    forwarder->kick();
+    run_for(1ms);
+    EXPECT_TRUE(has_arrived(number));
+  }
+}
+
+TEST_F(Scheduling, Rejection_IsFinalOnlyAfterAnotherRecordWasAccepted) {
+  put(3, "a");
+  answer([](std::uint64_t number) { return number <= 3; }, rejected(Reason::none));
+  run_for(1h);
+  EXPECT_EQ(window().fates.rejected, 0U);
+  EXPECT_EQ(window().apart, 3U);
+  EXPECT_STREQ(window().code, kRejectedUnproven);
+  put(1, "a");
+  run_for(5s);
+  EXPECT_EQ(window().fates.rejected, 3U);
+  ASSERT_TRUE(world.settle_down());
+  EXPECT_EQ(world.spool->list_quarantine(0, 1)->front().reason, Reason::rejected);
+}
+
+TEST_F(Scheduling, RejectedRecordThatIsAcceptedLater_IsDelivered) {
+  put(2, "a");
+  answer([&](std::uint64_t number) { return number == 1 && attempts_of(1) == 1; }, rejected(Reason::rejected));
+  run_for(5s);
+  EXPECT_EQ(window().fates.delivered, 2U);
+}
+
+TEST_F(Scheduling, HarmlessDuplicate_IsNeverUnexpected) {
+  put(1, "a");
+  answer(always, harmless_duplicate());
+  run_for(1s);
+  EXPECT_EQ(window().fates.duplicates, 1U);
+  EXPECT_EQ(window().fates.duplicates_unexpected, 0U);
+}
+
+TEST_F(Scheduling, RefusedSite_HoldsItsRecordsAsOneLane) {
+  options.window = {.records = 8, .held = 4};
+  const std::uint64_t old = put(200, "");
+  ASSERT_TRUE(world.close());
+  world.forget();
+  world.options.site = "renamed";
+  ASSERT_TRUE(world.open()) << world.last_error;
+  answer(always, hold_lane(kSiteRefused));
+  run_for(10min);
+  EXPECT_EQ(window().lanes_held, 1U);
+  EXPECT_EQ(window().lane_records, old);
+  EXPECT_LE(hub.attempts.size(), 40U);
+  heal();
+  run_for(65s);
+  EXPECT_EQ(hub.arrived.size(), old);
+}
+
+TEST_F(Scheduling, UrgentRecord_PassesAFullWindow) {
+  options.window = {.records = 16, .drain = Drain::priority};
+  put(100, "a", 1000);
+  std::uint64_t urgent = 0;
+  hub.answer = [&](std::uint64_t number) {
+    world.clock.advance(1s);
+    if (number == 20) urgent = put(1, "alarm", 100, kUrgentPriority);
+    return accepted();
+  };
+  run_for(3min);
+  EXPECT_LE(std::ranges::find(hub.arrived, urgent) - hub.arrived.begin(), 32);
+}
+
+TEST_F(Scheduling, KeepOrder_HoldsThroughEveryTemporaryFailure) {
+  options.window = {.records = 16, .keep_order = true};
+  const std::vector<std::optional<Outcome>> failures{retry("server_error"), hold_lane("no_stream"),
+                                                     hold_target("throttled"), std::nullopt};
+  hub.answer = [&](std::uint64_t) {
+    const std::size_t turn = hub.attempts.size();
+    return turn % 7 < 3 ? failures[turn / 7 % failures.size()] : accepted();
+  };
+  put(100, "a");
+  run_for(1h);
+  EXPECT_EQ(hub.arrived, all_in_order());
+}
+
+TEST_F(Scheduling, KeepOrder_BlocksOnlyTheSubjectOfAFailingRecord) {
+  options.window = {.records = 8, .keep_order = true};
+  put(30, "a");
+  put(30, "b");
+  answer([](std::uint64_t number) { return number == 5; }, retry("server_error"));
+  run_for(2min);
+  EXPECT_EQ(hub.arrived.size(), 34U);
+  EXPECT_EQ(attempts_of(6), 0);
+  EXPECT_EQ(window().subjects_blocked, 1U);
+  RecordFilter bad;
+  bad.sequence = world.spool->oldest_due(world.hub)->value_or(0);
+  ASSERT_EQ(*world.spool->discard(bad, false), 1U);
+  run_for(1s);
+  EXPECT_EQ(hub.arrived.size(), 59U);
+}
+
+TEST_F(Scheduling, KeepOrder_RetriesARejectedRecord_AndThenTriesOneSuccessor) {
+  options.window.keep_order = true;
+  put(4, "a");
+  answer([](std::uint64_t number) { return number == 2; }, rejected(Reason::rejected));
+  run_for(1min);
+  EXPECT_EQ(Numbers(hub.attempts.begin(), hub.attempts.begin() + 4), (Numbers{1, 2, 2, 3}));
+  EXPECT_EQ(hub.arrived, (Numbers{1, 3, 4}));
+  EXPECT_EQ(window().fates.rejected, 1U);
+}
+
+}  // namespace
+}  // namespace holdfast
