@@ -177,6 +177,7 @@ set_tests_properties(integration_format_v2_test PROPERTIES LABELS integration TI
 add_test(NAME allowed_includes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/includes.py)
 set_tests_properties(allowed_includes PROPERTIES LABELS house)
 
+add_subdirectory(delivery_sim)
 add_subdirectory(odbc)
 add_subdirectory(fuzz)
 add_subdirectory(bench)

@@ -1,0 +1,168 @@
+#include "tests/delivery_sim/history.h"
+
+#include <algorithm>
+
+namespace holdfast::sim {
+namespace {
+
+constexpr int kSurveyedPerSubject = 8;      // bounds the simulator's time; looking at fewer only finds less
+constexpr double kCostMargin = 1.25;        // the uplink's estimate moves while it learns
+constexpr double kWastedBudgetShare = 0.5;  // beyond this, a budget was not "spent on deliveries"
+
+void keep_older(const Record*& kept, const Record& record) {
+  if (kept == nullptr || record.sequence < kept->sequence) kept = &record;
+}
+
+}  // namespace
+
+History::History(World& shared, std::size_t target)
+    : world(shared),
+      index(target),
+      setup(shared.scenario.targets.at(target)),
+      records(shared.scenario.records.size() + 1) {}
+
+void History::add(const Record& record) {
+  of(record).new_alarm = record.urgent() && lane_of(record).pending.empty() && world.now() - urgent_pending_at > 1min;
+  lane_of(record).pending.insert(record.sequence);
+}
+
+void History::remove(const Record& record) {
+  LaneHistory& lane = lane_of(record);
+  if (lane.pending.erase(record.sequence) == 0) return;
+  if (record.urgent()) urgent_pending_at = world.now();
+  if (!of(record).suspect) return;
+  --lane.suspects;
+  lane.last_troubled = world.now();
+}
+
+void History::note_accepted(const Record& record) {
+  remove(record);
+  LaneHistory& lane = lane_of(record);
+  if (std::exchange(lane.failures, 0) > 0) lane.last_troubled = world.now();
+  ++accepted;
+  failing = failing_totally = failure_reached_target = false;
+}
+
+void History::note_total_failure() {
+  failing = failing_totally = true;
+  failed_at = world.now();
+}
+
+void History::note_failure(const Transfer& transfer, const std::optional<Outcome>& outcome) {
+  const Record& record = *transfer.record;
+  RecordHistory& seen = of(record);
+  failing = true;
+  failed_at = world.now();
+  if (!transfer.connected) return;
+  failure_reached_target = true;
+  world.period.wasted += transfer.sent + transfer.response;
+  if (outcome && outcome->retry_after) {
+    seen.debt.asked_until = world.now() + std::min<Nanoseconds>(*outcome->retry_after, 1h);
+    asked_until = std::max(asked_until, seen.debt.asked_until);
+  }
+  if (outcome && outcome->kind == OutcomeKind::rejected) {
+    if (++seen.rejections == 1) seen.accepted_before_rejection = accepted;
+    seen.rejection_proven = accepted > seen.accepted_before_rejection;
+  }
+  const bool refused = outcome && outcome->kind != OutcomeKind::hold_target;
+  // A small record that was merely in a batch when the connection failed is not charged.
+  if (refused || (transfer.sent > 0 && (record.large() || (call_is_test && call_size == 1)))) {
+    ++seen.debt.failures;
+    seen.debt.wasted += transfer.sent + (world.budget() != nullptr ? transfer.response : 0);
+    seen.debt.failed_at = world.now();
+  }
+  // A parallel target reports "no_answer" for each request that a cut has hit.
+  const bool blamed = refused || record.large() || transfer.fault != nullptr ||
+                      (first_batch == 1 && transfer.place == 0) || (setup.parallel && transfer.sent > 0);
+  if (!blamed || !is_pending(record)) return;
+  LaneHistory& lane = lane_of(record);
+  if (outcome && outcome->kind == OutcomeKind::hold_lane) lane.failures += 2;
+  if (std::exchange(seen.suspect, true)) return;
+  ++lane.suspects;
+  ++lane.failures;
+}
+
+void History::forget_debts() {
+  for (RecordHistory& record : records) record.debt = {};
+  world.begin_period();
+}
+
+double History::cost(const Record& record) const {
+  return std::max(wire_size(setup, record), static_cast<double>(uplink->estimate(record.bytes, 1)));
+}
+
+bool History::fits_budget(const Record& record) const {
+  const UplinkStatus& status = world.uplink;
+  if (status.needs_clock && !record.urgent()) return false;  // the allowance is too small to promise anything
+  if (!status.budget) return true;
+  double needed = cost(record) + 2 * kConnectionBytes;
+  for (const Fault& fault : world.scenario.faults) needed += fault.response_bytes;  // it may expect one more
+  for (const Amount& amount : world.in_flight) {
+    if (amount.records > 0) needed += static_cast<double>(uplink->estimate(amount.bytes, amount.records));
+  }
+  const double reserve = record.urgent() ? 0 : static_cast<double>(status.budget->reserve);
+  return needed * kCostMargin + reserve <= static_cast<double>(status.budget->left);
+}
+
+bool History::is_usable_for(const Record& record) const {
+  const UplinkState state = world.uplink.state;
+  return (state == UplinkState::open || (state == UplinkState::urgent_only && record.urgent())) && fits_budget(record);
+}
+
+bool History::is_excused(const Record& record) const {
+  const UplinkStatus& status = world.uplink;
+  const Budget* budget = world.budget();
+  if (budget != nullptr && !record.urgent() &&
+      world.now() < std::max(record.at, world.clock_changed_at) + budget->gather)
+    return true;
+  if (status.reason == UplinkReason::link_down) return !fits_budget(record);
+  const bool wasted =
+      budget != nullptr && world.period.wasted > kWastedBudgetShare * static_cast<double>(budget->bytes);
+  // "budget_spent" does not say whether the hours are over too.
+  if (wasted && status.reason == UplinkReason::budget_spent && world.scenario.hours.empty()) return false;
+  return !is_usable_for(record);
+}
+
+Survey History::survey() {
+  Survey found;
+  if (!running || held) return found;
+  const std::vector<const Fault*>& faults = world.link.faults();
+  const auto is_bad = [&](const Record& record) {
+    return std::ranges::any_of(faults, [&](const Fault* fault) {
+      return !fault->is_total() && fault->target == index && fault->hits(record);
+    });
+  };
+  for (const LaneHistory& lane : lanes) {
+    int left = setup.keep_order ? 1 : kSurveyedPerSubject;
+    for (auto next = lane.pending.begin(); next != lane.pending.end() && left > 0; ++next, --left) {
+      const Record& record = world.scenario.record(*next);
+      const bool suspect = of(record).suspect;
+      if (!is_excused(record)) {
+        keep_older(found.unexcused, record);
+        if (suspect) keep_older(found.unexcused_suspect, record);
+      }
+      if (is_bad(record)) continue;
+      if (!is_usable_for(record)) {
+        if (record.large()) continue;
+        break;
+      }
+      if (suspect || lane.is_suspect()) {
+        keep_older(found.suspect, record);
+        continue;
+      }
+      keep_older(found.blameless, record);
+      if (!record.large()) keep_older(found.blameless_small, record);
+      if (record.urgent()) keep_older(found.blameless_urgent, record);
+      break;
+    }
+  }
+  for (const Fault* fault : faults) {
+    if (fault->is_total() || fault->target != index) continue;
+    if (fault->scope == Scope::large_records) found.bad += static_cast<int>(lanes[kPhotos].pending.size());
+    if (fault->scope == Scope::lane && !lanes.at(fault->subject).pending.empty()) ++found.bad;
+    if (fault->scope == Scope::record && is_pending(world.scenario.record(fault->sequence))) ++found.bad;
+  }
+  return found;
+}
+
+}  // namespace holdfast::sim

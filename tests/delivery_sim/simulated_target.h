@@ -1,0 +1,56 @@
+// A target and its upstream on the simulated link. It tells the checks everything that it sees.
+#pragma once
+
+#include <map>
+
+#include "forwarder/target.h"
+#include "tests/delivery_sim/checks.h"
+
+namespace holdfast::sim {
+
+class SimulatedTarget : public Target {
+ public:
+  // `uplink` may be null.
+  SimulatedTarget(World& world, std::size_t index, Checks& checks, std::shared_ptr<ConnectObserver> uplink);
+  ~SimulatedTarget() override { close(); }
+
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
+  Result<void> probe() override { return setup_.has_probe ? contact() : Result<void>(); }
+  Result<void> contact() override;
+  void interrupt() override;
+  void disconnect() override { close(); }
+  std::size_t wire_bytes(const DueRecord& record) const override;
+
+ private:
+  struct Response {
+    Transfer transfer;
+    std::optional<Outcome> outcome;  // empty: the request times out, or the connection is closed
+  };
+
+  bool is_connected();
+  void close();
+  Result<void> connect();
+  Result<void> exchange(double bytes, int round_trips);
+  void take(std::span<const Delivery> window);
+  std::size_t transfers_at_once() const;
+  double least_left() const;
+  void transmit(double bytes);
+  void arrive(Transfer transfer);
+  void wait(Nanoseconds tick);
+  bool receive(const Report& report);
+  Result<void> abandon(const Report& report);
+
+  World& world_;
+  const std::size_t index_;
+  const TargetSetup& setup_;
+  Flow& flow_;
+  Checks& checks_;
+  const std::shared_ptr<ConnectObserver> uplink_;
+  bool interrupted_ = false;
+  bool closed_by_upstream_ = false;  // or timed out: a record has ended the serial connection
+  std::span<const Delivery> window_;
+  std::multimap<Nanoseconds, Response> responses_;  // by when they come
+  std::array<double, 2> learned_ratio_{1, 1};       // of small and of large records
+};
+
+}  // namespace holdfast::sim
