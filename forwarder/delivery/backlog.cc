@@ -100,6 +100,8 @@ void Backlog::skip(Skipped& group, Sequence sequence) {
 bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
   const DueRecord& record = pending.record;
   if (link_.fit(record.bytes, is_urgent(record)) == BudgetFit::fits) return false;
+  // Records in flight are paid for in advance, and usually cost less.
+  if (!in_flight_.empty() && !pending.is_large()) return false;
   if (window().keep_order) {
     TrackedRecord blocker = std::move(pending);
     erase(ready_.find(place_of(blocker.mark())));

@@ -1,6 +1,7 @@
 #include "forwarder/delivery/batch.h"
 
 #include <algorithm>
+#include <cmath>
 #include <utility>
 
 #include "forwarder/code.h"
@@ -147,7 +148,7 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
     report(place, silence, now);
   }
   const bool any_accepted = blame_.accepted() > accepted_before_;
-  const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0, any_accepted);
+  const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0);
   if (!any_accepted) blame_.batch_failed(cost, now);
   if (is_cut || named) {
     const char* code = is_cut ? silence.state : named->state;
@@ -161,21 +162,22 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
   target_hold_.reset();
 }
 
-// Returns what the failed attempts have cost. If nothing was accepted, the link's own count replaces the estimates.
-std::int64_t Batch::account_for_waste(std::int64_t measured, bool any_accepted) {
+// Returns what the failed attempts have cost. The link's own count replaces the estimates.
+std::int64_t Batch::account_for_waste(std::int64_t measured) {
   std::int64_t estimated = 0;
   for (const Entry& entry : entries_) estimated += entry.has_failed ? entry.attempt.cost : 0;
-  if (any_accepted || measured == 0) return estimated;
   if (estimated == 0) link_.note_waste(measured, 0);
   for (const Entry& entry : entries_) {
     if (!entry.has_failed) continue;
     const double share = static_cast<double>(entry.attempt.cost) / static_cast<double>(estimated);
-    const auto correction = static_cast<std::int64_t>(share * static_cast<double>(measured - estimated));
+    const auto correction = measured == 0 ? 0 : std::llround(share * static_cast<double>(measured - estimated));
     link_.note_waste(correction, entry.in_retry_share ? correction : 0);
     const auto parked = backlog_.parked().find(backlog_.place_of(entry.attempt.pending->mark()));
-    if (entry.is_charged && parked != backlog_.parked().end()) parked->second.failures.wasted += correction;
+    if (!entry.is_charged || parked == backlog_.parked().end()) continue;
+    parked->second.failures.wasted += correction;
+    parked->second.failures.awaits_cost = false;
   }
-  return measured;
+  return measured == 0 ? estimated : measured;
 }
 
 }  // namespace holdfast

@@ -52,7 +52,7 @@ class Batch {
   bool admit(const TrackedRecord& pending, Nanoseconds now);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
-  std::int64_t account_for_waste(std::int64_t measured, bool any_accepted);
+  std::int64_t account_for_waste(std::int64_t measured);
 
   Backlog& backlog_;
   Blame& blame_;

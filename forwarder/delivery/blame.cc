@@ -114,6 +114,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.asked_until = now + asked_wait(backlog_.window().backoff, outcome.retry_after);
   failures.accepted_at_last = accepted_at_failure_ = accepted_;
   failures.kicked = false;
+  failures.awaits_cost = link_.is_metered();
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
   if (attempt.tests_target || attempt.tests_lane) backlog_.next_round();
   pending.round = backlog_.round();

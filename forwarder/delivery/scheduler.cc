@@ -12,7 +12,6 @@ namespace {
 
 constexpr std::size_t kGatherBytes = std::size_t{32} << 10;        // then a connection's 5 KB are a small part
 constexpr Nanoseconds kSendBeforeClose = std::chrono::minutes(2);  // enough for kGatherBytes on the slowest link
-constexpr auto kMostRetryCredit = static_cast<std::int64_t>(kLargeRecord);
 // The first tests keep the order. Later ones mostly use the newest record, which is the least likely to share a fault.
 constexpr std::uint32_t kTestsInOrder = 3, kInOrderEvery = 4;
 constexpr std::uint64_t kRoundsPerAttempt = 4;  // so long a wait makes up for one failed attempt
@@ -86,23 +85,23 @@ Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
 Scheduler::Choice Scheduler::choose(Nanoseconds now) {
   if (blame_.holds_new_records()) return choose_waiting(now);
   TrackedRecord* ready = first_ready();
-  if (backlog_.parked().empty()) return {ready};
   Choice choice = now >= retry_at_ ? choose_waiting(now) : Choice{.until = retry_at_};
   if (choice.pending == nullptr) retry_at_ = choice.until;
-  if (ready == nullptr) return choice;
+  if (choice.pending == nullptr || ready == nullptr) {
+    retry_credit_ = 0;
+    return choice.pending == nullptr ? Choice{ready, false, choice.until} : choice;
+  }
+  // A large retry waits until as many bytes of first attempts have gone.
+  const auto price = static_cast<std::int64_t>(choice.pending->is_large() ? choice.pending->record.bytes : 0);
   const auto rank = [&](const TrackedRecord* pending) { return backlog_.place_of(pending->mark()).first; };
-  const bool retry_goes =
-      choice.pending != nullptr &&
-      (rank(choice.pending) != rank(ready) ? rank(choice.pending) < rank(ready) : retry_credit_ >= 0);
-  if (!retry_goes) choice.pending = ready;
+  if (rank(choice.pending) != rank(ready) ? rank(choice.pending) > rank(ready) : retry_credit_ < price)
+    choice.pending = ready;
   return choice;
 }
 
 void Scheduler::note_sent(const TrackedRecord& pending) {
   const auto bytes = static_cast<std::int64_t>(pending.record.bytes);
-  retry_credit_ = std::min(retry_credit_ + (pending.parked ? -bytes : bytes), kMostRetryCredit);
-  // A retry owes nothing for a link that no other record wanted.
-  if (pending.parked && backlog_.ready().empty() && !pending.is_large()) retry_credit_ = 0;
+  retry_credit_ += pending.parked ? -bytes : bytes;
   FreshShare* fresh = backlog_.fresh();
   if (fresh != nullptr && !pending.parked)
     fresh->sent(fresh->is_fresh(pending.record.sequence), pending.record.bytes, competes_);
@@ -188,6 +187,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const bool urgent = is_urgent(record), is_new_urgent = urgent && pending.is_untried();
   if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
   if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
+  if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
   const Urgency urgency = urgent ? Urgency::urgent : Urgency::ordinary;
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.

@@ -258,15 +258,19 @@ std::int64_t TargetLink::landed() {
   flight_began_.reset();
   const std::int64_t carried = std::exchange(flight_carried_, 0);
   const Sample accepted = std::exchange(accepted_, {}), failed = std::exchange(failed_, {});
+  // Beside accepted records, only an excess beyond their estimate's error is known to belong to the failed ones.
+  const std::int64_t expected = estimate_.of(failed.bytes, failed.records);
+  const std::int64_t excess = std::max<std::int64_t>(
+      carried - expected - estimate_.of(accepted.bytes, accepted.records) * 5 / 4 - kConnectionBytes, 0);
   if (accepted.records > 0) {
     response_bytes_ = 0;
   } else if (failed.records > 0) {
-    const std::int64_t excess = carried - estimate_.of(failed.bytes, failed.records) - kConnectionBytes;
-    response_bytes_ = std::max<std::int64_t>(excess, 0) / static_cast<std::int64_t>(failed.records);
+    response_bytes_ = excess / static_cast<std::int64_t>(failed.records);
     response_period_ = current_->retry_share().value_or(RetryShare{}).period;
   }
   current_->end_flight(failed.records == 0 && accepted.records > 0 ? carried : 0, took);
-  return carried;
+  if (accepted.records == 0) return carried;
+  return failed.records == 0 ? 0 : expected + excess;
 }
 
 void TargetLink::monitor() {

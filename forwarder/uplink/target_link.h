@@ -58,7 +58,7 @@ class TargetLink : public ConnectObserver {
   std::optional<Nanoseconds> admit(const DueRecord& record, bool at_once);
   // An admitted record of this size has its outcome.
   void reported(std::size_t bytes, bool accepted, bool unsent);
-  // Nothing is in flight any more. Returns what the link has carried since the first record was admitted.
+  // Nothing is in flight any more. Returns what the link has carried in vain since the first record was admitted.
   std::int64_t landed();
 
   // Call once a second. Ends connections whose uplink has closed or whose route has changed.

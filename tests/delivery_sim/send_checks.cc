@@ -170,8 +170,8 @@ void Checks::sent(const Transfer& transfer) {
   if (std::exchange(seen_.of(record).sent, true)) return;
   // With keep_order every record waits for its subject; store() checks that order.
   const bool any_order = seen_.setup.fresh_share > 0 || seen_.setup.keep_order;
-  // A test after a failure that reached the target may be any record.
-  if (any_order || seen_.failure_reached_target) return;
+  // A test after a failure that reached the target may be any record, and so may the test of a failing lane.
+  if (any_order || seen_.failure_reached_target || seen_.lane_of(record).is_suspect()) return;
   std::deque<const Record*>& unsent = unsent_.at(record.priority);
   for (; !unsent.empty() && unsent.front()->sequence <= record.sequence; unsent.pop_front()) {
     const Record& passed = *unsent.front();
