@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/code.h"
+
 namespace holdfast::sim {
 namespace {
 
@@ -76,7 +78,7 @@ Result<void> SimulatedTarget::exchange(double bytes, int round_trips) {
   flow_.connecting = false;
   if (unreachable || !is_connected()) return connection_lost();
   if (fault != nullptr && fault->effect == Effect::refuses_login && !setup_.parallel)
-    return Error{ErrorKind::unavailable, "credentials_refused: wrong password"};
+    return coded_error(ErrorKind::unavailable, "credentials_refused", "wrong password");
   return {};
 }
 
