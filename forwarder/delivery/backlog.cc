@@ -251,11 +251,11 @@ void Backlog::release_lane(Lanes::iterator lane) {
 }
 
 // What failed only together with the whole target is tried at once.
-void Backlog::note_recovery() {
+void Backlog::note_recovery(bool from_outage) {
   if (newest_) drop_if_untried(*newest_);
   newest_.reset();
   for (auto& [name, lane] : lanes_) {
-    if (!lane.is_proven) lane.pause.skip(false);
+    if (from_outage && !lane.is_proven) lane.pause = {};
   }
   if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) retry_untracked_now();
 }

@@ -108,8 +108,8 @@ class Backlog {
   // Returns null if too many lanes are held. With keep_order it never does.
   Lane* hold_lane(const std::string& name);
   void release_lane(Lanes::iterator lane);
-  // The target accepts records again.
-  void note_recovery();
+  // The target accepts records again. `from_outage`: it had failed as a whole.
+  void note_recovery(bool from_outage);
   void retry_untracked_now() { untracked_pause_.skip(true); }
 
  private:

@@ -61,7 +61,7 @@ bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
 bool Batch::admit(const TrackedRecord& pending, Nanoseconds now) {
   if (link_.uplinks() == nullptr) return true;
   const bool passes = is_urgent(pending.record) && !pending.is_large() && now >= next_urgent_pass_;
-  const auto wait = link_.uplinks()->admit(pending.record, passes || (blame_.is_down() && !pending.is_large()));
+  const auto wait = link_.uplinks()->admit(pending.record, passes || blame_.is_down());
   if (wait != Nanoseconds(0)) rate_wait_ = wait;
   if (wait == Nanoseconds(0) && passes) next_urgent_pass_ = now + kUrgentPassEvery;
   return wait == Nanoseconds(0);
@@ -113,7 +113,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   } else if (was_not_tried) {
     blame_.record_unsent(entry.attempt);
   } else if (holds_target) {
-    entry.is_charged = blame_.record_unanswered(entry.attempt, outcome.state, now);
+    entry.is_charged = blame_.record_unanswered(entry.attempt, entries_.size() == 1, outcome.state, now);
   } else {
     blame_.record_refused(entry.attempt, outcome, now);
   }

@@ -78,8 +78,8 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   if (streak_.lost_patience || attempt.pending->is_newest)
     patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   if (*streak_.code == '\0') return;
+  backlog_.note_recovery(holds_new_records());
   streak_ = {};
-  backlog_.note_recovery();
 }
 
 void Blame::record_quarantined(const SendAttempt& attempt) {
@@ -198,8 +198,9 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
 }
 
 // A small record among others was only a passenger.
-bool Blame::record_unanswered(const SendAttempt& attempt, const char* code, Nanoseconds now) {
-  if (!attempt.tests_target && !attempt.tests_lane && !attempt.pending->is_large()) {
+bool Blame::record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now) {
+  const bool was_test = attempt.tests_target || attempt.tests_lane || (was_alone && attempt.pending->parked);
+  if (!was_test && !attempt.pending->is_large()) {
     record_unsent(attempt);
     return false;
   }

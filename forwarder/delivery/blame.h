@@ -52,7 +52,7 @@ class Blame {
   void record_quarantined(const SendAttempt& attempt);
   void record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
   // The connection or the whole target failed. Returns whether the record is charged with the attempt.
-  bool record_unanswered(const SendAttempt& attempt, const char* code, Nanoseconds now);
+  bool record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now);
   void record_unsent(const SendAttempt& attempt);
 
   // A batch ended without an accepted record. `cost` is zero if no record left the device.

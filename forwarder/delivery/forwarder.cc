@@ -81,7 +81,7 @@ Result<Nanoseconds> Forwarder::step() {
     note_error(sleep.error());
     sleep = kSpoolPause;
   }
-  link_.end_step(sent_ || (plan_.first != nullptr && batch_.rate_wait()));
+  link_.close_if_idle();
   HOLDFAST_TRY(note_stall());
   publish();
   window_full_ = options_.by_stick_only || backlog_.takes_nothing();
@@ -129,10 +129,13 @@ Result<Nanoseconds> Forwarder::advance() {
   HOLDFAST_TRY(make_plan());
   if (plan_.first != nullptr || plan_.probes) {
     if (!plan_.probes || probe()) HOLDFAST_TRY(deliver());
+    link_.note_activity();
     HOLDFAST_TRY(make_plan());
   }
-  if (plan_.first != nullptr) return sent_ ? Nanoseconds(0) : batch_.rate_wait().value_or(LinkGate::kPollEvery);
-  backlog_.drop_payloads();
+  if (plan_.first != nullptr && sent_) return Nanoseconds(0);
+  const Nanoseconds for_rate = batch_.rate_wait().value_or(LinkGate::kPollEvery);
+  if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
+  if (plan_.first != nullptr) return for_rate;
   if (backlog_.has_unread() && !blame_.is_unreachable()) return Nanoseconds(0);
   return std::max(std::min(plan_.until, contact_at()) - clock_.monotonic(), Nanoseconds(0));
 }
@@ -185,7 +188,6 @@ void Forwarder::contact() {
 
 bool Forwarder::probe() {
   publish();
-  sent_ = true;
   const Nanoseconds began = clock_.monotonic();
   const Result<void> result = target_.probe();
   if (result.ok() && plan_.first == nullptr) blame_.forget_failures();

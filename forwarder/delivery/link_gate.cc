@@ -42,10 +42,8 @@ bool LinkGate::backoff_ends(bool returned, Nanoseconds now) {
   return true;
 }
 
-void LinkGate::end_step(bool active) {
-  const Nanoseconds now = clock_.monotonic();
-  if (active) active_at_ = now;
-  if (is_metered() && now - active_at_ >= kIdleBeforeDisconnect) disconnect();
+void LinkGate::close_if_idle() {
+  if (is_metered() && clock_.monotonic() - active_at_ >= kIdleBeforeDisconnect) disconnect();
 }
 
 void LinkGate::disconnect() {

@@ -23,8 +23,10 @@ class LinkGate {
 
   // Call at the start of a step. Returns whether the link has changed so that a failed attempt should be repeated now.
   bool choose_uplink();
-  // Call at the end of a step. `active`: the target has sent, or is about to.
-  void end_step(bool active);
+  // The target has sent, or is about to.
+  void note_activity() { active_at_ = clock_.monotonic(); }
+  // Call at the end of a step.
+  void close_if_idle();
 
   TargetLink* uplinks() const { return link_.get(); }
   bool is_open() const { return !link_ || choice_.uplink != nullptr; }

@@ -150,9 +150,10 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
       return;
     }
     const Backlog::Place place = backlog_.place_of(pending.mark());
-    const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.is_untried());
+    const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.failures.attempts < kQuickAttempts);
     const Priority tier = varies ? static_cast<Priority>(goes_first ? 0 : 1) : place.first;
-    const std::int64_t cost = varies || lane != nullptr ? test_cost(pending, lane ? lane->pause : blame_.pause()) : 0;
+    const bool tests_lane = lane != nullptr && lane->pause.is_active();
+    const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane->pause : blame_.pause()) : 0;
     choice.has_retry = choice.has_retry || pending.parked;
     if (choice.pending != nullptr && std::tuple(tier, cost, place) >= best) return;
     choice.pending = &pending;
@@ -171,7 +172,7 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Pause& pau
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
   if (pending.is_newest && is_affordable && prefers_newest(pause)) return -kAlways;
-  return (link_.is_metered() ? 2 : 1) * doublings + pending.failures.attempts - (pending.is_newest ? 0 : age);
+  return (link_.is_metered() ? 2 : 1) * doublings + pending.failures.attempts + (pending.is_newest ? 2 : -age);
 }
 
 bool Scheduler::wants_newest(Nanoseconds now) const {
@@ -192,7 +193,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.
   const bool hurries = urgent && backlog_.has_urgent_news();
-  if (lane != nullptr) at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
+  // While the whole target fails, its backoff stands for that of a lane which has only failed with it.
+  if (lane != nullptr && (lane->is_proven || !blame_.holds_new_records())) at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
   if (!blame_.pause().is_active() || (is_new_urgent && !blame_.holds_new_records())) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
   return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));

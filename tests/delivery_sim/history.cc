@@ -68,7 +68,8 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
   // A small record that was merely in a batch when the connection failed is not charged.
   if (refused || (transfer.sent > 0 && (record.large() || (call_is_test && call_size == 1)))) {
     ++seen.debt.failures;
-    seen.debt.wasted += transfer.sent + (world.budget() != nullptr ? transfer.response : 0);
+    // Among other records' traffic, a socket's counters do not show whose response it was.
+    seen.debt.wasted += transfer.sent + (world.budget() != nullptr && call_size == 1 ? transfer.response : 0);
     seen.debt.failed_at = world.now();
   }
   // A parallel target reports "no_answer" for each request that a cut has hit.

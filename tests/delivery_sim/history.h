@@ -83,6 +83,7 @@ struct History {
   bool failing_totally = false;  // through the link or the whole target
   bool failure_reached_target = false;
   Nanoseconds failed_at{-1s}, asked_until{-1s};
+  Nanoseconds started_at{0};
   Nanoseconds urgent_pending_at{-1h};
   // Of the current or last call of deliver():
   std::size_t first_batch = 0, call_size = 0;

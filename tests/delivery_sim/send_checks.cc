@@ -41,6 +41,7 @@ Checks::Checks(World& world, std::size_t index, std::function<std::string()> ale
 void Checks::started(std::shared_ptr<TargetLink> uplink) {
   seen_.uplink = std::move(uplink);
   seen_.running = true;
+  seen_.started_at = world_.now();
   kicked();
 }
 
@@ -88,7 +89,7 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
                       kSubjects.at(record.subject), record.bytes, transfer.place, seen.debt.failures);
   if (transfer.place == 0) {
     seen_.first_batch = batch;
-    seen_.call_is_test = seen_.failing;
+    seen_.call_is_test = seen_.failing && seen_.failed_at > seen_.started_at;
     world_.read_uplink();
     observe();
     check_urgent_first(record);
@@ -171,7 +172,7 @@ void Checks::sent(const Transfer& transfer) {
   // With keep_order every record waits for its subject; store() checks that order.
   const bool any_order = seen_.setup.fresh_share > 0 || seen_.setup.keep_order;
   // A test after a failure that reached the target may be any record, and so may the test of a failing lane.
-  if (any_order || seen_.failure_reached_target || seen_.lane_of(record).is_suspect()) return;
+  if (any_order || seen_.failure_reached_target || seen_.lane_of(record).was_troubled_since(record.at)) return;
   std::deque<const Record*>& unsent = unsent_.at(record.priority);
   for (; !unsent.empty() && unsent.front()->sequence <= record.sequence; unsent.pop_front()) {
     const Record& passed = *unsent.front();
