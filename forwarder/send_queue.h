@@ -17,11 +17,6 @@ inline constexpr std::size_t kLargeRecordBytes = 16U << 10;
 // How often a target that still has records to send asks for more, because an urgent one may have arrived.
 inline constexpr std::chrono::milliseconds kGrowInterval{100};
 
-inline bool has_urgent_priority(const DueRecord& record) {
-  constexpr Priority kLastUrgent = 2;  // as for uplinks
-  return record.priority <= kLastUrgent;
-}
-
 inline bool has_large_payload(const DueRecord& record) {
   return record.envelope.payload.size() >= kLargeRecordBytes;
 }
@@ -31,7 +26,7 @@ class SendQueue {
   // Without `urgent_first`, no record counts as urgent.
   explicit SendQueue(bool urgent_first) : urgent_first_(urgent_first) {}
 
-  bool is_urgent(const DueRecord& record) const { return urgent_first_ && has_urgent_priority(record); }
+  bool is_urgent(const DueRecord& record) const { return urgent_first_ && holdfast::is_urgent(record); }
 
   // Adds the records that have joined the window since the last call.
   void extend(std::span<const Delivery> window) {

@@ -26,6 +26,12 @@
 
 namespace holdfast {
 
+// Urgent, immediate and flash.
+inline constexpr Priority kUrgentPriority = 2;
+inline bool is_urgent(const DueRecord& record) {
+  return record.priority <= kUrgentPriority;
+}
+
 // A record on its way, with what every target adds to it.
 struct Delivery {
   const DueRecord* record = nullptr;

@@ -163,11 +163,10 @@ std::string target_line(const Json& target) {
 
 // Whether an alert already names the target's last error.
 bool has_alert_for_last_error(const Json& target, const Json& alerts) {
-  const std::string& error = target["last_error"].text();
-  const std::size_t end = error.find(": ");
-  return end != std::string::npos && std::ranges::any_of(alerts.list(), [&](const Json& alert) {
+  const std::string& code = target["last_error_code"].text();
+  return !code.empty() && std::ranges::any_of(alerts.list(), [&](const Json& alert) {
            return alert["about"].text() == target["name"].text() &&
-                  alert["text"].text().find('(' + error.substr(0, end) + ')') != std::string::npos;
+                  alert["text"].text().find('(' + code + ')') != std::string::npos;
          });
 }
 

@@ -166,6 +166,7 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   json.set("failing_records", std::uint64_t{status.window.stuck});
   if (status.window.costliest) json.set("costliest_record", failing_record_fields(*status.window.costliest, now));
   json.set("last_error", status.last_error);
+  if (*status.last_error_code != '\0') json.set("last_error_code", status.last_error_code);
   if (!status.last_error.empty()) json.set("last_error_s", seconds(now - status.last_error_at));
   if (!status.link.uplinks.empty() || status.link.wait == LinkWait::stick) json.set("link", link_answer(status.link));
 }

@@ -294,6 +294,7 @@ Result<void> Forwarder::settle() {
 void Forwarder::note_error(const Error& error) {
   const std::lock_guard lock(mutex_);
   status_.last_error = error.text;
+  status_.last_error_code = error.code;
   status_.last_error_at = clock_.monotonic();
 }
 
@@ -317,7 +318,7 @@ void Forwarder::note_outcome(const Outcome& outcome) {
   // A held lane is news even without a detail: the last error must not remain an earlier connection failure.
   const bool by_code = outcome.detail.empty() && outcome.kind == OutcomeKind::hold_lane;
   const std::string text = by_code ? std::string(code_text(outcome.state)) : outcome.detail;
-  if (!text.empty()) note_error({ErrorKind::unavailable, outcome.state + (": " + text)});
+  if (!text.empty()) note_error(coded_error(ErrorKind::unavailable, outcome.state, text));
 }
 
 ForwarderState Forwarder::state_of(const WindowStatus& window) const {

@@ -78,6 +78,7 @@ struct ForwarderStatus {
   std::optional<Nanoseconds> last_delivered;  // when the target last accepted a record
   WindowStatus window;
   std::string last_error;  // the last text of a failed call, kept after it is over
+  const char* last_error_code = "";
   Nanoseconds last_error_at{0};
   std::string detail;             // the latest explanation of window.code, or without one of contact_code
   bool reached = true;            // false until the upstream has responded for the first time

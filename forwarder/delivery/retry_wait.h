@@ -44,7 +44,7 @@ struct Failures {
   Nanoseconds last_at{0}, backoff_until{0}, asked_until{0};
   std::uint64_t accepted_at_last = 0, accepted_at_rejection = 0;
   std::optional<std::int64_t> retried_in{};  // the budget period of its last attempt outside the retry share
-  bool awaits_cost = false;  // on a budget: until its batch ends, `wasted` is an estimate
+  bool awaits_cost = false;                  // on a budget: until its batch ends, `wasted` is an estimate
   bool kicked = false;                       // the next attempt needs no wait and no retry share
 
   bool others_accepted(std::uint64_t accepted) const { return attempts > 0 && accepted > accepted_at_last; }

@@ -194,7 +194,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   // D2: a new urgent record brings the next test forward.
   const bool hurries = urgent && backlog_.has_urgent_news();
   // While the whole target fails, its backoff stands for that of a lane which has only failed with it.
-  if (lane != nullptr && (lane->is_proven || !blame_.holds_new_records())) at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
+  if (lane != nullptr && (lane->is_proven || !blame_.holds_new_records()))
+    at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
   if (!blame_.pause().is_active() || (is_new_urgent && !blame_.holds_new_records())) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
   return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));

@@ -18,7 +18,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
   status.failed_flights = blame.failed_batches();
   status.records = backlog.ready().size();
   status.bytes = backlog.window_bytes();
-  status.apart = status.stuck = backlog.untracked();
+  status.apart = backlog.untracked();
   for (const auto& [name, lane] : backlog.lanes()) {
     if (!lane.is_proven) continue;
     ++status.lanes_held;
@@ -56,6 +56,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     if (!pending.is_untried()) count(pending);
   }
   status.records += status.refused;
+  if (status.costliest) status.stuck += backlog.untracked();
   if (*status.code == '\0' && status.lanes_held + status.apart > 0) status.code = "refused";
   if (status.standing != StandingKind::good) status.code = blame.code();
   return status;

@@ -11,18 +11,13 @@
 #include <vector>
 
 #include "forwarder/net/connect_hook.h"
+#include "forwarder/target.h"
 #include "forwarder/uplink/metered_socket.h"
 #include "forwarder/uplink/uplink.h"
 #include "forwarder/uplink/wire_estimate.h"
 #include "spool/due.h"
 
 namespace holdfast {
-
-// Urgent, immediate and flash.
-inline constexpr Priority kUrgentPriority = 2;
-inline bool is_urgent(const DueRecord& record) {
-  return record.priority <= kUrgentPriority;
-}
 
 struct LinkChoice {
   Uplink* uplink = nullptr;  // null if the target may not send

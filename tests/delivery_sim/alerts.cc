@@ -1,6 +1,6 @@
 #include "tests/delivery_sim/alerts.h"
 
-#include "appliance/status/appliance_status.h"
+#include "appliance/status/assessment.h"
 
 namespace holdfast::sim {
 
@@ -19,7 +19,11 @@ std::string alert_codes(const World& world, std::size_t target, const ForwarderS
   stored.waiting_bytes = world.spool.waiting(target).bytes;
   status.uplinks = world.uplinks->status(status.spool);
   std::string codes;
-  for (const auto& alert : attentions(status)) codes.append(alert.code).append(" ");
+  const Assessment assessment = assess(status);
+  for (const Alert& alert : assessment.alerts) codes.append(alert.code).append(" ");
+  for (const Alert& wait : assessment.waits) {
+    if (wait.severity != Health::ok) codes.append("link_down ");
+  }
   return codes;
 }
 

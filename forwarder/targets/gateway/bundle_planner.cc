@@ -43,7 +43,7 @@ std::size_t BundlePlanner::wire_bytes(const DueRecord& record) const {
 }
 
 void BundlePlanner::add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group) {
-  const Entry entry{place, content_bytes(record), bundled_size(record), has_urgent_priority(record), now, group};
+  const Entry entry{place, content_bytes(record), bundled_size(record), is_urgent(record), now, group};
   classes_.at(class_of(entry.content)).queued += entry.content;
   (entry.urgent ? urgent_ : others_).push_back(entry);
 }

@@ -209,7 +209,7 @@ void SqlTarget::grow(Round& round, std::span<const Delivery> window) {
   for (round.window = window; place < window.size(); ++place) {
     const auto number = table_for(options_.tables, window[place].record->envelope.subject);
     if (number) {
-      const bool urgent = urgent_first() && has_urgent_priority(*window[place].record);
+      const bool urgent = urgent_first() && is_urgent(*window[place].record);
       const auto lot =
           round.lots.try_emplace({urgent, *number}, Lot{*number, options_.tables[*number], round, urgent}).first;
       lot->second.places.push_back(place);

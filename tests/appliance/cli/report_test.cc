@@ -609,8 +609,10 @@ TEST(Report, FlowingTarget_IsNotSaidToBeRetrying) {
 TEST(Report, LastError_IsNotRepeatedBelowItsAlert) {
   ApplianceStatus status = bad_status();
   status.targets[0].status.last_error = "no_connection: connection refused";
+  status.targets[0].status.last_error_code = "no_connection";
   EXPECT_EQ(status_text(status).find("last error"), std::string::npos) << status_text(status);
   status.targets[0].status.last_error = "no_stream: no stream matches the subject";
+  status.targets[0].status.last_error_code = "no_stream";
   EXPECT_NE(status_text(status).find("last error"), std::string::npos);
 }
 
