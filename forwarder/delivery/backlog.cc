@@ -262,7 +262,7 @@ void Backlog::note_recovery(bool from_outage) {
 
 void Backlog::read_again(Sequence from) {
   for (Sequence& after : cursor_.after) after = std::min(after, std::max<Sequence>(from, 1) - 1);
-  has_unread_ = true;
+  has_unread_ = is_rewound_ = true;
 }
 
 }  // namespace holdfast

@@ -132,6 +132,7 @@ class Backlog {
   Room room(std::size_t ordinary_limit) const;
   Result<std::vector<DueRecord>> due(Drain drain, DueCursor& cursor, std::size_t records, std::size_t bytes);
   Result<std::vector<DueRecord>> due_from(Sequence first, std::size_t records);
+  void drop_beyond_cursor();
   bool reads_only_urgent() const;
   Result<bool> read_in_order(bool may_be_many);
   Result<void> read_fresh(FreshShare& fresh, bool is_outage);
@@ -162,7 +163,7 @@ class Backlog {
 
   DueCursor cursor_;
   std::optional<FreshShare> fresh_;
-  bool has_unread_ = true, urgent_news_ = false;
+  bool has_unread_ = true, is_rewound_ = false, urgent_news_ = false;
   std::size_t ordinary_limit_;
   std::uint64_t round_ = 0;
 

@@ -67,6 +67,7 @@ Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
 Result<void> Backlog::read(Reading reading, int turns) {
   ordinary_limit_ = reading.needs_few ? std::min(kFewRecords, window().records) : window().records;
   reconsider_skipped();
+  if (std::exchange(is_rewound_, false)) drop_beyond_cursor();
   bool more = true;
   for (int turn = 0; turn < turns && more; ++turn) {
     const Result<bool> found = read_in_order(turn > 0);
@@ -83,6 +84,15 @@ Result<void> Backlog::read(Reading reading, int turns) {
     if (now >= current->second.pause.end(Urgency::ordinary)) HOLDFAST_TRY(fetch_for_lane(current));
   }
   return now >= untracked_at() ? fetch_untracked() : Result<void>();
+}
+
+// They must not pass earlier records that are still unread (D5), and are read again in their turn.
+void Backlog::drop_beyond_cursor() {
+  for (auto at = ready_.begin(); at != ready_.end();) {
+    const Mark mark = at->second.mark();
+    const bool stays = mark.sequence <= cursor_.after.at(mark.priority) || (fresh_ && fresh_->is_fresh(mark.sequence));
+    at = stays ? std::next(at) : erase(at);
+  }
 }
 
 // Once it is known that records wait, there is no use in reading more that the budget has no room for.
@@ -123,12 +133,7 @@ Result<void> Backlog::read_fresh(FreshShare& fresh, bool is_outage) {
   };
   const std::size_t most = std::max(window().records / 2, 2 * FreshShare::kNewestKept), most_bytes = window().bytes / 2;
   fresh.update(spool_.next_sequence(), count_unsent(), most_bytes, is_outage);
-  // Those that have joined the backlog are read again when the main cursor reaches them.
-  for (auto at = ready_.begin(); at != ready_.end();) {
-    const Mark mark = at->second.mark();
-    const bool has_joined = mark.sequence > cursor_.after.at(mark.priority) && !fresh.is_fresh(mark.sequence);
-    at = has_joined ? erase(at) : std::next(at);
-  }
+  drop_beyond_cursor();
   const FreshShare::Unsent unsent = count_unsent();
   if (is_outage || unsent.fresh >= most || unsent.fresh_bytes >= most_bytes) return {};
   auto found = due(window().drain, fresh.cursor(), most - unsent.fresh, most_bytes - unsent.fresh_bytes);

@@ -36,7 +36,7 @@ StandingKind Blame::standing() const {
 
 Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
   if (!link_.is_metered() || streak_.failed_batches < kQuickAttempts || streak_.last_cost == 0) return Nanoseconds(0);
-  return streak_.last_at + wait_for_waste(std::min(streak_.last_cost, link_.cost(record_bytes)), true);
+  return streak_.last_at + wait_for_waste(std::min(streak_.last_cost, link_.cost(std::max(record_bytes, kLargeRecord))), true);
 }
 
 // A cap that the owner has chosen also holds on a budget.

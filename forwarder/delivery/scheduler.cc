@@ -193,10 +193,11 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.
   const bool hurries = urgent && backlog_.has_urgent_news();
-  // While the whole target fails, its backoff stands for that of a lane which has only failed with it.
-  if (lane != nullptr && (lane->is_proven || !blame_.holds_new_records()))
+  const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records());
+  // The target's backoff stands for that of a lane which has only failed with it.
+  if (lane != nullptr && (lane->is_proven || !waits_for_target))
     at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
-  if (!blame_.pause().is_active() || (is_new_urgent && !blame_.holds_new_records())) return at;
+  if (!waits_for_target) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
   return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));
 }

@@ -1,32 +1,43 @@
 # The delivery simulator; main.cc says how to run it.
 #
-# The scheduler and the uplinks are compiled again, optimized, as one unit each. A mutant of the scheduler replaces only
-# delivery_sim_scheduler. Everything else comes from the product's libraries.
+# The scheduler and the uplinks are compiled again, optimized. Everything else comes from the product's libraries.
 file(GLOB scheduler CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/forwarder/delivery/*.cc)
 file(GLOB uplink CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/forwarder/uplink/*.cc)
 list(FILTER uplink EXCLUDE REGEX "/(metered_socket|network|uplink_config|uplink_store)\\.cc$")
-file(GLOB alerts CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/appliance/status/*.cc)
-list(FILTER alerts EXCLUDE REGEX "(_answer|/device_report|/forecast|/watch)\\.cc$")
 file(GLOB simulator CONFIGURE_DEPENDS *.cc)
 
-add_library(delivery_sim_scheduler OBJECT ${scheduler})
-add_library(delivery_sim_uplink OBJECT ${uplink})
-add_library(delivery_sim_alerts OBJECT ${alerts})
-add_executable(delivery_sim ${simulator})
-foreach(target delivery_sim_scheduler delivery_sim_uplink delivery_sim_alerts delivery_sim)
-  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
-  target_include_directories(${target} PRIVATE ${CMAKE_SOURCE_DIR})
-  target_compile_options(${target} PRIVATE -O2 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
-  target_link_libraries(${target} PRIVATE fmt::fmt)
+foreach(part simulator scheduler uplink)
+  add_library(delivery_sim_${part} OBJECT ${${part}})
+  set_target_properties(delivery_sim_${part} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+  target_include_directories(delivery_sim_${part} PRIVATE ${CMAKE_SOURCE_DIR})
+  target_compile_options(delivery_sim_${part} PRIVATE -O1 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
+  target_link_libraries(delivery_sim_${part} PRIVATE fmt::fmt)
 endforeach()
-target_link_libraries(delivery_sim PRIVATE delivery_sim_scheduler delivery_sim_uplink delivery_sim_alerts
-                                           holdfast_forwarder)
-# The alerts are read rarely. Functions that they do not call may need the rest of the appliance, and are dropped.
-target_compile_options(delivery_sim_alerts PRIVATE -O0 -ffunction-sections)
-target_link_options(delivery_sim PRIVATE LINKER:--gc-sections)
-# The simulator defines Spool, MeteredSocket and UplinkStore itself. The linker takes the first definition.
-target_link_options(delivery_sim PRIVATE LINKER:--allow-multiple-definition)
-add_dependencies(default_tests delivery_sim)
 
+# The simulator defines Spool, MeteredSocket and UplinkStore itself. The linker takes the first definition.
+function(add_simulator name)
+  add_executable(${name} ${ARGN})
+  target_link_libraries(${name} PRIVATE delivery_sim_simulator delivery_sim_uplink holdfast_appliance)
+  target_link_options(${name} PRIVATE LINKER:--allow-multiple-definition)
+endfunction()
+
+add_simulator(delivery_sim $<TARGET_OBJECTS:delivery_sim_scheduler>)
+add_dependencies(default_tests delivery_sim)
 add_test(NAME delivery_sim COMMAND delivery_sim --seeds 1..1000)
 set_tests_properties(delivery_sim PROPERTIES LABELS forwarder TIMEOUT 900 COST 100)
+
+# mutants/Dn-NAME.patch breaks rule Dn in one file, whose functions then replace those of the product's library.
+find_program(PATCH patch REQUIRED)
+file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
+foreach(patch ${mutants})
+  get_filename_component(name ${patch} NAME_WE)
+  string(SUBSTRING ${name} 0 2 rule)
+  file(STRINGS ${patch} target REGEX "^--- a/")
+  string(REPLACE "--- a/" "${CMAKE_SOURCE_DIR}/" source ${target})
+  add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}
+                     COMMAND ${PATCH} --quiet --fuzz=0 -o ${name}.cc ${source} ${patch})
+  add_simulator(delivery_mutant_${name} ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
+  add_test(NAME delivery_mutant_${name} COMMAND delivery_mutant_${name} --seeds 1..1000 --rule ${rule})
+  set_tests_properties(delivery_mutant_${name} PROPERTIES LABELS "mutants;repeat" TIMEOUT 900
+                       PASS_REGULAR_EXPRESSION "${rule} is broken by")
+endforeach()

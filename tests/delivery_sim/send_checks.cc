@@ -123,6 +123,7 @@ void Checks::check_reserve(const Record& record) {
 }
 
 void Checks::check_test(const Record& record) {
+  if (record.urgent()) outage_.last_test = &record;
   if (!outage_.evident_since || record.urgent()) return;
   const Nanoseconds lasted = world_.now() - *outage_.evident_since;
   if (++outage_.tests > kEarlyTests + lasted / kTestEvery)
