@@ -66,6 +66,7 @@ void Backlog::forget(TrackedRecord& pending) {
   const auto lane = find_lane(lanes_, pending.record);
   const bool blocks = pending.blocks;
   if (lane != lanes_.end() && pending.is_untried() && !pending.is_newest) lane->second.has_next = false;
+  has_unread_ = true;  // there is room again
   erase((pending.parked ? parked_ : ready_).find(place_of(pending.mark())));
   if (blocks && lane != lanes_.end()) release_lane(lane);
 }
@@ -255,7 +256,8 @@ void Backlog::note_recovery(bool from_outage) {
   if (newest_) drop_if_untried(*newest_);
   newest_.reset();
   for (auto& [name, lane] : lanes_) {
-    if (from_outage && !lane.is_proven) lane.pause = {};
+    if (!lane.is_proven) lane.pause.skip(false);
+    if (!lane.is_proven && from_outage) lane.pause = {};
   }
   if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) retry_untracked_now();
 }

@@ -10,8 +10,9 @@ namespace {
 constexpr Nanoseconds kMeteredBackoffCap = std::chrono::hours(1);
 // A long run of bad records looks like an outage. Each false alarm multiplies the patience, so few are needed to get
 // past the run.
-constexpr std::uint32_t kPatienceFactor = 8, kMostPatience = 1U << 16, kMostMeteredPatience = 16;
+constexpr std::uint32_t kPatienceFactor = 4, kMostPatience = 1U << 16, kMostMeteredPatience = 16;
 constexpr std::uint64_t kAcceptedToResetPatience = 16;
+constexpr std::uint32_t kBatchesOfAnOutage = 8;  // after so many failed, it was no false alarm
 constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
 
 const char* code_for_status(const Outcome& outcome) {
@@ -68,15 +69,16 @@ Lane* Blame::end_attempt(const SendAttempt& attempt) {
 
 void Blame::record_accepted(const SendAttempt& attempt) {
   end_attempt(attempt);
-  if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience) patience_ = kLeastPatience;
+  if (streak_.lost_patience || attempt.pending->is_newest)
+    patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
+  if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || streak_.failed_batches >= kBatchesOfAnOutage)
+    patience_ = kLeastPatience;
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, attempt.pending->record); lane != lanes.end();) {
     if (lane->second.is_blocked && !attempt.pending->blocks) break;
     backlog_.release_lane(lane);
     lane = find_lane(lanes, attempt.pending->record);
   }
-  if (streak_.lost_patience || attempt.pending->is_newest)
-    patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   if (*streak_.code == '\0') return;
   backlog_.note_recovery(holds_new_records());
   streak_ = {};
@@ -107,7 +109,10 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   Failures& failures = pending.failures;
   if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection) ++failures.strikes;
   if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
-  ++failures.attempts;
+  if (failures.attempts++ == 0) {
+    failures.first_at = now;
+    failures.accepted_at_first = accepted_;
+  }
   failures.wasted += attempt.cost;
   failures.code = streak_.code = code_for_status(outcome);
   failures.last_at = now;
@@ -207,7 +212,7 @@ bool Blame::record_unanswered(const SendAttempt& attempt, bool was_alone, const 
   const bool is_new = !attempt.pending->parked;
   const Outcome outcome = retry(code);
   TrackedRecord pending = charge(attempt, outcome, now);
-  if (streak_.first_failed == 0) streak_.first_failed = pending.record.sequence;
+  doubt(attempt, {}, now);
   const bool is_too_large = pending.is_large() && pending.failures.attempts >= kQuickAttempts;
   if (backlog_.window().keep_order) {
     block_subject(pending, outcome, now);

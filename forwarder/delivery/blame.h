@@ -37,6 +37,8 @@ class Blame {
   bool is_unreachable() const { return streak_.is_down && !streak_.was_reached; }
   // Whether a record has been charged since the last one was accepted, so that tests should vary.
   bool suspects_records() const { return streak_.first_failed != 0; }
+  // Whether that one record would explain everything.
+  bool suspects_one_record() const { return streak_.was_reached && !streak_.several_failed; }
   bool is_in_test() const { return tests_ > 0; }
   // What delays the next test; inactive while the target is working.
   const Pause& pause() const { return holds_new_records() ? streak_.outage : streak_.retries; }

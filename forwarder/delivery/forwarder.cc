@@ -268,7 +268,7 @@ void Forwarder::note_sent(std::size_t first_place) {
 // The records that now pile up should be known to be unsent after a power cut.
 Result<void> Forwarder::note_stall() {
   if (!options_.sent || options_.by_stick_only) return {};
-  const ForwarderState state = state_of(describe_window(backlog_, blame_, scheduler_, link_));
+  const ForwarderState state = state_of(describe_window(backlog_, blame_, scheduler_, link_, clock_.monotonic()));
   stalled_ = none_accepted_ && state == ForwarderState::holding;
   const bool pauses = state == ForwarderState::waiting || state == ForwarderState::held_by_operator;
   if (stalled_ || pauses) options_.sent->narrow();
@@ -340,7 +340,7 @@ ForwarderState Forwarder::state_of(const WindowStatus& window) const {
 
 void Forwarder::publish() {
   const Nanoseconds now = clock_.monotonic();
-  WindowStatus window = describe_window(backlog_, blame_, scheduler_, link_);
+  WindowStatus window = describe_window(backlog_, blame_, scheduler_, link_, now);
   window.fates = batch_.fates();
   const ForwarderState state = state_of(window);
   LinkStatus link = describe_link(backlog_, link_, plan_, now);
@@ -348,7 +348,7 @@ void Forwarder::publish() {
   const bool troubled = state == ForwarderState::retrying || state == ForwarderState::holding;
   const bool rests = state == ForwarderState::idle || state == ForwarderState::waiting;
   // A trouble lasts through the tries in it, until something is settled.
-  if (settled_ || rests) trouble_began_.reset();
+  if (settled_ || (rests && window.refused == 0)) trouble_began_.reset();
   if (troubled && !trouble_began_) trouble_began_ = now;
   const auto detail = details_.find(*window.code != '\0' || heartbeat_.has_reached() ? window.code : heartbeat_.code());
   const Nanoseconds next = plan_.first != nullptr ? now : std::max(plan_.until, now);

@@ -46,17 +46,17 @@ void Failures::back_off(const BackoffOptions& options, bool metered, std::uint64
   backoff_until = last_at + half + Nanoseconds(jitter);
 }
 
-Nanoseconds Failures::paid_at(bool metered, bool is_alarm) const {
+Nanoseconds Failures::paid_at(bool metered) const {
   if (attempts < kQuickAttempts) return asked_until;
   const Nanoseconds wait = std::max(wait_for_waste(wasted, metered), kShortestPaidWait);
-  return std::max(asked_until, last_at + (is_alarm && strikes == 0 ? std::min(wait, kLongestUrgentWait) : wait));
+  return std::max(asked_until, last_at + wait);
 }
 
 // Once the target accepts records again, a record that only shared its failure need not wait for its own backoff.
-Nanoseconds Failures::next_attempt(std::uint64_t accepted, bool metered, bool is_alarm) const {
+Nanoseconds Failures::next_attempt(std::uint64_t accepted, bool metered) const {
   if (kicked) return Nanoseconds(0);
   const bool cleared = others_accepted(accepted) && strikes == 0;
-  return std::max(paid_at(metered, is_alarm), cleared ? Nanoseconds(0) : backoff_until);
+  return std::max(paid_at(metered), cleared ? Nanoseconds(0) : backoff_until);
 }
 
 }  // namespace holdfast

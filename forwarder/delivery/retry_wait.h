@@ -24,6 +24,7 @@ class Pause {
   bool is_active() const { return failures() > 0; }
   // When a record of this urgency may be tried.
   Nanoseconds end(Urgency urgency) const;
+  Nanoseconds asked_until() const { return asked_until_; }
   void note_new_urgent(Nanoseconds now) { hurried_at_ = now; }
   // Ends the current wait. One that the target has asked for ends only by the operator's command.
   void skip(bool by_operator);
@@ -41,8 +42,8 @@ struct Failures {
   std::uint32_t rejections = 0;
   std::int64_t wasted = 0;  // bytes on the link
   const char* code = "";
-  Nanoseconds last_at{0}, backoff_until{0}, asked_until{0};
-  std::uint64_t accepted_at_last = 0, accepted_at_rejection = 0;
+  Nanoseconds first_at{0}, last_at{0}, backoff_until{0}, asked_until{0};
+  std::uint64_t accepted_at_first = 0, accepted_at_last = 0, accepted_at_rejection = 0;
   std::optional<std::int64_t> retried_in{};  // the budget period of its last attempt outside the retry share
   bool awaits_cost = false;                  // on a budget: until its batch ends, `wasted` is an estimate
   bool kicked = false;                       // the next attempt needs no wait and no retry share
@@ -52,9 +53,9 @@ struct Failures {
   bool has_proof(std::uint64_t accepted) const { return rejections > 0 && accepted > accepted_at_rejection; }
   // Sets backoff_until, after the other fields have been updated.
   void back_off(const BackoffOptions& options, bool metered, std::uint64_t random);
-  // The end of the wait that no news about the target shortens. `is_alarm`: the record is urgent and small.
-  Nanoseconds paid_at(bool metered, bool is_alarm) const;
-  Nanoseconds next_attempt(std::uint64_t accepted, bool metered, bool is_alarm) const;
+  // The end of the wait that no news about the target shortens.
+  Nanoseconds paid_at(bool metered) const;
+  Nanoseconds next_attempt(std::uint64_t accepted, bool metered) const;
 };
 
 }  // namespace holdfast

@@ -66,11 +66,11 @@ LinkWait Scheduler::reason_for_silence() {
 Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
   const UplinkAccess& access = link_.access();
   if (!link_.is_metered() || is_draining_ || backlog_.is_full()) return now;
-  const auto needs_proof = [&](const auto& entry) {
-    const Failures& failures = entry.second.failures;
-    return failures.rejections > 0 && !failures.has_proof(blame_.accepted());
+  // A new record shows whether a failed one is at fault, or the target.
+  const auto needs_evidence = [&](const auto& entry) {
+    return !entry.second.is_untried() && blame_.accepted() == entry.second.failures.accepted_at_first;
   };
-  if (std::ranges::any_of(backlog_.parked(), needs_proof)) return now;
+  if (std::ranges::any_of(backlog_.parked(), needs_evidence)) return now;
   Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;
   for (const auto& [place, pending] : backlog_.ready()) {
     if (is_urgent(pending.record)) return now;
@@ -176,9 +176,9 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Pause& pau
 }
 
 bool Scheduler::wants_newest(Nanoseconds now) const {
-  return blame_.holds_new_records() && blame_.suspects_records() && !blame_.is_unreachable() &&
-         !backlog_.window().keep_order && prefers_newest(blame_.pause()) &&
-         now >= blame_.pause().end(Urgency::ordinary);
+  const Pause& pause = blame_.pause();
+  return blame_.holds_new_records() && blame_.suspects_records() && !backlog_.window().keep_order &&
+         (prefers_newest(pause) || link_.is_metered()) && now >= pause.end(Urgency::ordinary);
 }
 
 // kNever if it waits for something other than the time.
@@ -199,12 +199,12 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
     at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
   if (!waits_for_target) return at;
   if (blame_.is_in_test() && !hurries) return kNever;
+  if (pending.is_untried() && blame_.suspects_one_record()) return std::max(at, blame_.pause().asked_until());
   return std::max(at, blame_.pause().end(hurries ? Urgency::new_urgent : urgency));
 }
 
 Nanoseconds Scheduler::own_wait(const TrackedRecord& pending) const {
-  const bool is_alarm = is_urgent(pending.record) && !pending.is_large();
-  return pending.failures.next_attempt(blame_.accepted(), link_.is_metered(), is_alarm);
+  return pending.failures.next_attempt(blame_.accepted(), link_.is_metered());
 }
 
 bool Scheduler::uses_retry_share(const TrackedRecord& pending) const {

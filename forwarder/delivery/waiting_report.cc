@@ -5,14 +5,14 @@
 namespace holdfast {
 namespace {
 
-// A record counts as stuck after so many failures, or if it must wait so long.
-constexpr std::uint32_t kStuckStrikes = 3, kStuckAttempts = 7;
+// A record is stuck after so many strikes, or if it must wait so long, or has been passed by others for so long.
+constexpr std::uint32_t kStuckStrikes = 3;
 constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 
 }  // namespace
 
 // A lane that has only failed together with the whole target is not reported by itself.
-WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link) {
+WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link, Nanoseconds now) {
   WindowStatus status;
   status.standing = blame.standing();
   status.failed_flights = blame.failed_batches();
@@ -38,8 +38,9 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
 
     const bool has_share = scheduler.fits_retry_share(pending, share);
     const Nanoseconds next = scheduler.own_wait(pending);
-    const bool keeps_failing = failures.strikes >= kStuckStrikes || failures.attempts >= kStuckAttempts;
-    if (has_share && next - failures.last_at <= kStuckWait && (!keeps_failing || in_lane || is_rejected)) return;
+    const bool is_passed = blame.accepted() > failures.accepted_at_first && now - failures.first_at > kStuckWait;
+    const bool keeps_failing = !in_lane && (failures.strikes >= kStuckStrikes || is_passed);
+    if (has_share && next - failures.last_at <= kStuckWait && !keeps_failing) return;
     ++status.stuck;
     const auto wasted = static_cast<std::uint64_t>(std::max<std::int64_t>(failures.wasted, 0));
     if (status.costliest && status.costliest->wasted_bytes >= wasted) return;

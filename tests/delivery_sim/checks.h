@@ -104,7 +104,7 @@ class Checks {
   Stopwatch urgent_, allowance_, one_bad_, blameless_, suspect_, silent_, stuck_, quiet_;
   bool urgent_is_due_ = false;   // the 15 s apply, and not the backoff
   Nanoseconds record_ahead_{0};  // what the urgent record may wait for one other
-  bool was_within_hours_ = false;
+  bool was_within_hours_ = false, link_was_down_ = false;
   Nanoseconds alerts_read_at_{-1h};
 };
 

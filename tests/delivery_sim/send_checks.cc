@@ -89,7 +89,7 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
                       kSubjects.at(record.subject), record.bytes, transfer.place, seen.debt.failures);
   if (transfer.place == 0) {
     seen_.first_batch = batch;
-    seen_.call_is_test = seen_.failing && seen_.failed_at > seen_.started_at;
+    seen_.call_is_test = seen_.failing_totally && seen_.failed_at > seen_.started_at;
     world_.read_uplink();
     observe();
     check_urgent_first(record);
