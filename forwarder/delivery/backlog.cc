@@ -102,7 +102,7 @@ bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
   const DueRecord& record = pending.record;
   if (link_.fit(record.bytes, is_urgent(record)) == BudgetFit::fits) return false;
   // Records in flight are paid for in advance, and usually cost less.
-  if (!in_flight_.empty() && !pending.is_large()) return false;
+  if (in_flight_.size() + landed_.size() > 0 && !pending.is_large()) return false;
   if (window().keep_order) {
     TrackedRecord blocker = std::move(pending);
     erase(ready_.find(place_of(blocker.mark())));

@@ -41,8 +41,9 @@ class Backlog {
   using Records = std::map<Place, TrackedRecord>;
 
   struct Reading {
-    bool is_outage = false;  // new records cannot be sent now
-    bool needs_few = false;  // one ordinary record is enough to test the target
+    bool is_outage = false;    // new records cannot be sent now
+    bool needs_few = false;    // one ordinary record is enough to test the target
+    bool seeks_small = false;  // the test should be a small record, even if large ones fill the window
   };
   // The smallest and largest of the records that were skipped for the budget; zero if there are none.
   struct Sizes {
@@ -70,6 +71,9 @@ class Backlog {
   bool is_full() const { return room(window().records).priorities < kPriorities; }
   bool takes_nothing() const { return room(ordinary_limit_).priorities == 0; }
   bool has_unread() const { return has_unread_; }
+  // Until the next read(), ready records may be out of order.
+  bool is_rewound() const { return is_rewound_; }
+  bool seeks_small() const { return seeks_small_ && has_unread_; }
   // When read() will have to fetch a record for a retry or a test.
   Nanoseconds next_fetch() const;
   // Whether an urgent record has been read since the last call of take_urgent_news().
@@ -163,7 +167,7 @@ class Backlog {
 
   DueCursor cursor_;
   std::optional<FreshShare> fresh_;
-  bool has_unread_ = true, is_rewound_ = false, urgent_news_ = false;
+  bool has_unread_ = true, is_rewound_ = false, seeks_small_ = false, urgent_news_ = false;
   std::size_t ordinary_limit_;
   std::uint64_t round_ = 0;
 

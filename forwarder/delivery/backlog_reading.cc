@@ -58,6 +58,7 @@ Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
   for (Priority priority = 0; priority < kPriorities; ++priority) {
     used = {used.records + usage_.at(priority).records, used.bytes + usage_.at(priority).bytes};
     const std::size_t limit = by_priority && priority <= kUrgentPriority ? window().records : ordinary_limit;
+    if (seeks_small_) used.bytes = 0;
     if (used.records >= limit || used.bytes >= window().bytes) break;
     room = {static_cast<Priority>(priority + 1), limit - used.records, window().bytes - used.bytes};
   }
@@ -70,13 +71,15 @@ Result<void> Backlog::read(Reading reading, int turns) {
   if (std::exchange(is_rewound_, false)) drop_beyond_cursor();
   bool more = true;
   for (int turn = 0; turn < turns && more; ++turn) {
+    const auto is_large = [](const auto& entry) { return entry.second.is_large(); };
+    seeks_small_ = reading.seeks_small && std::ranges::all_of(ready_, is_large);
     const Result<bool> found = read_in_order(turn > 0);
+    limit_payloads();
     if (!found.ok()) return found.error();
     more = *found;
   }
-  has_unread_ = more;
+  has_unread_ = more || is_rewound_;
   if (fresh_) HOLDFAST_TRY(read_fresh(*fresh_, reading.is_outage || reads_only_urgent()));
-  limit_payloads();
   if (!link_.is_open()) return {};
   const Nanoseconds now = clock_.monotonic();
   for (auto lane = lanes_.begin(); lane != lanes_.end();) {

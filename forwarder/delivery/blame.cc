@@ -37,7 +37,8 @@ StandingKind Blame::standing() const {
 
 Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
   if (!link_.is_metered() || streak_.failed_batches < kQuickAttempts || streak_.last_cost == 0) return Nanoseconds(0);
-  return streak_.last_at + wait_for_waste(std::min(streak_.last_cost, link_.cost(std::max(record_bytes, kLargeRecord))), true);
+  return streak_.last_at +
+         wait_for_waste(std::min(streak_.last_cost, link_.cost(std::max(record_bytes, kLargeRecord))), true);
 }
 
 // A cap that the owner has chosen also holds on a budget.
@@ -69,7 +70,7 @@ Lane* Blame::end_attempt(const SendAttempt& attempt) {
 
 void Blame::record_accepted(const SendAttempt& attempt) {
   end_attempt(attempt);
-  if (streak_.lost_patience || attempt.pending->is_newest)
+  if (streak_.lost_patience || (attempt.pending->is_newest && !attempt.pending->is_large()))
     patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || streak_.failed_batches >= kBatchesOfAnOutage)
     patience_ = kLeastPatience;

@@ -136,7 +136,7 @@ Result<Nanoseconds> Forwarder::advance() {
   const Nanoseconds for_rate = batch_.rate_wait().value_or(LinkGate::kPollEvery);
   if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
   if (plan_.first != nullptr) return for_rate;
-  if (backlog_.has_unread() && !blame_.is_unreachable()) return Nanoseconds(0);
+  if (backlog_.has_unread() && (!blame_.is_unreachable() || backlog_.seeks_small())) return Nanoseconds(0);
   return std::max(std::min(plan_.until, contact_at()) - clock_.monotonic(), Nanoseconds(0));
 }
 
@@ -156,7 +156,8 @@ Result<void> Forwarder::read(int turns) {
   read_at_ = clock_.monotonic();
   scheduler_.reconsider();
   const bool is_outage = !link_.is_open() || blame_.holds_new_records();
-  HOLDFAST_TRY(backlog_.read({is_outage, blame_.is_unreachable()}, turns));
+  const bool seeks_small = link_.is_metered() && blame_.holds_new_records() && blame_.suspects_records();
+  HOLDFAST_TRY(backlog_.read({is_outage, blame_.is_unreachable() && !seeks_small, seeks_small}, turns));
   return link_.is_open() && scheduler_.wants_newest(read_at_) ? backlog_.fetch_newest() : Result<void>();
 }
 
@@ -221,7 +222,7 @@ std::span<const Delivery> Forwarder::grow() {
   const Nanoseconds now = clock_.monotonic();
   if (held_ || finishing_ || !spool_result_.ok()) return batch_.deliveries();
   const std::size_t before = batch_.deliveries().size();
-  spool_result_ = now - read_at_ >= kCatchUpEvery ? catch_up() : forget_removed();
+  spool_result_ = now - read_at_ >= kCatchUpEvery || backlog_.is_rewound() ? catch_up() : forget_removed();
   if (spool_result_.ok()) spool_result_ = batch_.fill(now);
   note_sent(before);
   return batch_.deliveries();

@@ -84,7 +84,7 @@ Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
 
 Scheduler::Choice Scheduler::choose(Nanoseconds now) {
   if (blame_.holds_new_records()) return choose_waiting(now);
-  TrackedRecord* ready = first_ready();
+  TrackedRecord* ready = backlog_.is_rewound() ? nullptr : first_ready();
   Choice choice = now >= retry_at_ ? choose_waiting(now) : Choice{.until = retry_at_};
   if (choice.pending == nullptr) retry_at_ = choice.until;
   if (choice.pending == nullptr || ready == nullptr) {
@@ -178,7 +178,7 @@ std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Pause& pau
 bool Scheduler::wants_newest(Nanoseconds now) const {
   const Pause& pause = blame_.pause();
   return blame_.holds_new_records() && blame_.suspects_records() && !backlog_.window().keep_order &&
-         (prefers_newest(pause) || link_.is_metered()) && now >= pause.end(Urgency::ordinary);
+         prefers_newest(pause) && now >= pause.end(Urgency::ordinary);
 }
 
 // kNever if it waits for something other than the time.
@@ -189,6 +189,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
   if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
   if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
+  // A smaller test may be about to be read.
+  if (link_.is_metered() && pending.is_large() && !urgent && backlog_.seeks_small()) return kNever;
   const Urgency urgency = urgent ? Urgency::urgent : Urgency::ordinary;
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.

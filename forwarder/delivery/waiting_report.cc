@@ -12,7 +12,8 @@ constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 }  // namespace
 
 // A lane that has only failed together with the whole target is not reported by itself.
-WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link, Nanoseconds now) {
+WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link,
+                             Nanoseconds now) {
   WindowStatus status;
   status.standing = blame.standing();
   status.failed_flights = blame.failed_batches();

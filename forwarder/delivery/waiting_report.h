@@ -6,7 +6,8 @@
 namespace holdfast {
 
 // Everything but `fates`.
-WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link, Nanoseconds now);
+WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link,
+                             Nanoseconds now);
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now);
 
 }  // namespace holdfast

@@ -54,7 +54,9 @@ void Checks::observe() {
   suspect_.set(now, same_bound && survey_.suspect != nullptr, percent);
   silent_.set(now, survey_.unexcused != nullptr, percent);
   // A link that is down is reported, which `silent_` checks.
-  if (std::exchange(link_was_down_, world_.uplink.reason == UplinkReason::link_down)) stuck_.reset(now);
+  const bool was_down = std::exchange(link_was_down_, world_.uplink.reason == UplinkReason::link_down);
+  if (was_down) stuck_.reset(now);
+  if (was_down && !link_was_down_) silent_.reset(now);
   if (survey_.unexcused_suspect != before.unexcused_suspect) stuck_.reset(now);
   stuck_.set(now, survey_.unexcused_suspect != nullptr, percent);
   if (survey_.blameless_urgent != before.blameless_urgent) urgent_.reset(now);
