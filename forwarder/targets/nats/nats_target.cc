@@ -259,6 +259,17 @@ struct NatsTarget::Round {
     if (!answers.empty() || !refused.empty()) moved_at = answered_at = steady_clock::now();
     return {};
   }
+  Result<void> hear_arrived() {
+    std::vector<Link::Answer> answers;
+    std::vector<std::string> refused;
+    {
+      const std::lock_guard lock(link.mutex);
+      answers.swap(link.answers);
+      link.answers.reserve(answers.size());
+      refused.swap(link.refused);
+    }
+    return hear(std::move(answers), refused);
+  }
 
   // In progress limits: how long the bytes that precede the next response may need on a slow link.
   std::size_t allowance() const {
@@ -498,6 +509,8 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   if (result.ok()) result = publish(round);
   if (result.ok()) result = collect(round);
   if (result.ok()) result = round.await_overlap();
+  // Earlier records may have been confirmed while a publish was blocked.
+  if (!result.ok() && !link->connection->alive()) (void)round.hear_arrived();
   for (std::size_t place = 0; !result.ok() && place < round.slots.size(); ++place) {
     if (!round.slots[place].reported && !round.slots[place].sent) note_unsent(place);
   }
@@ -580,15 +593,7 @@ Result<void> NatsTarget::go_on(Round& round) {
 
 // Takes what has been answered without waiting.
 Result<void> NatsTarget::drain(Round& round) {
-  std::vector<Link::Answer> answers;
-  std::vector<std::string> refused;
-  {
-    const std::lock_guard lock(round.link.mutex);
-    answers.swap(round.link.answers);
-    round.link.answers.reserve(answers.size());
-    refused.swap(round.link.refused);
-  }
-  HOLDFAST_TRY(round.hear(std::move(answers), refused));
+  HOLDFAST_TRY(round.hear_arrived());
   if (take_interruption()) return interrupted();
   return {};
 }
