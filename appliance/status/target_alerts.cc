@@ -88,7 +88,14 @@ class TargetAlerts {
   }
 
   Nanoseconds lasted() const { return status_.monotonic - target_.since; }
-  std::string since() const { return lasted() < std::chrono::seconds(1) ? "" : " for " + duration_text(lasted()); }
+  // A state can outlast deliveries, if failures follow each of them.
+  Nanoseconds silence() const {
+    return status_.monotonic - std::max(target_.since, target_.last_delivered.value_or(target_.since));
+  }
+  static std::string during(Nanoseconds time) {
+    return time < std::chrono::seconds(1) ? "" : " for " + duration_text(time);
+  }
+  std::string since() const { return during(lasted()); }
 
   std::string next_retry(std::optional<Nanoseconds> at) const {
     if (!at) return "";
@@ -129,7 +136,7 @@ class TargetAlerts {
 
   // One alert for the target and its records, because they share a code.
   void add_failure() {
-    const bool stopped = accepts_nothing();
+    const bool stopped = accepts_nothing() && (window_.stuck == 0 || silence() >= std::min(lasted(), kBlip));
     if (!stopped && window_.stuck == 0) return;
     const std::optional<FailingRecord>& record = window_.costliest;
     const std::string_view code = record && (!stopped || *window_.code == '\0') ? record->code : failure_code(target_);
@@ -139,7 +146,7 @@ class TargetAlerts {
       problem = fmt::format("{} keeps failing on {}{}", cause_and_subject(code), counted(window_.stuck, "record"),
                             record && record->others_accepted ? " but accepts others" : "");
     } else if (whole_target_fails(window_)) {
-      problem = fmt::format("{} has accepted nothing{}, with {} queued", cause_and_subject(code), since(),
+      problem = fmt::format("{} has accepted nothing{}, with {} queued", cause_and_subject(code), during(silence()),
                             counted(queue_.waiting_records, "record"));
     } else {
       const bool lanes_explain = window_.lanes_held > 0;

@@ -99,6 +99,7 @@ ApplianceStatus bad_status() {
   forwarder.state = ForwarderState::holding;
   forwarder.window.code = "no_connection";
   forwarder.window.failed_flights = 12;
+  forwarder.last_delivered = forwarder.since;
   forwarder.next_attempt = 5023s;
   forwarder.last_error = "cannot connect to hub.example:4222: no route to host";
   forwarder.last_error_at = 4960s;
@@ -190,7 +191,7 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
             "backlog     1,234,567 records, 1.3 GiB; the oldest is 2 d 4 h old\n"
             "targets     hub            needs attention 0/s, 1,234,560 queued, retry in 23 s\n"
             "              since startup: delivered 1,234,567, duplicates 12, rejected 2;\n"
-            "            last 1 s ago\n"
+            "            last 1 h 6 min ago\n"
             "              last error, 40 s ago: cannot connect to hub.example:4222: no route\n"
             "            to host\n"
             "            old-hub        gone       7 queued\n"
@@ -244,7 +245,7 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   ApplianceStatus status = good_status();
   ForwarderStatus& hub = status.targets[0].status;
   hub.state = ForwarderState::retrying;
-  hub.since = 1400s;
+  hub.last_delivered = hub.since = 1400s;
   hub.next_attempt = 5023s;
   hub.window.standing = StandingKind::doubted;
   hub.window.code = "server_error";
@@ -288,6 +289,20 @@ TEST(Report, ARecordThatIsStuck_IsTold_ThoughItsTargetFlows) {
   EXPECT_TRUE(attentions(status).at(0).problem.ends_with("(raised). It keeps failing on 1 record, next retry in 23 s"))
       << text;
   EXPECT_TRUE(status_answer(status)["on_hold"].flag());
+}
+
+TEST(Report, TargetThatFailsBetweenDeliveries_IsNotSaidToAcceptNothing) {
+  ApplianceStatus status = good_status();
+  ForwarderStatus& hub = status.targets[0].status;
+  hub.state = ForwarderState::retrying;
+  hub.since = status.monotonic - 1h;
+  hub.last_delivered = status.monotonic - 5s;
+  hub.window.standing = StandingKind::doubted;
+  hub.window.code = "server_error";
+  hub.window.refused = 100;
+  EXPECT_NE(attentions(status).at(0).problem.find("accepted nothing for 5 s"), std::string::npos);
+  hub.window.stuck = 100;
+  EXPECT_NE(attentions(status).at(0).problem.find("keeps failing on 100 records"), std::string::npos);
 }
 
 TEST(Report, WhereNothingRuns_ItSaysSo) {
