@@ -82,7 +82,7 @@ packages_for() {
           swift-proxy swift-account swift-container swift-object openssl systemd python3 xz-utils \
           odbc-postgresql odbc-mariadb libh2-java default-jdk-headless \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio \
-          curl chromium iproute2 mosquitto-clients zsh "$(promtool_package)"
+          curl chromium iproute2 mosquitto-clients zsh prometheus "$(promtool_package)"
         # Not every Debian release has these. The tests of a missing one are skipped.
         apt-cache show clickhouse-server influxdb victoria-metrics 2>/dev/null | sed -n 's/^Package: //p' || true ;;
       deb) echo dpkg-dev fakeroot lintian ;;

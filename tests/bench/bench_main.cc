@@ -50,6 +50,9 @@ int main(int argc, char** argv) {
                               {"idle_bytes", measure_idle_bytes, false, false},
                               {"slow_link", measure_slow_link, false, false},
                               {"fresh_latency", measure_fresh_latency, false, false},
+                              {"cut_link", measure_cut_link, false, false},
+                              {"refusal_cost", measure_refusal_cost, false, false},
+                              {"failed_memory", measure_failed_memory, false, false},
                               {"device", measure_device_writes}};
   if (words.empty()) {
     std::fputs("holdfast_bench [--quick] DIRECTORY [NAME]...; see tests/bench/run.sh --help\n", stderr);

@@ -64,4 +64,9 @@ void measure_idle_bytes(const Scale& scale);
 void measure_slow_link(const Scale& scale);
 void measure_fresh_latency(const Scale& scale);
 
+// The delivery rules under faults.
+void measure_cut_link(const Scale& scale);
+void measure_refusal_cost(const Scale& scale);
+void measure_failed_memory(const Scale& scale);
+
 }  // namespace holdfast

@@ -18,6 +18,8 @@
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
 # million pending records) run only when named. All of these use network namespaces and need root.
 #
+# cut_link (five minutes), refusal_cost (ten) and failed_memory test the delivery rules, and run only when named.
+#
 # Builds the release preset. Measures on the file system of DIRECTORY (/var/tmp): let it be the one that the spool will lie
 # on. --quick: smaller counts, within 70 s. What each name means, and what it must reach: docs/performance.md.
 set -euo pipefail
@@ -38,6 +40,7 @@ while [ $# -gt 0 ]; do
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     coherence | fleet_10k) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
+    cut_link | refusal_cost | failed_memory) names+=("$1") ;;
     wire_bytes | bundle_drain_thin | gateway_throughput) names+=("$1") ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) die "unknown argument '$1'; see tests/bench/run.sh --help" ;;

@@ -38,7 +38,7 @@ sockaddr_in loopback(int port) {
 }
 
 // False: the peer has hung up.
-bool take(int from, std::string& into, std::size_t most = kMostOut) {
+bool take(int from, std::string& into, std::size_t most) {
   char bytes[1u << 16];
   while (into.size() < most) {
     const ssize_t got = ::recv(from, bytes, std::min(sizeof bytes, most - into.size()), MSG_DONTWAIT);
@@ -86,6 +86,11 @@ TcpRelay::~TcpRelay() {
     ::close(link.server);
   }
   ::close(listener_);
+}
+
+std::size_t TcpRelay::bytes() const {
+  const std::lock_guard lock(mutex_);
+  return bytes_;
 }
 
 void TcpRelay::refuse(bool refusing) {
@@ -220,13 +225,20 @@ void TcpRelay::pass_time() {
   std::rotate(links_.begin(), links_.begin() + 1, links_.end());
 }
 
+bool TcpRelay::receive(int from, std::string& into, std::size_t most) {
+  const std::size_t before = into.size();
+  const bool open = take(from, into, most);
+  bytes_ += into.size() - before;
+  return open;
+}
+
 bool TcpRelay::carry_up(Link& link) {
   if (swallowing_) return true;
   if (deep_) return carry_up_buffered(link);
   const std::size_t held = link.up.size();
   const std::size_t most =
       per_second_ == 0 ? kMostOut : held + static_cast<std::size_t>(std::min<double>(kPacket, may_pass_));
-  const bool open = take(link.client, link.up, most);
+  const bool open = receive(link.client, link.up, most);
   if (per_second_ > 0) may_pass_ -= static_cast<double>(link.up.size() - held);
   const auto sent = [&](const std::string& word) { return link.up.find(word) != std::string::npos; };
   if (std::erase_if(words_, sent) > 0 && words_.empty()) link.deaf = true;
@@ -234,7 +246,7 @@ bool TcpRelay::carry_up(Link& link) {
 }
 
 bool TcpRelay::carry_up_buffered(Link& link) {
-  if (!take(link.client, link.up)) return false;
+  if (!receive(link.client, link.up, kMostOut)) return false;
   std::string part = link.up.substr(0, static_cast<std::size_t>(may_pass_));
   const std::size_t offered = part.size();
   const bool open = give(link.server, part);
@@ -245,7 +257,7 @@ bool TcpRelay::carry_up_buffered(Link& link) {
 
 bool TcpRelay::carry_down(Link& link) {
   if (swallowing_) return true;
-  const bool open = take(link.server, link.down);
+  const bool open = receive(link.server, link.down, kMostOut);
   if (link.deaf) {
     holding_ = holding_ || !link.down.empty();
     link.down.clear();

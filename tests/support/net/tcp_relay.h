@@ -22,6 +22,8 @@ class TcpRelay {
   TcpRelay& operator=(const TcpRelay&) = delete;
 
   int port() const { return port_; }
+  // Read from clients and servers so far.
+  std::size_t bytes() const;
 
   // New connections are closed at once, and those that there are end.
   void refuse(bool refusing);
@@ -61,6 +63,7 @@ class TcpRelay {
   void run(const std::stop_token& stop);
   void accept_one();
   void pass_time();
+  bool receive(int from, std::string& into, std::size_t most);
   bool carry_up(Link& link);
   bool carry_up_buffered(Link& link);
   bool carry_down(Link& link);
@@ -84,6 +87,7 @@ class TcpRelay {
   bool holding_ = false;
   bool losing_ = false;  // and swallowing, then
   std::optional<std::size_t> until_cut_;
+  std::size_t bytes_ = 0;
 
   std::jthread thread_;  // last: stops first
 };

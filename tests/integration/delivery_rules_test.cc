@@ -1,0 +1,303 @@
+// Rules D3 to D5 with the real program: what retries cost, and the order of records after an outage.
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+
+#include "tests/integration/field_scene.h"
+#include "tests/support/net/network_namespace.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+// A backoff that ignored costs would make at least four attempts in this time.
+constexpr auto kWatch = 10s;
+
+void expect_at_most(FieldDevice& device, RelayedHub& hub, std::size_t bytes, const std::string& name) {
+  ASSERT_TRUE(comes_true(device, [&] { return hub.link().bytes() > 0; }));
+  EXPECT_TRUE(stays([&] { return hub.link().bytes() <= bytes; }, kWatch)) << hub.link().bytes() << " bytes\n"
+                                                                          << json_text(device.box().status());
+  fmt::print("{}: {} bytes\n", name, hub.link().bytes());
+}
+
+void expect_alert_for_record(FieldDevice& device, std::size_t bytes) {
+  const auto is_named = [&] {
+    const Json record = device.target()["costliest_record"];
+    return record["bytes"].count() >= bytes && record["wasted_bytes"].count() > 0 &&
+           device.alert("target_on_hold")["text"].text().find(record["id"].text()) != std::string::npos;
+  };
+  EXPECT_TRUE(comes_true(device, is_named));
+}
+
+void retry_a_large_record() {
+  SCOPED_TRACE("502");
+  RelayedHub hub;
+  hub.answer_all(bare_answer(502));
+  FieldDevice device({hub.target(), "budget = \"30MB/month\""});
+  device.post(kPhoto, 2'000'000);
+  expect_at_most(device, hub, 4'100'000, "502 for 2 MB");
+  expect_alert_for_record(device, 2'000'000);
+
+  hub.answer_all({});
+  device.kick();
+  EXPECT_TRUE(arrive(device, hub, kPhoto, 1));
+}
+
+void retry_an_oversized_record() {
+  SCOPED_TRACE("413");
+  RelayedHub hub;
+  hub.answer_with([](const StubRequest& request) { return bare_answer(request.body.size() > 1000 ? 413 : 204); });
+  FieldDevice device({hub.target(), "budget = \"30MB/month\""});
+  device.post(kPhoto, 1'000'000);
+  ASSERT_TRUE(comes_true(device, [&] { return hub.requests(kPhoto) > 0; }));
+  device.post_readings(5);
+  // They do not gather, because they are the proof that the rejection needs.
+  EXPECT_TRUE(arrive(device, hub, kReading, 5));
+  expect_at_most(device, hub, 2'100'000, "413 for 1 MB");
+
+  device.kick();
+  EXPECT_TRUE(comes_true(device, [&] { return device.box().status()["accounting"]["quarantined"].count() == 1; }));
+}
+
+// The record needs 4 s, and no connection lasts longer than 2 s.
+void retry_a_record_that_is_always_cut(HubType type) {
+  const std::string name = fmt::format("cuts, {}", hub_type_name(type));
+  SCOPED_TRACE(name);
+  RelayedHub hub(type);
+  hub.link().slow_down(200'000);
+  hub.cut_every(2s);
+  FieldDevice device({hub.target(), "budget = \"10MB/month\""});
+  device.post(kPhoto, 800'000);
+  expect_alert_for_record(device, 800'000);
+  // A connection carries at most 400 kB, and the first may end before the record is sent.
+  expect_at_most(device, hub, 1'300'000, name);
+}
+
+void retry_readings(std::size_t readings, std::size_t page_bytes, std::size_t most_bytes) {
+  const std::string name = fmt::format("503 with a page of {} bytes", page_bytes);
+  SCOPED_TRACE(name);
+  RelayedHub hub;
+  hub.answer_all({503, {}, std::string(page_bytes, 'x')});
+  FieldDevice device({hub.target(), "budget = \"5MB/day\""});
+  device.post_readings(readings);
+  expect_at_most(device, hub, most_bytes, name);
+
+  hub.answer_all({});
+  device.post(kAlarm);
+  EXPECT_TRUE(arrive(device, hub, kAlarm, 1));
+}
+
+// holdfast stops reading a long error page. What arrives nevertheless shows only in an interface's counters.
+void retry_readings_with_a_huge_page() {
+  if (!why_no_namespaces().empty()) return;
+  constexpr std::uint64_t kOrdinaryShare = 480'000;
+  const NetworkNamespace network;
+  const NetworkNamespace::Scope inside(network);
+  const HttpStub endpoint([](const StubRequest&) { return StubAnswer{503, {}, std::string(300'000, 'x')}; });
+  FieldDevice device({http_hub_target(endpoint.url()), "budget = \"600KB/month\""});
+  ASSERT_EQ(device.box().command({"target", "hold", "hub"}).code, 0);
+  device.post_readings(500);
+  const std::uint64_t before = network.counters("lo").received;
+  const auto carried = [&] { return network.counters("lo").received - before; };
+  ASSERT_EQ(device.box().command({"target", "resume", "hub"}).code, 0);
+  ASSERT_TRUE(comes_true(device, [&] { return endpoint.requests() > 0; }));
+  EXPECT_FALSE(eventually([&] { return carried() > kOrdinaryShare; }, kWatch, 100ms));
+  fmt::print("503 with a page of 300000 bytes: {} bytes in {} requests\n", carried(), endpoint.requests());
+}
+
+TEST(Retries, OnABudget_CostLittle) {
+  in_parallel({retry_a_large_record, retry_an_oversized_record,
+               [] { retry_a_record_that_is_always_cut(HubType::http); },
+               [] { retry_a_record_that_is_always_cut(HubType::nats); }, [] { retry_readings(3000, 0, 100'000); },
+               [] { retry_readings(500, 50'000, 500'000); }, retry_readings_with_a_huge_page});
+}
+
+void throttle_new_records(std::size_t subjects) {
+  SCOPED_TRACE(fmt::format("429 for {} subjects", subjects));
+  std::atomic<std::size_t> requests = 0;
+  RelayedHub hub;
+  hub.answer_with([&](const StubRequest&) {
+    ++requests;
+    return bare_answer(429);
+  });
+  FieldDevice device({hub.target()});
+  std::size_t posted = 0;
+  Periodic records(0s, 50ms, [&] { device.post(fmt::format("reading.{}", posted++ % subjects), 1000); });
+  run_for(kWatch, {&records});
+  // A slow machine may read several new records before the first response.
+  EXPECT_LE(requests, 20 + posted / 10) << "of " << posted;
+  fmt::print("429: {} requests for {} records\n", requests.load(), posted);
+
+  hub.answer_all({});
+  device.kick();
+  EXPECT_TRUE(comes_true(device, [&] { return device.target()["delivered"].count() == posted; }));
+}
+
+void refuse_some_records(int status) {
+  SCOPED_TRACE(fmt::format("{} for some records", status));
+  constexpr std::size_t kBad = 100, kBadBytes = 1000;
+  std::atomic<std::size_t> refusals = 0;
+  RelayedHub hub;
+  hub.answer_with([&](const StubRequest& request) {
+    if (request.body.size() != kBadBytes) return StubAnswer();
+    ++refusals;
+    return bare_answer(status);
+  });
+  FieldDevice device({hub.target()});
+  for (std::size_t record = 0; record < kBad; ++record) device.post(kReading, kBadBytes);
+  Periodic good(0s, 250ms, [&] { device.post(kReading); });
+  run_for(2s, {&good});
+  ASSERT_TRUE(arrive(device, hub, kReading, good.calls()));
+
+  // A kick skips the current waits, and the next ones are twice as long. Only an accepted record shows that the
+  // failures are the records' own.
+  const auto all_wait_long = [&] {
+    if (device.target()["next_attempt_s"].number() > 1500) return true;
+    const std::size_t refused = refusals;
+    device.kick();
+    for (std::size_t posts = 0; posts < 2 * kBad && refusals < refused + kBad; ++posts) {
+      const std::size_t accepted = hub.count(kReading);
+      device.post(kReading);
+      eventually([&] { return hub.count(kReading) > accepted; }, 1s, 1ms);
+    }
+    return false;
+  };
+  ASSERT_TRUE(comes_true(device, all_wait_long));
+  const std::size_t refused = refusals, accepted = hub.count(kReading);
+  Periodic more(0s, 250ms, [&] { device.post(kReading); });
+  run_for(2s, {&more});
+  EXPECT_TRUE(arrive(device, hub, kReading, accepted + more.calls()));
+  EXPECT_EQ(refusals, refused);
+  EXPECT_EQ(device.target()["failing_records"].count(), kBad);
+  EXPECT_NE(device.alert("target_on_hold")["action"].text().find("reject_on"), std::string::npos);
+}
+
+TEST(Retries, OnAFreeLink_BackOffForTheTargetOrForTheRecordsThatFail) {
+  in_parallel({[] { throttle_new_records(1); }, [] { throttle_new_records(10); }, [] { refuse_some_records(409); },
+               [] { refuse_some_records(500); }});
+}
+
+TEST(Retries, ReadingsThatNatsConfirmed_AreSettledAlthoughThePhotoBehindThemIsCut) {
+  RelayedHub hub(HubType::nats);
+  hub.link().slow_down(100'000);
+  FieldDevice device({hub.target()});
+  ASSERT_EQ(device.box().command({"target", "hold", "hub"}).code, 0);
+  device.post_readings(5);
+  device.post(kPhoto, 900'000);
+  ASSERT_EQ(device.box().command({"target", "resume", "hub"}).code, 0);
+  ASSERT_TRUE(arrive(device, hub, kReading, 5));
+  const std::size_t before = hub.link().bytes();
+  ASSERT_TRUE(comes_true(device, [&] { return hub.link().bytes() > before + 100'000 || hub.count(kPhoto) > 0; }));
+  hub.link().refuse(true);
+  EXPECT_TRUE(comes_true(
+      device, [&] { return device.target()["delivered"].count() >= 5; }, 20s));
+}
+
+void keep_order_through_an_outage(const std::string& key) {
+  SCOPED_TRACE(key);
+  constexpr std::size_t kRecords = 40;
+  std::vector<std::string> expected, received;
+  HttpStub endpoint([&](const StubRequest& request) {
+    received.push_back(request.body.substr(0, request.body.find(',')));
+    return StubAnswer();
+  });
+  endpoint.stop();
+  FieldDevice device({http_hub_target(endpoint.url()) + key + '\n'});
+  device.post_readings(kRecords);
+  const auto has_failed_often = [&] {
+    device.kick();
+    return device.target()["failed_tries"].count() >= 6;
+  };
+  ASSERT_TRUE(comes_true(device, has_failed_often));
+  endpoint.start();
+  device.kick();
+  ASSERT_TRUE(comes_true(device, [&] { return device.target()["delivered"].count() == kRecords; }));
+  endpoint.stop();
+  expected.reserve(kRecords);
+  for (std::size_t number = 0; number < kRecords; ++number) expected.push_back(fmt::format("{{\"n\":{}", number));
+  EXPECT_EQ(received, expected);
+}
+
+TEST(Order, IsNotChangedByRefusedConnections) {
+  for (const char* key : {"in_flight = 1", "keep_order = true"}) keep_order_through_an_outage(key);
+}
+
+constexpr const char* kPrometheus = "/usr/bin/prometheus";
+
+class Prometheus {
+ public:
+  explicit Prometheus(const std::string& configuration) { std::ofstream(directory_ / "config.yml") << configuration; }
+
+  void start() {
+    program_.start({kPrometheus, "--config.file", directory_ / "config.yml", "--storage.tsdb.path", directory_ / "data",
+                    "--web.listen-address", fmt::format("127.0.0.1:{}", port_), "--web.enable-remote-write-receiver"},
+                   {directory_ / "log", directory_ / "log"});
+    ASSERT_TRUE(eventually([&] { return web_request(port_, "/-/ready").status == 200; }, 90s, 100ms))
+        << file_text(directory_ / "log");
+  }
+  void stop() {
+    program_.signal(SIGTERM);
+    ASSERT_EQ(program_.wait(90s), 0);
+  }
+  std::string write_url() const { return fmt::format("http://127.0.0.1:{}/api/v1/write", port_); }
+
+  // The times and values of the metric `level`.
+  std::vector<std::string> samples() const {
+    const Json answer = parse_json(web_request(port_, "/api/v1/query?query=level%5B1h%5D").body).value_or(Json());
+    std::vector<std::string> found;
+    for (const Json& series : answer["data"]["result"].list())
+      std::ranges::transform(series["values"].list(), std::back_inserter(found), json_text);
+    return found;
+  }
+
+ private:
+  const TemporaryDirectory directory_;
+  const int port_ = free_port();
+  Program program_;
+};
+
+// Prometheus rejects a sample that is older than the newest of its series.
+TEST(Order, WithKeepOrder_PrometheusStoresEverySampleAcrossAnOutage) {
+  if (!std::filesystem::exists(kPrometheus)) GTEST_SKIP() << "prometheus is not installed";
+  Prometheus receiver("");
+  ASSERT_NO_FATAL_FAILURE(receiver.start());
+  FieldDevice device({http_hub_target(receiver.write_url()) + "keep_order = true\n"});
+  const HttpStub exporter([level = 0](const StubRequest&) mutable {
+    return StubAnswer{200, {{"Content-Type", "text/plain; version=0.0.4"}}, fmt::format("level {}\n", ++level)};
+  });
+  Prometheus sender(fmt::format(R"(
+scrape_configs:
+  - job_name: tank
+    scrape_interval: 50ms
+    static_configs: [{{targets: ["127.0.0.1:{}"]}}]
+remote_write:
+  - url: {}
+    write_relabel_configs: [{{source_labels: [__name__], regex: level, action: keep}}]
+    queue_config: {{max_samples_per_send: 1, max_shards: 1}}
+    metadata_config: {{send: false}}
+)",
+                                exporter.port(), device.url("metrics")));
+  ASSERT_NO_FATAL_FAILURE(sender.start());
+  ASSERT_TRUE(comes_true(device, [&] { return receiver.samples().size() >= 5; }));
+
+  ASSERT_NO_FATAL_FAILURE(receiver.stop());
+  ASSERT_TRUE(comes_true(device, [&] { return device.target()["waiting_records"].count() >= 100; }));
+  ASSERT_NO_FATAL_FAILURE(receiver.start());
+  device.kick();
+
+  const std::vector<std::string> scraped = sender.samples();
+  EXPECT_TRUE(comes_true(device, [&] { return receiver.samples().size() >= scraped.size(); }));
+  std::vector<std::string> stored = receiver.samples();
+  stored.resize(scraped.size());
+  EXPECT_EQ(stored, scraped);
+  EXPECT_EQ(device.box().status()["accounting"]["quarantined"].count(), 0u);
+  fmt::print("{} samples\n", scraped.size());
+}
+
+}  // namespace
+}  // namespace holdfast
