@@ -58,7 +58,7 @@ Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
   for (Priority priority = 0; priority < kPriorities; ++priority) {
     used = {used.records + usage_.at(priority).records, used.bytes + usage_.at(priority).bytes};
     const std::size_t limit = by_priority && priority <= kUrgentPriority ? window().records : ordinary_limit;
-    if (seeks_small_) used.bytes = 0;
+    if (seeks_small_) used = {ready_.size() < window().held ? 0 : limit, 0};
     if (used.records >= limit || used.bytes >= window().bytes) break;
     room = {static_cast<Priority>(priority + 1), limit - used.records, window().bytes - used.bytes};
   }

@@ -69,9 +69,9 @@ Lane* Blame::end_attempt(const SendAttempt& attempt) {
 }
 
 void Blame::record_accepted(const SendAttempt& attempt) {
-  end_attempt(attempt);
-  if (streak_.lost_patience || (attempt.pending->is_newest && !attempt.pending->is_large()))
-    patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
+  const Lane* tested = end_attempt(attempt);
+  const bool passed_a_run = tested != nullptr && attempt.pending->is_newest && tested->skipped > patience_;
+  if (streak_.lost_patience || passed_a_run) patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || streak_.failed_batches >= kBatchesOfAnOutage)
     patience_ = kLeastPatience;
   Lanes& lanes = backlog_.lanes();

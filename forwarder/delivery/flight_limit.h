@@ -1,5 +1,5 @@
-// Limits the data in flight to what the link has carried in the last ten seconds, and one record beyond that. An urgent
-// record never waits behind more (D2). On a fast link the limit doubles with every round trip.
+// Limits the data in flight to what the link has carried in the last nine seconds, and one record beyond that. An
+// urgent record never waits behind more (D2). On a fast link the limit doubles with every round trip.
 //
 // Pure. Sizes are bytes on the link; times are monotonic.
 #pragma once
@@ -45,7 +45,7 @@ class FlightLimit {
     if (!accepted) return;
     forget_before(now);
     latency_ = latency;
-    // A batch is confirmed at once, although the link may have needed much longer than ten seconds for it.
+    // A batch is confirmed at once, although the link may have needed much longer for it.
     const double share = latency > kFullCredit ? std::chrono::duration<double>(kFullCredit) / latency : 1;
     const auto credit = static_cast<std::uint64_t>(static_cast<double>(slot.bytes) * share);
     of_second(second_) += credit;
@@ -64,7 +64,7 @@ class FlightLimit {
     bool has_one_beyond = false;
   };
 
-  static constexpr std::int64_t kSeconds = 10;
+  static constexpr std::int64_t kSeconds = 9;
   static constexpr Nanoseconds kFullCredit = std::chrono::seconds(6), kSlow = std::chrono::seconds(3);
   static constexpr std::uint64_t kLeastBytes = 4U << 10;  // under ten seconds at 1 KiB/s, with protocol overhead
 

@@ -153,7 +153,7 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
     const bool goes_first = is_urgent(pending.record) && (urgent_first || pending.failures.attempts < kQuickAttempts);
     const Priority tier = varies ? static_cast<Priority>(goes_first ? 0 : 1) : place.first;
     const bool tests_lane = lane != nullptr && lane->pause.is_active();
-    const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane->pause : blame_.pause()) : 0;
+    const std::int64_t cost = varies || tests_lane ? test_cost(pending, tests_lane ? lane : nullptr) : 0;
     choice.has_retry = choice.has_retry || pending.parked;
     if (choice.pending != nullptr && std::tuple(tier, cost, place) >= best) return;
     choice.pending = &pending;
@@ -165,13 +165,15 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
 }
 
 // The lowest goes first: a small record that has failed least and has waited longest (D3).
-std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Pause& pause) const {
+std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane) const {
   constexpr std::int64_t kAlways = std::int64_t{1} << 32;
   const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecord));
   const auto age = static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
-  if (pending.is_newest && is_affordable && prefers_newest(pause)) return -kAlways;
+  if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause : blame_.pause())) return -2 * kAlways;
+  const bool is_cheap_news = link_.is_metered() && is_affordable && pending.is_untried() && !(lane && lane->is_proven);
+  if (is_cheap_news) return -kAlways + (pending.is_newest ? 1 : 0);
   return (link_.is_metered() ? 2 : 1) * doublings + pending.failures.attempts + (pending.is_newest ? 2 : -age);
 }
 

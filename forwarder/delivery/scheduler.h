@@ -50,7 +50,7 @@ class Scheduler {
   TrackedRecord* first_ready_where(std::optional<bool> fresh);
   Choice choose_waiting(Nanoseconds now);
   Nanoseconds allowed_at(const TrackedRecord& pending, const Lane* lane, const std::optional<RetryShare>& share) const;
-  std::int64_t test_cost(const TrackedRecord& pending, const Pause& pause) const;
+  std::int64_t test_cost(const TrackedRecord& pending, const Lane* lane) const;
   Nanoseconds gathered_at(Nanoseconds now);
   LinkWait reason_for_silence();
 
