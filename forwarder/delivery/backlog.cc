@@ -2,6 +2,7 @@
 #include "forwarder/delivery/backlog.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 namespace holdfast {
@@ -72,7 +73,9 @@ void Backlog::forget(TrackedRecord& pending) {
 }
 
 void Backlog::offer(DueRecord record) {
-  if (is_tracked({record.sequence, record.priority}) || untracked_.contains(record.sequence)) return;
+  if (is_tracked({record.sequence, record.priority}) ||
+      untracked_.contains(Mark{record.sequence, record.priority}.position()))
+    return;
   if (!window().keep_order && link_.leaves_to_stick(record)) return skip(on_stick_, record.sequence);
   const Lane* lane = lane_of(record);
   if (is_urgent(record) && (lane == nullptr || record.sequence > lane->last)) urgent_news_ = true;
@@ -96,6 +99,7 @@ void Backlog::place(TrackedRecord pending) {
 void Backlog::skip(Skipped& group, Sequence sequence) {
   if (group.first == 0) group = {sequence, clock_.monotonic(), spool_.removals(), link_.stick_releases()};
   group.first = std::min(group.first, sequence);
+  ++group.records;
 }
 
 bool Backlog::skip_if_over_budget(TrackedRecord& pending) {
@@ -194,10 +198,13 @@ void Backlog::park(TrackedRecord pending) {
   if (parked_.size() > window().held + 2 * lanes_.size() + kReturnTogether) untrack_one();
 }
 
-// The one with the longest wait goes, and a large one last, because its wait is what protects the budget.
+// The one with the longest wait goes, but urgent records last, and large ones, whose wait protects the budget.
 void Backlog::untrack_one() {
   const TrackedRecord* chosen = nullptr;
-  const auto rank = [](const TrackedRecord& one) { return std::pair(!one.is_large(), one.failures.backoff_until); };
+  const auto rank = [](const TrackedRecord& one) {
+    return std::tuple(!is_urgent(one.record), !one.is_large(), one.failures.rejections == 0,
+                      one.failures.backoff_until);
+  };
   for (const auto& [place, pending] : parked_) {
     if (pending.blocks || pending.is_returning || pending.is_untried()) continue;
     if (chosen == nullptr || rank(pending) > rank(*chosen)) chosen = &pending;
@@ -208,9 +215,13 @@ void Backlog::untrack_one() {
   if (lane != nullptr) {
     lane->skip(mark);
   } else if (mark.sequence <= cursor_.after.at(mark.priority)) {
-    if (untracked() == 0) untracked_pause_ = {};
+    if (untracked() == 0) {
+      untracked_pause_ = {};
+      untracked_from_ = untracked_count_ = 0;
+      untracked_kicked_ = false;
+    }
     if (!untracked_pause_.is_active()) pause_untracked();
-    untracked_.insert({mark.sequence, mark.sequence + 1});
+    untracked_.insert({mark.position(), mark.position() + 1});
     ++untracked_count_;
     untracked_without_strikes_ = untracked_without_strikes_ || chosen->failures.strikes == 0;
   }
@@ -259,7 +270,7 @@ void Backlog::note_recovery(bool from_outage) {
     if (!lane.is_proven) lane.pause.skip(false);
     if (!lane.is_proven && from_outage) lane.pause = {};
   }
-  if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) retry_untracked_now();
+  if (untracked_from_ == 0 && std::exchange(untracked_without_strikes_, false)) untracked_pause_.skip(true);
 }
 
 void Backlog::read_again(Sequence from) {

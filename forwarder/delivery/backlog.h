@@ -114,10 +114,12 @@ class Backlog {
   void release_lane(Lanes::iterator lane);
   // The target accepts records again. `from_outage`: it had failed as a whole.
   void note_recovery(bool from_outage);
-  void retry_untracked_now() { untracked_pause_.skip(true); }
+  void kick_untracked() {
+    untracked_pause_.skip(true);
+    untracked_kicked_ = true;
+  }
 
  private:
-  static constexpr Sequence kBeyondAll = Sequence{1} << 62;
   static constexpr std::size_t kReturnTogether = 256;  // untracked records that are parked again at one time
 
   struct Usage {
@@ -131,16 +133,17 @@ class Backlog {
     Sequence first = 0;  // 0: none
     Nanoseconds since{0};
     std::uint64_t removals = 0, releases = 0;
+    std::int64_t records = 0;
   };
 
   Room room(std::size_t ordinary_limit) const;
   Result<std::vector<DueRecord>> due(Drain drain, DueCursor& cursor, std::size_t records, std::size_t bytes);
-  Result<std::vector<DueRecord>> due_from(Sequence first, std::size_t records);
+  Result<std::optional<DueRecord>> first_due(DueCursor cursor);
   void drop_beyond_cursor();
   bool reads_only_urgent() const;
   Result<bool> read_in_order(bool may_be_many);
   Result<void> read_fresh(FreshShare& fresh, bool is_outage);
-  Result<void> fetch_for_lane(Lanes::iterator held);
+  Result<void> fetch_for_lane(Lanes::iterator held, int& searches);
   Nanoseconds untracked_at() const;
   Result<void> fetch_untracked();
   void reconsider_skipped();
@@ -184,9 +187,9 @@ class Backlog {
 
   RangeSet untracked_;
   std::size_t untracked_count_ = 0;
-  bool untracked_without_strikes_ = false;
+  bool untracked_without_strikes_ = false, untracked_kicked_ = false;
   Pause untracked_pause_;
-  Sequence untracked_from_ = 0;  // where the current round goes on; 0 between rounds
+  std::uint64_t untracked_from_ = 0;  // the position at which the current round goes on; 0 between rounds
 };
 
 }  // namespace holdfast

@@ -10,9 +10,9 @@ namespace {
 
 constexpr std::size_t kFewRecords = 2;
 constexpr int kSearchesPerRead = 64;  // single records, in search of one for a lane's test
-constexpr std::size_t kFetchBytes = std::size_t{1} << 20;
-// Skipped records may have been removed. Finding out means reading them again, which for a stick is a whole backlog.
-constexpr Nanoseconds kOverBudgetRecheck = std::chrono::minutes(1), kStickRecheck = std::chrono::hours(1);
+constexpr Sequence kBeyondAll = Sequence{1} << 62;
+// Some skipped records may have been removed. Finding out means reading all of them again.
+constexpr Nanoseconds kRecheckPerRecord = std::chrono::seconds(10), kLongestRecheck = std::chrono::hours(1);
 constexpr Nanoseconds kLongAgo = std::chrono::days(365);
 
 // The spool never rewinds it.
@@ -20,6 +20,13 @@ DueCursor fixed_cursor(Sequence after) {
   DueCursor cursor;
   cursor.generation = std::numeric_limits<std::uint64_t>::max();
   cursor.after.fill(after);
+  return cursor;
+}
+
+// It reads only this priority.
+DueCursor cursor_from(Mark first) {
+  DueCursor cursor = fixed_cursor(kBeyondAll);
+  cursor.after.at(first.priority) = std::max<Sequence>(first.sequence, 1) - 1;
   return cursor;
 }
 
@@ -31,9 +38,15 @@ Result<std::vector<DueRecord>> Backlog::due(Drain drain, DueCursor& cursor, std:
   return found;
 }
 
-Result<std::vector<DueRecord>> Backlog::due_from(Sequence first, std::size_t records) {
-  DueCursor cursor = fixed_cursor(first - 1);
-  return due(Drain::fifo, cursor, records, kFetchBytes);
+// Reads on if a record cannot be opened.
+Result<std::optional<DueRecord>> Backlog::first_due(DueCursor cursor) {
+  for (;;) {
+    const auto before = cursor.after;
+    auto found = due(Drain::fifo, cursor, 1, window().bytes);
+    if (!found.ok()) return found.error();
+    if (!found->empty()) return std::optional(std::move(found->front()));
+    if (cursor.after == before) return std::optional<DueRecord>();
+  }
 }
 
 // A record has only its wall time. If that lies in the future, the clock was set back, and it may have waited long.
@@ -82,9 +95,10 @@ Result<void> Backlog::read(Reading reading, int turns) {
   if (fresh_) HOLDFAST_TRY(read_fresh(*fresh_, reading.is_outage || reads_only_urgent()));
   if (!link_.is_open()) return {};
   const Nanoseconds now = clock_.monotonic();
+  int searches = kSearchesPerRead;
   for (auto lane = lanes_.begin(); lane != lanes_.end();) {
     const auto current = lane++;
-    if (now >= current->second.pause.end(Urgency::ordinary)) HOLDFAST_TRY(fetch_for_lane(current));
+    if (now >= current->second.pause.end(Urgency::ordinary)) HOLDFAST_TRY(fetch_for_lane(current, searches));
   }
   return now >= untracked_at() ? fetch_untracked() : Result<void>();
 }
@@ -118,10 +132,11 @@ Result<bool> Backlog::read_in_order(bool may_be_many) {
   const auto before = cursor.after;
   auto found = due(window().drain, cursor, is_partial && !may_be_many ? 1 : room.records, room.bytes);
   if (!found.ok()) return found.error();
-  cursor_.generation = cursor.generation;
+  const bool was_rewound = std::exchange(cursor_.generation, cursor.generation) != cursor.generation;
   for (Priority priority = 0; priority < kPriorities; ++priority) {
     if (cursor.after.at(priority) != kBeyondAll) cursor_.after.at(priority) = cursor.after.at(priority);
   }
+  if (was_rewound) drop_beyond_cursor();
   for (DueRecord& record : *found) offer(std::move(record));
   // Records that cannot be opened are passed over, so only a cursor that stands still means that there are none.
   return !found->empty() || cursor.after != before;
@@ -147,19 +162,20 @@ Result<void> Backlog::read_fresh(FreshShare& fresh, bool is_outage) {
 
 void Backlog::reconsider_skipped() {
   if (!link_.is_open()) return;
-  const auto may_be_gone = [&](const Skipped& group, Nanoseconds recheck) {
-    return group.removals != spool_.removals() && clock_.monotonic() - group.since >= recheck;
+  const auto may_be_gone = [&](const Skipped& group) {
+    return group.removals != spool_.removals() &&
+           clock_.monotonic() - group.since >= std::min(group.records * kRecheckPerRecord, kLongestRecheck);
   };
   const auto fits = [&](bool urgent) {
     return over_budget(urgent).smallest > 0 && link_.fit(over_budget(urgent).smallest, urgent) == BudgetFit::fits;
   };
-  if (over_budget_.first != 0 && (fits(false) || fits(true) || may_be_gone(over_budget_, kOverBudgetRecheck))) {
+  if (over_budget_.first != 0 && (fits(false) || fits(true) || may_be_gone(over_budget_))) {
     read_again(std::exchange(over_budget_, {}).first);
     over_budget_sizes_ = {};
   }
   const std::uint64_t releases = link_.stick_releases();
   if (on_stick_.first == 0) return;
-  if (!link_.is_metered() || releases != on_stick_.releases || may_be_gone(on_stick_, kStickRecheck))
+  if (!link_.is_metered() || releases != on_stick_.releases || may_be_gone(on_stick_))
     read_again(std::exchange(on_stick_, {}).first);
 }
 
@@ -172,15 +188,16 @@ Nanoseconds Backlog::next_fetch() const {
 }
 
 // Parks the lane's first untried record, so that its tests advance through it (D1).
-Result<void> Backlog::fetch_for_lane(Lanes::iterator held) {
+Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   Lane& lane = held->second;
-  for (int turn = 0; turn < kSearchesPerRead && lane.can_supply_next(); ++turn) {
-    auto found = due_from(std::max(lane.search_from, lane.first), 1);
-    if (!found.ok()) return found.error();
-    lane.search_from = (found->empty() ? lane.last : found->front().sequence) + 1;
-    if (found->empty() || find_lane(lanes_, found->front()) != held) continue;
-    TrackedRecord next = describe(std::move(found->front()));
-    if (is_tracked(next.mark()) || untracked_.contains(next.record.sequence)) continue;
+  for (; searches > 0 && lane.can_supply_next(); --searches) {
+    auto read = first_due(fixed_cursor(std::max(lane.search_from, lane.first) - 1));
+    if (!read.ok()) return read.error();
+    std::optional<DueRecord>& found = *read;
+    lane.search_from = (found ? found->sequence : lane.last) + 1;
+    if (!found || find_lane(lanes_, *found) != held) continue;
+    TrackedRecord next = describe(std::move(*found));
+    if (is_tracked(next.mark()) || untracked_.contains(next.mark().position())) continue;
     lane.has_next = next.was_skipped = true;
     lane.is_blocked = next.blocks = window().keep_order;
     park(std::move(next));
@@ -195,10 +212,11 @@ Result<void> Backlog::fetch_for_lane(Lanes::iterator held) {
 Result<void> Backlog::fetch_newest() {
   const Sequence end = spool_.next_sequence();
   for (Sequence back = 1; back < end; back *= 4) {
-    auto found = due_from(end - back, 1);
-    if (!found.ok()) return found.error();
-    if (found->empty()) continue;
-    TrackedRecord newest = describe(std::move(found->front()));
+    auto read = first_due(fixed_cursor(end - back - 1));
+    if (!read.ok()) return read.error();
+    std::optional<DueRecord>& found = *read;
+    if (!found) continue;
+    TrackedRecord newest = describe(std::move(*found));
     const Mark mark = newest.mark();
     if (const auto ready = ready_.find(place_of(mark)); ready != ready_.end()) ready->second.is_newest = true;
     const bool is_unread = mark.sequence > cursor_.after.at(mark.priority) && !is_tracked(mark);
@@ -219,16 +237,22 @@ Result<void> Backlog::fetch_untracked() {
   const auto range = std::ranges::upper_bound(untracked_.ranges(), untracked_from_, {}, &RangeSet::Range::end);
   if (range == untracked_.ranges().end()) {
     untracked_from_ = 0;
+    untracked_kicked_ = false;
     pause_untracked();
     return {};
   }
-  const Sequence first = std::max(untracked_from_, range->first), end = range->end;
-  auto found = due_from(first, static_cast<std::size_t>(std::min<Sequence>(kReturnTogether / 2, end - first)));
+  const std::uint64_t first = std::max(untracked_from_, range->first), end = range->end;
+  const Priority priority = Mark::at(first).priority;
+  DueCursor cursor = cursor_from(Mark::at(first));
+  const auto most = static_cast<std::size_t>(std::min<std::uint64_t>(kReturnTogether / 2, end - first));
+  auto found = due(Drain::fifo, cursor, most, window().bytes / 2);
   if (!found.ok()) return found.error();
-  untracked_from_ = found->empty() ? end : std::min(end, found->back().sequence + 1);
+  const std::uint64_t reached = Mark{cursor.after.at(priority), priority}.position();
+  untracked_from_ = reached < first ? end : std::min(end, reached + 1);
   untracked_.erase({first, untracked_from_});
   for (DueRecord& record : *found) {
-    if (record.sequence >= end || is_tracked({record.sequence, record.priority})) continue;
+    const Mark mark{record.sequence, record.priority};
+    if (mark.position() >= end || is_tracked(mark)) continue;
     untracked_count_ -= std::min<std::size_t>(untracked_count_, 1);
     TrackedRecord pending = describe(std::move(record));
     // A range may include records that have not failed. They keep their order.
@@ -237,18 +261,16 @@ Result<void> Backlog::fetch_untracked() {
       continue;
     }
     pending.is_returning = true;
-    pending.failures = {.attempts = kQuickAttempts, .strikes = 1, .code = "refused"};
+    pending.failures = {.attempts = kQuickAttempts, .strikes = 1, .code = "refused", .kicked = untracked_kicked_};
     park(std::move(pending));
   }
-  if (untracked_.ranges().empty()) untracked_from_ = untracked_count_ = 0;
   return {};
 }
 
 Result<bool> Backlog::load(TrackedRecord& pending) {
   DueRecord& record = pending.record;
   if (!pending.loaded) {
-    DueCursor cursor = fixed_cursor(kBeyondAll);
-    cursor.after.at(record.priority) = record.sequence - 1;
+    DueCursor cursor = cursor_from(pending.mark());
     auto found = due(Drain::priority, cursor, 1, window().bytes);
     if (!found.ok()) return found.error();
     if (found->empty() || found->front().sequence != record.sequence) {
@@ -294,9 +316,9 @@ Result<void> Backlog::forget_removed() {
   if (untracked() == 0 && over_budget_.first == 0 && on_stick_.first == 0 && lanes_.empty()) return {};
   const auto oldest = spool_.oldest_due(options_.number);
   if (!oldest.ok()) return oldest.error();
-  untracked_.erase({0, oldest->value_or(kBeyondAll)});
   if (oldest->has_value()) return {};
   lanes_.clear();
+  untracked_ = {};
   over_budget_ = on_stick_ = {};
   over_budget_sizes_ = {};
   return {};

@@ -92,7 +92,10 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   const bool is_final = outcome.kind == OutcomeKind::rejected && pending.failures.has_proof(blame_.accepted());
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
-  limit_.reported(entry.slot, is_accepted(outcome), now - entry.sent_at, now);
+  // The target may know better by now how well the record compresses.
+  const bool is_carried = adapts_to_link_ && is_accepted(outcome);
+  limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,
+                  now - entry.sent_at, now);
   if (TargetLink* uplinks = link_.uplinks())
     uplinks->reported(pending.record.bytes, is_accepted(outcome), was_not_tried);
   if (entry.in_retry_share) link_.note_waste(0, -entry.attempt.cost);

@@ -124,8 +124,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
   if (attempt.tests_target || attempt.tests_lane) backlog_.next_round();
   pending.round = backlog_.round();
-  pending.is_newest = false;
-  pending.is_returning = pending.is_returning && is_rejection;  // until its rejection is final
+  pending.is_newest = pending.is_returning = false;
   return pending;
 }
 
@@ -254,7 +253,7 @@ void Blame::skip_waits(bool by_operator) {
   if (!by_operator) return;
   streak_.retries = {};
   streak_.last_cost = 0;
-  backlog_.retry_untracked_now();
+  backlog_.kick_untracked();
 }
 
 }  // namespace holdfast

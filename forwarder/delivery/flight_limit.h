@@ -38,16 +38,16 @@ class FlightLimit {
     load = slot.is_beyond ? Load{load.bytes, true} : Load{load.bytes + slot.bytes, load.has_one_beyond};
     after_urgent_ = slot.urgent;
   }
-  // `latency` is the time since the record was sent.
-  void reported(const Slot& slot, bool accepted, Nanoseconds latency, Nanoseconds now) {
+  // `carried` is zero unless the record was accepted. `latency` is the time since it was sent.
+  void reported(const Slot& slot, std::size_t carried, Nanoseconds latency, Nanoseconds now) {
     Load& load = load_of(slot.urgent);
     load = slot.is_beyond ? Load{load.bytes, false} : Load{load.bytes - slot.bytes, load.has_one_beyond};
-    if (!accepted) return;
+    if (carried == 0) return;
     forget_before(now);
     latency_ = latency;
     // A batch is confirmed at once, although the link may have needed much longer for it.
     const double share = latency > kFullCredit ? std::chrono::duration<double>(kFullCredit) / latency : 1;
-    const auto credit = static_cast<std::uint64_t>(static_cast<double>(slot.bytes) * share);
+    const auto credit = static_cast<std::uint64_t>(static_cast<double>(carried) * share);
     of_second(second_) += credit;
     carried_ += credit;
   }

@@ -82,8 +82,8 @@ Result<Nanoseconds> Forwarder::step() {
     sleep = kSpoolPause;
   }
   link_.close_if_idle();
-  HOLDFAST_TRY(note_stall());
   publish();
+  HOLDFAST_TRY(note_stall());
   window_full_ = options_.by_stick_only || backlog_.takes_nothing();
   const std::lock_guard lock(mutex_);
   status_.step_entered.reset();
@@ -222,7 +222,10 @@ std::span<const Delivery> Forwarder::grow() {
   const Nanoseconds now = clock_.monotonic();
   if (held_ || finishing_ || !spool_result_.ok()) return batch_.deliveries();
   const std::size_t before = batch_.deliveries().size();
-  spool_result_ = now - read_at_ >= kCatchUpEvery || backlog_.is_rewound() ? catch_up() : forget_removed();
+  // A small window would otherwise run empty between two reads.
+  const bool runs_dry = backlog_.ready().empty() && batch_.unsettled() * 4 >= backlog_.in_flight().size() + 1;
+  const bool must_read = now - read_at_ >= kCatchUpEvery || backlog_.is_rewound() || runs_dry;
+  spool_result_ = must_read ? catch_up() : forget_removed();
   if (spool_result_.ok()) spool_result_ = batch_.fill(now);
   note_sent(before);
   return batch_.deliveries();
@@ -269,7 +272,7 @@ void Forwarder::note_sent(std::size_t first_place) {
 // The records that now pile up should be known to be unsent after a power cut.
 Result<void> Forwarder::note_stall() {
   if (!options_.sent || options_.by_stick_only) return {};
-  const ForwarderState state = state_of(describe_window(backlog_, blame_, scheduler_, link_, clock_.monotonic()));
+  const ForwarderState state = status_.state;  // only this thread changes it
   stalled_ = none_accepted_ && state == ForwarderState::holding;
   const bool pauses = state == ForwarderState::waiting || state == ForwarderState::held_by_operator;
   if (stalled_ || pauses) options_.sent->narrow();

@@ -22,6 +22,7 @@ class FreshShare {
   }
 
   bool is_fresh(Sequence sequence) const { return sequence >= boundary_; }
+  Sequence boundary() const { return boundary_; }
   DueCursor& cursor() { return cursor_; }
 
   static constexpr std::size_t kNewestKept = 16;  // records: a few seconds of a slow link

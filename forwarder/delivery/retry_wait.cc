@@ -55,8 +55,9 @@ Nanoseconds Failures::paid_at(bool metered) const {
 // Once the target accepts records again, a record that only shared its failure need not wait for its own backoff.
 Nanoseconds Failures::next_attempt(std::uint64_t accepted, bool metered) const {
   if (kicked) return Nanoseconds(0);
+  const Nanoseconds backoff = metered ? backoff_until : std::min(backoff_until, last_at + kLongestFreeWait);
   const bool cleared = others_accepted(accepted) && strikes == 0;
-  return std::max(paid_at(metered), cleared ? Nanoseconds(0) : backoff_until);
+  return std::max(paid_at(metered), cleared ? Nanoseconds(0) : backoff);
 }
 
 }  // namespace holdfast

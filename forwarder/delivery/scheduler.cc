@@ -126,7 +126,10 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
   for (auto at = ready.begin(); at != ready.end();) {
     const Backlog::Place place = at->first;
     TrackedRecord& pending = (at++)->second;
-    if (fresh && backlog_.fresh()->is_fresh(place.second) != *fresh) continue;
+    if (fresh && backlog_.fresh()->is_fresh(place.second) != *fresh) {
+      at = ready.lower_bound({place.first, *fresh ? backlog_.fresh()->boundary() : ~Sequence{0}});
+      continue;
+    }
     if (backlog_.is_in_flight(pending.record.envelope.subject)) continue;
     if (!backlog_.skip_if_over_budget(pending)) return &pending;
     at = ready.upper_bound(place);

@@ -10,11 +10,11 @@ namespace {
 
 constexpr std::size_t kSentFileBytes = 4096, kSentChecksumBytes = 4;
 constexpr std::string_view kSentMagic = "HFS1";
-constexpr Sequence kPositionsPerPriority = Sequence{1} << 60;
+constexpr Sequence kPositionsPerPriority = Sequence{1} << Mark::kSequenceBits;
 
 // Records of one priority are sent in order, so their positions form few ranges.
 std::uint64_t sent_position(Priority priority, Sequence sequence) {
-  return priority * kPositionsPerPriority + sequence;
+  return Mark{sequence, priority}.position();
 }
 
 RangeSet::Range range_from(Mark record, Sequence count = 1) {

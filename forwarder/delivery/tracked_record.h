@@ -22,6 +22,13 @@ struct WindowOptions {
 struct Mark {
   Sequence sequence = 0;
   Priority priority = 0;
+
+  // One number for both, by which the records of a priority are adjacent.
+  std::uint64_t position() const { return (std::uint64_t{priority} << kSequenceBits) + sequence; }
+  static Mark at(std::uint64_t position) {
+    return {position % (std::uint64_t{1} << kSequenceBits), static_cast<Priority>(position >> kSequenceBits)};
+  }
+  static constexpr int kSequenceBits = 60;
 };
 
 // From this size on, an attempt costs more than the connection that it needs.
