@@ -84,7 +84,7 @@ add_dependencies(default_tests room_tests holdfast)
 
 # These start first, as do programs that run in shards: a fresh build tree has no timing history.
 string(JOIN | slow_programs sql_fault sql_target sql target_contract certification full_disk unsettled nats_source
-       nats_upstream memory fleet index_crash uplink_link gateway gateway_parity carry spool_retention small_disk
+       nats_upstream memory fleet index_crash uplink_link gateway gateway_parity carry urgent_delivery delivery_rules spool_retention small_disk
        tidy)
 
 # One program per test file: <room>/.../<name>_test.cc becomes <room>_<name>_test, labelled with its room.

@@ -266,6 +266,8 @@ void Backlog::release_lane(Lanes::iterator lane) {
 void Backlog::note_recovery(bool from_outage) {
   if (newest_) drop_if_untried(*newest_);
   newest_.reset();
+  // Little is read during an outage. The rest should come before a large retry.
+  if (from_outage) has_unread_ = is_rewound_ = true;
   for (auto& [name, lane] : lanes_) {
     if (!lane.is_proven) lane.pause.skip(false);
     if (!lane.is_proven && from_outage) lane.pause = {};

@@ -71,7 +71,7 @@ class Backlog {
   bool is_full() const { return room(window().records).priorities < kPriorities; }
   bool takes_nothing() const { return room(ordinary_limit_).priorities == 0; }
   bool has_unread() const { return has_unread_; }
-  // Until the next read(), ready records may be out of order.
+  // Until the next read(), unread records may be due before those that are known.
   bool is_rewound() const { return is_rewound_; }
   bool seeks_small() const { return seeks_small_ && has_unread_; }
   // When read() will have to fetch a record for a retry or a test.

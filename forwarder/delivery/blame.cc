@@ -108,7 +108,9 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   }
   const bool is_rejection = outcome.kind == OutcomeKind::rejected;
   Failures& failures = pending.failures;
-  if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection) ++failures.strikes;
+  // Many records that fail again cost more than one, so their waits grow faster.
+  if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection)
+    failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
   if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
   if (failures.attempts++ == 0) {
     failures.first_at = now;

@@ -358,7 +358,7 @@ void Forwarder::publish() {
   const Nanoseconds next = plan_.first != nullptr ? now : std::max(plan_.until, now);
 
   const std::lock_guard lock(mutex_);
-  if (state != status_.state) status_.since = troubled ? *trouble_began_ : now;
+  if (state != status_.state || troubled) status_.since = troubled ? *trouble_began_ : now;
   status_.state = state;
   status_.window = window;
   status_.link = std::move(link);

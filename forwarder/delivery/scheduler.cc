@@ -84,7 +84,8 @@ Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
 
 Scheduler::Choice Scheduler::choose(Nanoseconds now) {
   if (blame_.holds_new_records()) return choose_waiting(now);
-  TrackedRecord* ready = backlog_.is_rewound() ? nullptr : first_ready();
+  if (backlog_.is_rewound()) return {.until = now};
+  TrackedRecord* ready = first_ready();
   Choice choice = now >= retry_at_ ? choose_waiting(now) : Choice{.until = retry_at_};
   if (choice.pending == nullptr) retry_at_ = choice.until;
   if (choice.pending == nullptr || ready == nullptr) {
