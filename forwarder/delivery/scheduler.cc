@@ -203,7 +203,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const bool hurries = urgent && backlog_.has_urgent_news();
   const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records());
   // The target's backoff stands for that of a lane which has only failed with it.
-  if (lane != nullptr && (lane->is_proven || !waits_for_target))
+  // A rejection that only needs confirming is no test of its lane.
+  if (lane != nullptr && (lane->is_proven || !waits_for_target) && !pending.failures.has_proof(blame_.accepted()))
     at = std::max(at, lane->pause.end(hurries ? Urgency::new_urgent : urgency));
   if (!waits_for_target) return at;
   if (blame_.is_in_test() && !hurries) return kNever;

@@ -7,6 +7,7 @@ namespace {
 
 constexpr int kSurveyedPerSubject = 8;      // bounds the simulator's time; looking at fewer only finds less
 constexpr double kCostMargin = 1.25;        // the uplink's estimate moves while it learns
+constexpr double kMostUnrefunded = 256e3;   // bytes
 constexpr double kWastedBudgetShare = 0.5;  // beyond this, a budget was not "spent on deliveries"
 
 void keep_older(const Record*& kept, const Record& record) {
@@ -101,6 +102,8 @@ bool History::fits_budget(const Record& record) const {
   for (const Amount& amount : world.in_flight) {
     if (amount.records > 0) needed += static_cast<double>(uplink->estimate(amount.bytes, amount.records));
   }
+  // What the other target has paid in advance is refunded up to a second after its confirmation.
+  if (world.scenario.targets.size() > 1) needed += std::min(world.link.full_speed(), kMostUnrefunded);
   const double reserve = record.urgent() ? 0 : static_cast<double>(status.budget->reserve);
   return needed * kCostMargin + reserve <= static_cast<double>(status.budget->left);
 }

@@ -80,6 +80,9 @@ void Checks::settled(const Settlement& settlement) {
   if (settlement.fate == Fate::rejected && !seen.rejection_proven)
     fail(Rule::d1, "#{} was given up, but no record was accepted between its rejections", record.sequence);
   seen_.remove(record);
+  // A record that goes to the quarantine has moved too.
+  if (settlement.fate != Fate::rejected) return;
+  for (Stopwatch* watch : {&silent_, &stuck_}) watch->reset(world_.now());
 }
 
 void Checks::offered(const Transfer& transfer, std::size_t batch) {
