@@ -15,11 +15,12 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
   const LinkStatus& link = target.link;
   const std::string text = link_wait_text(link_answer(link));
   Alert wait{"", target.target, fmt::format("target {} {}", target.target, text.empty() ? "waits for an uplink" : text),
-             "nothing. `holdfast uplink open` lets an uplink send sooner; add `--bytes SIZE` if its budget is spent",
+             "no action is needed. `holdfast uplink open` lets an uplink send sooner; "
+             "add `--bytes SIZE` if its budget is spent",
              Health::ok};
-  if (link.wait == LinkWait::gathering) wait.action = "nothing. `holdfast sync` sends them now";
+  if (link.wait == LinkWait::gathering) wait.action = "no action is needed. `holdfast sync` sends them now";
   if (link.wait == LinkWait::stick)
-    wait.action = "nothing. `holdfast carry load` puts records on a stick and applies its receipts";
+    wait.action = "no action is needed. `holdfast carry load` puts records on a stick and applies its receipts";
 
   const std::vector<const UplinkStatus*> uplinks = uplinks_of(status, target);
   const auto down = std::ranges::find(uplinks, UplinkReason::link_down, &UplinkStatus::reason);

@@ -15,6 +15,7 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kBlip = std::chrono::seconds(30);  // a target that fails for no longer raises no alert
+constexpr std::uint64_t kOtherRecordsBytes = 100'000;    // an opening also sends the small records that have gathered
 constexpr std::uint64_t kWastedShare = 5;  // a budget counts as spent on deliveries if failures took at most a fifth
 
 const char* general_action(Health severity) {
@@ -43,7 +44,7 @@ bool contact_is_due(const ForwarderStatus& status) {
 }
 
 bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink) {
-  if (link.wait == LinkWait::budget) return link.uplink.empty() || link.uplink == uplink.name;
+  if (link.wait == LinkWait::budget || link.needed_bytes > 0) return link.uplink.empty() || link.uplink == uplink.name;
   return link.wait == LinkWait::closed && uplink.reason == UplinkReason::budget_spent;
 }
 
@@ -210,7 +211,7 @@ class TargetAlerts {
         name_ + " has a record that is too large for its uplink's budget, even after a renewal",
         fmt::format("raise the budget, or run `holdfast uplink open {} --bytes {}`",
                     link.uplink.empty() ? "NAME" : link.uplink,
-                    link.needed_bytes == 0 ? "SIZE" : needed_bytes_text(link.needed_bytes)));
+                    link.needed_bytes == 0 ? "SIZE" : needed_bytes_text(link.needed_bytes + kOtherRecordsBytes)));
   }
 
   // Waiting for a budget is normal only if deliveries have spent it.

@@ -40,14 +40,18 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     const bool has_share = scheduler.fits_retry_share(pending, share);
     const Nanoseconds next = scheduler.own_wait(pending);
     const bool is_passed = blame.accepted() > failures.accepted_at_first && now - failures.first_at > kStuckWait;
-    const bool keeps_failing = !in_lane && (failures.strikes >= kStuckStrikes || is_passed);
+    const bool keeps_failing = (!in_lane || pending.blocks) && (failures.strikes >= kStuckStrikes || is_passed);
     if (has_share && next - failures.last_at <= kStuckWait && !keeps_failing) return;
     ++status.stuck;
     const auto wasted = static_cast<std::uint64_t>(std::max<std::int64_t>(failures.wasted, 0));
     if (status.costliest && status.costliest->wasted_bytes >= wasted) return;
-    status.costliest = {pending.record.id,   failures.code, pending.record.bytes,
-                        failures.attempts,   wasted,        has_share ? std::optional(next) : std::nullopt,
-                        failures.strikes > 0};
+    status.costliest = {pending.record.id,
+                        failures.code,
+                        pending.record.bytes,
+                        failures.attempts,
+                        wasted,
+                        has_share ? std::optional(next) : std::nullopt,
+                        failures.strikes > 0 || failures.accepted_at_last > failures.accepted_at_first};
   };
   for (const auto& [place, pending] : backlog.parked()) {
     if (!pending.is_untried()) count(pending);
@@ -58,7 +62,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     if (!pending.is_untried()) count(pending);
   }
   status.records += status.refused;
-  if (status.costliest) status.stuck += backlog.untracked();
+  status.stuck += backlog.untracked();
   if (*status.code == '\0' && status.lanes_held + status.apart > 0) status.code = "refused";
   if (status.standing != StandingKind::good) status.code = blame.code();
   return status;

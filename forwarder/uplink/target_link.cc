@@ -270,7 +270,7 @@ std::int64_t TargetLink::landed() {
   }
   current_->end_flight(failed.records == 0 && accepted.records > 0 ? carried : 0, took);
   if (accepted.records == 0) return carried;
-  return failed.records == 0 ? 0 : expected + excess;
+  return failed.records == 0 ? 0 : std::min(expected + excess, carried);
 }
 
 void TargetLink::monitor() {

@@ -26,7 +26,11 @@ void tell_of_files(const IndexLock& index, SpoolStatus& status, Counts& counts, 
 
 void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus& status, Counts& in_files,
                      Oldest& oldest) {
-  state->custody.add_oldest(oldest);
+  // A large record is in a file at once, while older small ones are still in the journal.
+  Oldest in_journal;
+  state->custody.add_oldest(in_journal);
+  for (const auto& [target, accepted] : in_journal)
+    oldest[target] = oldest.contains(target) ? std::min(oldest[target], accepted) : accepted;
   for (std::size_t i = 0; i < state->manifest.targets.size(); ++i) {
     const auto number = static_cast<TargetNumber>(i + 1);
     const TargetState& known = state->custody.target(number);

@@ -8,7 +8,7 @@ file(GLOB simulator CONFIGURE_DEPENDS *.cc)
 
 foreach(part simulator scheduler uplink)
   add_library(delivery_sim_${part} OBJECT ${${part}})
-  set_target_properties(delivery_sim_${part} PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0)
+  set_target_properties(delivery_sim_${part} PROPERTIES UNITY_BUILD "$CACHE{CMAKE_UNITY_BUILD}" UNITY_BUILD_BATCH_SIZE 0)
   target_include_directories(delivery_sim_${part} PRIVATE ${CMAKE_SOURCE_DIR})
   target_compile_options(delivery_sim_${part} PRIVATE -O1 $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)
   target_link_libraries(delivery_sim_${part} PRIVATE fmt::fmt)

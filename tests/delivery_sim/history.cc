@@ -41,11 +41,11 @@ void History::note_accepted(const Record& record) {
   LaneHistory& lane = lane_of(record);
   if (std::exchange(lane.failures, 0) > 0) lane.last_troubled = world.now();
   ++accepted;
-  failing = failing_totally = failure_reached_target = false;
+  failing = failing_totally = unanswered = failure_reached_target = false;
 }
 
 void History::note_total_failure() {
-  failing = failing_totally = true;
+  failing = failing_totally = unanswered = true;
   failed_at = world.now();
 }
 

@@ -81,6 +81,7 @@ struct History {
   // Since a record was last accepted:
   bool failing = false;
   bool failing_totally = false;  // through the link or the whole target
+  bool unanswered = false;       // the last failure said nothing about a record
   bool failure_reached_target = false;
   Nanoseconds failed_at{-1s}, asked_until{-1s};
   Nanoseconds started_at{0};

@@ -92,7 +92,7 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
                       kSubjects.at(record.subject), record.bytes, transfer.place, seen.debt.failures);
   if (transfer.place == 0) {
     seen_.first_batch = batch;
-    seen_.call_is_test = seen_.failing_totally && seen_.failed_at > seen_.started_at;
+    seen_.call_is_test = seen_.unanswered && seen_.failed_at > seen_.started_at;
     world_.read_uplink();
     observe();
     check_urgent_first(record);
@@ -234,6 +234,7 @@ void Checks::ended(const Transfer& transfer, const std::optional<Outcome>& outco
   if (world_.budget() != nullptr) suspect_.reset(now);  // it may have used up the share for retries
   const Fault* fault = transfer.fault;
   if (transfer.cut || (fault != nullptr && fault->is_total())) total_failure();
+  if (outcome && outcome->kind != OutcomeKind::hold_target) seen_.unanswered = false;
   const bool refuses_all = fault != nullptr && fault->is_total() && outcome && outcome->kind != OutcomeKind::rejected;
   if (!refuses_all) outage_ = {};
   if (refuses_all && outage_.refused.size() < 2) outage_.refused.insert(record.sequence);

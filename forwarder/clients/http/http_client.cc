@@ -6,6 +6,7 @@
 #include "forwarder/clients/http/curl_handle.h"
 #include "forwarder/clients/http/http_url.h"
 #include "forwarder/net/connect_hook.h"
+#include "forwarder/send_queue.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -79,6 +80,7 @@ struct HttpClient::Exchange {
   HttpResponse response;
   std::size_t header_bytes = 0;
   bool head_is_whole = false;
+  int starts = 0;           // of the request, by the library
   bool seen_whole = false;  // at the last look
   bool too_large = false;
 
@@ -89,6 +91,13 @@ struct HttpClient::Exchange {
   bool take_header(std::string_view line);
   bool may_cut_body() const;
 
+  // libcurl repeats a request if a reused connection ends without a response. For a large body, the scheduler decides.
+  bool is_large_repeat() const { return starts > 1 && body_bytes >= kLargeRecordBytes; }
+  static int on_start(void* exchange, char*, char*, int, int) {
+    auto& self = *static_cast<Exchange*>(exchange);
+    ++self.starts;
+    return self.is_large_repeat() ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
+  }
   static std::size_t on_header(char* bytes, std::size_t, std::size_t size, void* exchange) {
     return static_cast<Exchange*>(exchange)->take_header({bytes, size}) ? size : 0;
   }
@@ -115,6 +124,8 @@ bool HttpClient::Exchange::set_up() {
   const bool http2 = http2_is_enabled();
   to.set(CURLOPT_HTTP_VERSION, static_cast<long>(http2 ? CURL_HTTP_VERSION_2TLS : CURL_HTTP_VERSION_1_1));
   to.set(CURLOPT_PIPEWAIT, http2 && options.https_only ? 1L : 0L);  // one connection of HTTP/2 rather than many
+  to.set(CURLOPT_PREREQFUNCTION, &on_start);
+  to.set(CURLOPT_PREREQDATA, this);
   to.set(CURLOPT_HEADERFUNCTION, &on_header);
   to.set(CURLOPT_HEADERDATA, this);
   to.set(CURLOPT_WRITEFUNCTION, &on_body);
@@ -126,6 +137,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   tag = request.tag;
   body_bytes = request.body.size();
   uploaded = 0;
+  starts = 0;
   connect_only = request.connect_only;
   began = uploaded_at = std::chrono::steady_clock::now();
   metered = on_metered_uplink();
@@ -207,7 +219,8 @@ void HttpClient::Exchange::end(CURLcode code) {
   long status = 0, proxy_status = 0;
   (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
-  response.may_have_arrived = is_sent(easy);
+  if (is_large_repeat()) code = CURLE_RECV_ERROR;
+  response.may_have_arrived = is_large_repeat() || is_sent(easy);
   response.fault = too_large ? HttpFault::too_large : fault_of_curl(code, response.may_have_arrived);
   if (response.fault == HttpFault::certificate) response.certificate = handle.certificate_fault();
   // What said 100 to 199 was about to answer. A head that ends in its middle is taken for a whole one by the library.

@@ -297,6 +297,7 @@ TEST_F(Scheduling, KeepOrder_BlocksOnlyTheSubjectOfAFailingRecord) {
   EXPECT_EQ(hub.arrived.size(), 34U);
   EXPECT_EQ(attempts_of(6), 0);
   EXPECT_EQ(window().subjects_blocked, 1U);
+  EXPECT_TRUE(window().costliest.value_or(FailingRecord{}).others_accepted);
   RecordFilter bad;
   bad.sequence = world.spool->oldest_due(world.hub)->value_or(0);
   ASSERT_EQ(*world.spool->discard(bad, false), 1U);

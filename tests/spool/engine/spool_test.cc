@@ -12,6 +12,19 @@
 namespace holdfast {
 namespace {
 
+TEST(Spool, OldestRecord_IsFoundInTheJournal_WhenALaterOneIsInAFile) {
+  SpoolWorld world;
+  ASSERT_TRUE(world.open()) << world.last_error;
+  ASSERT_TRUE(world.put(1, 1));
+  const auto first = world.spool->status().targets.at(0).oldest_accepted_wall_ns;
+  world.clock.advance(std::chrono::milliseconds(1));
+  Arrival large = world.message(2);
+  large.envelope.payload.resize(2u << 20, 'x');
+  ASSERT_TRUE(world.spool->put_batch({&large, 1}).ok());
+  ASSERT_EQ(world.spool->status().in_files, 1u);
+  EXPECT_EQ(world.spool->status().targets.at(0).oldest_accepted_wall_ns, first);
+}
+
 TEST(Spool, Put_ThenDue_GivesTheMessagesBackInOrder) {
   SpoolWorld world;
   ASSERT_TRUE(world.open()) << world.last_error;

@@ -169,6 +169,23 @@ TEST(HttpClient, WhatIsNoWholeResponse_IsNeverTakenForOne_ButItsStatusIsTold) {
   }
 }
 
+TEST(HttpClient, LargeBodyOnAReusedConnectionThatEnds_IsNotSentAgainUnnoticed) {
+  std::atomic<int> uploads = 0;
+  HttpStub stub([&](const StubRequest& request) {
+    if (request.body.size() == 1) return StubAnswer();
+    ++uploads;
+    return StubAnswer{200, {}, "", 0ns, Manner::close_unanswered};
+  });
+  HttpClient client(plain());
+  ASSERT_EQ(one(client, post(stub.url(), "x")).status, 204);
+  const std::string photo(100'000, 'x');
+  const HttpResponse response = one(client, post(stub.url(), photo));
+  EXPECT_EQ(response.fault, HttpFault::cut_off);
+  EXPECT_TRUE(response.may_have_arrived);
+  EXPECT_EQ(uploads, 1);
+  EXPECT_EQ(one(client, post(stub.url(), "x")).status, 204);
+}
+
 TEST(HttpClient, NobodyThere_NothingArrived) {
   HttpStub stub;
   HttpClient client(plain());
