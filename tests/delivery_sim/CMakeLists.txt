@@ -24,7 +24,7 @@ endfunction()
 add_simulator(delivery_sim $<TARGET_OBJECTS:delivery_sim_scheduler>)
 add_dependencies(default_tests delivery_sim)
 add_test(NAME delivery_sim COMMAND delivery_sim --seeds 1..1000)
-set_tests_properties(delivery_sim PROPERTIES LABELS forwarder TIMEOUT 900 COST 100)
+set_tests_properties(delivery_sim PROPERTIES LABELS integration TIMEOUT 900 COST 100)
 
 # mutants/Dn-NAME.patch breaks rule Dn in one file, whose functions then replace those of the product's library.
 find_program(PATCH patch REQUIRED)

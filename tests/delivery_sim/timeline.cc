@@ -8,6 +8,11 @@ namespace {
 Timeline* running_timeline = nullptr;  // makecontext() cannot pass a pointer
 std::array<std::array<char, std::size_t{1} << 20>, 2> task_stacks;
 
+// In a function of its own, because the compiler assumes that getcontext() returns twice.
+void initialize(ucontext_t& context) {
+  CHECK(::getcontext(&context) == 0);
+}
+
 }  // namespace
 
 Timeline::Timeline(const Scenario& scenario, std::function<void(const Event&)> apply)
@@ -27,7 +32,7 @@ void Timeline::run(const std::function<void(std::size_t)>& body) {
   body_ = &body;
   for (std::size_t index = 0; index < tasks_.size(); ++index) {
     Task& task = tasks_[index];
-    CHECK(::getcontext(&task.context) == 0);
+    initialize(task.context);
     task.context.uc_stack.ss_sp = task_stacks.at(index).data();
     task.context.uc_stack.ss_size = task_stacks.at(index).size();
     task.context.uc_link = &caller_;
