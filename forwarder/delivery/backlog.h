@@ -144,6 +144,7 @@ class Backlog {
   Result<bool> read_in_order(bool may_be_many);
   Result<void> read_fresh(FreshShare& fresh, bool is_outage);
   Result<void> fetch_for_lane(Lanes::iterator held, int& searches);
+  bool needs_next(const Lane& lane) const;
   Nanoseconds untracked_at() const;
   Result<void> fetch_untracked();
   void reconsider_skipped();

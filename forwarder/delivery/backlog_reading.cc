@@ -179,10 +179,17 @@ void Backlog::reconsider_skipped() {
     read_again(std::exchange(on_stick_, {}).first);
 }
 
+// Not if its next test is certain to use its newest record.
+bool Backlog::needs_next(const Lane& lane) const {
+  const auto newest = lane.newest ? parked_.find(place_of(*lane.newest)) : parked_.end();
+  const bool has_newest = newest != parked_.end() && newest->second.is_untried();
+  return lane.can_supply_next() && !(has_newest && prefers_newest(lane.pause) && !link_.is_metered());
+}
+
 Nanoseconds Backlog::next_fetch() const {
   Nanoseconds next = untracked_at();
   for (const auto& [name, lane] : lanes_) {
-    if (lane.can_supply_next()) next = std::min(next, lane.pause.end(Urgency::ordinary));
+    if (needs_next(lane)) next = std::min(next, lane.pause.end(Urgency::ordinary));
   }
   return next;
 }
@@ -190,7 +197,7 @@ Nanoseconds Backlog::next_fetch() const {
 // Parks the lane's first untried record, so that its tests advance through it (D1).
 Result<void> Backlog::fetch_for_lane(Lanes::iterator held, int& searches) {
   Lane& lane = held->second;
-  for (; searches > 0 && lane.can_supply_next(); --searches) {
+  for (; searches > 0 && needs_next(lane); --searches) {
     auto read = first_due(fixed_cursor(std::max(lane.search_from, lane.first) - 1));
     if (!read.ok()) return read.error();
     std::optional<DueRecord>& found = *read;

@@ -14,6 +14,12 @@
 
 namespace holdfast {
 
+// The first tests keep the order. Later ones mostly use the newest record, which is the least likely to share a fault.
+inline bool prefers_newest(const Pause& pause) {
+  constexpr std::uint32_t kTestsInOrder = 3, kInOrderEvery = 4;
+  return pause.failures() >= kTestsInOrder && pause.failures() % kInOrderEvery != 0;
+}
+
 struct Lane {
   Pause pause;
   std::uint64_t accepted_before = 0;  // records that the target had accepted when the hold began

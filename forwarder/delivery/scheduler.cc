@@ -12,13 +12,7 @@ namespace {
 
 constexpr std::size_t kGatherBytes = std::size_t{32} << 10;        // then a connection's 5 KB are a small part
 constexpr Nanoseconds kSendBeforeClose = std::chrono::minutes(2);  // enough for kGatherBytes on the slowest link
-// The first tests keep the order. Later ones mostly use the newest record, which is the least likely to share a fault.
-constexpr std::uint32_t kTestsInOrder = 3, kInOrderEvery = 4;
-constexpr std::uint64_t kRoundsPerAttempt = 4;  // so long a wait makes up for one failed attempt
-
-bool prefers_newest(const Pause& pause) {
-  return pause.failures() >= kTestsInOrder && pause.failures() % kInOrderEvery != 0;
-}
+constexpr std::uint64_t kRoundsPerAttempt = 4;                     // so long a wait makes up for one failed attempt
 
 }  // namespace
 
@@ -172,7 +166,8 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
 std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane) const {
   constexpr std::int64_t kAlways = std::int64_t{1} << 32;
   const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecord));
-  const auto age = static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
+  // A lane's tests advance through its untried records instead.
+  const auto age = lane ? 0 : static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test
   const bool is_affordable = !link_.is_metered() || !pending.is_large();
   if (pending.is_newest && is_affordable && prefers_newest(lane ? lane->pause : blame_.pause())) return -2 * kAlways;
