@@ -1,5 +1,7 @@
 #include "tests/support/servers/coherence_server.h"
 
+#include <sys/wait.h>
+
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -98,6 +100,8 @@ void CoherenceServer::start() {
 
 void CoherenceServer::freeze() {
   program_.signal(SIGSTOP);
+  siginfo_t info{};
+  ::waitid(P_PID, static_cast<id_t>(program_.pid()), &info, WSTOPPED | WEXITED | WNOWAIT);  // until every thread stops
 }
 
 void CoherenceServer::thaw() {
