@@ -18,7 +18,6 @@ constexpr milliseconds kLook{250};  // the library is asked before that where it
 constexpr std::size_t kMostHeaders = 100;
 constexpr std::size_t kMostHeaderBytes = 64u << 10;
 constexpr std::size_t kOrdinaryHeaderBytes = 2048;            // of a request: the deadline itself covers these
-constexpr int kMaxSlowdown = 8;                               // 512 bytes a second by default
 
 Error interrupted() {
   return {ErrorKind::unavailable, "interrupted"};
@@ -81,13 +80,11 @@ struct HttpClient::Exchange {
   std::size_t header_bytes = 0;
   bool head_is_whole = false;
   int starts = 0;           // of the request, by the library
-  bool seen_whole = false;  // at the last look
   bool too_large = false;
 
   bool set_up();
   bool ask(const HttpRequest& request);
   void end(CURLcode code);
-  bool is_whole() const;
   bool take_header(std::string_view line);
   bool may_cut_body() const;
 
@@ -144,7 +141,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
   whole_body_statuses = request.whole_body_statuses;
   response = {};
   header_bytes = 0;
-  head_is_whole = seen_whole = too_large = error_cut = false;
+  head_is_whole = too_large = error_cut = false;
   curl_slist_free_all(std::exchange(headers, nullptr));
   std::size_t head_bytes = 0;
   const auto append = [&](const std::string& line) {
@@ -206,13 +203,6 @@ bool HttpClient::Exchange::may_cut_body() const {
   return metered && status >= 300 && std::ranges::find(whole_body_statuses, status) == whole_body_statuses.end();
 }
 
-// All of the answer is there, whatever the library still waits for.
-bool HttpClient::Exchange::is_whole() const {
-  long status = 0;
-  (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
-  return head_is_whole && status >= 200 && body_is_whole(status, response);
-}
-
 void HttpClient::Exchange::end(CURLcode code) {
   if (connect_only && code == CURLE_OK) return;
   if (error_cut) code = CURLE_OK;
@@ -224,7 +214,9 @@ void HttpClient::Exchange::end(CURLcode code) {
   response.fault = too_large ? HttpFault::too_large : fault_of_curl(code, response.may_have_arrived);
   if (response.fault == HttpFault::certificate) response.certificate = handle.certificate_fault();
   // What said 100 to 199 was about to answer. A head that ends in its middle is taken for a whole one by the library.
-  const bool answered = response.may_have_arrived && status >= 200 && head_is_whole;
+  // The status also counts if a header after it is invalid or too long, because a repeat would get the same response.
+  const bool unusable = too_large || response.fault == HttpFault::malformed || response.fault == HttpFault::other;
+  const bool answered = response.may_have_arrived && status >= 200 && (head_is_whole || unusable);
   if (answered) response.status = static_cast<int>(status);
   if (!answered && response.fault == HttpFault::none) response.fault = HttpFault::cut_off;
   // A server that has answered may end the stream without reading the rest of the request (RFC 9113, section 8.1). The
@@ -287,7 +279,7 @@ Result<bool> HttpClient::start(const HttpRequest& request) {
   }
   Exchange& exchange = *idle_.back();
   // On a link that is working, the handshake of a further connection queues behind the other requests.
-  const bool busy = !going_.empty() && std::chrono::steady_clock::now() - progress_at_ < options_.connect_limit;
+  const bool busy = !going_.empty() && std::chrono::steady_clock::now() - timer_.progress_at() < options_.connect_limit;
   const Nanoseconds limit = busy ? std::max(options_.connect_limit, options_.deadline) : options_.connect_limit;
   (void)curl_easy_setopt(exchange.easy, CURLOPT_CONNECTTIMEOUT_MS,
                          static_cast<long>(std::chrono::ceil<milliseconds>(limit).count()));
@@ -331,55 +323,30 @@ void HttpClient::finish(std::size_t place, int code, const Ended& ended) {
   exchange->end(static_cast<CURLcode>(code));
   suspect_ |= code == CURLE_OPERATION_TIMEDOUT;
   if (exchange->response.fault == HttpFault::none) {
-    progress_at_ = now;
-    answered_began_ = std::max(answered_began_, exchange->began);
+    timer_.answered(exchange->began, exchange->request_bytes, now);
     long connections = 0;
     (void)curl_easy_getinfo(exchange->easy, CURLINFO_NUM_CONNECTS, &connections);
     ramp_->answered(now - exchange->began, going_.size() + 1, connections > 0);
-    if (now - exchange->began < time_on_slowest_link(exchange->request_bytes, options_.slowest_link)) slowdown_ = 1;
   }
   (void)curl_multi_remove_handle(multi_->handle, exchange->easy);
   ended(exchange->tag, std::move(exchange->response));
   idle_.push_back(std::move(exchange));
 }
 
-// libcurl 7.88 sometimes misses the end of a stream of HTTP/2 that the server ended without reading the whole request,
-// and would wait for the deadline. What was whole at the last look and has not ended since is ended here.
-void HttpClient::end_what_is_whole(const Ended& ended) {
-  for (std::size_t place = going_.size(); place-- > 0;) {
-    Exchange& one = *going_[place];
-    if (one.is_whole() && std::exchange(one.seen_whole, true)) finish(place, CURLE_OK, ended);
-  }
-}
-
 void HttpClient::end_stalled(const Ended& ended) {
   const auto now = std::chrono::steady_clock::now();
-  std::size_t total = 0, largest = 0;
+  std::vector<StallTimer::Transfer> open;
+  open.reserve(going_.size());
   for (const auto& one : going_) {
     curl_off_t uploaded = 0;
     (void)curl_easy_getinfo(one->easy, CURLINFO_SIZE_UPLOAD_T, &uploaded);
-    if (uploaded > std::exchange(one->uploaded, uploaded)) progress_at_ = one->uploaded_at = now;
-    const std::size_t bytes = one->request_bytes + one->response.body.size();
-    total += bytes;
-    largest = std::max(largest, bytes);
+    if (uploaded > std::exchange(one->uploaded, uploaded)) timer_.progress(one->uploaded_at = now);
+    open.push_back({one->began, one->uploaded_at, one->request_bytes + one->response.body.size()});
   }
-  // fill() starts more than this only on a link that has proved to be fast.
-  const std::size_t outstanding = std::min(total, LinkRoom::kLeast + 2 * largest);
-  const auto limit = [&](std::size_t bytes) {
-    return options_.deadline + slowdown_ * time_on_slowest_link(bytes, options_.slowest_link);
-  };
-  bool slow_link = false;
-  for (std::size_t index = going_.size(); index-- > 0;) {
-    const Exchange& one = *going_[index];
-    const std::size_t own = one.request_bytes + one.response.body.size();
-    const bool stalled = now - std::max(progress_at_, one.began) >= limit(outstanding);
-    const bool overtaken = answered_began_ > one.uploaded_at && now - one.uploaded_at >= limit(own);
-    if (!stalled && !overtaken) continue;
-    slow_link |= (stalled ? largest : own) >= options_.slowest_link;
-    finish(index, CURLE_OPERATION_TIMEDOUT, ended);
+  const std::vector<StallTimer::State> states = timer_.check(open, now);
+  for (std::size_t index = states.size(); index-- > 0;) {
+    if (states[index] != StallTimer::State::running) finish(index, CURLE_OPERATION_TIMEDOUT, ended);
   }
-  // With the same limit, a large request on a still slower link would start over for ever.
-  if (slow_link) slowdown_ = std::min(2 * slowdown_, kMaxSlowdown);
 }
 
 // Their connections go with them, but for those of HTTP/2: whether these are well is not known.
@@ -404,7 +371,6 @@ Result<void> HttpClient::carry(const Choose& next, const Ended& ended) {
     hand_over(ended);
     if (const auto now = std::chrono::steady_clock::now(); now - looked_at_ >= kLook) {
       looked_at_ = now;
-      end_what_is_whole(ended);
       end_stalled(ended);
     }
     if (!moved) result = Error{ErrorKind::unavailable, "internal error in libcurl"};

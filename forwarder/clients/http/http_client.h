@@ -6,16 +6,13 @@
 // is not reached through a proxy on another. What a file of TLS holds is read for every new connection, and a file that
 // was changed since brings new connections with the next carry().
 //
-// Every wait is bounded: connecting by connect_limit, an exchange by the time without progress. The exchanges share one
-// link, so an upload or a response of any of them is progress for all. They time out after `deadline` plus the time
-// that their bytes need on a slow link, because a relay may have accepted the bytes long before it passes them on. Once
-// a later exchange has been answered, only an exchange's own upload is progress for it.
+// Every wait is bounded: connecting by connect_limit, an exchange by the time without progress (stall_timer.h).
 // Fewer go at once where the link is slow (link_room.h). Names are resolved on threads of the library's, which an
 // interruption leaves behind. A connection that timed out is not used again.
 //
 // An exchange that failed says how, and whether the peer may have seen any of the request. `status` is what the peer
-// said even where its body never came whole. libcurl sends a request once more by itself when a kept connection turns
-// out to be closed: what may not be repeated must not go this way.
+// said even where its body never came whole, or a header was unusable. libcurl sends a request once more by itself when
+// a kept connection turns out to be closed: what may not be repeated must not go this way.
 //
 // Threads: one at a time calls carry; interrupt() comes from any, at any time. Nothing is logged, and no error holds a
 // peer's words.
@@ -36,6 +33,7 @@
 #include "forwarder/certificate_fault.h"
 #include "forwarder/clients/http/concurrency_ramp.h"
 #include "forwarder/clients/http/link_room.h"
+#include "forwarder/clients/http/stall_timer.h"
 #include "forwarder/net/file_stamp.h"
 #include "forwarder/net/slowest_link.h"
 #include "spool/base/clock.h"
@@ -150,7 +148,6 @@ class HttpClient {
   Result<void> fill(const Choose& next, const Ended& ended);
   void hand_over(const Ended& ended);
   void finish(std::size_t place, int code, const Ended& ended);
-  void end_what_is_whole(const Ended& ended);
   void end_stalled(const Ended& ended);
   void abandon();
 
@@ -162,9 +159,7 @@ class HttpClient {
   std::array<FileStamp, 3> stamps_;                          // of the files, when the connections were begun
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
-  std::chrono::steady_clock::time_point progress_at_{};
-  std::chrono::steady_clock::time_point answered_began_{};  // the latest start of an exchange that was answered
-  int slowdown_ = 1;  // the link may be this many times slower than slowest_link
+  StallTimer timer_{options_.deadline, options_.slowest_link};
   std::atomic<bool> interrupted_ = false;
 
   std::mutex mutex_;  // of the handle itself: interrupt() uses it

@@ -5,6 +5,24 @@
 
 namespace holdfast {
 
+Outcome outcome_of_status(int status, const std::vector<StatusRule>& overrides, const char* unknown) {
+  static const std::vector<StatusRule> kDefaults = {
+      {{401}, hold_target("credentials_refused")},
+      {{403}, hold_lane("forbidden")},  // a filter in front of the server may mean this record alone
+      {{407}, hold_target("proxy_refused")},
+      {{408}, retry("request_timeout")},
+      {{413}, rejected(Reason::oversize)},
+      {{429, 503}, retry("throttled")},
+  };
+  for (const auto* rules : {&overrides, &kDefaults}) {
+    for (const StatusRule& rule : *rules) {
+      if (std::ranges::count(rule.statuses, status) > 0) return rule.outcome;
+    }
+  }
+  if (status / 100 == 3) return hold_target("redirected");
+  return status / 100 == 5 ? retry("server_error") : hold_lane(unknown);
+}
+
 Outcome with_http_status(Outcome outcome, int status, std::string_view error_code) {
   if (*outcome.state == '\0' || status == 0) return outcome;
   std::string detail = "HTTP " + std::to_string(status);

@@ -1,14 +1,28 @@
-// What a failed exchange means for a target, whichever API it uses. Shared by the http and s3 targets.
+// What a failed exchange means for a target, whichever API it uses. Shared by the target types that use HTTP.
 #pragma once
 
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {
+
+// A refusal needs only its status. A success must be complete.
+inline bool is_conclusive(const HttpResponse& response) {
+  return response.status != 0 && (response.status / 100 != 2 || response.fault == HttpFault::none);
+}
+
+struct StatusRule {
+  std::vector<int> statuses;
+  Outcome outcome;
+};
+// What a status that is no success means: by the type's `overrides`, or else by the default table. A status that
+// neither lists holds the lane with the code `unknown`.
+Outcome outcome_of_status(int status, const std::vector<StatusRule>& overrides, const char* unknown = "unknown_error");
 
 // Adds the HTTP status, and the server's error code if there is one, to a retry or a hold.
 Outcome with_http_status(Outcome outcome, int status, std::string_view error_code = {});

@@ -1,10 +1,8 @@
 #include "forwarder/targets/coherence/coherence_target.h"
 
-#include <map>
-
-#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/code.h"
 #include "forwarder/targets/coherence/coherence_entry.h"
+#include "spool/base/check.h"
 
 namespace holdfast {
 namespace {
@@ -27,45 +25,12 @@ std::vector<RetentionFinding> stated_retention(const CoherenceOptions& options) 
 
 }  // namespace
 
-class CoherenceTarget::Round {
+class CoherenceTarget::Round : public RequestLoop {
  public:
   Round(CoherenceTarget& target, std::string proxy_login, std::span<const Delivery> window, const Report& report)
-      : target_(target),
-        proxy_login_(std::move(proxy_login)),
-        queue_(
-            {.urgent_first = target.urgent_first(), .in_flight = options().client.window, .fault_text = fault_text},
-            window, report, [&target](std::span<const Delivery> known) { return target.grown(known); },
-            [&target](std::size_t place) { target.note_unsent(place); }) {}
-
-  std::optional<HttpRequest> next(const HttpCapacity& capacity) {
-    for (;;) {
-      const RequestQueue::Places places = queue_.take(capacity);
-      if (places.empty()) return std::nullopt;
-      const std::size_t index = places.front();
-      std::optional<std::string> body = encode(queue_[index]);
-      if (!body) {
-        queue_.not_sent(index, rejected(Reason::oversize, "the request would exceed max_message_bytes"));
-        continue;
-      }
-      HttpRequest request = coherence_request(options(), method(), bodies_[index] = *std::move(body));
-      request.tag = index;
-      request.proxy_login = proxy_login_;
-      return request;
-    }
-  }
-
-  void ended(std::size_t index, const HttpResponse& response) {
-    bodies_.erase(index);
-    const auto reply = parse_coherence_reply(method(), response);
-    if (!reply || !response.may_have_arrived) return queue_.unanswered(index, response);
-    (void)queue_.answered(index);
-    const Outcome outcome = reply->failure ? *reply->failure : outcome_of(queue_[index], reply->value);
-    queue_.settle(index, outcome);
-    if (outcome.kind == OutcomeKind::hold_target) queue_.stop(outcome);
-    if (outcome.kind == OutcomeKind::retry) queue_.refused(outcome);
-  }
-
-  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
+      : RequestLoop(target, window, report, {.in_flight = target.options_.client.window, .fault_text = fault_text}),
+        options_(target.options_),
+        proxy_login_(std::move(proxy_login)) {}
 
   static const char* fault_text(HttpFault fault) {
     // A port that expects TLS closes a plain connection, and one that expects a client certificate may do so too.
@@ -75,16 +40,33 @@ class CoherenceTarget::Round {
   }
 
  private:
-  const CoherenceOptions& options() const { return target_.options_; }
+  RequestOrOutcome request(const Places& places) override {
+    std::optional<std::string> body = encode(delivery(places.front()));
+    if (!body) return rejected(Reason::oversize, "the request would exceed max_message_bytes");
+    HttpRequest request = coherence_request(options_, method(), keep(places.front(), *std::move(body)));
+    request.proxy_login = proxy_login_;
+    return request;
+  }
+
+  bool is_answer(const HttpResponse& response) const override {
+    return response.may_have_arrived && parse_coherence_reply(method(), response);
+  }
+
+  void judge(const Places& places, const HttpResponse& response) override {
+    const auto reply = parse_coherence_reply(method(), response);
+    CHECK(reply.has_value());
+    conclude(places, reply->failure ? *reply->failure : outcome_of(delivery(places.front()), reply->value));
+  }
+
   CoherenceMethod method() const {
-    return options().on_existing == OnExisting::replace ? CoherenceMethod::put : CoherenceMethod::put_if_absent;
+    return options_.on_existing == OnExisting::replace ? CoherenceMethod::put : CoherenceMethod::put_if_absent;
   }
 
   // Nothing if the request would be too large.
   std::optional<std::string> encode(const Delivery& delivery) const {
-    const std::size_t limit = options().max_message_bytes;
+    const std::size_t limit = options_.max_message_bytes;
     if (delivery.record->envelope.payload.size() > limit) return std::nullopt;
-    std::string body = coherence_request_body(options(), coherence_key(options().key_prefix, delivery.wire_key),
+    std::string body = coherence_request_body(options_, coherence_key(options_.key_prefix, delivery.wire_key),
                                               coherence_value(delivery));
     if (body.size() - kGrpcPrefixBytes > limit) return std::nullopt;
     return body;
@@ -93,13 +75,11 @@ class CoherenceTarget::Round {
   Outcome outcome_of(const Delivery& delivery, const std::optional<std::string>& previous) const {
     if (!previous) return accepted();
     const CoherenceMatch match = compare_coherence_values(coherence_value(delivery), *previous);
-    return outcome_of_existing(options().on_existing, match != CoherenceMatch::different);
+    return outcome_of_existing(options_.on_existing, match != CoherenceMatch::different);
   }
 
-  CoherenceTarget& target_;
+  const CoherenceOptions& options_;
   const std::string proxy_login_;
-  RequestQueue queue_;
-  std::map<std::size_t, std::string> bodies_;  // in flight, by index in the window
 };
 
 CoherenceTarget::CoherenceTarget(CoherenceOptions options)
@@ -112,14 +92,8 @@ CoherenceTarget::CoherenceTarget(CoherenceOptions options)
 
 Result<void> CoherenceTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const auto proxy_login = proxy_login_.read_if_named();
-  if (!proxy_login.ok()) {
-    note_unsent(0, window.size());
-    for (std::size_t index = 0; index < window.size(); ++index) report(index, hold_target("file_unusable"));
-    return {};
-  }
-  Round round(*this, *proxy_login, window, report);
-  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
-                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
+  if (!proxy_login.ok()) return hold_all(window, report, hold_target("file_unusable"));
+  return Round(*this, *proxy_login, window, report).run(client_);
 }
 
 Result<void> CoherenceTarget::contact() {

@@ -8,15 +8,15 @@
 
 #include <memory>
 
+#include "forwarder/clients/http/request_loop.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/readback.h"
-#include "forwarder/target.h"
 #include "forwarder/targets/coherence/coherence_protocol.h"
 #include "forwarder/targets/coherence/http2_client.h"
 
 namespace holdfast {
 
-class CoherenceTarget final : public Target {
+class CoherenceTarget final : public RequestTarget {
  public:
   explicit CoherenceTarget(CoherenceOptions options);
 

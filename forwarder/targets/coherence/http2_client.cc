@@ -21,7 +21,6 @@ constexpr std::int32_t kReceiveWindow = 1 << 20;     // keeps a link with a long
 constexpr std::size_t kMaxHeaderBytes = 64U << 10U;  // of a response, with its trailers
 constexpr std::size_t kHeaderOverhead = 32;          // as HTTP/2 counts a field's size
 constexpr std::chrono::milliseconds kTimeoutCheck{250};
-constexpr int kMaxLinkSlowdown = 8;
 
 nghttp2_nv header_field(std::string_view name, std::string_view value) {
   // nghttp2 copies these and does not change them.
@@ -54,7 +53,8 @@ class Http2Client::Session {
     }
   };
 
-  Session(const HttpClientOptions& options, RawConnection& connection) : options_(options), connection_(connection) {
+  Session(const HttpClientOptions& options, RawConnection& connection, StallTimer& timer)
+      : options_(options), connection_(connection), timer_(timer) {
     nghttp2_session_callbacks* callbacks = nullptr;
     CHECK(nghttp2_session_callbacks_new(&callbacks) == 0);
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
@@ -74,9 +74,6 @@ class Http2Client::Session {
 
   const std::map<std::int32_t, Stream>& streams() const { return streams_; }
   std::vector<Stream> take_finished() { return std::exchange(finished_, {}); }
-  SteadyTime progress_at() const { return progress_at_; }
-  // Whether a request that began after this one's upload has been answered.
-  bool is_overtaken(const Stream& stream) const { return answered_began_ > stream.uploaded_at; }
   bool has_output() const { return !output_.empty() || nghttp2_session_want_write(handle_) != 0; }
   // False after a failure, a GOAWAY from the server, or the last stream id.
   bool accepts_requests() const { return !failed_ && nghttp2_session_check_request_allowed(handle_) != 0; }
@@ -91,8 +88,9 @@ class Http2Client::Session {
     const nghttp2_data_provider body{{}, read_body};
     const std::int32_t id = nghttp2_submit_request(handle_, nullptr, fields.data(), fields.size(), &body, nullptr);
     CHECK(id > 0);
-    progress_at_ = std::chrono::steady_clock::now();
-    streams_[id] = {request.tag, request.body, progress_at_, progress_at_};
+    const SteadyTime now = std::chrono::steady_clock::now();
+    timer_.progress(now);
+    streams_[id] = {request.tag, request.body, now, now};
   }
 
   // Sends and receives without blocking. Returns true if more input may be ready.
@@ -104,6 +102,20 @@ class Http2Client::Session {
     return more;
   }
 
+  void end_stalled() {
+    std::vector<StallTimer::Transfer> open;
+    open.reserve(streams_.size());
+    for (const auto& [id, one] : streams_)
+      open.push_back({one.began, one.uploaded_at, one.body.size() + one.response.body.size()});
+    auto next = streams_.begin();
+    for (const StallTimer::State state : timer_.check(open, std::chrono::steady_clock::now())) {
+      const std::int32_t id = (next++)->first;
+      if (state == StallTimer::State::stalled) return fail(HttpFault::timeout);
+      if (state == StallTimer::State::overtaken) cancel(id, HttpFault::timeout);
+    }
+  }
+
+ private:
   void fail(HttpFault fault) {
     failed_ = true;
     while (!streams_.empty()) finish(streams_.begin()->first, fault);
@@ -114,7 +126,6 @@ class Http2Client::Session {
     finish(id, fault);
   }
 
- private:
   HttpFault send() {
     for (;;) {
       // TLS requires that a blocked write is repeated unchanged, so the buffer is refilled only when it is empty.
@@ -156,10 +167,8 @@ class Http2Client::Session {
     if (node.empty()) return;
     node.mapped().response.fault = fault;
     node.mapped().response.may_have_arrived = true;
-    if (fault == HttpFault::none) {
-      progress_at_ = std::chrono::steady_clock::now();
-      answered_began_ = std::max(answered_began_, node.mapped().began);
-    }
+    if (fault == HttpFault::none)
+      timer_.answered(node.mapped().began, node.mapped().body.size(), std::chrono::steady_clock::now());
     finished_.push_back(std::move(node.mapped()));
   }
 
@@ -172,7 +181,8 @@ class Http2Client::Session {
     std::ranges::copy(stream->body.subspan(stream->sent, size), buffer);
     stream->sent += size;
     if (stream->sent == stream->body.size()) *flags |= NGHTTP2_DATA_FLAG_EOF;
-    self.progress_at_ = stream->uploaded_at = std::chrono::steady_clock::now();
+    stream->uploaded_at = std::chrono::steady_clock::now();
+    self.timer_.progress(stream->uploaded_at);
     return static_cast<ssize_t>(size);
   }
 
@@ -226,13 +236,12 @@ class Http2Client::Session {
 
   const HttpClientOptions& options_;
   RawConnection& connection_;
+  StallTimer& timer_;
   nghttp2_session* handle_ = nullptr;
   std::map<std::int32_t, Stream> streams_;  // in flight, by stream id
   std::vector<Stream> finished_;
   std::string output_;
   std::array<char, kIoBytes> input_{};
-  SteadyTime progress_at_;     // the last upload, or complete response
-  SteadyTime answered_began_;  // the latest start of a request that was answered
   bool failed_ = false;
 };
 
@@ -260,40 +269,10 @@ Result<void> Http2Client::start_requests(const HttpClient::Choose& next, const H
         ended(request->tag, *std::move(opened));
         continue;
       }
-      session_ = std::make_unique<Session>(options_, connection_);
+      session_ = std::make_unique<Session>(options_, connection_, timer_);
     }
     session_->submit(*request);
     room_.begin(request->body.size());
-  }
-}
-
-// Bytes that a relay has accepted may still be on their way, so they add the time that they need on a slow link.
-bool Http2Client::has_timed_out() {
-  const Nanoseconds quiet = std::chrono::steady_clock::now() - session_->progress_at();
-  if (quiet < options_.deadline) return false;
-  std::size_t total = 0, largest = 0;
-  for (const auto& [id, stream] : session_->streams()) {
-    const std::size_t bytes = stream.body.size() + stream.response.body.size();
-    total += bytes;
-    largest = std::max(largest, bytes);
-  }
-  const std::size_t outstanding = std::min(total, LinkRoom::kLeast + 2 * largest);
-  if (quiet < options_.deadline + slowdown_ * time_on_slowest_link(outstanding, options_.slowest_link)) return false;
-  // With the same limit, a large request on a still slower link would start over for ever.
-  if (largest >= options_.slowest_link) slowdown_ = std::min(2 * slowdown_, kMaxLinkSlowdown);
-  return true;
-}
-
-// The progress of others must not keep a request open for ever.
-void Http2Client::cancel_overtaken() {
-  const SteadyTime now = std::chrono::steady_clock::now();
-  for (auto next = session_->streams().begin(); next != session_->streams().end();) {
-    const auto& [id, stream] = *next++;
-    const std::size_t bytes = stream.body.size() + stream.response.body.size();
-    const Nanoseconds limit = options_.deadline + slowdown_ * time_on_slowest_link(bytes, options_.slowest_link);
-    if (!session_->is_overtaken(stream) || now - stream.uploaded_at < limit) continue;
-    if (bytes >= options_.slowest_link) slowdown_ = std::min(2 * slowdown_, kMaxLinkSlowdown);
-    session_->cancel(id, HttpFault::timeout);
   }
 }
 
@@ -304,16 +283,11 @@ Result<void> Http2Client::run(const HttpClient::Choose& next, const HttpClient::
     HOLDFAST_TRY(start_requests(next, ended));
     if (!session_ || session_->streams().empty()) return {};
     const bool more_input = session_->transfer();
-    if (has_timed_out()) session_->fail(HttpFault::timeout);
-    cancel_overtaken();
+    session_->end_stalled();
     std::vector<Session::Stream> finished = session_->take_finished();
     if (finished.empty() && !more_input) connection_.wait(session_->has_output(), kTimeoutCheck);
     for (Session::Stream& stream : finished) {
-      const Nanoseconds took = std::chrono::steady_clock::now() - stream.began;
-      room_.end(stream.body.size(), took);
-      if (stream.response.fault == HttpFault::none &&
-          took < time_on_slowest_link(stream.body.size(), options_.slowest_link))
-        slowdown_ = 1;
+      room_.end(stream.body.size(), std::chrono::steady_clock::now() - stream.began);
       ended(stream.tag, std::move(stream.response));
     }
   }

@@ -31,14 +31,12 @@ class Http2Client {
   class Session;  // the state of one connection
   Result<void> run(const HttpClient::Choose& next, const HttpClient::Ended& ended);
   Result<void> start_requests(const HttpClient::Choose& next, const HttpClient::Ended& ended);
-  bool has_timed_out();
-  void cancel_overtaken();
 
   const HttpClientOptions options_;
   RawConnection connection_;
+  StallTimer timer_{options_.deadline, options_.slowest_link};
   std::unique_ptr<Session> session_;  // null while there is no connection
   LinkRoom room_{options_.deadline, options_.slowest_link};
-  int slowdown_ = 1;  // the link may be this many times slower than slowest_link
 };
 
 }  // namespace holdfast

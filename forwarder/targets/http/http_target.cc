@@ -1,16 +1,11 @@
 #include "forwarder/targets/http/http_target.h"
 
 #include <map>
-#include <memory>
 
 #include "forwarder/clients/http/http_outcome.h"
-#include "forwarder/clients/http/request_queue.h"
 
 namespace holdfast {
 namespace {
-
-// Halving stops once the rejected requests add up to so many times the batch. That isolates one or two records.
-constexpr std::size_t kHalvingCost = 3;
 
 std::vector<int> statuses_judged_by_body(const HttpTargetOptions& options) {
   std::vector<int> statuses = options.expect.statuses;
@@ -22,55 +17,39 @@ std::vector<int> statuses_judged_by_body(const HttpTargetOptions& options) {
   return statuses;
 }
 
-RequestQueue::Options http_queue_options(const HttpTargetOptions& options, bool urgent_first) {
-  // A request has one Holdfast-Site header.
-  const auto same_site = [&options](const Delivery& first, const Delivery& other) {
-    return first.site_or(options.site) == other.site_or(options.site);
-  };
-  return {urgent_first, options.client.window, options.batch, same_site};
+// Records with equal keys may share a request, which has one Holdfast-Site header.
+std::optional<std::string> http_batch_key(const Delivery& delivery, const HttpTargetOptions& options) {
+  return delivery.site_or(options.site);
 }
 
 }  // namespace
 
-class HttpTarget::Round {
+class HttpTarget::Round : public RequestLoop {
  public:
   Round(const HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
-      : options_(target.options_),
-        secrets_(secrets),
-        queue_(
-            http_queue_options(options_, target.urgent_first()), window, report,
-            [&target](std::span<const Delivery> known) { return target.grown(known); },
-            [&target](std::size_t place) { target.note_unsent(place); }) {}
-
-  std::optional<HttpRequest> next(const HttpCapacity& capacity);
-  void ended(std::size_t tag, const HttpResponse& response);
-  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
+      : RequestLoop(target, window, report,
+                    {target.options_.client.window, target.options_.batch,
+                     [&target](const Delivery& one) { return http_batch_key(one, target.options_); }}),
+        options_(target.options_),
+        secrets_(secrets) {}
 
  private:
-  using Places = RequestQueue::Places;
-  // The bytes that the parts of one rejected batch may still waste.
-  using Allowance = std::shared_ptr<std::size_t>;
-
-  void split(const Places& places, std::size_t bytes, const Allowance& allowance);
+  RequestOrOutcome request(const Places& places) override;
+  // An incomplete success has codes of its own.
+  bool is_answer(const HttpResponse& response) const override { return response.status != 0; }
+  void judge(const Places& places, const HttpResponse& response) override;
   void hear_verdicts(const Places& places, HttpVerdicts said);
 
   const HttpTargetOptions& options_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
-  RequestQueue queue_;
-  std::map<std::size_t, Bytes> bodies_;          // by tag
-  std::map<std::size_t, Allowance> allowances_;  // by tag, of the parts of batches
 };
 
-std::optional<HttpRequest> HttpTarget::Round::next(const HttpCapacity& capacity) {
-  const Places places = queue_.take(capacity);
-  if (places.empty()) return std::nullopt;
-  const std::size_t tag = places.front();
-  const Delivery& first = queue_[tag];
+HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
+  const Delivery& first = delivery(places.front());
   const bool raw = options_.body == HttpBody::raw && options_.batch == 1;
 
   HttpRequest request;
-  request.tag = tag;
   request.method = options_.method;
   request.url = options_.url;
   request.proxy_login = secrets_.proxy_login;
@@ -86,17 +65,13 @@ std::optional<HttpRequest> HttpTarget::Round::next(const HttpCapacity& capacity)
   request.headers.insert(request.headers.end(), options_.headers.begin(), options_.headers.end());
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
   std::vector<Delivery> records;
-  for (std::size_t at = 0; !raw && at < places.size(); ++at) records.push_back(queue_[places[at]]);
-  const Bytes& body = bodies_[tag] = http_envelopes(records);
+  for (std::size_t at = 0; !raw && at < places.size(); ++at) records.push_back(delivery(places[at]));
+  const Bytes& body = keep(places.front(), http_envelopes(records));
   request.body = raw ? ByteView(first.record->envelope.payload) : ByteView(body);
   return request;
 }
 
-void HttpTarget::Round::ended(std::size_t tag, const HttpResponse& response) {
-  const std::size_t bytes = bodies_.extract(tag).mapped().size();
-  if (response.status == 0) return queue_.unanswered(tag, response);
-  const Places places = queue_.answered(tag);
-  const auto allowance = allowances_.extract(tag);
+void HttpTarget::Round::judge(const Places& places, const HttpResponse& response) {
   HttpExpect expect = options_.expect;
   HttpVerdicts verdicts;
   if (options_.batch > 1) {
@@ -111,26 +86,8 @@ void HttpTarget::Round::ended(std::size_t tag, const HttpResponse& response) {
       declared ? *declared
                : with_http_status(apply_retry_after(outcome_of_response(response, expect), response), response.status);
   // A declared duplicate, like a rejection, may be about only one record of the batch.
-  if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1)
-    return split(places, bytes, allowance ? allowance.mapped() : std::make_shared<std::size_t>(kHalvingCost * bytes));
-  for (const std::size_t place : places) queue_.settle(place, outcome);
-  if (outcome.kind == OutcomeKind::hold_target) return queue_.stop(outcome);
-  if (asks_for_less(response) && outcome.kind == OutcomeKind::retry)
-    return queue_.pause(with_http_status(hold_target("throttled"), response.status));
-  if (outcome.kind == OutcomeKind::retry) queue_.refused(outcome);
-}
-
-// In halves, or into single records if many of them seem to be affected.
-void HttpTarget::Round::split(const Places& places, std::size_t bytes, const Allowance& allowance) {
-  *allowance -= std::min(*allowance, bytes);
-  const std::size_t parts = *allowance > 0 ? 2 : places.size();
-  for (std::size_t part = 0; part < parts; ++part) {
-    const auto boundary = [&](std::size_t at) {
-      return places.begin() + static_cast<std::ptrdiff_t>(at * places.size() / parts);
-    };
-    allowances_[*boundary(part)] = allowance;
-    queue_.resume({boundary(part), boundary(part + 1)});
-  }
+  if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
+  conclude(places, outcome);
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.
@@ -140,13 +97,13 @@ void HttpTarget::Round::hear_verdicts(const Places& places, HttpVerdicts said) {
   std::optional<Outcome> refusal;
   bool any_accepted = false;
   for (const std::size_t place : places) {
-    const auto found = outcomes.find(queue_[place].wire_key);
+    const auto found = outcomes.find(delivery(place).wire_key);
     const Outcome outcome = found == outcomes.end() ? hold_lane("no_verdict") : found->second;
     any_accepted |= is_accepted(outcome);
     if (outcome.kind == OutcomeKind::retry) refusal = outcome;
-    queue_.settle(place, outcome);
+    settle(place, outcome);
   }
-  if (refusal && !any_accepted) queue_.refused(*refusal);
+  if (refusal && !any_accepted) react_to(*refusal);
 }
 
 HttpTarget::HttpTarget(HttpTargetOptions options)
@@ -171,14 +128,8 @@ Result<void> HttpTarget::contact() {
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const Result<HttpSecrets> secrets = credentials_.read();
-  if (!secrets.ok()) {
-    note_unsent(0, window.size());
-    for (std::size_t place = 0; place < window.size(); ++place) report(place, hold_target("file_unusable"));
-    return {};
-  }
-  Round round(*this, *secrets, window, report);
-  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
-                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
+  if (!secrets.ok()) return hold_all(window, report, hold_target("file_unusable"));
+  return Round(*this, *secrets, window, report).run(client_);
 }
 
 }  // namespace holdfast

@@ -11,14 +11,13 @@
 // Errors are `unavailable`. Threads: as Target.
 #pragma once
 
-#include "forwarder/clients/http/http_client.h"
-#include "forwarder/target.h"
+#include "forwarder/clients/http/request_loop.h"
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_options.h"
 
 namespace holdfast {
 
-class HttpTarget : public Target {
+class HttpTarget : public RequestTarget {
  public:
   explicit HttpTarget(HttpTargetOptions options);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
 
 namespace holdfast {
@@ -23,35 +24,19 @@ Outcome outcome_of_success(const HttpResponse& response, const HttpExpect& expec
 }
 
 Outcome outcome_of_refusal(const HttpResponse& response) {
-  switch (response.status) {
-    case 400:
-    case 422:
-      return rejected(Reason::rejected, words_of(response));
-    case 413:
-    case 431:
-      return rejected(Reason::oversize, words_of(response));
-    case 401:
-      return hold_target("credentials_refused");
-    case 403:  // of this record, perhaps: a filter before the server looks into bodies
-      return hold_lane("forbidden");
-    case 404:
-    case 405:
-    case 410:
-    case 415:
-      return hold_target("no_endpoint");
-    case 407:
-      return hold_target("proxy_refused");
-    case 408:
-      return retry("request_timeout", retry_after(response));
-    case 409:
-      return retry("in_progress", retry_after(response));
-    case 425:
-      return retry("too_early", retry_after(response));
-    case 429:
-      return retry("throttled", retry_after(response));
-    default:
-      return hold_lane("unknown_status", retry_after(response));
-  }
+  static const std::vector<StatusRule> kOverrides = {
+      {{400, 422}, rejected(Reason::rejected)},
+      {{404, 405, 410, 415}, hold_target("no_endpoint")},
+      {{409}, retry("in_progress")},
+      {{425}, retry("too_early")},
+      {{431}, rejected(Reason::oversize)},
+      {{503}, retry("server_error")},
+  };
+  Outcome outcome = outcome_of_status(response.status, kOverrides, "unknown_status");
+  if (outcome.kind == OutcomeKind::rejected) outcome.words = words_of(response);
+  if (outcome.kind == OutcomeKind::retry || outcome.kind == OutcomeKind::hold_lane)
+    outcome.retry_after = retry_after(response);
+  return outcome;
 }
 
 }  // namespace
@@ -89,8 +74,6 @@ bool is_expected(const HttpResponse& response, const HttpExpect& expect) {
 Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect) {
   const bool named = std::ranges::find(expect.statuses, response.status) != expect.statuses.end();
   if (named || response.status / 100 == 2) return outcome_of_success(response, expect);
-  if (response.status / 100 == 3) return hold_target("redirected");
-  if (response.status / 100 == 5) return retry("server_error", retry_after(response));
   return outcome_of_refusal(response);
 }
 
@@ -106,10 +89,6 @@ std::optional<Outcome> outcome_of_rules(const HttpResponse& response, const Http
     if (!try_again && std::ranges::any_of(rules.duplicate, matches)) return accepted(OutcomeKind::duplicate);
   }
   return std::nullopt;
-}
-
-bool asks_for_less(const HttpResponse& response) {
-  return response.status == 429 || (response.status == 503 && retry_after(response).has_value());
 }
 
 }  // namespace holdfast

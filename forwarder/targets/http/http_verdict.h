@@ -36,9 +36,6 @@ bool is_expected(const HttpResponse& response, const HttpExpect& expect);
 // Of an exchange that brought a status. What is not known is a hold, with its code.
 Outcome outcome_of_response(const HttpResponse& response, const HttpExpect& expect);
 
-// The server wants less of everything, not only of this record: nothing else is to go before then.
-bool asks_for_less(const HttpResponse& response);
-
 // One record of a batch, as the answer has it.
 struct HttpVerdict {
   std::string key;

@@ -47,29 +47,8 @@ Outcome classify_error(const NosqlResponse& response) {
 }
 
 Outcome classify_status(int status) {
-  if (status / 100 == 3) return hold_target("redirected");
-  switch (status) {
-    case 401:
-      return hold_target("credentials_refused");
-    case 403:
-      return hold_lane("forbidden");
-    case 404:
-    case 405:
-    case 501:
-      return hold_target("not_a_nosql_proxy");
-    case 407:
-      return hold_target("proxy_refused");
-    case 408:
-      return retry("request_timeout");
-    case 413:
-      return rejected(Reason::oversize);
-    case 429:
-    case 503:
-      return retry("throttled");
-    default:
-      if (status / 100 == 2) return hold_target("not_a_nosql_proxy");
-      return status / 100 == 5 ? retry("server_error") : hold_lane("unknown_error");
-  }
+  const Outcome wrong_server = hold_target("not_a_nosql_proxy");
+  return status / 100 == 2 ? wrong_server : outcome_of_status(status, {{{404, 405, 501}, wrong_server}});
 }
 
 std::string_view explanation(const Outcome& outcome) {

@@ -21,8 +21,7 @@ HttpClientOptions with_response_limit(HttpClientOptions client) {
 // For a request without a record that did not get the expected response.
 Result<NosqlHold> hold_of_failure(const HttpResponse& response) {
   if (const auto hold = outcome_of_fault(response)) return NosqlHold(hold);
-  if (response.status == 0 || (response.status / 100 == 2 && response.fault != HttpFault::none))
-    return Error{ErrorKind::unavailable, http_fault_text(response.fault)};
+  if (!is_conclusive(response)) return Error{ErrorKind::unavailable, http_fault_text(response.fault)};
   return NosqlHold(as_nosql_hold(outcome_of_nosql_status(response)));
 }
 

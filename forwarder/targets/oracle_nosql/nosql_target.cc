@@ -1,10 +1,6 @@
 #include "forwarder/targets/oracle_nosql/nosql_target.h"
 
-#include <map>
-
 #include "crypto/text.h"
-#include "forwarder/clients/http/http_outcome.h"
-#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/targets/oracle_nosql/nosql_json.h"
 #include "forwarder/targets/oracle_nosql/nosql_outcome.h"
 
@@ -28,100 +24,72 @@ Outcome outcome_of_put(const NosqlResponse& response, const NosqlRequests& reque
 }  // namespace
 
 // Sends the window in passes. A pass ends early when the store refuses the token; the next one follows a new login.
-class NosqlTarget::Batch {
+class NosqlTarget::Batch : public RequestLoop {
  public:
   Batch(NosqlTarget& target, std::span<const Delivery> window, const Report& report)
-      : target_(target),
-        options_(target.options_),
-        queue_(
-            {target.urgent_first(), options_.client.window}, window, report,
-            [&target](std::span<const Delivery> known) { return target.grown(known); },
-            [&target](std::size_t place) { target.note_unsent(place); }) {}
+      : RequestLoop(target, window, report, {target.options_.client.window}),
+        target_(target),
+        options_(target.options_) {}
 
-  Result<void> run();
+  Result<void> deliver() {
+    const Result<void> sent = run_passes();
+    if (is_failing()) target_.retention().expire();
+    return finish(sent);
+  }
 
  private:
   Result<void> run_passes();
-  std::optional<HttpRequest> next_request(HttpCapacity capacity);
-  void finish(std::size_t index, const HttpResponse& http);
+  void limit_capacity(HttpCapacity& capacity) const override {
+    if (token_refusal_) capacity.most = 0;
+  }
+  RequestOrOutcome request(const Places& places) override;
+  void judge(const Places& places, const HttpResponse& http) override;
 
   NosqlTarget& target_;
   const NosqlOptions& options_;
-  RequestQueue queue_;
-  std::map<std::size_t, std::string> bodies_;  // in flight
-  NosqlHold token_refusal_;                    // in this pass
+  NosqlHold token_refusal_;  // in this pass
 };
 
-Result<void> NosqlTarget::Batch::run() {
-  const Result<void> sent = run_passes();
-  if (queue_.is_failing()) target_.retention().expire();
-  return queue_.finish(sent);
-}
-
 Result<void> NosqlTarget::Batch::run_passes() {
-  for (bool first_pass = true; !queue_.is_failing(); first_pass = false) {
+  for (bool first_pass = true; !is_failing(); first_pass = false) {
     const auto prepared = target_.prepare();
     if (!prepared.ok()) return prepared.error();
     if (const NosqlHold& hold = *prepared) {
-      queue_.stop(*hold);
+      stop(*hold);
       break;
     }
     token_refusal_.reset();
-    const std::size_t reported_before = queue_.reported();
-    HOLDFAST_TRY(
-        target_.session_.client().carry([&](const HttpCapacity& capacity) { return next_request(capacity); },
-                                        [&](std::size_t index, const HttpResponse& http) { finish(index, http); }));
+    const std::size_t reported_before = reported();
+    HOLDFAST_TRY(send(target_.session_.client()));
     if (!token_refusal_) break;
     target_.session_.forget_token();
-    const bool new_token_failed = !first_pass && queue_.reported() == reported_before;
-    if (new_token_failed || queue_.is_failing()) queue_.stop(*token_refusal_);
+    const bool new_token_failed = !first_pass && reported() == reported_before;
+    if (new_token_failed || is_failing()) stop(*token_refusal_);
   }
   return {};
 }
 
-std::optional<HttpRequest> NosqlTarget::Batch::next_request(HttpCapacity capacity) {
-  if (token_refusal_) capacity.most = 0;
-  for (;;) {
-    const RequestQueue::Places places = queue_.take(capacity);
-    if (places.empty()) return std::nullopt;
-    const std::size_t index = places.front();
-    const Delivery& delivery = queue_[index];
-    // The proxy would replace invalid bytes, so that different keys could name one row.
-    if (!is_utf8(delivery.wire_key)) {
-      queue_.not_sent(index, rejected(Reason::unencodable, "the key is not UTF-8"));
-      continue;
-    }
-    const bool may_fit = delivery.record->envelope.payload.size() <= kMaxNosqlRequest / 4 * 3;  // as base64
-    std::string body = may_fit ? options_.requests.put(delivery) : "";
-    if (!may_fit || body.size() > kMaxNosqlRequest) {
-      queue_.not_sent(index, rejected(Reason::oversize, "the row exceeds the proxy's limit of 64 MiB"));
-      continue;
-    }
-    HttpRequest request = target_.session_.request(bodies_[index] = std::move(body));
-    request.tag = index;
-    return request;
-  }
+NosqlTarget::Batch::RequestOrOutcome NosqlTarget::Batch::request(const Places& places) {
+  const Delivery& row = delivery(places.front());
+  // The proxy would replace invalid bytes, so that different keys could name one row.
+  if (!is_utf8(row.wire_key)) return rejected(Reason::unencodable, "the key is not UTF-8");
+  const bool may_fit = row.record->envelope.payload.size() <= kMaxNosqlRequest / 4 * 3;  // as base64
+  std::string body = may_fit ? options_.requests.put(row) : "";
+  if (!may_fit || body.size() > kMaxNosqlRequest)
+    return rejected(Reason::oversize, "the row exceeds the proxy's limit of 64 MiB");
+  return target_.session_.request(keep(places.front(), std::move(body)));
 }
 
-void NosqlTarget::Batch::finish(std::size_t index, const HttpResponse& http) {
-  bodies_.erase(index);
-  if (http.status == 0 || (http.status / 100 == 2 && http.fault != HttpFault::none))
-    return queue_.unanswered(index, http);
-  (void)queue_.answered(index);
+void NosqlTarget::Batch::judge(const Places& places, const HttpResponse& http) {
   const auto response = http.status == 200 ? read_nosql_response(http.body) : std::nullopt;
   if (response && needs_nosql_login(*response)) {
     token_refusal_ = outcome_of_nosql_error(*response);
-    return queue_.resume({index});
+    return send_again(places);
   }
-  const Outcome outcome =
-      response ? outcome_of_put(*response, options_.requests, queue_[index].record->envelope, target_.table_has_ttl_)
-               : outcome_of_nosql_status(http);
-  queue_.settle(index, outcome);
+  const Envelope& envelope = delivery(places.front()).record->envelope;
+  conclude(places, response ? outcome_of_put(*response, options_.requests, envelope, target_.table_has_ttl_)
+                            : outcome_of_nosql_status(http));
   if (response && response->error == kNosqlIllegalArgument) target_.retention().expire();  // the table may have changed
-  if (outcome.kind == OutcomeKind::hold_target) return queue_.stop(outcome);
-  if (outcome.kind != OutcomeKind::retry) return;
-  if (std::string_view(outcome.state) == "throttled") return queue_.pause(as_nosql_hold(outcome));
-  queue_.refused(outcome);
 }
 
 // Sets `hold` and returns an error if no record may be sent, so that the result is not cached.
@@ -156,7 +124,7 @@ Result<NosqlHold> NosqlTarget::prepare() {
 
 Result<void> NosqlTarget::deliver(std::span<const Delivery> window, const Report& report) {
   if (window.empty()) return {};
-  return Batch(*this, window, report).run();
+  return Batch(*this, window, report).deliver();
 }
 
 Result<void> NosqlTarget::contact() {

@@ -9,13 +9,13 @@
 
 #include <memory>
 
+#include "forwarder/clients/http/request_loop.h"
 #include "forwarder/readback.h"
-#include "forwarder/target.h"
 #include "forwarder/targets/oracle_nosql/nosql_session.h"
 
 namespace holdfast {
 
-class NosqlTarget : public Target {
+class NosqlTarget : public RequestTarget {
  public:
   explicit NosqlTarget(NosqlOptions options) : options_(std::move(options)), session_(options_) {}
 

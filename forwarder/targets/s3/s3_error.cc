@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/retry_after.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "spool/base/ascii.h"
@@ -87,42 +88,14 @@ const std::vector<Row>& rows() {
   return kRows;
 }
 
-Outcome outcome_of_status(int status) {
-  if (status / 100 == 3) return hold_target("redirected");
-  switch (status) {
-    case 401:
-      return hold_target("credentials_refused");
-    case 403:  // without a code of the store's: something in front of it, which may mean this record
-      return hold_lane("forbidden");
-    case 404:
-    case 405:
-    case 410:
-    case 501:
-      return hold_target("not_an_object_store");
-    case 407:
-      return hold_target("proxy_refused");
-    case 408:
-      return retry("request_timeout");
-    case 409:
-      return retry("in_progress");
-    case 413:
-      return rejected(Reason::oversize);
-    case 429:
-    case 503:
-      return retry("throttled");
-    case 507:
-      return hold_target("store_full");
-    default:
-      return status / 100 == 5 ? retry("server_error") : hold_lane("unknown_error");
-  }
-}
-
 Outcome classify(const HttpResponse& response) {
   const std::string_view code = s3_error_code(response.body);
   for (const Row& row : rows()) {
     if (std::ranges::count(row.codes, code) > 0) return row.outcome;
   }
-  return outcome_of_status(response.status);
+  return outcome_of_status(response.status, {{{404, 405, 410, 501}, hold_target("not_an_object_store")},
+                                             {{409}, retry("in_progress")},
+                                             {{507}, hold_target("store_full")}});
 }
 
 // Empty unless the response names the bucket's region, in characters that are safe to show.

@@ -1,9 +1,6 @@
 #include "forwarder/targets/s3/s3_target.h"
 
-#include <map>
-
 #include "forwarder/clients/http/http_outcome.h"
-#include "forwarder/clients/http/request_queue.h"
 #include "forwarder/targets/s3/s3_error.h"
 
 namespace holdfast {
@@ -44,25 +41,13 @@ const char* content_type(const S3Naming& naming) {
 }  // namespace
 
 // The records of one delivery: each goes through one to four requests, one at a time.
-class S3Target::Round {
+class S3Target::Round : public RequestLoop {
  public:
   Round(S3Target& target, const std::string& proxy_login, std::span<const Delivery> window, const Report& report)
-      : of_(target),
+      : RequestLoop(target, window, report, {.in_flight = target.options_.client.window, .finishes_started = true}),
+        of_(target),
         options_(target.options_),
-        proxy_login_(proxy_login),
-        queue_(
-            {.urgent_first = target.urgent_first(), .in_flight = options_.client.window, .finishes_started = true},
-            window,
-            [this, &report](std::size_t place, Outcome outcome) {
-              going_.erase(place);  // it refers to the record
-              report(place, std::move(outcome));
-            },
-            [&target](std::span<const Delivery> known) { return target.grown(known); },
-            [&target](std::size_t place) { target.note_unsent(place); }) {}
-
-  std::optional<HttpRequest> next(HttpCapacity capacity);
-  void ended(std::size_t place, const HttpResponse& response);
-  Result<void> end(const Result<void>& carried) { return queue_.finish(carried); }
+        proxy_login_(proxy_login) {}
 
  private:
   enum class Step : std::uint8_t {
@@ -83,8 +68,13 @@ class S3Target::Round {
     bool is_put() const { return step == Step::put || step == Step::prove || step == Step::put_bare; }
   };
 
+  void limit_capacity(HttpCapacity& capacity) const override;
+  RequestOrOutcome request(const Places& places) override;
+  bool can_store(std::size_t place) override { return going_of(place).is_put(); }
+  void judge(const Places& places, const HttpResponse& response) override;
+
   Step first_step() const;
-  HttpRequest request(std::size_t place);
+  Going& going_of(std::size_t place);  // valid until the record is settled
   HttpRequest put_request(const Going& going);
   void go_on(std::size_t place, Step step);
   void put_ended(std::size_t place, const Going& going, const HttpResponse& response);
@@ -98,15 +88,10 @@ class S3Target::Round {
   void confirm(std::size_t place, const Outcome& outcome);
   void settle_by_likeness(std::size_t place, const S3Object& object, S3Likeness likeness);
   void refused(std::size_t place, const Going& going, const HttpResponse& response);
-  // Whatever refers to the record is gone after this.
-  void settle(std::size_t place, const Outcome& outcome) { queue_.settle(place, outcome); }
-  void stop(const Outcome& rest) { queue_.stop(rest); }
 
   S3Target& of_;
   const S3TargetOptions& options_;
   const std::string& proxy_login_;
-  std::map<std::size_t, Going> going_;
-  RequestQueue queue_;
 };
 
 S3Target::Round::Step S3Target::Round::first_step() const {
@@ -117,22 +102,18 @@ S3Target::Round::Step S3Target::Round::first_step() const {
 }
 
 // Until it is known what the store makes of the condition, one record goes at a time, unless that one is slow.
-std::optional<HttpRequest> S3Target::Round::next(HttpCapacity capacity) {
+void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
   if (of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace) capacity.advised = 1;
-  const RequestQueue::Places places = queue_.take(capacity);
-  if (places.empty()) return std::nullopt;
-  const std::size_t place = places.front();
-  if (!going_.contains(place)) {
-    Going& going = going_[place];
-    going.object = s3_object(queue_[place], options_.naming);
-    going.step = first_step();
-    going.checksum = of_.checksum_ != Checksum::refused;
-  }
-  return request(place);
 }
 
-HttpRequest S3Target::Round::request(std::size_t place) {
-  Going& going = going_.at(place);
+S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
+  if (Going* going = kept<Going>(place)) return *going;
+  const bool checksum = of_.checksum_ != Checksum::refused;
+  return keep(place, Going{s3_object(delivery(place), options_.naming), first_step(), checksum});
+}
+
+S3Target::Round::RequestOrOutcome S3Target::Round::request(const Places& places) {
+  Going& going = going_of(places.front());
   going.lessons = of_.bucket_.lessons();
   const auto bare = [&](const char* method) {
     return of_.bucket_.request(method, going.object.key, of_.credentials_.credentials());
@@ -143,7 +124,6 @@ HttpRequest S3Target::Round::request(std::size_t place) {
   } else {
     request = going.step == Step::read ? bare("GET") : put_request(going);
   }
-  request.tag = place;
   request.proxy_login = proxy_login_;
   return request;
 }
@@ -160,17 +140,14 @@ HttpRequest S3Target::Round::put_request(const Going& going) {
 }
 
 void S3Target::Round::go_on(std::size_t place, Step step) {
-  going_.at(place).step = step;
-  queue_.resume({place});
+  going_of(place).step = step;
+  send_again({place});
 }
 
-void S3Target::Round::ended(std::size_t place, const HttpResponse& response) {
-  const Going& going = going_.at(place);
-  const bool accepts = response.status / 100 == 2;
-  // Who accepts must have said all of it; who refuses has said enough.
-  if (response.status == 0 || (accepts && response.fault != HttpFault::none)) return queue_.unanswered(place, response);
-  (void)queue_.answered(place, going.is_put());
-  if (accepts) {
+void S3Target::Round::judge(const Places& places, const HttpResponse& response) {
+  const std::size_t place = places.front();
+  const Going& going = going_of(place);
+  if (response.status / 100 == 2) {
     const S3Expiry expiry = s3_expiry(response);
     if (std::exchange(of_.expiry_, expiry) != expiry) of_.retention().expire();
   }
@@ -204,7 +181,7 @@ void S3Target::Round::put_ended(std::size_t place, const Going& going, const Htt
 // Finds the header that the store does not support. Only the checksum is left out to test that: the signed SHA-256
 // protects the body too, but nothing replaces the encryption or the condition.
 void S3Target::Round::put_refused(std::size_t place, const HttpResponse& response) {
-  Going& going = going_.at(place);
+  Going& going = going_of(place);
   if (!may_refuse_header(response)) return refused(place, going, response);
   const S3Feature named = s3_refused_feature(response.body);
   const bool unnamed = named == S3Feature::unknown;
@@ -255,7 +232,7 @@ void S3Target::Round::look_ended(std::size_t place, const Going& going, const Ht
     // After a start there may be many that were sent before: the first of them shows what the store does.
     const bool can_prove = first && proving && likeness == S3Likeness::same_try;
     if (!can_prove) return settle_by_likeness(place, going.object, likeness);
-    going_.at(place).was_there = true;
+    going_of(place).was_there = true;
     return go_on(place, Step::prove);
   }
   if (response.status == 404) {
@@ -313,21 +290,12 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   const bool forbidden = response.status == 403 && outcome.kind == OutcomeKind::hold_lane;
   if (!put && outcome.kind == OutcomeKind::rejected) outcome = hold_lane("unknown_error");
   if (!put && (forbidden || s3_error_code(response.body) == "AccessDenied")) outcome = hold_target("read_refused");
-  const auto explained = [&](Outcome plain) {
-    return with_http_status(std::move(plain), response.status, s3_error_code(response.body));
-  };
-  outcome = explained(apply_retry_after(outcome, response));
-  settle(place, outcome);
-  if (outcome.kind == OutcomeKind::hold_target) stop(outcome);
-  if (outcome.kind != OutcomeKind::retry) return;
-  if (std::string_view(outcome.state) == "throttled") return queue_.pause(explained(hold_target("throttled")));
-  queue_.refused(outcome);
+  outcome = apply_retry_after(outcome, response);
+  conclude({place}, with_http_status(outcome, response.status, s3_error_code(response.body)));
 }
 
 void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpResponse& response) {
-  outcome = with_http_status(std::move(outcome), response.status, s3_error_code(response.body));
-  settle(place, outcome);
-  stop(outcome);
+  conclude({place}, with_http_status(std::move(outcome), response.status, s3_error_code(response.body)));
 }
 
 // The store has the object. That settles the record unless the store is about to delete it.
@@ -357,18 +325,11 @@ Result<void> S3Target::contact() {
 }
 
 Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& report) {
-  const auto all_wait = [&](const Outcome& hold) {
-    note_unsent(0, window.size());
-    for (std::size_t place = 0; place < window.size(); ++place) report(place, hold);
-    return Result<void>();
-  };
   const auto proxy_login = proxy_login_.read_if_named();
-  if (!credentials_.refresh().ok() || !proxy_login.ok()) return all_wait(hold_target("file_unusable"));
+  if (!credentials_.refresh().ok() || !proxy_login.ok()) return hold_all(window, report, hold_target("file_unusable"));
   const bool held = condition_ == Condition::ignored && options_.conditional == S3Conditional::required;
-  if (held) return all_wait(hold_target("condition_ignored"));
-  Round round(*this, *proxy_login, window, report);
-  return round.end(client_.carry([&](const HttpCapacity& capacity) { return round.next(capacity); },
-                                 [&](std::size_t tag, const HttpResponse& response) { round.ended(tag, response); }));
+  if (held) return hold_all(window, report, hold_target("condition_ignored"));
+  return Round(*this, *proxy_login, window, report).run(client_);
 }
 
 }  // namespace holdfast

@@ -18,11 +18,10 @@
 
 #include <memory>
 
-#include "forwarder/clients/http/http_client.h"
+#include "forwarder/clients/http/request_loop.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/on_existing.h"
 #include "forwarder/readback.h"
-#include "forwarder/target.h"
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "forwarder/targets/s3/s3_credentials.h"
 #include "forwarder/targets/s3/s3_expiry.h"
@@ -51,7 +50,7 @@ struct S3TargetOptions {
   const Clock* clock = &system_clock();
 };
 
-class S3Target : public Target {
+class S3Target : public RequestTarget {
  public:
   explicit S3Target(S3TargetOptions options);
 

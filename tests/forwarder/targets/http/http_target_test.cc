@@ -480,6 +480,77 @@ TEST(HttpTarget, Batch_HoldsNeitherUrgentWithOrdinaryNorLargeWithSmall) {
   EXPECT_EQ(target.wire_bytes(made_record(5, std::string(3000, 'x'))), 4000u);
 }
 
+// InfluxDB 1.6 repeats the request's body in a header of its 400.
+TEST(HttpTarget, UnusableResponseHeader_LeavesARefusalValid_AndConfirmsNothing) {
+  for (const std::string& value : {std::string("a\0b", 3), std::string("a\r\nno colon\0", 12),
+                                   std::string(70'000, 'x'), std::string(400'000, 'x')}) {
+    SCOPED_TRACE(value.size());
+    HttpStub stub;
+    HttpTarget target(http_options(stub.url()));
+    const auto outcome_of = [&](int status) {
+      stub.answer_with([=](const StubRequest&) { return said(status, {{"X-Influxdb-Error", value}}, "{}"); });
+      return deliver(target, records(1)).outcomes[0].value_or(hold_lane("not reported"));
+    };
+    EXPECT_EQ(outcome_of(400).kind, OutcomeKind::rejected);
+    EXPECT_STREQ(outcome_of(401).state, "credentials_refused");
+    EXPECT_STREQ(outcome_of(500).state, "server_error");
+    EXPECT_EQ(outcome_of(200).kind, OutcomeKind::retry);
+  }
+}
+
+// Sends each record's payload. Its first letter is the batch key; '!' goes alone, and '?' cannot be sent.
+class KeyedTarget : public RequestTarget {
+ public:
+  explicit KeyedTarget(std::string url) : url_(std::move(url)) {}
+
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    HttpClientOptions options = http_options(url_).client;
+    options.window = 1;
+    HttpClient client(options);
+    return Loop(*this, window, report).run(client);
+  }
+
+ private:
+  struct Loop : RequestLoop {
+    Loop(const KeyedTarget& target, std::span<const Delivery> window, const Report& report)
+        : RequestLoop(target, window, report, {1, 3, key_of}), url(target.url_) {}
+
+    static std::optional<std::string> key_of(const Delivery& one) {
+      const std::string key(as_text(one.record->envelope.payload).substr(0, 1));
+      return key == "!" ? std::nullopt : std::optional(key);
+    }
+    RequestOrOutcome request(const Places& places) override {
+      std::string body;
+      for (const std::size_t place : places) body += as_text(delivery(place).record->envelope.payload);
+      if (body.starts_with('?')) return rejected(Reason::unencodable);
+      return HttpRequest{0, "POST", url, {}, as_bytes(keep(places.front(), std::move(body)))};
+    }
+    void judge(const Places& places, const HttpResponse& /*response*/) override { conclude(places, accepted()); }
+
+    const std::string& url;
+  };
+  const std::string url_;
+};
+
+TEST(RequestLoop, Batches_JoinEqualKeysInOrder_WithoutPassingALoneRecordOfTheSameSubject) {
+  std::string bodies;
+  HttpStub stub([&](const StubRequest& request) {
+    bodies += request.body + " ";
+    return said(204);
+  });
+  std::vector<DueRecord> window;
+  for (const std::string payload : {"a1", "b1", "?1", "a2", "b2", "a3", "?2", "a4", "!1", "!2", "a5", "a6", "a7"})
+    window.push_back(made_record(window.size() + 1, payload, payload == "a6" ? "other" : "usual"));
+  for (DueRecord& record : window) record.priority = kUrgentPriority + 1;
+  window.back().priority = kUrgentPriority;
+  KeyedTarget target(stub.url());
+  const Delivered all = deliver(target, window);
+  EXPECT_TRUE(all.result.ok());
+  EXPECT_EQ(bodies, "a7 a1a2a3 b1b2 a4a6 !1 !2 a5 ");
+  EXPECT_EQ(all.count(OutcomeKind::delivered), 11u);
+  EXPECT_EQ(all.count(OutcomeKind::rejected), 2u);
+}
+
 TEST(HttpTarget, RefusalsInARow_HandTheRestBackAsUnsent) {
   for (const bool metered : {false, true}) {
     HttpStub stub([](const StubRequest&) { return said(503); });

@@ -198,9 +198,12 @@ TEST(HttpVerdict, RetryAfter_InSecondsAndAsADate) {
   EXPECT_EQ(asked("Sun, 32 Nov 1994 08:50:37 GMT", now), std::nullopt);
   EXPECT_EQ(retry_after(answer(503)), std::nullopt);
   EXPECT_EQ(outcome_of_response(answer(429, {{"Retry-After", "7"}}), {}).retry_after, 7s);
-  EXPECT_TRUE(asks_for_less(answer(429)));
-  EXPECT_TRUE(asks_for_less(answer(503, {{"Retry-After", "1"}})));
-  EXPECT_FALSE(asks_for_less(answer(503)));
+  const auto words = [](const HttpResponse& response) {
+    return outcome_words(apply_retry_after(outcome_of_response(response, {}), response));
+  };
+  EXPECT_EQ(words(answer(429)), "retry `throttled`");
+  EXPECT_EQ(words(answer(503, {{"Retry-After", "1"}})), "hold the target `throttled`");
+  EXPECT_EQ(words(answer(503)), "retry `server_error`");
 }
 
 TEST(HttpVerdict, HttpDates) {
