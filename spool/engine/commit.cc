@@ -7,6 +7,7 @@
 #include "spool/engine/commit.h"
 #include "spool/engine/quarantine.h"
 #include "spool/engine/search.h"
+#include "spool/fs/reserve.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/derived_key.h"
 #include "spool/record/site_component.h"
@@ -467,6 +468,11 @@ Result<Sequence> Commit::add_to_files(Prepared& prepared) {
   storage_.sealer.seal(header, body, frame);
   // Whether or not the lot is synced at once, this file is: nothing else holds the record.
   const RoomFor room = frame.size() > storage_.journal->largest_frame() ? RoomFor::large_files : RoomFor::files;
+  // The first file of an empty spool may take whatever space there is.
+  if (const auto space = check_space_for_settlements(storage_.fs, frame.size()); !space) {
+    if (space.error().kind != ErrorKind::full || !direct_.empty() || catalog_.lock_index()->records() > 0)
+      return space.error();
+  }
   HOLDFAST_TRY(
       catalog_.where_room_may_be(room, [&] { return commit_lock_->direct.write(prepared.id, sequence, frame); }));
   direct_.push_back(journal_record(header, {0, 0, static_cast<std::uint32_t>(frame.size())}, prepared.ledger_entry()));

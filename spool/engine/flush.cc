@@ -4,6 +4,7 @@
 
 #include "spool/engine/flush_plan.h"
 #include "spool/engine/flush_writer.h"
+#include "spool/fs/reserve.h"
 
 namespace holdfast {
 namespace {
@@ -184,6 +185,11 @@ Result<bool> Flusher::flush_lingering() {
 
 Result<void> Flusher::flush(const std::vector<JournalRecord*>& to_file) {
   if (to_file.empty()) return {};
+  const bool packs = catalog_.lock_state()->custody.packing();
+  std::uint64_t bytes = 0;
+  for (const JournalRecord* record : to_file)
+    bytes += packs && record->spot.size <= kLargestPackedFrame ? record->spot.size : allocated(record->spot.size);
+  HOLDFAST_TRY(check_space_for_settlements(storage_.fs, bytes));
   return catalog_.where_room_may_be(RoomFor::files, [&] { return put_into_files(to_file); });
 }
 

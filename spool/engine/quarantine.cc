@@ -8,6 +8,7 @@
 #include "spool/engine/settle.h"
 #include "spool/files/unread_file.h"
 #include "spool/format/note.h"
+#include "spool/fs/reserve.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/site_component.h"
 #include "spool/record/subject.h"
@@ -296,7 +297,8 @@ Result<bool> Quarantine::set_aside(Rejection& rejection, bool only_rejected_rema
   // From its own file to another is no more than there was; from the journal or out of a pack it is. The reserve is
   // for settlements, as long as there can be any (R100).
   const RoomFor room = *row && (!packed || only_rejected_remain) ? RoomFor::what_has_files : RoomFor::files;
-  const auto kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
+  auto kept = room == RoomFor::files ? check_space_for_settlements(storage_.fs, 0) : Result<void>();
+  if (kept) kept = catalog_.where_room_may_be(room, [&] { return keep(rejection, *id, *row); });
   if (!kept && kept.error().kind == ErrorKind::full && rejection.packed) return false;
   HOLDFAST_TRY(kept);
   return true;

@@ -7,17 +7,29 @@ namespace holdfast {
 namespace {
 constexpr std::uint64_t kPieceBytes = 256 << 10;
 constexpr std::uint64_t kRoomFactor = 2;
-}  // namespace
+// Below kReserveBytes, so that the intake normally pauses before a write is refused.
+constexpr std::uint64_t kLeastFreeBytes = kReserveBytes / 2;
 
-Result<bool> Reserve::whole() {
-  const auto info = fs_.inspect(path_);
+Result<bool> is_whole_reserve(FileSystem& fs, const std::string& path) {
+  const auto info = fs.inspect(path);
   if (info.ok()) return info->size == kReserveBytes && info->allocated >= kReserveBytes;
   if (info.error().kind == ErrorKind::not_found) return false;
   return info.error();
 }
+}  // namespace
+
+Result<void> check_space_for_settlements(FileSystem& fs, std::uint64_t bytes) {
+  const auto space = fs.space();
+  if (!space.ok()) return space.error();
+  if (space->free_bytes >= bytes + kLeastFreeBytes) return {};
+  const auto has_reserve = is_whole_reserve(fs, kReservePath);
+  if (!has_reserve.ok()) return has_reserve.error();
+  if (*has_reserve) return {};
+  return Error{ErrorKind::full, "the rest of the disk is needed to delete delivered records"};
+}
 
 Result<bool> Reserve::look() {
-  const auto there = whole();
+  const auto there = is_whole_reserve(fs_, path_);
   if (!there.ok()) return there.error();
   const auto space = fs_.space();
   if (!space.ok()) return space.error();

@@ -11,6 +11,10 @@ namespace holdfast {
 inline constexpr std::uint64_t kReserveBytes = 8 << 20;
 inline constexpr const char* kReservePath = "index.reserve";
 
+// Call before writing so many bytes of records. `full` if there is no reserve, and the write would take the space that
+// settlements need in its place (R75). A fast source can fill that space between two calls of Reserve::look().
+Result<void> check_space_for_settlements(FileSystem& fs, std::uint64_t bytes);
+
 class Reserve {
  public:
   Reserve(FileSystem& fs, std::string path) : fs_(fs), path_(std::move(path)) {}
@@ -25,7 +29,6 @@ class Reserve {
   bool spent() const { return spent_; }
 
  private:
-  Result<bool> whole();
   Result<void> write();
 
   FileSystem& fs_;

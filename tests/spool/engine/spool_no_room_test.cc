@@ -198,6 +198,68 @@ TEST_F(SpoolNoRoom, ForAReserve_StopsNobodyWhoHasNothing) {
   world_.expect_promises("a small disk");
 }
 
+// The reserve has been used, and there is too little free space to create it again.
+class SpoolWithoutReserve : public SpoolNoRoom {
+ protected:
+  void SetUp() override {
+    world_.options.linger = Nanoseconds(0);
+    world_.options.journal_bytes = 4u << 20;
+    ASSERT_TRUE(world_.open());
+    ASSERT_TRUE(world_.put(1, 600));
+    pass(seconds(2));
+    world_.fs.erase(kReservePath);
+    leave_free(kReserveBytes + (1u << 20));
+    pass(seconds(2));
+    ASSERT_FALSE(has_reserve());
+    ASSERT_FALSE(paused());
+  }
+
+  // The clock stands still, as it almost does for a fast source.
+  void fill_with(std::size_t record_bytes) {
+    for (std::uint64_t number = 1000; number < 10'000; ++number) {
+      Arrival arrival = world_.message(number);
+      arrival.envelope.payload.resize(record_bytes, 'x');
+      std::vector<Arrival> arrivals{std::move(arrival)};
+      if (!world_.spool->put_batch(arrivals).ok()) return;
+      if (number % 16 == 0) {
+        ASSERT_TRUE(world_.maintain()) << world_.last_error;
+      }
+    }
+    FAIL() << "the disk never became full";
+  }
+
+  void expect_drain() {
+    EXPECT_GT(world_.fs.space()->free_bytes, kReserveBytes / 4);
+    for (int turn = 0; turn < 100 && world_.spool->status().in_custody > 0; ++turn) {
+      ASSERT_GE(world_.deliver(world_.hub), 0) << world_.last_error;
+      pass(seconds(1));
+    }
+    EXPECT_EQ(world_.spool->status().in_custody, 0u);
+    pass(seconds(5));
+    EXPECT_FALSE(paused());
+  }
+};
+
+TEST_F(SpoolWithoutReserve, BurstOfSmallRecords_LeavesSpaceForSettlements) {
+  fill_with(6000);
+  expect_drain();
+}
+
+TEST_F(SpoolWithoutReserve, PowerCutAfterABurst_LosesNothing_AndTheSpoolDrains) {
+  fill_with(6000);
+  const std::uint64_t pending = world_.spool->status().in_custody;
+  world_.forget();
+  world_.fs.lose_power(Loss::drop_all);
+  ASSERT_TRUE(world_.open()) << world_.last_error;
+  expect_drain();
+  EXPECT_EQ(world_.delivered.size(), pending);
+}
+
+TEST_F(SpoolWithoutReserve, BurstOfLargeRecords_LeavesSpaceForSettlements) {
+  fill_with(1100u << 10);
+  expect_drain();
+}
+
 // More than one look: the first are changed, and then one that is in the journal has to go to a file.
 TEST_F(SpoolNoRoom, InTheMiddleOfARetarget_WhatHasChangedIsHandedOut) {
   world_.two_targets = true;
