@@ -7,8 +7,8 @@ namespace holdfast {
 namespace {
 constexpr std::uint64_t kPieceBytes = 256 << 10;
 constexpr std::uint64_t kRoomFactor = 2;
-// Below kReserveBytes, so that the intake normally pauses before a write is refused.
-constexpr std::uint64_t kLeastFreeBytes = kReserveBytes / 2;
+// Enough for the copy of the WAL at a start. Less than the reserve, so that the intake normally pauses first.
+constexpr std::uint64_t kLeastFreeBytes = kReserveBytes / 4 * 3;
 
 Result<bool> is_whole_reserve(FileSystem& fs, const std::string& path) {
   const auto info = fs.inspect(path);
