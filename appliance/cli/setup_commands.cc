@@ -50,7 +50,8 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   const auto config = good_config(common.config);
   if (!config) return kExitUsage;
   if (options.file.empty() && ::isatty(STDIN_FILENO) != 0) say("holdfast: reading standard input; end it with Ctrl-D");
-  const auto report = send_messages(*config, options);
+  const auto report =
+      send_messages(*config, options, [](const std::string& text) { say("holdfast: warning: " + text); });
   if (!report) return fail(report.error(), kExitUsage);
   const Json answer =
       Json::Fields{{"stored", report->stored}, {"duplicates", report->duplicates}, {"reference", report->reference}};

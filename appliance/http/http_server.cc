@@ -92,7 +92,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   std::pair<FileStamp, FileStamp> tls_stamps_;
   std::set<std::shared_ptr<Connection>> connections_;
   std::deque<std::pair<std::weak_ptr<Connection>, std::size_t>> waiting_;
-  std::size_t surplus_ = 0, reserved_ = 0;
+  std::size_t surplus_ = 0;
   std::uint16_t port_ = 0;
   bool accepting_ = false, sweeping_ = false, stopping_ = false;
   std::thread thread_;
@@ -468,13 +468,15 @@ void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection, s
 }
 
 void HttpServer::State::release(std::size_t bytes) {
-  reserved_ -= bytes;
+  BodyMemory& memory = *handlers.memory;
+  memory.received -= bytes;
   for (; !waiting_.empty(); waiting_.pop_front()) {
     const auto connection = waiting_.front().first.lock();
     const std::size_t wanted = waiting_.front().second;
     if (!connection || !connection->awaits_memory()) continue;
-    if (reserved_ > 0 && reserved_ + wanted > options.max_buffered_bytes) return;
-    reserved_ += wanted;
+    const std::size_t used = memory.received + memory.expanded;
+    if (used > 0 && used + wanted > options.max_buffered_bytes) return;
+    memory.received += wanted;
     connection->resume(wanted);
   }
 }

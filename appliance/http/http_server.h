@@ -4,6 +4,7 @@
 // Threads: the handlers run on the server's thread and must not block. Respond may be called from any thread.
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <functional>
 #include <memory>
@@ -33,12 +34,19 @@ struct ServerOptions {
 // Sends the response to one request. Call it once. Does nothing if the client or the server is gone.
 using Respond = std::function<void(ServerResponse)>;
 
+// The bytes that count against max_buffered_bytes, shared with a handler that decompresses bodies.
+struct BodyMemory {
+  std::atomic<std::size_t> received = 0;  // set by the server
+  std::atomic<std::size_t> expanded = 0;  // set by the handler, which lowers it before it responds
+};
+
 struct ServerHandlers {
   std::function<void(ServerRequest, Respond)> handle;
   // Optional. Sees a request before its body is read, and may refuse it.
   std::function<std::optional<ServerResponse>(const ServerRequest&)> screen{};
   // Optional. Told the status of every response, including those of the server itself.
   std::function<void(int status)> responded{};
+  std::shared_ptr<BodyMemory> memory = std::make_shared<BodyMemory>();
 };
 
 class HttpServer {

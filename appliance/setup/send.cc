@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "appliance/control/control_client.h"
+#include "appliance/intake/line_splitter.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/posix_file.h"
 #include "spool/record/subject.h"
@@ -30,26 +31,44 @@ class PayloadReader {
 
   // Returns false at the end of the input.
   Result<bool> next(Bytes& payload) {
-    std::size_t end = find_line_end(start_);
-    while (end == std::string::npos && !ended_ && buffer_.size() - start_ <= limit_ + 1) {
-      buffer_.erase(0, std::exchange(start_, 0));
-      const std::size_t searched = buffer_.size();
-      HOLDFAST_TRY(read_more());
-      end = find_line_end(searched);
-    }
-    if (start_ == buffer_.size() && (lines_ || !first_)) return false;
-    std::string_view text = std::string_view(buffer_).substr(start_, end == std::string::npos ? end : end - start_);
-    start_ = end == std::string::npos ? buffer_.size() : end + 1;
-    if (lines_ && text.ends_with('\r')) text.remove_suffix(1);
-    if (text.size() > limit_)
-      return bad_argument(fmt::format("the message is larger than spool.max_record_bytes, {}", bytes_text(limit_)));
-    if (std::exchange(first_, false) && lines_ && text.starts_with("\xEF\xBB\xBF")) text.remove_prefix(3);
-    payload.assign(text.begin(), text.end());
+    auto more = lines_ ? next_line(payload) : whole_input(payload);
+    if (more && *more && payload.size() > limit_) return too_large();
+    return more;
+  }
+
+  bool saw_carriage_return() const { return splitter_.saw_carriage_return(); }
+
+ private:
+  Result<bool> whole_input(Bytes& payload) {
+    if (ended_) return false;
+    while (!ended_ && buffer_.size() <= limit_) HOLDFAST_TRY(read_more());
+    payload.assign(buffer_.begin(), buffer_.end());
     return true;
   }
 
- private:
-  std::size_t find_line_end(std::size_t from) const { return lines_ ? buffer_.find('\n', from) : std::string::npos; }
+  Result<bool> next_line(Bytes& payload) {
+    for (;;) {
+      std::string_view rest = std::string_view(buffer_).substr(start_);
+      const auto next = splitter_.next(rest, ended_);
+      if (!next) return next.error();
+      start_ = buffer_.size() - rest.size();
+      if (const std::optional<std::string_view>& line = *next) {
+        auto converted = splitter_.payload(*line);
+        if (!converted) return converted.error();
+        payload = *std::move(converted);
+        return true;
+      }
+      if (ended_) return false;
+      // UTF-16 shrinks to half at most, and a CR may still be removed.
+      if (rest.size() / (splitter_.converts() ? 2 : 1) > limit_ + 1) return too_large();
+      buffer_.erase(0, std::exchange(start_, 0));
+      HOLDFAST_TRY(read_more());
+    }
+  }
+
+  Error too_large() const {
+    return bad_argument(fmt::format("the message is larger than spool.max_record_bytes, {}", bytes_text(limit_)));
+  }
 
   Result<void> read_more() {
     const std::size_t filled = buffer_.size();
@@ -67,7 +86,7 @@ class PayloadReader {
   std::string buffer_;
   std::size_t start_ = 0;  // of the next payload in the buffer
   bool ended_ = false;
-  bool first_ = true;
+  LineSplitter splitter_;
 };
 
 Result<const SourceConfig*> choose_source(const Config& config, const std::string& name) {
@@ -113,6 +132,23 @@ Result<OutgoingMessage> message_from(const SendOptions& options) {
   return message;
 }
 
+// A valid subject that is probably not what was meant; empty if it looks right.
+std::string subject_warning(const SendOptions& options) {
+  struct stat facts {};
+  if (options.file.empty() && ::stat(options.subject.c_str(), &facts) == 0 && S_ISREG(facts.st_mode))
+    return fmt::format(
+        "{0} is taken as the subject, and the payload is standard input; to send that file, "
+        "use `holdfast send SUBJECT {0}`",
+        options.subject);
+  if (options.subject.find('/') == std::string::npos) return "";
+  std::string dotted = options.subject;
+  std::ranges::replace(dotted, '/', '.');
+  const std::size_t first = dotted.find_first_not_of('.');
+  if (first == std::string::npos) return "";
+  return fmt::format("the subject {} keeps its slashes; for the subject that HTTP makes of that path, write {}",
+                     options.subject, dotted.substr(first, dotted.find_last_not_of('.') + 1 - first));
+}
+
 Result<Descriptor> open_input(const std::string& path) {
   Descriptor input(path.empty() || path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   struct stat facts {};
@@ -142,13 +178,15 @@ Result<void> check_own_listener(const Config& config, const SourceConfig& source
 
 }  // namespace
 
-Result<SendReport> send_messages(const Config& config, const SendOptions& options) {
+Result<SendReport> send_messages(const Config& config, const SendOptions& options,
+                                 const std::function<void(const std::string&)>& warn) {
   auto message = message_from(options);
   if (!message) return message.error();
   const auto source = choose_source(config, options.source);
   if (!source) return source.error();
   const auto input = open_input(options.file);
   if (!input) return input.error();
+  if (const std::string warning = subject_warning(options); !warning.empty()) warn(warning);
 
   SendReport report;
   if (const auto own = check_own_listener(config, **source); !own) {
@@ -163,7 +201,10 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   }
   PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
   for (std::uint64_t line = 1;; ++line) {
+    const bool warned = reader.saw_carriage_return();
     const auto more = reader.next(message->payload);
+    if (!warned && reader.saw_carriage_return())
+      warn(fmt::format("line {}: {}; {}", line, kCarriageReturnProblem, kCarriageReturnRemedy));
     if (more && !*more) return report;
     if (more && options.lines && message->payload.empty()) continue;
     if (options.lines && !options.id.empty()) message->id = fmt::format("{}#{}", options.id, line);

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -27,7 +28,8 @@ struct SendReport {
 };
 
 // An error means that an argument is wrong, and that nothing was sent. With `lines`, each line is sent as soon as it
-// has been read, so the input can be a pipe that stays open.
-Result<SendReport> send_messages(const Config& config, const SendOptions& options);
+// has been read, so the input can be a pipe that stays open. `warn` is told at once about likely mistakes.
+Result<SendReport> send_messages(const Config& config, const SendOptions& options,
+                                 const std::function<void(const std::string&)>& warn);
 
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "forwarder/encoding/compression.h"
+#include "forwarder/encoding/expansion.h"
 #include "spool/base/check.h"
 
 namespace holdfast {
@@ -20,6 +21,26 @@ void refill_input(z_stream& stream, ByteView& rest) {
   stream.next_in = const_cast<Bytef*>(rest.data());  // zlib does not modify its input
   stream.avail_in = static_cast<uInt>(std::min<std::size_t>(rest.size(), std::numeric_limits<uInt>::max()));
   rest = rest.subspan(stream.avail_in);
+}
+
+Expansion inflate_in_pieces(ByteView bytes, int window, const ExpansionSink& sink) {
+  z_stream stream{};
+  CHECK(inflateInit2(&stream, window) == Z_OK);
+  Bytes piece(kPiece);
+  int state = Z_OK;
+  bool wanted = true;
+  while (state == Z_OK && wanted) {
+    refill_input(stream, bytes);
+    stream.next_out = piece.data();
+    stream.avail_out = kPiece;
+    state = inflate(&stream, Z_NO_FLUSH);
+    wanted = sink(ByteView(piece).first(kPiece - stream.avail_out));
+    if (state == Z_STREAM_END && (stream.avail_in != 0 || !bytes.empty()))
+      state = window == kGzipWindow ? inflateReset(&stream) : Z_DATA_ERROR;
+  }
+  inflateEnd(&stream);
+  if (!wanted) return Expansion::stopped;
+  return state == Z_STREAM_END ? Expansion::complete : Expansion::invalid;
 }
 
 }  // namespace
@@ -65,6 +86,15 @@ std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit) {
   inflateEnd(&stream);
   if (!whole || out.size() > limit) return std::nullopt;
   return out;
+}
+
+Expansion expand_gzip(ByteView bytes, const ExpansionSink& sink) {
+  return inflate_in_pieces(bytes, kGzipWindow, sink);
+}
+
+Expansion expand_deflate(ByteView bytes, const ExpansionSink& sink) {
+  const bool wrapped = bytes.size() >= 2 && (bytes[0] & 0x0f) == Z_DEFLATED && (bytes[0] * 256 + bytes[1]) % 31 == 0;
+  return inflate_in_pieces(bytes, wrapped ? MAX_WBITS : -MAX_WBITS, sink);
 }
 
 }  // namespace holdfast

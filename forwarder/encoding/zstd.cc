@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "forwarder/encoding/compression.h"
+#include "forwarder/encoding/expansion.h"
 #include "spool/base/check.h"
 
 namespace holdfast {
@@ -41,6 +42,24 @@ ZstdFit zstd_decompress_into(ByteView bytes, std::span<std::uint8_t> out) {
   const std::size_t size = ZSTD_decompress(out.data(), out.size(), bytes.data(), bytes.size());
   if (ZSTD_getErrorCode(size) == ZSTD_error_dstSize_tooSmall) return ZstdFit::larger;
   return size == out.size() ? ZstdFit::exact : ZstdFit::invalid;
+}
+
+Expansion expand_zstd(ByteView bytes, const ExpansionSink& sink) {
+  constexpr int kLargestWindowLog = 23;
+  const std::unique_ptr<ZSTD_DStream, decltype(&ZSTD_freeDStream)> stream(ZSTD_createDStream(), &ZSTD_freeDStream);
+  CHECK(stream != nullptr);
+  CHECK(ZSTD_isError(ZSTD_DCtx_setParameter(stream.get(), ZSTD_d_windowLogMax, kLargestWindowLog)) == 0);
+  ZSTD_inBuffer in{bytes.data(), bytes.size(), 0};
+  Bytes piece(ZSTD_DStreamOutSize());
+  for (;;) {
+    const std::size_t taken = in.pos;
+    ZSTD_outBuffer to{piece.data(), piece.size(), 0};
+    const std::size_t wanted = ZSTD_decompressStream(stream.get(), &to, &in);
+    if (ZSTD_isError(wanted) != 0) return Expansion::invalid;
+    if (!sink(ByteView(piece).first(to.pos))) return Expansion::stopped;
+    if (wanted == 0 && in.pos == in.size) return Expansion::complete;
+    if (to.pos == 0 && in.pos == taken) return Expansion::invalid;  // cut short
+  }
 }
 
 }  // namespace holdfast

@@ -79,6 +79,33 @@ TEST(HttpSource, TwoDevicesFromOneImage_DeliverEveryRecord) {
   EXPECT_EQ(by_site, (std::map<std::string, int>{{"image", 1}, {"truck-01", 20}, {"truck-02", 20}}));
 }
 
+// Under a wrong clock the timestamps can repeat too, so the sequences alone must differ.
+TEST(HttpSource, RestoredSpool_GeneratesOtherSequences) {
+  const int port = free_port();
+  const ApplianceSetup setup{.tables = http_source(port) + nats_target("hub", "nats://127.0.0.1:1"),
+                             .spool = "journal_bytes = \"4MiB\""};
+  const auto next_sequence = [&] {
+    const HttpReply reply = HttpConnection(port).exchange(post_request("/telemetry/a", "1"));
+    const std::string key = parse_json(reply.body).value_or(Json())["key"].text();
+    return std::stoull(key.substr(key.rfind(':') + 17), nullptr, 16);
+  };
+  Appliance box(holdfast_binary(), setup), restored(holdfast_binary(), setup);
+  box.start();
+  const std::uint64_t first = next_sequence();
+  EXPECT_EQ(next_sequence(), first + 1);
+  ASSERT_EQ(box.terminate(), 0);
+  namespace fs = std::filesystem;
+  fs::copy(box.state(), restored.state(), fs::copy_options::recursive);
+  fs::copy_file(box.key_file(), restored.key_file(), fs::copy_options::overwrite_existing);
+  std::set<std::uint64_t> ranges{first >> 20};
+  for (Appliance* one : {&box, &restored}) {
+    one->start();
+    ranges.insert(next_sequence() >> 20);
+    ASSERT_EQ(one->terminate(), 0);
+  }
+  EXPECT_EQ(ranges.size(), 3U);
+}
+
 TEST(HttpSource, RenameByReload_RetryGetsItsFirstAnswer_AndRecordsKeepTheirSite) {
   NatsServer hub;
   JetStreamClient(hub.url()).make_stream(kHubStream, {"site.>"});

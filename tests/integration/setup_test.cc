@@ -495,6 +495,27 @@ TEST(Send, ThroughEitherSource_StoresFilesAndLinesOnce) {
   }
 }
 
+TEST(Send, ConvertsUtf16_WarnsOfLikelyMistakes_AndIgnoresSuccessStatus) {
+  Shell shell;
+  shell.init("box --to out");
+  shell.ok(R"(sed -i 's/^type = "http"/&\nsuccess_status = 204/' box/holdfast.toml)");
+  shell.start();
+  std::ofstream(shell / "wide") << std::string("\xff\xfex\0\r\0\n\0\x0a\x01\r\0\n\0", 14);
+  std::ofstream(shell / "old") << "a\rb\r";
+  const std::string send = "holdfast send -c box/holdfast.toml ";
+  EXPECT_EQ(shell.ok(send + "t.a wide --lines --id w"), "stored 2 messages\n");
+  EXPECT_EQ(shell.ok(send + "t.a wide --lines --id w"), "stored 0 messages; 2 already stored\n");
+  for (const auto& [command, warning] : Replacements{{send + "t.a old --lines", "line 1: a line contains CR"},
+                                                     {"printf 1 | " + send + "pump/7", "write pump.7"},
+                                                     {"printf 2 | " + send + "old", "holdfast send SUBJECT old"}}) {
+    const ProgramAnswer answer = shell.run(command);
+    EXPECT_EQ(answer.code, 0) << command;
+    EXPECT_CONTAINS(answer.err, warning);
+  }
+  EXPECT_EQ(shell.run("printf 3 | " + send + "pump.7").err, "");
+  shell.expect_delivered({"x", "\u010A", "a\rb", "1", "2", "3"});
+}
+
 TEST(Send, NeverReachesAnotherInstanceOnTheSamePort) {
   const std::string listen = " --listen " + free_address();
   Shell shell, other;

@@ -29,6 +29,7 @@ class HttpSender final : public Sender {
         return Error{ErrorKind::invalid,
                      "a header or the id is not valid in HTTP; remove control characters and spaces"};
     }
+    request.headers.push_back({std::string(kFullResponseHeader), "1"});
     if (!token_.empty()) request.headers.push_back({"Authorization", "Bearer " + token_});
     const auto response = client_.exchange(std::move(request));
     return response ? receipt_of(*response) : response.error();

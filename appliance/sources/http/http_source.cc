@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "appliance/base/progress.h"
+#include "appliance/sources/http/request_method.h"
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -9,10 +11,18 @@ namespace {
 
 constexpr std::string_view kFull = "the spool is full";
 constexpr std::string_view kStopping = "holdfast is stopping or reloading";
+constexpr Nanoseconds kLineAlertLasts = std::chrono::minutes(10);
 
-ServerResponse with_header(ServerResponse response, Header header) {
-  response.headers.push_back(std::move(header));
-  return response;
+struct MessagePosition {
+  std::uint64_t request;
+  std::size_t index;
+};
+
+MessagePosition position_of(const Incoming& message) {
+  const std::string_view receipt = message.receipt;
+  const std::size_t colon = receipt.find(':');
+  return {parse_decimal<std::uint64_t>(receipt.substr(0, colon)).value_or(UINT64_MAX),
+          parse_decimal<std::size_t>(receipt.substr(colon + 1)).value_or(0)};
 }
 
 ServerResponse not_accepting(std::string_view why) {
@@ -26,12 +36,17 @@ bool is_foreign(std::string_view origin, const ServerOptions& server) {
 
 }  // namespace
 
-HttpSource::HttpSource(HttpSourceOptions options) : options_(std::move(options)), tokens_(options_.token_file) {
+HttpSource::HttpSource(HttpSourceOptions options)
+    : options_(std::move(options)),
+      tokens_(options_.token_file),
+      expander_(options_.server, body_memory_, not_accepting(kStopping),
+                [this](ServerRequest request, Respond respond) { submit(std::move(request), std::move(respond)); }) {
   keep_alive();
 }
 
 HttpSource::~HttpSource() {
   interrupt();
+  expander_.stop();
   decline_rest(kStopping);
 }
 
@@ -45,7 +60,8 @@ void HttpSource::keep_alive() {
          .responded =
              [this](int code) {
                ++(code < 300 ? responses_2xx_ : code < 500 ? responses_4xx_ : responses_5xx_);
-             }});
+             },
+         .memory = body_memory_});
     if (started) {
       server_ = std::move(*started);
     } else {
@@ -66,11 +82,10 @@ void HttpSource::refresh_tokens() {
 std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request) {
   if (const auto origin = request.header("Origin"); origin && is_foreign(*origin, options_.server))
     return error_response(403, "foreign_origin", "web pages may not submit messages; send no Origin header");
-  if (request.method != "POST" && request.method != "PUT")
-    return with_header(error_response(405, "method_not_allowed", "submit a message with POST, like POST /pump/7"),
-                       {"Allow", "POST, PUT"});
+  if (probe_response(options_, request)) return std::nullopt;
+  if (auto refusal = method_refusal(options_, request)) return refusal;
   // HTTP takes such a request to have no body, so a body that follows it would be acknowledged and lost.
-  if (!request.header("Content-Length") && !request.header("Transfer-Encoding"))
+  if (request.method != "GET" && !request.header("Content-Length") && !request.header("Transfer-Encoding"))
     return error_response(411, "length_required", "send a Content-Length header, with 0 for an empty message");
   std::string client;
   if (auto refusal = authenticate(request, client)) return refusal;
@@ -83,13 +98,18 @@ std::optional<ServerResponse> HttpSource::authenticate(const ServerRequest& requ
   const std::lock_guard lock(mutex_);
   refresh_tokens();
   if (!token_error_.empty()) return not_accepting("holdfast cannot read its token file");
-  client = tokens_.name_of(request.header("Authorization").value_or("")).value_or("");
+  client = tokens_.name_of(offered_tokens(request, options_.token_parameter)).value_or("");
   if (!client.empty()) return std::nullopt;
-  return with_header(error_response(401, "unauthorized", "send a valid token as `Authorization: Bearer TOKEN`"),
-                     {"WWW-Authenticate", "Bearer"});
+  return token_challenge(options_.token_parameter);
 }
 
 void HttpSource::submit(ServerRequest request, Respond respond) {
+  if (auto response = probe_response(options_, request)) {
+    const std::lock_guard lock(mutex_);
+    return respond(refusal_.empty() ? std::move(*response) : not_accepting(refusal_));
+  }
+  if (options_.split_lines && !request.body.empty() && has_encoded_body(request.headers))
+    return expander_.add(std::move(request), std::move(respond));
   std::string client;
   // Again, because the token may have been revoked while the body was read.
   if (auto refusal = authenticate(request, client)) return respond(std::move(*refusal));
@@ -98,6 +118,7 @@ void HttpSource::submit(ServerRequest request, Respond respond) {
   if (submission == nullptr) return respond(std::get<ServerResponse>(std::move(parsed)));
   std::unique_lock lock(mutex_);
   if (!refusal_.empty()) return respond(not_accepting(refusal_));
+  if (submission->has_carriage_return()) line_alert_until_ = Progress::now() + kLineAlertLasts;
   arrivals_.push_back({std::move(*submission), std::move(respond)});
   lock.unlock();
   arrived_.notify_one();
@@ -120,7 +141,8 @@ Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait
       if (batch.empty()) batch.reserve(std::min(max, 2 * started_.size()));
     }
     Submission& submission = started_[static_cast<std::size_t>(unfinished_ - first_started_)].submission;
-    batch.push_back({.envelope = submission.next_message(), .receipt = std::to_string(unfinished_)});
+    std::string receipt = std::to_string(unfinished_) + ':' + std::to_string(submission.next_index());
+    batch.push_back({.envelope = submission.next_message(origins_), .receipt = std::move(receipt)});
     if (submission.messages_left() == 0) ++unfinished_;
   }
   pulled_ += batch.size();
@@ -128,7 +150,7 @@ Result<std::vector<Incoming>> HttpSource::pull(std::size_t max, Nanoseconds wait
 }
 
 HttpSource::Request& HttpSource::request_of(const Incoming& message) {
-  const std::uint64_t index = parse_decimal<std::uint64_t>(message.receipt).value_or(UINT64_MAX) - first_started_;
+  const std::uint64_t index = position_of(message).request - first_started_;
   CHECK(index < started_.size());
   return started_[static_cast<std::size_t>(index)];
 }
@@ -137,7 +159,7 @@ Result<void> HttpSource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
   for (const Incoming& one : committed) {
     Request& request = request_of(one);
-    request.submission.note_verdict(one);
+    request.submission.note_verdict(position_of(one).index, one);
     respond_if_complete(request);
   }
   forget_answered();
@@ -203,6 +225,9 @@ SourceStatus HttpSource::status() const {
   const std::lock_guard lock(mutex_);
   status.why = listen_error_.empty() ? token_error_ : listen_error_;
   status.state = status.why.empty() ? SourceState::flowing : SourceState::held;
+  if (Progress::now() < line_alert_until_)
+    status.alerts.push_back(
+        {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});
   return status;
 }
 

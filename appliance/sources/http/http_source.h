@@ -11,6 +11,7 @@
 #include <mutex>
 
 #include "appliance/intake/source.h"
+#include "appliance/sources/http/body_expander.h"
 #include "appliance/sources/http/http_source_options.h"
 #include "appliance/sources/http/submission.h"
 #include "appliance/sources/http/token_file.h"
@@ -64,13 +65,17 @@ class HttpSource final : public Source {
   std::deque<Request> arrivals_;  // the server's connection limit bounds it
   std::string_view refusal_;      // why requests get 503; empty while they are accepted
   bool interrupted_ = false;
+  Nanoseconds line_alert_until_ = Nanoseconds::min();
 
   // Only for the thread that pulls.
-  // Requests are numbered in the order of arrival, and a message's receipt is the number of its request.
+  // Requests are numbered in the order of arrival, and a message's receipt is "REQUEST:INDEX".
   std::deque<Request> started_;
   std::uint64_t first_started_ = 0;  // the number of started_.front()
   std::uint64_t unfinished_ = 0;     // the number of the first request that may have messages to hand out
+  OriginCounter origins_;
 
+  const std::shared_ptr<BodyMemory> body_memory_ = std::make_shared<BodyMemory>();
+  BodyExpander expander_;
   std::unique_ptr<HttpServer> server_;  // last, so that it stops first
 };
 

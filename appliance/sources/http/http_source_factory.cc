@@ -15,6 +15,12 @@ const char* request_subject_rule(std::string_view value) {
   return "must be a subject like \"plant.{path}\", without wildcards or a leading '$'; {path} is the only variable";
 }
 
+const char* token_parameter_rule(std::string_view value) {
+  constexpr std::size_t kLongestName = 64;
+  return is_printable_word(value, kLongestName, "?&=#%") ? nullptr
+                                                         : "must be the name of a query parameter, like \"key\"";
+}
+
 class HttpSourceFactory final : public SourceFactory {
  public:
   HttpSourceFactory(ConfigTable& in, SourceTraits& traits) {
@@ -26,6 +32,10 @@ class HttpSourceFactory final : public SourceFactory {
     in.text("subject", subject, request_subject_rule);
     options_.subject = RequestSubject::parse(subject).value_or(RequestSubject());
     in.text("token_file", options_.token_file, path_rule);
+    if (in.text("token_parameter", options_.token_parameter, token_parameter_rule) && !in.has("token_file"))
+      in.warn("token_parameter", "is removed from requests but not checked; set token_file to require a token");
+    in.flag("accept_get", options_.accept_get);
+    in.count("success_status", options_.success_status, 200, 204);
     in.choice<bool>("split", options_.split_lines, {{"none", false}, {"lines", true}});
     in.text("tls_cert", server.tls_cert, path_rule);
     in.text("tls_key", server.tls_key, path_rule);

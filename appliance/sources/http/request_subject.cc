@@ -1,8 +1,8 @@
 #include "appliance/sources/http/request_subject.h"
 
 #include <algorithm>
-#include <charconv>
 
+#include "appliance/sources/http/request_target.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/rules.h"
@@ -17,20 +17,29 @@ constexpr std::string_view kPathVariable = "{path}";
 std::optional<std::string> dotted(std::string_view path) {
   path.remove_prefix(1);
   if (path.ends_with('/')) path.remove_suffix(1);
+  std::string text(path);
+  std::ranges::replace(text, '/', '.');
+  return percent_decoded(text);
+}
+
+// Without empty tokens, and with %20 for each space.
+std::string tidied(std::string_view tokens) {
   std::string text;
-  for (std::size_t at = 0; at < path.size(); ++at) {
-    if (path[at] != '%') {
-      text += path[at] == '/' ? '.' : path[at];
-      continue;
+  for (const char c : tokens) {
+    if (c == ' ') {
+      text += "%20";
+    } else if (c != '.' || (!text.empty() && text.back() != '.')) {
+      text += c;
     }
-    const std::string_view digits = path.substr(at + 1, 2);
-    const char* end = digits.data() + digits.size();
-    unsigned char byte = 0;
-    if (digits.size() != 2 || std::from_chars(digits.data(), end, byte, 16).ptr != end) return std::nullopt;
-    text += static_cast<char>(byte);
-    at += 2;
   }
+  if (text.ends_with('.')) text.pop_back();
   return text;
+}
+
+// To a server, "/a/../b" is "/b". It must not become the subject a.b.
+bool has_dot_segment(std::string_view path) {
+  const std::string text = percent_decoded(path).value_or("") + '/';
+  return text.find("/./") != std::string::npos || text.find("/../") != std::string::npos;
 }
 
 // Null if a producer may use the subject.
@@ -40,7 +49,7 @@ const char* subject_fault(std::string_view subject) {
   if (subject.starts_with('$') || subject.starts_with("_INBOX"))
     return "subjects that start with $ or _INBOX are reserved by NATS; choose another path";
   if (!valid_subject(subject) || !is_utf8(subject))
-    return "the path must be like /pump/7: UTF-8, with no empty segment, space or control character";
+    return "the path must be like /pump/7: UTF-8, with no control character and no . or .. segment";
   return nullptr;
 }
 
@@ -52,16 +61,21 @@ std::optional<RequestSubject> RequestSubject::parse(std::string_view text) {
   made.uses_path_ = at != std::string_view::npos;
   made.prefix_ = text.substr(0, at);
   if (made.uses_path_) made.suffix_ = text.substr(at + kPathVariable.size());
-  if ((made.prefix_ + made.suffix_).find_first_of("{}") != std::string::npos || !made.of_path("/a"))
+  if ((made.prefix_ + made.suffix_).find_first_of("{}") != std::string::npos || !made.of_path("/a", ""))
     return std::nullopt;
   return made;
 }
 
-Result<std::string> RequestSubject::of_path(std::string_view path) const {
+Result<std::string> RequestSubject::of_path(std::string_view path, std::string_view root) const {
   const auto middle = path.starts_with('/') ? dotted(path) : std::nullopt;
   if (!middle) return Error{ErrorKind::invalid, "the path must start with /, and % must be followed by two hex digits"};
   std::string subject = uses_path_ ? prefix_ + *middle + suffix_ : prefix_;
-  if (const char* fault = subject_fault(subject)) return Error{ErrorKind::invalid, fault};
+  if (uses_path_ && !valid_subject(subject) && !has_dot_segment(path)) {
+    const std::string tokens = tidied(*middle);
+    subject = prefix_ + (tokens.empty() ? std::string(root) : tokens) + suffix_;
+  }
+  if (const char* fault = subject_fault(subject))
+    return Error{ErrorKind::invalid, std::string(fault) + "; a source with a fixed `subject` accepts any path"};
   return subject;
 }
 
@@ -79,6 +93,11 @@ std::string RequestSubject::pattern() const {
   if (!uses_path_) return prefix_;
   const std::size_t dot = prefix_.rfind('.');
   return dot == std::string::npos ? ">" : prefix_.substr(0, dot + 1) + '>';
+}
+
+bool subject_implies_path(std::string_view subject, std::string_view path) {
+  const auto same = [](char in_subject, char in_path) { return in_path == (in_subject == '.' ? '/' : in_subject); };
+  return path.starts_with('/') && std::ranges::equal(subject, path.substr(1), same);
 }
 
 }  // namespace holdfast

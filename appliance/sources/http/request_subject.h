@@ -14,8 +14,8 @@ class RequestSubject {
   // A subject with at most one "{path}", such as "plant.{path}".
   static std::optional<RequestSubject> parse(std::string_view text);
 
-  // `path` is percent-encoded. The error is for the client.
-  Result<std::string> of_path(std::string_view path) const;
+  // `path` is percent-encoded. `root` stands in for a path without segments. The error is for the client.
+  Result<std::string> of_path(std::string_view path, std::string_view root) const;
   // A path that gives this subject, if there is one.
   std::optional<std::string> path_for(std::string_view subject) const;
   // A pattern that matches every subject that can result.
@@ -25,5 +25,8 @@ class RequestSubject {
   std::string prefix_, suffix_;
   bool uses_path_ = true;
 };
+
+// Whether `path` is "/" and the subject with slashes for dots, which is what targets assume without Holdfast-Path.
+bool subject_implies_path(std::string_view subject, std::string_view path);
 
 }  // namespace holdfast

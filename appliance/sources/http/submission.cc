@@ -6,7 +6,8 @@
 #include <array>
 
 #include "appliance/base/json.h"
-#include "crypto/nonce.h"
+#include "appliance/sources/http/body_expander.h"
+#include "appliance/sources/http/request_target.h"
 #include "spool/base/ascii.h"
 #include "spool/record/derived_key.h"
 #include "spool/record/payload_field.h"
@@ -19,10 +20,10 @@ constexpr std::size_t kMaxIdempotencyKey = 1024;
 
 // Credentials, and headers that describe the connection or the client program.
 bool is_dropped(std::string_view name) {
-  static constexpr std::array<std::string_view, 17> kNames{
-      "Authorization",  "X-Api-Key",  "X-Auth-Token", "Set-Cookie", "Host",          "Connection",
-      "Keep-Alive",     "Expect",     "TE",           "Trailer",    "Upgrade",       "Transfer-Encoding",
-      "Content-Length", "User-Agent", "Origin",       "Referer",    "HTTP2-Settings"};
+  static constexpr std::array<std::string_view, 19> kNames{
+      "Authorization",  "X-Api-Key",  "Api-Key", "ApiKey",  "X-Auth-Token",  "Set-Cookie", "Host",
+      "Connection",     "Keep-Alive", "Expect",  "TE",      "Trailer",       "Upgrade",    "Transfer-Encoding",
+      "Content-Length", "User-Agent", "Origin",  "Referer", "HTTP2-Settings"};
   static constexpr std::array<std::string_view, 5> kPrefixes{"Cookie", "Proxy-", "Accept", "Sec-", "Holdfast-"};
   if (equal_ignoring_case(name, "Holdfast-Priority")) return false;
   return std::ranges::any_of(kNames, [&](auto other) { return equal_ignoring_case(name, other); }) ||
@@ -40,6 +41,8 @@ std::string refusal_text(const Incoming& message, const FieldPath& field) {
   if (reason == Reason::no_route) return "no route matches the subject; add a [[route]] or change the path";
   if (reason == Reason::no_identity) return "the message has no id; send an Idempotency-Key header";
   if (reason == Reason::too_large) return "the message exceeds spool.max_record_bytes";
+  if (reason == Reason::not_json && has_encoded_body(message.envelope.headers))
+    return "payload_field cannot read a compressed body; send it uncompressed, or set split = \"lines\"";
   const std::string cause = field.text.empty() ? "" : explain_missing_field(field, message.envelope.payload);
   return cause.empty() ? fmt::format("the message has no usable identity ({})", reason_text(reason)) : cause;
 }
@@ -59,12 +62,16 @@ std::string accepted_json(std::string_view key, const RecordId& id, bool duplica
 
 std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptions& options, ServerRequest request,
                                                            const std::string& client) {
-  auto subject = options.subject.of_path(request.path());
+  take_parameter(request.target, options.token_parameter);
+  auto subject = options.subject.of_path(request.path(), options.name);
   if (!subject) return error_response(400, "invalid_subject", subject.error().text);
-  if (options.split_lines && !equal_ignoring_case(request.header("Content-Encoding").value_or("identity"), "identity"))
-    return error_response(415, "encoded_body", "a compressed body cannot be split into lines; send it uncompressed");
+  if (const ByteView query = as_bytes(query_of(request.target)); request.body.empty() && !query.empty()) {
+    request.body.assign(query.begin(), query.end());
+    std::erase_if(request.headers, [](const Header& one) { return equal_ignoring_case(one.name, "Content-Encoding"); });
+  }
 
   Submission submission(options);
+  submission.success_ = success_for(options, request);
   Envelope& common = submission.common_;
   common.source = options.name;
   common.subject = std::move(*subject);
@@ -81,46 +88,61 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
     if (!is_dropped(header.name)) common.headers.push_back(std::move(header));
   }
   if (!client.empty()) common.headers.push_back({std::string(kClientHeader), client});
-  if (keyed || request.target != request.path()) common.headers.push_back({std::string(kPathHeader), request.target});
+  if (keyed || request.target != request.path() || !subject_implies_path(common.subject, request.path()))
+    common.headers.push_back({std::string(kPathHeader), request.target});
   if (options.split_lines) {
     if (auto refusal = submission.split_lines()) return std::move(*refusal);
   }
   return submission;
 }
 
+Submission::Success Submission::success_for(const HttpSourceOptions& options, const ServerRequest& request) {
+  if (options.success_status == 0 || request.header(kFullResponseHeader)) return Success::standard;
+  // These clients parse the response as a message of their own protocol, in which an empty one means success.
+  if (in_lower_case(request.header("Content-Type").value_or("")).find("protobuf") != std::string::npos)
+    return Success::protobuf;
+  const auto ends_path = [&](std::string_view end) { return request.path().ends_with(end); };
+  constexpr std::array<std::string_view, 3> kOtlpPaths{"/v1/metrics", "/v1/logs", "/v1/traces"};
+  return std::ranges::any_of(kOtlpPaths, ends_path) ? Success::otlp_json : Success::configured;
+}
+
 std::optional<ServerResponse> Submission::split_lines() {
-  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   const std::string_view body = as_text(common_.payload);
-  std::size_t offset = body.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0;
-  for (std::size_t number = 1; offset < body.size(); ++number) {
-    const std::size_t end = std::min(body.find('\n', offset), body.size());
-    const std::size_t size = end - offset - (end > offset && body[end - 1] == '\r' ? 1 : 0);
-    if (size > 0) lines_.push_back({offset, size, number});
+  std::string_view rest = body;
+  for (std::size_t number = 1;; ++number) {
+    const auto next = splitter_.next(rest, true);
+    if (!next) return error_response(415, "encoded_body", next.error().text);
+    const std::optional<std::string_view>& line = *next;
+    if (!line) break;
+    if (line->empty()) continue;
+    if (splitter_.converts()) {
+      if (const auto converted = splitter_.payload(*line); !converted)
+        return error_response(415, "encoded_body", fmt::format("line {}: {}", number, converted.error().text));
+    }
+    lines_.push_back({static_cast<std::size_t>(line->data() - body.data()), line->size(), number});
     if (lines_.size() > kMaxLines)
       return error_response(413, "too_large", "the body has more than 10,000 lines; send it in several requests");
-    offset = end + 1;
   }
   count_ = lines_.size();
   if (count_ == 0) return error_response(400, "empty_body", "the body has no lines; send at least one");
   return std::nullopt;
 }
 
-Envelope Submission::next_message() {
+Envelope Submission::next_message(OriginCounter& origins) {
   const std::size_t index = handed_out_++;
   Envelope message;
   if (lines_.empty()) {
     message = std::move(common_);
   } else {
     const Line& line = lines_[index];
-    const ByteView payload = ByteView(common_.payload).subspan(line.offset, line.size);
-    message = {common_.source, common_.subject, common_.headers, Bytes(payload.begin(), payload.end()), common_.origin};
+    auto payload = splitter_.payload(as_text(common_.payload).substr(line.offset, line.size));
+    CHECK(payload.ok());  // split_lines() has tried it
+    message = {common_.source, common_.subject, common_.headers, *std::move(payload), common_.origin};
     for (Header& header : message.headers) {
       if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", line.number);
     }
-    // Generated keys then sort in the order of the lines.
-    message.origin.timestamp_ns += static_cast<std::int64_t>(index);
   }
-  message.origin.sequence = load_le<std::uint64_t>(fresh_nonce().data()) >> 1;
+  message.origin = origins.next(message.origin.timestamp_ns);
   return message;
 }
 
@@ -141,12 +163,10 @@ Submission::MessageResult Submission::result_of(const Incoming& message) const {
   return {status, json_text(Json::Fields{{"error", error}, {"id", verdict.id.short_hex()}, {"quarantined", true}})};
 }
 
-void Submission::note_verdict(const Incoming& message) {
+void Submission::note_verdict(std::size_t index, const Incoming& message) {
   if (lines_.empty()) {
     result_ = result_of(message);
   } else {
-    // The position of a line travels in its timestamp.
-    const auto index = static_cast<std::size_t>(message.envelope.origin.timestamp_ns - common_.origin.timestamp_ns);
     results_.resize(lines_.size());
     results_[index] = result_of(message);
   }
@@ -161,6 +181,16 @@ void Submission::decline(ServerResponse refusal, std::size_t returned) {
 
 ServerResponse Submission::take_response() {
   if (refusal_) return *refusal_;
+  ServerResponse response = standard_response();
+  if (success_ == Success::standard || response.status >= 300) return response;
+  response.status = options_->success_status;
+  if (success_ == Success::otlp_json) response.body = "{}";
+  if (success_ == Success::protobuf) response.content_type = "application/x-protobuf";
+  if (success_ == Success::protobuf || response.status == 204) response.body.clear();
+  return response;
+}
+
+ServerResponse Submission::standard_response() {
   ServerResponse response;
   if (lines_.empty()) {
     response.status = result_.status;
@@ -175,7 +205,10 @@ ServerResponse Submission::take_response() {
                                  results_[index].status);
     response.status = std::max(response.status, results_[index].status);
   }
-  response.body += "]}\n";
+  response.body += ']';
+  if (has_carriage_return())
+    response.body += fmt::format(R"(,"warning":"{}; {}")", kCarriageReturnProblem, kCarriageReturnRemedy);
+  response.body += "}\n";
   return response;
 }
 

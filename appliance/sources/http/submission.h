@@ -10,23 +10,28 @@
 #include <variant>
 #include <vector>
 
+#include "appliance/intake/line_splitter.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/http/http_source_options.h"
+#include "appliance/sources/http/origin_counter.h"
 
 namespace holdfast {
 
 class Submission {
  public:
   // The submission, or the response that refuses the request. `client` is the name of its token, or empty. `options`
-  // outlives the submission.
+  // outlives the submission. A body that is to be split has been decompressed.
   static std::variant<Submission, ServerResponse> parse(const HttpSourceOptions& options, ServerRequest request,
                                                         const std::string& client);
 
   std::size_t messages_left() const { return count_ - handed_out_; }
-  Envelope next_message();
+  // The index of the message that next_message() returns next.
+  std::size_t next_index() const { return handed_out_; }
+  Envelope next_message(OriginCounter& origins);
+  bool has_carriage_return() const { return splitter_.saw_carriage_return(); }
 
   // Each message that was handed out gets one call, in any order.
-  void note_verdict(const Incoming& message);
+  void note_verdict(std::size_t index, const Incoming& message);
   // No further message is handed out, and the client gets `refusal`. `returned` messages will get no verdict.
   void decline(ServerResponse refusal, std::size_t returned);
 
@@ -43,12 +48,19 @@ class Submission {
     std::string json;  // an object
   };
 
+  // What a response that reports success looks like.
+  enum class Success : std::uint8_t { standard, configured, otlp_json, protobuf };
+
+  static Success success_for(const HttpSourceOptions& options, const ServerRequest& request);
+  ServerResponse standard_response();
   explicit Submission(const HttpSourceOptions& options) : options_(&options) {}
   std::optional<ServerResponse> split_lines();
   MessageResult result_of(const Incoming& message) const;
 
   const HttpSourceOptions* options_;
   Envelope common_;  // its payload is the whole body
+  Success success_ = Success::standard;
+  LineSplitter splitter_;
   std::vector<Line> lines_;
   std::size_t count_ = 1, handed_out_ = 0, finished_ = 0;
   MessageResult result_;                // without lines

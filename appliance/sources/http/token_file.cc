@@ -9,7 +9,6 @@
 #include "crypto/digest.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/rules.h"
-#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -60,13 +59,14 @@ Result<void> TokenFile::refresh() {
   return {};
 }
 
-std::optional<std::string> TokenFile::name_of(std::string_view authorization) const {
-  constexpr std::string_view kScheme = "Bearer ";
-  if (!equal_ignoring_case(authorization.substr(0, kScheme.size()), kScheme)) return std::nullopt;
-  authorization.remove_prefix(kScheme.size());
-  while (authorization.starts_with(' ')) authorization.remove_prefix(1);
-  const auto found = names_.find(sha256(as_bytes(authorization)));
-  return found == names_.end() ? std::nullopt : std::optional(found->second);
+std::optional<std::string> TokenFile::name_of(const std::vector<OfferedToken>& offered) const {
+  for (const OfferedToken& token : offered) {
+    const auto found = names_.find(sha256(as_bytes(token.secret)));
+    if (found == names_.end()) continue;
+    const std::string& name = found->second;
+    if (token.name.empty() || token.name == name || name == derived_name(token.secret)) return name;
+  }
+  return std::nullopt;
 }
 
 }  // namespace holdfast

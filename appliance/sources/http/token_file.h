@@ -1,4 +1,4 @@
-// The bearer tokens that an HTTP source accepts (docs/sources/http.md).
+// The tokens that an HTTP source accepts (docs/sources/http.md).
 //
 // Threads: one. Errors name the file and the line, and never a token.
 #pragma once
@@ -8,10 +8,10 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
+#include "appliance/sources/http/request_credentials.h"
 #include "forwarder/net/file_stamp.h"
 #include "spool/base/result.h"
 
@@ -31,8 +31,8 @@ class TokenFile {
 
   // Reads the file if it has changed. After an error, no token is known.
   Result<void> refresh();
-  // The name of the token in an Authorization header, if it is known.
-  std::optional<std::string> name_of(std::string_view authorization) const;
+  // The name of the first token that is known. A login must also have the right name, if the file gives one.
+  std::optional<std::string> name_of(const std::vector<OfferedToken>& offered) const;
 
  private:
   const std::string path_;

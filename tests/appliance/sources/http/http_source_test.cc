@@ -4,10 +4,16 @@
 #include <gtest/gtest.h>
 
 #include <fstream>
+#include <future>
+#include <random>
 
 #include "appliance/base/json.h"
 #include "appliance/config/config_file.h"
+#include "appliance/demo/readings.h"
 #include "appliance/intake/intake.h"
+#include "crypto/text.h"
+#include "forwarder/bundle/bundle.h"
+#include "forwarder/encoding/compression.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/nats_server.h"
@@ -30,6 +36,23 @@ LoadedConfig with_source(const std::string& keys) {
 
 Json body_of(const HttpReply& reply) {
   return parse_json(reply.body).value_or(Json());
+}
+
+using Texts = std::vector<std::string>;
+
+constexpr std::string_view kGzip = "Content-Encoding: gzip\r\n";
+
+std::string compressed(std::string_view text, Compression compression = Compression::gzip) {
+  return std::string(as_text(compress(as_bytes(text), compression)));
+}
+
+std::string utf16(std::u16string_view text, bool little_endian) {
+  std::string bytes;
+  for (const char16_t unit : text) {
+    const char low = static_cast<char>(unit & 0xff), high = static_cast<char>(unit >> 8);
+    bytes.append({little_endian ? low : high, little_endian ? high : low});
+  }
+  return bytes;
 }
 
 class HttpSourceTest : public ::testing::Test {
@@ -58,6 +81,18 @@ class HttpSourceTest : public ::testing::Test {
   std::vector<DueRecord> stored() {
     DueCursor cursor;
     return *world_.spool->due(world_.hub, Drain::fifo, cursor, 10'000, std::size_t{1} << 30);
+  }
+
+  HttpReply get(const std::string& target, const std::string& headers = "") {
+    return exchange("GET " + target + " HTTP/1.1\r\n" + headers + "\r\n");
+  }
+  Texts payloads() {
+    Texts texts;
+    for (const DueRecord& record : stored()) texts.emplace_back(as_text(record.envelope.payload));
+    return texts;
+  }
+  std::string last_header(std::string_view name) {
+    return std::string(find_header(stored().back().envelope, name).value_or("none"));
   }
 
   SpoolWorld world_;
@@ -168,8 +203,8 @@ TEST_F(HttpSourceTest, FullSpool_Is503WithRetryAfter_UntilItDrains) {
 
 TEST_F(HttpSourceTest, UnsafePathsMethodsAndOrigins_StoreNothing) {
   start();
-  for (const char* path : {"/", "/pump/*", "/pump/%3E", "/$JS/API/INFO", "/%24SYS/a", "/_INBOX/a", "/pump//7",
-                           "/pump/../a", "/pump/a%20b", "/pump/a%0D%0Ab", "/pump/%ff", "/pump/%z1", "/pump/%4", "*"})
+  for (const char* path : {"/pump/*", "/pump/%3E", "/$JS/API/INFO", "//$JS/a", "/%24SYS/a", "/_INBOX/a", "/pump/./7",
+                           "/pump/../a", "/pump/%2e%2e", "/pump/a%0D%0Ab", "/pump/%ff", "/pump/%z1", "/pump/%4", "*"})
     EXPECT_EQ(post(path, "a").status, 400) << path;
   EXPECT_EQ(post("/pump/" + std::string(1024, 'a'), "a").status, 400);
   EXPECT_EQ(exchange("GET /pump/7 HTTP/1.1\r\n\r\n").status, 405);
@@ -231,7 +266,258 @@ TEST_F(HttpSourceTest, Lines_BecomeRecordsAcrossBatches_AndARetryAddsNone) {
   for (int i = 0; i <= 10'000; ++i) many += "x\n";
   EXPECT_EQ(post("/7", many).status, 413);
   EXPECT_EQ(post("/7", "\r\n").status, 400);
-  EXPECT_EQ(post("/7", "x", "Content-Encoding: gzip\r\n").status, 415);
+  EXPECT_EQ(post("/7", "x", "Content-Encoding: snappy\r\n").status, 415);
+}
+
+TEST_F(HttpSourceTest, QueryWithoutBody_IsThePayload) {
+  start();
+  EXPECT_EQ(post("/pump/gps?id=123&lat=48.1", "", kGzip).status, 201);
+  EXPECT_EQ(last_header(kPathHeader), "/pump/gps?id=123&lat=48.1");
+  EXPECT_EQ(last_header("Content-Encoding"), "none");
+  for (const char* body : {"body", ""}) EXPECT_EQ(post(*body != 0 ? "/pump/gps?id=1" : "/pump/gps", body).status, 201);
+  EXPECT_EQ(payloads(), (Texts{"id=123&lat=48.1", "body", ""}));
+  EXPECT_NE(get("/pump/ws?tempf=61.1").body.find("accept_get"), std::string::npos);
+}
+
+TEST_F(HttpSourceTest, GetWithAQuery_IsAReading_IfAccepted) {
+  start("accept_get = true\nsplit = \"lines\"");
+  EXPECT_EQ(get("/pump/ws?tempf=61.1&at=a%20b").status, 201);
+  EXPECT_EQ(get("/pump/ws").status, 405);
+  EXPECT_EQ(get("/pump/ws?a=1", "Sec-Fetch-Site: cross-site\r\n").status, 403);
+  EXPECT_EQ(payloads(), Texts{"tempf=61.1&at=a%20b"});
+}
+
+TEST_F(HttpSourceTest, Probes_NeedNoToken_StoreNothing_AndNeverAcknowledgeData) {
+  std::ofstream(directory_ / "tokens") << "secret";
+  start("token_file = \"" + (directory_ / "tokens") + '"');
+  const HttpReply ping = get("/ping");
+  EXPECT_EQ(ping.status, 204);
+  EXPECT_NE(ping.head.find("X-Influxdb-Version: "), std::string::npos);
+  EXPECT_EQ(get("/").status, 200);
+  EXPECT_EQ(body_of(get("/health"))["status"].text(), "pass");
+  EXPECT_EQ(exchange("HEAD /ping HTTP/1.1\r\n\r\n").status, 204);
+  for (const char* target : {"/?level=3", "/ping?level=3", "/door/open"}) EXPECT_EQ(get(target).status, 405) << target;
+  EXPECT_EQ(exchange("GET / HTTP/1.1\r\nContent-Length: 1\r\n\r\n3").status, 405);
+  EXPECT_EQ(world_.spool->status().totals.taken, 0U);
+  source_->interrupt();
+  EXPECT_EQ(get("/").status, 503);
+}
+
+TEST_F(HttpSourceTest, Token_IsTakenInEveryForm_AndNeverStored) {
+  std::ofstream(directory_ / "tokens") << "pump-7 se+cret\nnameless\n";
+  start("accept_get = true\ntoken_parameter = \"key\"\ntoken_file = \"" + (directory_ / "tokens") + '"');
+  const auto basic = [](std::string_view login) { return "Authorization: Basic " + to_base64(as_bytes(login)); };
+  for (const std::string& header :
+       Texts{basic("pump-7:se+cret"), basic(":se+cret"), basic("se+cret:"), "Authorization: Token se+cret",
+             "authorization: token  pump-7:se+cret", "x-api-key: se+cret", basic("u:p") + "\r\nX-Api-Key: se+cret"}) {
+    ASSERT_EQ(post("/pump/7", "a", header + "\r\nApi-Key: other\r\n").status, 201) << header;
+    EXPECT_EQ(stored().back().envelope.headers, (std::vector<Header>{{"Holdfast-Client", "pump-7"}})) << header;
+  }
+  EXPECT_EQ(post("/pump/7", "a", basic("anyone:nameless") + "\r\n").status, 201);
+  for (const std::string& header : Texts{basic("pump-8:se+cret"), basic("pump-7:"), basic("pump-7:wrong"),
+                                         "Authorization: Basic se+cret", "Authorization: se+cret", "X-Api-Key:"})
+    EXPECT_EQ(post("/pump/7", "a", header + "\r\n").status, 401) << header;
+  const HttpReply refused = get("/pump/7?a=1&key=wrong&monkey=se+cret");
+  EXPECT_EQ(refused.status, 401);
+  EXPECT_NE(refused.head.find("WWW-Authenticate: Basic realm="), std::string::npos);
+
+  ASSERT_EQ(get("/pump/7?a=1&key=se+cret&monkey=%41&k%65y=se+cret").status, 201);
+  EXPECT_EQ(payloads().back(), "a=1&monkey=%41");
+  EXPECT_EQ(last_header(kPathHeader), "/pump/7?a=1&monkey=%41");
+  EXPECT_EQ(body_of(post("/pump/7?key=se%2Bcret", "a", kKeyOne))["key"].text(), "req:s:devices:pump-7:/pump/7:1");
+  EXPECT_EQ(get("/pump/7?key=se+cret").status, 405);
+}
+
+TEST_F(HttpSourceTest, SuccessStatus204_HasNoBody_AndErrorsKeepTheirs) {
+  start("success_status = 204");
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const HttpReply reply = post("/pump/7", "a", kKeyOne);
+    EXPECT_EQ(reply.status, 204);
+    EXPECT_EQ(reply.body, "");
+  }
+  EXPECT_EQ(body_of(post("/pump/7", "b", kKeyOne))["error"]["code"].text(), "conflict");
+  EXPECT_EQ(post("/pump/7", "a", "Holdfast-Full-Response: 1\r\n").status, 201);
+}
+
+TEST_F(HttpSourceTest, SuccessStatus200_GivesOtlpClientsAnEmptyMessageOfTheirType) {
+  start("success_status = 200\nsubject = \"fixed\"");
+  const HttpReply binary = post("/v1/metrics", "a", "Content-Type: application/x-protobuf\r\n");
+  EXPECT_EQ(binary.status, 200);
+  EXPECT_EQ(binary.body, "");
+  EXPECT_NE(binary.head.find("Content-Type: application/x-protobuf"), std::string::npos);
+  EXPECT_EQ(post("/otlp/v1/logs", "{}", "Content-Type: application/json\r\n").body, "{}");
+  const HttpReply other = post("/a", "a");
+  EXPECT_EQ(other.status, 200);
+  EXPECT_EQ(body_of(other)["key"].text(), stored().back().key);
+}
+
+TEST_F(HttpSourceTest, Path_IsStoredWheneverTheSubjectDoesNotImplyIt) {
+  start();
+  for (const char* path : {"/pump/a.b", "/pump/7/", "//pump/7", "/pump/a.b/c%20d", "/pump/%41", "/pump/a%2Fb"}) {
+    const HttpReply reply = post(path, "a");
+    EXPECT_TRUE(body_of(reply)["key"].text().starts_with("gen:s:")) << path;
+    EXPECT_EQ(last_header(kPathHeader), path);
+  }
+  ASSERT_EQ(post("/pump/v1/write", "a").status, 201);
+  EXPECT_EQ(last_header(kPathHeader), "none");
+}
+
+TEST(RequestSubject, SpacesAreEscaped_EmptySegmentsSkipped_AndTheRootIsTheSourcesName) {
+  for (const auto& [pattern, path, subject] :
+       std::vector<std::array<std::string, 3>>{{"{path}", "/logs/day%201.csv", "logs.day%201.csv"},
+                                               {"{path}", "//pump///7//", "pump.7"},
+                                               {"{path}", "/logs/.hidden..csv", "logs.hidden.csv"},
+                                               {"{path}", "/", "devices"},
+                                               {"plant.{path}.in", "//", "plant.devices.in"},
+                                               {"plant{path}", "/", "plant"},
+                                               {"plant{path}", "//7", "plant.7"}}) {
+    const auto made = RequestSubject::parse(pattern).value_or(RequestSubject()).of_path(path, "devices");
+    EXPECT_EQ(made ? *made : made.error().text, subject) << path;
+  }
+}
+
+TEST_F(HttpSourceTest, Utf16Lines_AreConverted_OrRefusedWhole) {
+  start("split = \"lines\"");
+  // U+010A and U+0A00 contain the byte of a line feed.
+  const std::u16string text = u"\uFEFFa,1\r\n\u0100\u0A00\u0100\u010A\U0001F69A\r\n\r\nlast\r\n";
+  Texts expected;
+  for (const std::string& body : {utf16(text, true), utf16(text, false), utf16(text.substr(1), true)}) {
+    EXPECT_EQ(post("/pump/7", body).status, 201);
+    expected.insert(expected.end(), {"a,1", "\u0100\u0A00\u0100\u010A\U0001F69A", "last"});
+  }
+  for (const std::string& body : {utf16(text, true) + 'x', utf16(text + char16_t{0xd800}, true),
+                                  std::string("\xff\xfe\0\0z\0\0\0", 8), compressed("a\nb")})
+    EXPECT_EQ(post("/pump/7", body).status, 415);
+  EXPECT_EQ(payloads(), expected);
+  EXPECT_TRUE(source_->status().alerts.empty());
+}
+
+TEST_F(HttpSourceTest, CrLineEndings_AreKept_AndDrawAWarning) {
+  start("split = \"lines\"");
+  EXPECT_NE(body_of(post("/pump/7", "a\rb\r"))["warning"].text().find("CR"), std::string::npos);
+  EXPECT_EQ(payloads(), Texts{"a\rb"});
+  EXPECT_EQ(source_->status().alerts.at(0).code, "source_line_endings");
+}
+
+TEST_F(HttpSourceTest, CompressedLines_AreSplit_AndLoseTheirEncoding) {
+  start("split = \"lines\"\nmax_body_bytes = \"2MiB\"");
+  const std::string gzipped = compressed("a\nb\n"), zstd = compressed("a\nb\n", Compression::zstd);
+  const std::string raw = gzipped.substr(10, gzipped.size() - 18);
+  Texts expected;
+  for (const auto& [encoding, body] : std::vector<std::pair<std::string, std::string>>{
+           {"gzip", gzipped},
+           {"X-GZIP", compressed("a\n") + compressed("b")},
+           {"deflate", raw},
+           {"deflate", "\x78\x9c" + raw + std::string("\x02\x74\x00\xd8", 4)},
+           {"zstd", compressed("a\n", Compression::zstd) + compressed("b", Compression::zstd)}}) {
+    EXPECT_EQ(post("/pump/7", body, "Content-Encoding: " + encoding + "\r\n").status, 201) << encoding;
+    EXPECT_EQ(last_header("Content-Encoding"), "none");
+    expected.insert(expected.end(), {"a", "b"});
+  }
+  for (const std::string& body : Texts{"plain", gzipped.substr(0, gzipped.size() - 1), gzipped + "more", zstd})
+    EXPECT_EQ(post("/pump/7", body, kGzip).status, 400);
+  EXPECT_EQ(post("/pump/7", zstd.substr(0, zstd.size() - 1), "Content-Encoding: zstd\r\n").status, 400);
+  std::string full = "full";
+  full.resize(std::size_t{2} << 20, '\n');
+  EXPECT_EQ(post("/pump/7", compressed(full + '\n'), kGzip).status, 413);
+  EXPECT_EQ(post("/pump/7", compressed(full + '\n', Compression::zstd), "Content-Encoding: zstd\r\n").status, 413);
+  EXPECT_EQ(post("/pump/7", compressed(full), kGzip).status, 201);
+  expected.emplace_back("full");
+  EXPECT_EQ(payloads(), expected);
+}
+
+TEST_F(HttpSourceTest, CompressedBodyWithoutSplit_IsStoredAsItCame_AndHasNoFields) {
+  start();
+  const std::string body = compressed(R"({"id":1})");
+  EXPECT_EQ(post("/pump/7", body, kGzip).status, 201);
+  EXPECT_EQ(payloads(), Texts{body});
+  EXPECT_EQ(last_header("Content-Encoding"), "gzip");
+  intake_ = std::make_unique<Intake>(
+      *source_, *world_.spool, router_, dead_letters_,
+      IntakeRules{"s", with_source("identity = { payload_field = \"id\" }").config.sources.at(0).identity}, progress_);
+  const HttpReply reply = post("/pump/7", body, kGzip);
+  EXPECT_EQ(reply.status, 422);
+  EXPECT_NE(reply.body.find("compressed"), std::string::npos) << reply.body;
+}
+
+TEST(BodyExpander, ExpandedBytes_CountAgainstTheLimit_AndDelayNoSmallOrOversizedBody) {
+  constexpr std::size_t kLarge = 60'000;
+  const auto memory = std::make_shared<BodyMemory>();
+  std::array<std::promise<Respond>, 3> handled;
+  std::array<std::atomic<int>, 5> statuses{};
+  BodyExpander expander({.listen = {}, .max_body_bytes = kLarge, .max_buffered_bytes = 100'000}, memory,
+                        {.status = 503}, [&](const ServerRequest& request, Respond respond) {
+                          handled.at(std::stoul(request.target)).set_value(std::move(respond));
+                        });
+  const auto add = [&](std::size_t number, std::size_t size) {
+    expander.add({"POST", std::to_string(number), {{"Content-Encoding", "gzip"}}, gzip(Bytes(size))},
+                 [&statuses, number](const ServerResponse& response) { statuses.at(number) = response.status; });
+  };
+  add(0, kLarge);
+  const Respond first = handled[0].get_future().get();
+  add(1, kLarge);
+  add(3, kLarge + 1);
+  add(2, 100);
+  handled[2].get_future().wait();
+  EXPECT_EQ(statuses[3], 413);
+  EXPECT_EQ(memory->expanded, kLarge);
+  auto second = handled[1].get_future();
+  EXPECT_EQ(second.wait_for(0s), std::future_status::timeout);
+  first({});
+  const Respond last = second.get();
+  add(4, kLarge);
+  expander.stop();
+  EXPECT_EQ(statuses[4], 503);
+  last({});
+  EXPECT_EQ(memory->expanded, 0U);
+}
+
+TEST(BodyExpander, ExpandedBytes_MakeTheServerWait) {
+  const ServerHandlers handlers{.handle = [](const ServerRequest&, const Respond& respond) { respond({}); }};
+  const auto server = HttpServer::start(
+      {.listen = {"127.0.0.1", 0}, .max_body_bytes = 50'000, .max_buffered_bytes = 50'000, .timeout = 60s}, handlers);
+  ASSERT_TRUE(server.ok());
+  handlers.memory->expanded = 40'000;
+  HttpConnection large((*server)->port()), small((*server)->port());
+  large.send(post_request("/", std::string(20'000, 'x')));
+  EXPECT_TRUE(stays([&] { return !large.has_input(); }, 200ms));
+  handlers.memory->expanded = 0;
+  EXPECT_EQ(small.exchange(post_request("/", "x")).status, 200);
+  EXPECT_EQ(large.read().status, 200);
+}
+
+TEST(OriginCounter, StoppedClock_GivesDistinctOrderedOrigins_AcrossSourcesAndReloads) {
+  OriginCounter first, second;
+  const Origin a = first.next(5'000'700), b = second.next(5'000'700), c = first.next(5'000'700);
+  EXPECT_EQ(b, (Origin{"", a.sequence + 1, 5'000'000}));
+  EXPECT_EQ(c, (Origin{"", a.sequence + 2, 5'000'001}));
+  EXPECT_EQ(OriginCounter().next(5'000'700), (Origin{"", a.sequence + 3, a.timestamp_ns}));
+  EXPECT_EQ(first.next(6'999'999).timestamp_ns, 6'000'000);
+}
+
+// Each reading has its own commit, which is the most expensive case.
+TEST(OriginCounter, Readings_CostUnderTwentyBytesInABundle) {
+  Readings readings;
+  OriginCounter origins;
+  std::mt19937 jitter(1);
+  std::vector<DueRecord> records(2000);
+  std::vector<Delivery> deliveries;
+  deliveries.reserve(records.size());
+  std::int64_t now = 1'800'000'000'000'000'000;
+  for (DueRecord& record : records) {
+    const Reading reading = readings.next();
+    now += 500'000 + static_cast<std::int64_t>(jitter() % 1'000'000);
+    record.sequence = deliveries.size() + 1;
+    record.accepted_wall_ns = now;
+    record.envelope = {"devices",
+                       reading.subject,
+                       {{"Content-Type", "application/json"}},
+                       Bytes(reading.payload.begin(), reading.payload.end()),
+                       origins.next(now)};
+    record.key = std::get<Identity>(identify({Strategy::request}, "s", record.envelope)).key;
+    deliveries.push_back({&record, ""});
+  }
+  EXPECT_LT(encode_bundle({"s", "s"}, deliveries, true).size(), 20 * records.size());
 }
 
 TEST_F(HttpSourceTest, PauseInTheMiddleOfARequest_Is503) {
@@ -262,6 +548,8 @@ TEST(HttpSourceConfig, UnsafeOrContradictoryKeys_AreNamed) {
       {"listen = \"nowhere\"", "source.listen"},
       {"subject = \"a.{query}\"", "source.subject"},
       {"subject = \"$JS.{path}\"", "source.subject"},
+      {"success_status = 302", "source.success_status"},
+      {"token_parameter = \"key=\"", "source.token_parameter"},
       {"tls_cert = \"/c\"", "source.tls_key"},
       {"identity = \"stream_sequence\"", "source.identity"},
       {"[[source]]\nname = \"second\"\ntype = \"http\"", "source.listen"}};

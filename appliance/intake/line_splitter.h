@@ -1,0 +1,46 @@
+// The one rule by which text becomes a record per line, for `split = "lines"` and `holdfast send --lines`. Pure.
+//
+// Lines end in LF or CRLF. A leading byte order mark is removed, and UTF-16 is converted to UTF-8. Other bytes are
+// kept.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string_view>
+
+#include "crypto/bytes.h"
+#include "spool/base/result.h"
+#include "spool/base/text_encoding.h"
+
+namespace holdfast {
+
+// For a line that still contains a CR. It is not split there, because CR also separates the parts of some messages.
+inline constexpr std::string_view kCarriageReturnProblem = "a line contains CR without LF, which does not end a line";
+inline constexpr std::string_view kCarriageReturnRemedy = "if CR was meant to end it, use LF or CRLF instead";
+
+// Splits one input, which may arrive in pieces.
+class LineSplitter {
+ public:
+  // Removes the next line from `rest` and returns it in the input's encoding, without its ending. It may be empty.
+  // Returns nothing if `rest` has no whole line: unless the input has `ended`, call again with more appended.
+  // An error means that the input is not text that can be split.
+  Result<std::optional<std::string_view>> next(std::string_view& rest, bool ended);
+
+  // The payload of a line that next() returned. Fails for malformed UTF-16.
+  Result<Bytes> payload(std::string_view line) const;
+  // Whether payload() converts lines, and so can fail.
+  bool converts() const { return encoding_ != TextEncoding::utf8; }
+  // Whether some line so far contained a CR.
+  bool saw_carriage_return() const { return saw_carriage_return_; }
+
+ private:
+  Result<void> begin(std::string_view& rest);
+
+  bool begun_ = false;
+  TextEncoding encoding_ = TextEncoding::utf8;
+  std::string_view line_feed_ = "\n", carriage_return_ = "\r";  // in that encoding
+  std::size_t searched_ = 0;                                    // bytes of `rest` that hold no line ending
+  bool saw_carriage_return_ = false;
+};
+
+}  // namespace holdfast

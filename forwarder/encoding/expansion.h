@@ -1,0 +1,26 @@
+// Decompresses what other programs wrote, piece by piece, so that the caller decides how much memory to spend. Pure.
+//
+// Unlike decompress(), these accept several gzip members or zstd frames in a row. They need about 100 KiB, and zstd
+// also needs its window.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+
+#include "crypto/bytes.h"
+
+namespace holdfast {
+
+enum class Expansion : std::uint8_t { complete, stopped, invalid };
+
+// Receives the next piece of the output. Returns false to stop.
+using ExpansionSink = std::function<bool(ByteView)>;
+using ExpandFunction = Expansion (*)(ByteView, const ExpansionSink&);
+
+Expansion expand_gzip(ByteView bytes, const ExpansionSink& sink);
+// HTTP's "deflate": with the zlib wrapper (RFC 1950), or without it, as some clients send it.
+Expansion expand_deflate(ByteView bytes, const ExpansionSink& sink);
+// A frame that needs a window of more than 8 MiB is invalid.
+Expansion expand_zstd(ByteView bytes, const ExpansionSink& sink);
+
+}  // namespace holdfast

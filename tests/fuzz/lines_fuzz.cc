@@ -1,0 +1,44 @@
+// Any bytes as text to split. The lines are the same whether the text arrives whole or byte by byte.
+#include <string>
+#include <vector>
+
+#include "appliance/intake/line_splitter.h"
+#include "crypto/text.h"
+#include "spool/base/check.h"
+#include "tests/fuzz/fuzz_case.h"
+
+namespace holdfast {
+namespace {
+
+std::vector<std::string> lines_of(std::string_view text, std::size_t step) {
+  LineSplitter splitter;
+  std::vector<std::string> lines;
+  for (std::size_t start = 0, arrived = 0;;) {
+    const bool ended = arrived >= text.size();
+    std::string_view rest = text.substr(0, arrived).substr(start);
+    const std::size_t before = rest.size();
+    const auto next = splitter.next(rest, ended);
+    if (!next) return {next.error().text};
+    start += before - rest.size();
+    if (const std::optional<std::string_view>& line = *next) {
+      const auto payload = splitter.payload(*line);
+      const std::string& added = lines.emplace_back(payload ? as_text(*payload) : std::string_view("malformed"));
+      CHECK(added.find('\n') == std::string::npos && (!splitter.converts() || is_utf8(added)));
+    } else if (ended) {
+      CHECK(rest.empty());
+      return lines;
+    } else {
+      arrived += step;
+    }
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  const std::string_view text = as_text(ByteView(data, size));
+  CHECK(lines_of(text, 1) == lines_of(text, size));
+  return 0;
+}
