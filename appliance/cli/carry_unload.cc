@@ -17,6 +17,7 @@
 #include "appliance/gateway/relay.h"
 #include "appliance/gateway/shared_key_sites.h"
 #include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/producer_request.h"
 #include "spool/base/error_code.h"
 #include "spool/record/subject.h"
 
@@ -130,6 +131,10 @@ class StickUnloader {
       if (target.skipped)
         report_.add(CarrySeverity::temporary, "unload_stopped",
                     "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
+      for (const RetentionFinding& finding : target.retention) {
+        if (std::string_view(finding.code) == kQueryDropped)
+          report_.add(CarrySeverity::note, kQueryDropped, "target " + target.name + ": " + finding.text);
+      }
     }
     for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))
       report_.add(CarrySeverity::note, kSharedKeySite, alert.text());

@@ -59,6 +59,7 @@ void write_spool(const InitPlan& plan, ConfigWriter& out) {
 
 void write_server(const ServerUrl& url, const std::string& owner, ConfigWriter& out) {
   out.set("url", url.address);
+  if (url.is_plain_http) out.entry("allow_plain_http = true", "records travel unencrypted");
   if (!url.user.empty()) out.set("user", url.user);
   if (!url.secret.empty()) {
     out.set(url.secret_key(), url.secret_file(owner));
@@ -105,9 +106,12 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
             "the subject on this server; may also use {site}");
   } else {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
+    out.line("# End the URL with {path}{query} to pass on the path and query of the producer's request.");
     out.begin("[[target]]", name, "http");
     write_server(*plan.to, name, out);
-    out.set("#body", "envelope", R"(JSON with the subject and headers; default: "raw")");
+    out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
+    out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
+    out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");
   }
 }
 

@@ -59,6 +59,10 @@ std::string warnings_text(const Installation& made) {
         "\nWarning: this directory is on {}, where a power cut or a reboot can lose records.\n"
         "The configuration sets allow_unsafe_fs for a trial. For real data, use ext4, xfs, btrfs or f2fs.\n",
         made.plan.unsafe_file_system);
+  if (made.plan.to && made.plan.to->is_plain_http)
+    text +=
+        "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
+        "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
   for (const Finding& finding : made.warnings)
     text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, kInitConfigFile), finding));
   return text;

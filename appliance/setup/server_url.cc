@@ -39,13 +39,19 @@ Result<ServerUrl> parse_http_server(const std::string& text) {
   url.protocol = ServerUrl::Protocol::http;
   url.address = url.with_login = text;
   const std::size_t host = text.find("://") + 3;
-  const std::size_t at = text.substr(0, text.find_first_of("/?#", host)).rfind('@');
+  const std::size_t at = text.substr(0, text.find_first_of("/?#{", host)).rfind('@');
   if (at != std::string::npos) {
     const std::string login = text.substr(host, at - host);
     url.secret = decode_login(login) + (login.find(':') == std::string::npos ? ":" : "");
     url.address.erase(host, at + 1 - host);
   }
-  if (const char* objection = http_url_rule(url.address)) return Error{ErrorKind::invalid, objection};
+  if (const std::string fault = url_template_fault(url.address); !fault.empty())
+    return Error{ErrorKind::invalid, fault};
+  url.is_plain_http = needs_allow_plain_http(url.address);
+  if (url.is_plain_http && !url.secret.empty())
+    return Error{ErrorKind::invalid,
+                 "must use https:// with a login, which http:// would expose. On a trusted network, leave the login "
+                 "out, so that init sets allow_plain_http, and then add basic_file"};
   return url;
 }
 

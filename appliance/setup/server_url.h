@@ -11,10 +11,11 @@ namespace holdfast {
 struct ServerUrl {
   enum class Protocol : std::uint8_t { nats, http };
   Protocol protocol = Protocol::nats;
-  std::string address;     // without the login, so it may be shown
-  std::string with_login;  // a secret
-  std::string user;        // percent-decoded; empty for a NATS token
-  std::string secret;      // the content of the login file; empty without a login
+  std::string address;         // without the login, so it may be shown
+  std::string with_login;      // a secret
+  std::string user;            // percent-decoded; empty for a NATS token
+  std::string secret;          // the content of the login file; empty without a login
+  bool is_plain_http = false;  // to another machine
 
   // The configuration key that names the login file.
   const char* secret_key() const;

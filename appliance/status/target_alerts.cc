@@ -9,6 +9,7 @@
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/former_site.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -254,7 +255,11 @@ class TargetAlerts {
   void add_retention() {
     std::string weak;
     for (const RetentionFinding& finding : target_.retention) {
-      if (finding.risk == Risk::weak) weak.append(weak.empty() ? "" : "; ").append(finding.text);
+      if (std::string_view(finding.code) == kQueryDropped) {
+        add(kQueryDropped, name_ + ": " + finding.text, "", Health::attention, false);
+      } else if (finding.risk == Risk::weak) {
+        weak.append(weak.empty() ? "" : "; ").append(finding.text);
+      }
     }
     if (!weak.empty()) add("target_at_risk", name_ + ": " + weak, "", Health::attention, false);
   }

@@ -28,7 +28,7 @@ constexpr std::size_t kHeadlineName = 28;  // characters; a longer name would pu
 constexpr auto kLossAlerts = std::to_array<std::string_view>(
     {"lost", "records_evicted", "records_expired", "target_left_behind", "duplicate_unexpected"});
 constexpr auto kRiskAlerts = std::to_array<std::string_view>(
-    {"unsafe_file_system", "target_at_risk", "source_consumer_shared", "source_consumer_expires"});
+    {"unsafe_file_system", "target_at_risk", "query_dropped", "source_consumer_shared", "source_consumer_expires"});
 
 struct PageInput {
   const ApplianceStatus& status;

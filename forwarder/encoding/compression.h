@@ -21,7 +21,7 @@ Bytes compress(ByteView bytes, Compression compression);
 std::optional<Bytes> decompress(ByteView bytes, Compression compression, std::size_t limit);
 
 // What the two doors do (gzip.cc, zstd.cc).
-Bytes gzip(ByteView bytes);
+Bytes gzip(ByteView bytes, int level = 6);
 std::optional<Bytes> gunzip(ByteView bytes, std::size_t limit);
 Bytes zstd_compress(ByteView bytes, int level = 3);
 std::optional<Bytes> zstd_decompress(ByteView bytes, std::size_t limit);

@@ -10,7 +10,6 @@
 namespace holdfast {
 namespace {
 
-constexpr int kLevel = 6;
 constexpr int kGzipWindow = 15 + 16;  // the largest window, with gzip's header
 constexpr int kMemory = 8;
 constexpr int kUnknownSystem = 255;
@@ -45,9 +44,11 @@ Expansion inflate_in_pieces(ByteView bytes, int window, const ExpansionSink& sin
 
 }  // namespace
 
-Bytes gzip(ByteView bytes) {
+Bytes gzip(ByteView bytes, int level) {
   z_stream stream{};
-  CHECK(deflateInit2(&stream, kLevel, Z_DEFLATED, kGzipWindow, kMemory, Z_DEFAULT_STRATEGY) == Z_OK);
+  // The highest level is for batches of readings. Among their random digits, a short match costs more than it saves.
+  const int strategy = level == Z_BEST_COMPRESSION ? Z_FILTERED : Z_DEFAULT_STRATEGY;
+  CHECK(deflateInit2(&stream, level, Z_DEFLATED, kGzipWindow, kMemory, strategy) == Z_OK);
   gz_header header{};
   header.os = kUnknownSystem;  // no time, no name, no system
   CHECK(deflateSetHeader(&stream, &header) == Z_OK);

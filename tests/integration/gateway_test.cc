@@ -276,6 +276,18 @@ TEST_F(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIs
     EXPECT_EQ(message.header("Holdfast-Site"), std::stoi(message.payload) <= 100 ? "truck-07" : "truck-12");
 }
 
+TEST_F(GatewayTest, TargetThatDropsAQuery_RaisesAnAlert) {
+  const TemporaryDirectory out;
+  Truck truck(office, hub.url(), "truck-07");
+  office.enroll(truck.identity.line());
+  GatewayProgram relay(office, hub.url(), file_target("raw", out / ".", "format = 'raw'"));
+  relay.start();
+  truck.box.start();
+  JetStreamClient(truck.edge.url()).publish(kSubject, "m v=1", {{"Holdfast-Path", "/write?precision=ms"}});
+  EXPECT_TRUE(relay.reaches(R"(alert{about="raw",code="query_dropped"})", 1));
+  EXPECT_TRUE(eventually([&] { return has(relay.log(), "without their request's query"); })) << relay.log();
+}
+
 TEST_F(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {
   const TestDevice one{"truck-01"}, two{"truck-02"};
   office.enroll(one.line() + two.line());

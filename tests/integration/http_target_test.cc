@@ -5,7 +5,9 @@
 #include <cstdio>
 #include <fstream>
 
+#include "forwarder/encoding/compression.h"
 #include "tests/integration/scene.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
 #include "tests/support/servers/http_inbox.h"
@@ -104,6 +106,71 @@ TEST(HttpUpstream, WhosePacketsVanish_HoldsNoOther_AndSaysSo) {
   EXPECT_TRUE(delivered(box, 1000)) << pretty_json_text(box.status());
   EXPECT_EQ(far.held().size(), 1000u);
   EXPECT_EQ(near.held().size(), 1000u);
+}
+
+std::string http_source_at(int port) {
+  return "[[source]]\nname = 'devices'\ntype = 'http'\nlisten = '127.0.0.1:" + std::to_string(port) + "'\n";
+}
+
+std::string http_target_at(const std::string& name, const std::string& url, const std::string& more = "") {
+  return "[[target]]\nname = '" + name + "'\ntype = 'http'\nurl = '" + url + "'\n" + more + '\n';
+}
+
+TEST(HttpUpstream, RequestPassesThrough_AndATargetThatDropsItsQuerySaysSoOnce) {
+  std::vector<StubRequest> seen;
+  HttpStub faithful([&](const StubRequest& request) {
+    seen.push_back(request);
+    return StubAnswer();
+  });
+  const HttpStub fixed;
+  const TemporaryDirectory out;
+  const int port = free_port();
+  Appliance box(holdfast_binary(),
+                {http_source_at(port) +
+                 http_target_at("faithful", faithful.url("{path}{query}"), "keep_headers = ['Content-Type']") +
+                 http_target_at("fixed", fixed.url("/write?db=a")) +
+                 file_target("raw", out / ".", "format = 'raw'")});
+  box.start();
+  const std::string body(as_text(gzip(as_bytes("m v=1 1760000000000"))));
+  const std::string request =
+      post_request("/write?db=b&precision=ms", body, "Content-Encoding: gzip\r\nContent-Type: text/plain\r\n");
+  for (int n = 0; n < 3; ++n) ASSERT_EQ(HttpConnection(port).exchange(request).status, 201);
+  ASSERT_TRUE(delivered(box, 3));
+  faithful.stop();
+  ASSERT_EQ(seen.size(), 3u);
+  EXPECT_EQ(seen[0].path, "/write?db=b&precision=ms");
+  EXPECT_EQ(seen[0].header("content-encoding"), "gzip");
+  EXPECT_EQ(seen[0].header("content-type"), "text/plain");
+  EXPECT_EQ(seen[0].body, body);
+
+  const auto warnings = [](const std::string& text) {
+    std::size_t count = 0;
+    for (std::size_t at = 0; (at = text.find("without their request's query", at)) != std::string::npos; ++at) ++count;
+    return count;
+  };
+  EXPECT_TRUE(eventually([&] { return warnings(box.log()) == 2; }, kPatience)) << box.log();
+  EXPECT_TRUE(needs_attention(box, "query_dropped"));
+  const ProgramAnswer status = box.command({"status"});
+  EXPECT_EQ(status.code, 0) << status.out;
+  EXPECT_NE(status.out.find("{query}"), std::string::npos) << status.out;
+  EXPECT_FALSE(box.log_has("precision"));
+  EXPECT_EQ(pretty_json_text(box.target("faithful")).find("query_dropped"), std::string::npos);
+}
+
+TEST(HttpUpstream, CertifyWithATemplateAndBatchesOfLines_SaysThatRepeatsMustBeTolerated) {
+  std::set<std::string> paths;
+  HttpStub api([&](const StubRequest& request) {
+    paths.insert(request.path);
+    return StubAnswer();
+  });
+  const std::string keys = "body = 'lines'\nbatch = 10\ntimeout = '1s'\nconnect_timeout = '1s'";
+  const Appliance box(holdfast_binary(),
+                      {http_source_at(free_port()) + http_target_at("api", api.url("/{site}{path}{query}"), keys)});
+  const ProgramAnswer answer = box.command({"certify", "--target", "api", "--subject", "v1.write", "--json"});
+  api.stop();
+  EXPECT_NE(answer.out.find("safe_with_conditions"), std::string::npos) << answer.out << answer.err;
+  EXPECT_NE(answer.out.find("must tolerate repeats"), std::string::npos);
+  EXPECT_EQ(paths, std::set<std::string>{"/test/v1/write"});
 }
 
 }  // namespace

@@ -345,6 +345,17 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
   }
 }
 
+TEST(Init, HttpTarget_KeepsTheContentType_AndPlainHttpIsAllowedWithAWarning) {
+  Shell shell;
+  const ProgramAnswer plain = shell.run("holdfast init lan --to 'http://influxdb:8086{path}{query}'");
+  EXPECT_EQ(plain.code, 0) << plain.err;
+  EXPECT_CONTAINS(plain.out, "Warning: http:// sends records unencrypted");
+  EXPECT_CONTAINS(file_text(shell / "lan/holdfast.toml"), "\nallow_plain_http = true");
+  shell.init("box --to https://api.example/");
+  EXPECT_CONTAINS(file_text(shell / "box/holdfast.toml"), "\nkeep_headers = [\"Content-Type\"]");
+  EXPECT_EQ(file_text(shell / "box/holdfast.toml").find("allow_plain_http"), std::string::npos);
+}
+
 TEST(Init, TwoInstallationsOnOneHost_GetDifferentSites) {
   Shell shell;
   shell.init("a --to out");

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "forwarder/clients/http/url_template.h"
 #include "forwarder/net/url_text.h"
 #include "forwarder/settings/file_keys.h"
 
@@ -21,30 +22,62 @@ const char* proxy_rule(std::string_view value) {
                "login";
 }
 
+const char* http_or_https_rule(std::string_view value) {
+  const auto url = parse_http_url(value);
+  const bool known = url && (url->scheme == "http" || url->scheme == "https");
+  return known ? nullptr : "must be like \"https://host/path\", without a login or a fragment";
+}
+
+// Empty if the URL passes the rule.
+std::string url_fault(std::string_view text, TextRule rule) {
+  const char* wanted = rule(text);
+  if (wanted == nullptr) return {};
+  const auto url = split_http_url(text);
+  return url ? wanted : url.error().text + "; " + wanted;
+}
+
+std::string with_default_scheme(std::string_view typed) {
+  const std::string plain = complete_url(typed, "http");
+  return complete_url(typed, is_on_this_machine(url_before_variables(plain)) ? "http" : "https");
+}
+
 }  // namespace
 
 const char* http_url_rule(std::string_view value) {
-  const auto url = parse_http_url(value);
-  if (!url || (url->scheme != "http" && url->scheme != "https"))
-    return "must be like \"https://host/path\", without a login or a fragment";
-  if (url->scheme == "http" && !url->is_loopback()) return "must use https:// unless the host is loopback";
-  return nullptr;
+  if (const char* fault = http_or_https_rule(value)) return fault;
+  return needs_allow_plain_http(value) ? "must use https:// unless the host is loopback" : nullptr;
 }
 
 void read_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule) {
   std::string typed;
   if (!in.text(key, typed, any_text_rule)) return;
-  into = complete_url(typed, "http");
-  if (rule != proxy_rule && !is_on_this_machine(into)) into = complete_url(typed, "https");
-  const char* wanted = rule(into);
-  if (wanted == nullptr) return;
-  const auto url = split_http_url(into);
-  in.complain(key, url ? wanted : url.error().text + "; " + wanted);
+  into = rule == proxy_rule ? complete_url(typed, "http") : with_default_scheme(typed);
+  if (const std::string fault = url_fault(into, rule); !fault.empty()) in.complain(key, fault);
 }
 
 void read_required_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule) {
   if (!in.has(key)) return in.complain(key, "is missing; it has no default");
   read_http_url(in, key, into, rule);
+}
+
+std::string url_template_fault(std::string_view text) {
+  const auto parsed = UrlTemplate::parse(text);
+  return parsed ? url_fault(parsed->example(), http_or_https_rule) : parsed.error().text;
+}
+
+bool needs_allow_plain_http(std::string_view url) {
+  const std::string_view server = url_before_variables(url);
+  return is_http_in_the_clear(server) && !is_on_this_machine(server);
+}
+
+void read_url_template(ConfigTable& in, std::string_view key, std::string& into, bool allow_plain) {
+  std::string typed;
+  if (!in.text(key, typed, any_text_rule)) return;
+  into = with_default_scheme(typed);
+  if (const std::string fault = url_template_fault(into); !fault.empty()) return in.complain(key, fault);
+  if (!allow_plain && needs_allow_plain_http(into))
+    in.complain(key,
+                "must use https:// unless the host is loopback; on a trusted network, set allow_plain_http = true");
 }
 
 void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {

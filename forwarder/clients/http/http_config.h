@@ -18,6 +18,13 @@ const char* http_url_rule(std::string_view value);
 void read_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule = http_url_rule);
 void read_required_http_url(ConfigTable& in, std::string_view key, std::string& into, TextRule rule = http_url_rule);
 
+// Why a URL that may have variables (url_template.h) cannot be used; empty if it can. http:// is allowed for any host.
+std::string url_template_fault(std::string_view text);
+// Whether the URL, which may have variables, is http:// to another machine.
+bool needs_allow_plain_http(std::string_view url);
+// For a type that has the key `allow_plain_http`, whose value is `allow_plain`. The URL may have variables.
+void read_url_template(ConfigTable& in, std::string_view key, std::string& into, bool allow_plain);
+
 void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file);
 // The rules between the keys, where `url` is the value of `key`.
 void check_http_client(const KeyLines& lines, const HttpClientOptions& client, const std::string& proxy_login_file,

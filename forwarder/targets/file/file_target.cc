@@ -7,6 +7,7 @@
 #include <set>
 #include <vector>
 
+#include "forwarder/producer_request.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "spool/fs/path.h"
 
@@ -274,6 +275,10 @@ Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report&
     return {};
   }
   check_file_system(**directory, retention());
+  if (options_.format == FileFormat::raw) {
+    for (const Delivery& delivery : window)
+      note_dropped_query(retention(), delivery.record->envelope, "to keep it, set format = \"json\"");
+  }
   if (!std::exchange(swept_, true)) sweep(**directory, options_.writer);
   return Round(**directory, options_, window, report, interrupted_).run();
 }

@@ -6,9 +6,11 @@
 
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/clients/http/url_template.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/targets/http/http_readback.h"
+#include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -36,22 +38,23 @@ constexpr Code kCodes[] = {
 constexpr std::uint64_t kMostInBatch = 10'000;
 constexpr std::size_t kMostPattern = 1024;
 
-// What the exchange itself is made of, and the credentials, which have files of their own.
-constexpr std::string_view kReserved[] = {
-    "Authorization", "Connection",          "Content-Length",   "Content-Type", "Expect",  "Host",
-    "Keep-Alive",    "Proxy-Authorization", "Proxy-Connection", "TE",           "Trailer", "Transfer-Encoding",
-    "Upgrade",
-};
+constexpr const char* kRepeatedLines =
+    "a batch of lines has no key per record, so the endpoint must tolerate repeats after a lost response or a "
+    "rejection";
 
-bool is_reserved(std::string_view name) {
-  const bool ours = name.size() >= 9 && equal_ignoring_case(name.substr(0, 9), "Holdfast-");
-  return ours || std::ranges::any_of(kReserved, [&](auto reserved) { return equal_ignoring_case(name, reserved); });
+bool has_batches_without_keys(const HttpTargetOptions& http) {
+  return http.body == HttpBody::lines && http.batch > 1;
+}
+
+// Enough of the URL to reach its server.
+std::string server_url(const HttpTargetOptions& http) {
+  return std::string(url_before_variables(http.url));
 }
 
 const char* header_name_rule(std::string_view value) {
   if (value.empty() || value.size() > 100 || !std::ranges::all_of(value, is_http_token_character))
     return "must be a header name, like \"X-Fleet\"";
-  return is_reserved(value) ? "is a reserved header; choose another name" : nullptr;
+  return is_reserved_header(value) ? "is a reserved header; choose another name" : nullptr;
 }
 
 const char* extra_header_name_rule(std::string_view value) {
@@ -136,6 +139,9 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   constexpr const char* kTwoLogins = "sets Authorization, and so does bearer_file or basic_file; keep one of them";
   if (has_login && count(http.header_files, "Authorization") > 0) findings.error(lines, "header_files", kTwoLogins);
   if (has_login && count(http.headers, "Authorization") > 0) findings.error(lines, "headers", kTwoLogins);
+  const bool encodes = count(http.headers, "Content-Encoding") + count(http.header_files, "Content-Encoding") > 0;
+  if (encodes && (http.compression != Compression::none || http.body == HttpBody::lines))
+    findings.error(lines, "headers", "must not set Content-Encoding with compression or body = \"lines\"; remove it");
   for (const Header& header : http.header_files) {
     if (count(http.headers, header.name) + count(http.header_files, header.name) > 1 ||
         equal_ignoring_case(header.name, http.key_header))
@@ -148,13 +154,24 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
 HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& context) {
   options_.site = context.site;
   options_.client.user_agent = "holdfast-" + context.name;
-  read_required_http_url(in, "url", options_.url);
-  in.choice<std::string>("method", options_.method, {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}});
+  bool allow_plain = false;
+  in.flag("allow_plain_http", allow_plain);
+  if (!in.has("url")) in.complain("url", "is missing; it has no default");
+  read_url_template(in, "url", options_.url, allow_plain);
+  in.choice<std::string>("method", options_.method,
+                         {{"POST", "POST"}, {"PUT", "PUT"}, {"PATCH", "PATCH"}, {"GET", "GET"}});
   in.text("key_header", options_.key_header, header_name_rule);
-  in.choice<HttpBody>("body", options_.body, {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}});
+  in.choice<HttpBody>("body", options_.body,
+                      {{"raw", HttpBody::raw}, {"envelope", HttpBody::envelope}, {"lines", HttpBody::lines}});
+  if (options_.method == "GET" && (options_.body != HttpBody::raw || options_.url.find("{query}") == std::string::npos))
+    in.complain("method", "\"GET\" has no body, so it needs {query} in url and body = \"raw\"");
   if (in.has("content_type") && options_.body == HttpBody::envelope)
-    in.complain("content_type", "requires body = \"raw\"", "body");
+    in.complain("content_type", "requires body = \"raw\" or \"lines\"", "body");
+  if (options_.body == HttpBody::lines) options_.content_type = "text/plain";
   in.text("content_type", options_.content_type, media_type_rule);
+  in.texts("keep_headers", options_.keep_headers, kept_header_rule, nullptr);
+  in.choice<Compression>("compression", options_.compression,
+                         {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
   ConfigTable::Pairs headers;
   if (in.has("headers")) in.pairs("headers", headers, extra_header_name_rule, header_value_rule);
   for (const auto& [name, value] : headers) {
@@ -173,17 +190,19 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.bytes("response_bytes", options_.client.response_bytes, 1u << 10, 64u << 20);
   in.text("bearer_file", options_.bearer_file, path_rule);
   in.text("basic_file", options_.basic_file, path_rule);
-  read_http_url(in, "verify_url", verify_url_);
-  options_.client.https_only = !is_http_in_the_clear(options_.url);
+  read_url_template(in, "verify_url", verify_url_, allow_plain);
+  if (url_before_variables(verify_url_) != verify_url_) in.complain("verify_url", "cannot have variables; remove them");
+  options_.client.https_only = !is_http_in_the_clear(server_url(options_));
 }
 
 void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
   const KeyLines& lines = target.lines;
   if (!options_.bearer_file.empty() && !options_.basic_file.empty())
     findings.error(lines, "basic_file", "conflicts with bearer_file; keep one of them", "bearer_file");
-  check_http_client(lines, options_.client, options_.proxy_login_file, options_.url, "url", findings);
+  check_http_client(lines, options_.client, options_.proxy_login_file, server_url(options_), "url", findings);
   if (options_.batch > 1 && options_.body == HttpBody::raw)
-    findings.error(lines, "batch", "needs body = \"envelope\"; raw bodies cannot be batched", "body");
+    findings.error(lines, "batch", "needs body = \"envelope\" or \"lines\"; raw bodies cannot be batched", "body");
+  if (has_batches_without_keys(options_)) findings.warning(lines, "body", kRepeatedLines, "batch");
   for (const Header& header : options_.headers) {
     if (equal_ignoring_case(header.name, options_.key_header))
       findings.error(lines, "headers", "must not set the idempotency key header \"" + header.name + "\"", "key_header");
@@ -194,7 +213,7 @@ void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, 
     findings.warning(
         lines, "window",
         "is less than in_flight times batch, which limits concurrency; raise it" + lines.beside("in_flight"), "batch");
-  if (options_.body == HttpBody::raw) warn_of_empty_payloads(target, "body", inputs, findings);
+  if (options_.body != HttpBody::envelope) warn_of_empty_payloads(target, "body", inputs, findings);
 }
 
 void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
@@ -206,15 +225,22 @@ void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 }
 
 std::string HttpTargetFactory::address() const {
-  return http_origin_text(options_.url);
+  return http_origin_text(server_url(options_));
 }
 
 std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
-  return {"forbidden", "in_progress", "server_error", "unknown_status"};
+  std::vector<std::string_view> codes = {"forbidden", "in_progress", "server_error", "unknown_status"};
+  if (server_url(options_) != options_.url) codes.emplace_back("no_endpoint");
+  return codes;
 }
 
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {
-  CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(options_.url));
+  CertifiedTarget target = certified_over_http<HttpTarget>(options_, parse_http_url(server_url(options_)));
+  if (has_batches_without_keys(options_)) {
+    // The endpoint never learns the keys, so verify_url could not find the records.
+    target.conditions = [](const DueRecord&) { return std::vector<Condition>{{"repeats", kRepeatedLines}}; };
+    return target;
+  }
   if (!verify_url_.empty()) target.readback = make_http_readback(verify_url_, options_);
   target.to_see = "set verify_url";
   return target;

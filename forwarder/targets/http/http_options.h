@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "forwarder/clients/http/http_client.h"
+#include "forwarder/encoding/compression.h"
 #include "forwarder/targets/http/http_request.h"
 #include "forwarder/targets/http/http_verdict.h"
 
@@ -12,16 +13,18 @@ namespace holdfast {
 
 struct HttpTargetOptions {
   std::string site;
-  std::string url;
+  std::string url;  // a UrlTemplate
   std::string method = "POST";
   std::string key_header = "Idempotency-Key";
   HttpBody body = HttpBody::raw;
-  std::string content_type = "application/octet-stream";  // of raw bodies
+  std::string content_type = "application/octet-stream";  // of raw bodies and lines
   std::vector<Header> headers;                            // with every request
   std::vector<Header> header_files;                       // likewise; each value is the path of a secret file
+  std::vector<std::string> keep_headers;                  // patterns (kept_headers.h)
+  Compression compression = Compression::none;
   HttpExpect expect;
   HttpRules rules;
-  std::size_t batch = 1;         // records in a request; above 1 they are lines of the envelope
+  std::size_t batch = 1;         // records in a request; above 1 only for envelopes and lines
   std::string bearer_file;       // a token
   std::string basic_file;        // "user:password"
   std::string proxy_login_file;  // likewise

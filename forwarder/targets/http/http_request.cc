@@ -1,5 +1,7 @@
 #include "forwarder/targets/http/http_request.h"
 
+#include <algorithm>
+
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/encoding/hex_escape.h"
@@ -13,7 +15,7 @@ std::string name_of(std::string_view text) {
   return "Holdfast-Header-" + hex_escaped(text, '%', is_plain);
 }
 
-void add_message(const Envelope& envelope, std::vector<Header>& headers) {
+void add_message(const Envelope& envelope, std::span<const Header> kept, std::vector<Header>& headers) {
   headers.push_back({"Holdfast-Subject", escaped_header_value(envelope.subject)});
   if (!envelope.origin.stream.empty()) {
     headers.push_back({"Holdfast-Stream", escaped_header_value(envelope.origin.stream)});
@@ -23,13 +25,16 @@ void add_message(const Envelope& envelope, std::vector<Header>& headers) {
   if (envelope.payload_omitted) {
     headers.push_back({"Holdfast-Payload-Omitted", std::to_string(envelope.original_size)});
   }
-  for (const Header& header : envelope.headers)
+  for (const Header& header : envelope.headers) {
+    if (std::ranges::count(kept, header) > 0) continue;
     headers.push_back({name_of(header.name), escaped_header_value(header.value)});
+  }
 }
 
 }  // namespace
 
-std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body) {
+std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body,
+                                        std::span<const Header> kept) {
   const DueRecord& record = *delivery.record;
   std::vector<Header> headers;
   headers.reserve(record.envelope.headers.size() + 16);
@@ -37,7 +42,7 @@ std::vector<Header> http_record_headers(const Delivery& delivery, const std::str
   if (record.sequence > 0) headers.push_back({"Holdfast-Spool-Sequence", std::to_string(record.sequence)});
   headers.push_back({"Holdfast-Accepted-At", format_time(record.accepted_wall_ns)});
   headers.push_back({"Holdfast-Clock", record.clock_trusted ? "trusted" : "untrusted"});
-  if (body == HttpBody::raw) add_message(record.envelope, headers);
+  if (body == HttpBody::raw) add_message(record.envelope, kept, headers);
   return headers;
 }
 

@@ -10,10 +10,11 @@
 
 namespace holdfast {
 
-enum class HttpBody : std::uint8_t { raw, envelope };
+enum class HttpBody : std::uint8_t { raw, envelope, lines };
 
-// Beside the key and what the configuration adds.
-std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body);
+// Beside the key and what the configuration adds. A header in `kept` goes under its own name, so it is left out.
+std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body,
+                                        std::span<const Header> kept = {});
 
 // A line of JSON as file_content.h has it, for each.
 Bytes http_envelopes(std::span<const Delivery> records);

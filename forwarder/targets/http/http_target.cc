@@ -3,6 +3,7 @@
 #include <map>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/producer_request.h"
 
 namespace holdfast {
 namespace {
@@ -17,20 +18,17 @@ std::vector<int> statuses_judged_by_body(const HttpTargetOptions& options) {
   return statuses;
 }
 
-// Records with equal keys may share a request, which has one Holdfast-Site header.
-std::optional<std::string> http_batch_key(const Delivery& delivery, const HttpTargetOptions& options) {
-  return delivery.site_or(options.site);
-}
-
 }  // namespace
 
 class HttpTarget::Round : public RequestLoop {
  public:
-  Round(const HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
+  Round(HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
       : RequestLoop(target, window, report,
                     {target.options_.client.window, target.options_.batch,
-                     [&target](const Delivery& one) { return http_batch_key(one, target.options_); }}),
+                     [&target](const Delivery& one) { return target.builder_.batch_key(one); }}),
         options_(target.options_),
+        builder_(target.builder_),
+        retention_(target.retention()),
         secrets_(secrets) {}
 
  private:
@@ -41,40 +39,40 @@ class HttpTarget::Round : public RequestLoop {
   void hear_verdicts(const Places& places, HttpVerdicts said);
 
   const HttpTargetOptions& options_;
+  const RequestBuilder& builder_;
+  RetentionCheck& retention_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
 };
 
 HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
-  const Delivery& first = delivery(places.front());
-  const bool raw = options_.body == HttpBody::raw && options_.batch == 1;
+  std::vector<Delivery> records;
+  records.reserve(places.size());
+  for (const std::size_t place : places) records.push_back(delivery(place));
+  std::optional<BuiltRequest> built = builder_.build(records);
+  if (!built)
+    return rejected(Reason::unencodable,
+                    "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
+  for (const Delivery& one : records) {
+    if (builder_.omits_query(one.record->envelope))
+      note_dropped_query(retention_, one.record->envelope, "to pass it on, end url with {query}");
+  }
 
   HttpRequest request;
-  request.method = options_.method;
-  request.url = options_.url;
+  request.method = std::move(built->method);
+  request.url = std::move(built->url);
   request.proxy_login = secrets_.proxy_login;
   request.whole_body_statuses = whole_body_statuses_;
-  if (places.size() == 1) {
-    request.headers = http_record_headers(first, options_.site, raw ? HttpBody::raw : HttpBody::envelope);
-    request.headers.push_back({options_.key_header, first.wire_key});
-  } else {
-    request.headers.push_back({"Holdfast-Site", first.site_or(options_.site)});
-  }
-  const char* json = options_.batch > 1 ? "application/x-ndjson" : "application/json";
-  request.headers.push_back({"Content-Type", raw ? options_.content_type : json});
-  request.headers.insert(request.headers.end(), options_.headers.begin(), options_.headers.end());
+  request.headers = std::move(built->headers);
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
-  std::vector<Delivery> records;
-  for (std::size_t at = 0; !raw && at < places.size(); ++at) records.push_back(delivery(places[at]));
-  const Bytes& body = keep(places.front(), http_envelopes(records));
-  request.body = raw ? ByteView(first.record->envelope.payload) : ByteView(body);
+  request.body = built->body ? keep(places.front(), *std::move(built->body)) : records.front().record->envelope.payload;
   return request;
 }
 
 void HttpTarget::Round::judge(const Places& places, const HttpResponse& response) {
   HttpExpect expect = options_.expect;
   HttpVerdicts verdicts;
-  if (options_.batch > 1) {
+  if (options_.batch > 1 && options_.body == HttpBody::envelope) {
     verdicts = parse_http_verdicts(response);
     if (verdicts.present) expect.statuses.push_back(207);  // says that each item has a status of its own
   }
@@ -87,7 +85,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
                : with_http_status(apply_retry_after(outcome_of_response(response, expect), response), response.status);
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
-  conclude(places, outcome);
+  conclude(places, builder_.narrow_hold(outcome, response.status, delivery(places.front()).record->envelope));
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.
@@ -107,7 +105,7 @@ void HttpTarget::Round::hear_verdicts(const Places& places, HttpVerdicts said) {
 }
 
 HttpTarget::HttpTarget(HttpTargetOptions options)
-    : options_(std::move(options)), credentials_(options_), client_(options_.client) {
+    : options_(std::move(options)), builder_(options_), credentials_(options_), client_(options_.client) {
   // HTTP has no way to ask, so this finding never changes.
   (void)retention().verify("", system_clock(), [] {
     return std::vector<RetentionFinding>{
@@ -116,14 +114,14 @@ HttpTarget::HttpTarget(HttpTargetOptions options)
 }
 
 std::size_t HttpTarget::wire_bytes(const DueRecord& record) const {
-  const bool raw = options_.body == HttpBody::raw && options_.batch == 1;
+  const bool raw = options_.body != HttpBody::envelope;
   return raw ? record.bytes : record.bytes + record.bytes / 3;  // base64
 }
 
 Result<void> HttpTarget::contact() {
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) return secrets.error();
-  return contact_http_server(client_, options_.url, secrets->proxy_login);
+  return contact_http_server(client_, std::string(url_before_variables(options_.url)), secrets->proxy_login);
 }
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {

@@ -1,4 +1,4 @@
-// An HTTP endpoint as a target: each record is a request to one URL, under its key (http_request.h has the contract,
+// An HTTP endpoint as a target: each record is a request, under its key (request_builder.h has the contract,
 // http_verdict.h what an answer means).
 //
 // `delivered` means that the endpoint has answered for that very record with a status that counts as success, and with
@@ -14,6 +14,7 @@
 #include "forwarder/clients/http/request_loop.h"
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_options.h"
+#include "forwarder/targets/http/request_builder.h"
 
 namespace holdfast {
 
@@ -32,6 +33,7 @@ class HttpTarget : public RequestTarget {
   class Round;  // one deliver
 
   const HttpTargetOptions options_;
+  const RequestBuilder builder_;
   HttpCredentials credentials_;
   HttpClient client_;
 };

@@ -12,7 +12,7 @@
 #include "forwarder/clients/nats/nats_messages.h"
 #include "forwarder/on_existing.h"
 #include "forwarder/target.h"
-#include "forwarder/targets/nats/subject_template.h"
+#include "forwarder/clients/subject_template.h"
 
 namespace holdfast {
 

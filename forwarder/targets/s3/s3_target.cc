@@ -1,6 +1,7 @@
 #include "forwarder/targets/s3/s3_target.h"
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/producer_request.h"
 #include "forwarder/targets/s3/s3_error.h"
 
 namespace holdfast {
@@ -108,6 +109,8 @@ void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
 
 S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
   if (Going* going = kept<Going>(place)) return *going;
+  if (options_.naming.format == FileFormat::raw)
+    note_dropped_query(of_.retention(), delivery(place).record->envelope, "to keep it, set format = \"json\"");
   const bool checksum = of_.checksum_ != Checksum::refused;
   return keep(place, Going{s3_object(delivery(place), options_.naming), first_step(), checksum});
 }

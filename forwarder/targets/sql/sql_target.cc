@@ -4,8 +4,11 @@
 #include <future>
 #include <system_error>
 
+#include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/sql_inspection.h"
+#include "spool/base/ascii.h"
+#include "spool/record/identity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -325,6 +328,10 @@ void SqlTarget::make_batch(Lot& lot, std::size_t max_rows, std::size_t max_bytes
 
 // Returns nothing for a rejected record, which is reported or added to the misfits.
 std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
+  const auto stores_query = [](const SqlColumn& column) { return equal_ignoring_case(column.header, kPathHeader); };
+  if (std::ranges::none_of(lot.table.columns, stores_query))
+    note_dropped_query(retention(), lot.round.window[place].record->envelope,
+                       "to keep it, add a column for \"header:Holdfast-Path\"");
   auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
   if (auto* refused = std::get_if<Outcome>(&row)) {
     if (std::holds_alternative<SqlRow>(sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place))) {

@@ -101,7 +101,8 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
   for (const char* url : {"http://ingest.example/", "http://192.0.2.1/", "http://localhost.example/",
                           "http://198.51.100.1", "http://127.0.0.1.example/", "http://[::2]/", "HTTP://hub/"}) {
     EXPECT_EQ(findings_text(parse_config(kGood + kTarget + "url = \"" + url + "\"\n").errors),
-              "h.toml:15: target.url: must use https:// unless the host is loopback\n")
+              "h.toml:15: target.url: must use https:// unless the host is loopback; on a trusted network, set "
+              "allow_plain_http = true\n")
         << url;
   }
   const std::pair<const char*, std::string> causes[] = {
@@ -123,6 +124,50 @@ TEST(ConfigHttp, InTheClear_OnlyToThisMachine) {
   }
 }
 
+TEST(ConfigHttp, AllowPlainHttp_AdmitsAnotherMachine_ButDoesNotChangeTheDefaultScheme) {
+  for (const auto& [url, address] : {std::pair{"http://influxdb:8086{path}{query}", "http://influxdb:8086"},
+                                     std::pair{"influxdb/{site}", "https://influxdb:443"},
+                                     std::pair{"localhost:8086{path}", "http://localhost:8086"}}) {
+    const LoadedConfig loaded = parse_config(kGood + kTarget + "allow_plain_http = true\nurl = '" + url + "'\n");
+    ASSERT_TRUE(loaded.ok()) << findings_text(loaded.errors);
+    const HttpTargetFactory factory = factory_of<HttpTargetFactory>(loaded.config.targets[0]);
+    EXPECT_EQ(factory.address(), address);
+    EXPECT_EQ(factory.options().client.https_only, std::string_view(address).starts_with("https"));
+  }
+}
+
+TEST(ConfigHttp, BadTemplatesAndKeptHeaders_AreRefusedWithTheCause) {
+  const std::pair<std::string, const char*> cases[] = {
+      {"url = 'https://{site}.example/'", "variable in its host"},
+      {"url = 'https:/{path}'", "a scheme and a host"},
+      {"url = 'https://{path}'", "has no host"},
+      {"url = 'https://hub{1}/'", "variable in its host"},
+      {"url = 'https://hub/{Path}'", "unknown variable"},
+      {"url = 'https://hub/{path'", "unknown variable"},
+      {"url = 'https://hub/a}{path}'", "must be written as %XX"},
+      {"url = 'https://hub{query}{path}'", "text after {query}"},
+      {"url = 'https://hub{query}&{query}'", "{query} twice"},
+      {"url = 'https://hub/..{path}'", "in its path"},
+      {"url = 'https://hub{path}#a'", "has a fragment"},
+      {"url = 'http://hub{path}'", "allow_plain_http"},
+      {"url = 'http://127.0.0.1{path}'\nproxy = 'http://elsewhere:3128'", "must be a loopback address"},
+      {kUrl + "keep_headers = ['authorization']", "never passed on"},
+      {kUrl + "keep_headers = ['Holdfast-*']", "never passed on"},
+      {kUrl + "keep_headers = ['ce-*-id']", "must be a header name"},
+      {kUrl + "keep_headers = ['']", "must be a header name"}};
+  for (const auto& [keys, cause] : cases) {
+    const std::string said = findings_text(parse_config(kGood + kTarget + keys + '\n').errors);
+    EXPECT_NE(said.find(cause), std::string::npos) << keys << '\n' << said;
+  }
+}
+
+TEST(ConfigHttp, BatchOfLines_WarnsOfRepeats) {
+  const std::string lines = kGood + kTarget + kUrl + "body = 'lines'\n";
+  EXPECT_EQ(findings_text(parse_config(lines).warnings), "");
+  EXPECT_NE(findings_text(parse_config(lines + "batch = 10\n").warnings).find("must tolerate repeats"),
+            std::string::npos);
+}
+
 TEST(ConfigHttp, OnThisMachine_NotThroughAProxyElsewhere) {
   const std::string here = kGood + kTarget + "url = \"http://127.0.0.1:8080/in\"\n";
   EXPECT_EQ(findings_text(parse_config(here + "proxy = \"http://gateway:3128\"\n").errors),
@@ -137,8 +182,10 @@ struct Bad {
 
 // Each addition, and all that must be said of it.
 const Bad kBad[] = {
+    {"method = \"DELETE\"\n",
+     "h.toml:16: target.method: \"DELETE\" is invalid; must be one of \"POST\", \"PUT\", \"PATCH\", \"GET\"\n"},
     {"method = \"GET\"\n",
-     "h.toml:16: target.method: \"GET\" is invalid; must be one of \"POST\", \"PUT\", \"PATCH\"\n"},
+     "h.toml:16: target.method: \"GET\" has no body, so it needs {query} in url and body = \"raw\"\n"},
     {"key_header = \"Two words\"\n", "h.toml:16: target.key_header: must be a header name, like \"X-Fleet\"\n"},
     {"key_header = \"Content-Length\"\n", "h.toml:16: target.key_header: is a reserved header; choose another name\n"},
     {"headers = { proxy-authorization = \"Bearer x\" }\n",
@@ -151,11 +198,12 @@ const Bad kBad[] = {
      "h.toml:16: target.headers: must not set the idempotency key header \"idempotency-key\"\n"},
     {"headers = \"X: y\"\n",
      "h.toml:16: target.headers: is a string; must be a table of strings, { name = \"text\" }\n"},
-    {"body = \"xml\"\n", "h.toml:16: target.body: \"xml\" is invalid; must be one of \"raw\", \"envelope\"\n"},
+    {"body = \"xml\"\n",
+     "h.toml:16: target.body: \"xml\" is invalid; must be one of \"raw\", \"envelope\", \"lines\"\n"},
     {"body = \"envelope\"\ncontent_type = \"a/b\"\n",
-     "h.toml:17: target.content_type: requires body = \"raw\" (body: line 16)\n"},
+     "h.toml:17: target.content_type: requires body = \"raw\" or \"lines\" (body: line 16)\n"},
     {"content_type = \"text\"\n", "h.toml:16: target.content_type: must be a media type, like \"text/plain\"\n"},
-    {"batch = 5\n", "h.toml:16: target.batch: needs body = \"envelope\"; raw bodies cannot be batched\n"},
+    {"batch = 5\n", "h.toml:16: target.batch: needs body = \"envelope\" or \"lines\"; raw bodies cannot be batched\n"},
     {"batch = 0\n", "h.toml:16: target.batch: must be from 1 to 10,000\n"},
     {"in_flight = 257\n", "h.toml:16: target.in_flight: must be from 1 to 256\n"},
     {"timeout = \"0s\"\n", "h.toml:16: target.timeout: must be from 1 s to 1 h\n"},
@@ -183,11 +231,19 @@ const Bad kBad[] = {
      "\"socks5h://proxy:1080\", "
      "without a login\n"},
     {"proxy_login_file = \"/a\"\n", "h.toml:16: target.proxy_login_file: requires proxy\n"},
-    {"verify_url = \"http://h/\"\n", "h.toml:16: target.verify_url: must use https:// unless the host is loopback\n"},
+    {"verify_url = \"http://h/\"\n",
+     "h.toml:16: target.verify_url: must use https:// unless the host is loopback; on a trusted network, set "
+     "allow_plain_http = true\n"},
+    {"verify_url = \"https://h{path}\"\n", "h.toml:16: target.verify_url: cannot have variables; remove them\n"},
+    {"compression = \"gzip\"\nheaders = { content-encoding = \"gzip\" }\n",
+     "h.toml:17: target.headers: must not set Content-Encoding with compression or body = \"lines\"; remove it\n"},
     {"directory = \"/x\"\n",
-     "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
-     "basic_file, batch, bearer_file, body, connect_timeout, content_type, duplicate_on, expect, fresh_share, "
-     "header_files, headers, in_flight, keep_order, key_header, method, name, order, proxy, proxy_login_file, "
+     "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, allow_plain_http, "
+     "backlog_bytes, backlog_records, "
+     "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, duplicate_on, expect, "
+     "fresh_share, "
+     "header_files, headers, in_flight, keep_headers, keep_order, key_header, method, name, order, proxy, "
+     "proxy_login_file, "
      "reject_on, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, uplinks, url, verify_url, window, window_bytes\n"},
 };

@@ -1,4 +1,4 @@
-#include "forwarder/targets/nats/subject_template.h"
+#include "forwarder/clients/subject_template.h"
 
 #include "crypto/text.h"
 

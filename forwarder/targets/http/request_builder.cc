@@ -1,0 +1,174 @@
+#include "forwarder/targets/http/request_builder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "forwarder/producer_request.h"
+#include "forwarder/targets/http/kept_headers.h"
+#include "spool/base/ascii.h"
+#include "spool/base/check.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kContentType = "Content-Type";
+constexpr const char* kContentEncoding = "Content-Encoding";
+
+UrlTemplate validated_template(const std::string& url) {
+  auto parsed = UrlTemplate::parse(url);
+  CHECK(parsed.ok());
+  return *std::move(parsed);
+}
+
+bool contains_header(const std::vector<Header>& headers, std::string_view name) {
+  return std::ranges::any_of(headers, [name](const Header& header) { return equal_ignoring_case(header.name, name); });
+}
+
+// The message's own Content-Encoding. Empty if its payload is not encoded.
+std::string payload_encoding(const Envelope& envelope) {
+  std::string codings;
+  for (const Header& header : envelope.headers) {
+    if (!equal_ignoring_case(header.name, kContentEncoding)) continue;
+    if (header.value.empty() || equal_ignoring_case(header.value, "identity")) continue;
+    codings.append(codings.empty() ? "" : ", ").append(header.value);
+  }
+  return codings.empty() || envelope.payload.empty() || payload_is_query(envelope) ? "" : codings;
+}
+
+// Receivers skip an empty line, and a control character is a line break or a sign of binary data.
+bool fits_on_a_line(ByteView payload) {
+  return !payload.empty() && std::ranges::none_of(payload, [](std::uint8_t c) { return c < ' ' && c != '\t'; });
+}
+
+Bytes payload_lines(std::span<const Delivery> records) {
+  Bytes lines;
+  for (const Delivery& delivery : records) {
+    const Bytes& payload = delivery.record->envelope.payload;
+    lines.insert(lines.end(), payload.begin(), payload.end());
+    lines.push_back('\n');
+  }
+  return lines;
+}
+
+// High levels save a tenth of a batch of small records. On a large body they would take too much time and memory.
+Bytes compressed_body(ByteView body, Compression compression, std::size_t records) {
+  constexpr std::size_t kMostForHighLevel = 512U << 10;
+  constexpr int kHighGzipLevel = 9, kHighZstdLevel = 15;
+  if (records == 1 || body.size() > kMostForHighLevel) return compress(body, compression);
+  return compression == Compression::gzip ? gzip(body, kHighGzipLevel) : zstd_compress(body, kHighZstdLevel);
+}
+
+}  // namespace
+
+RequestBuilder::RequestBuilder(const HttpTargetOptions& options)
+    : options_(options), url_(validated_template(options.url)) {}
+
+RequestBuilder::Form RequestBuilder::form_of(const Envelope& envelope) const {
+  if (options_.body == HttpBody::envelope) return Form::envelope;
+  if (url_.has_query_variable() && payload_is_query(envelope)) return Form::no_body;
+  const bool is_line =
+      options_.body == HttpBody::lines && fits_on_a_line(envelope.payload) && payload_encoding(envelope).empty();
+  return is_line ? Form::line : Form::payload;
+}
+
+// The configuration's own headers take precedence. Content-Encoding follows the body, whatever `keep_headers` says.
+bool RequestBuilder::keeps(const Header& header) const {
+  const std::string& name = header.name;
+  if (!matches_header_pattern(options_.keep_headers, name) || !may_keep_header(name) || !http_header_fits(header))
+    return false;
+  if (equal_ignoring_case(name, kContentType)) return options_.body != HttpBody::envelope && !header.value.empty();
+  return !equal_ignoring_case(name, kContentEncoding) && !equal_ignoring_case(name, options_.key_header) &&
+         !contains_header(options_.headers, name) && !contains_header(options_.header_files, name);
+}
+
+std::vector<Header> RequestBuilder::kept_headers(const Envelope& envelope) const {
+  std::vector<Header> kept;
+  for (const Header& header : envelope.headers) {
+    const bool second_type = equal_ignoring_case(header.name, kContentType) && contains_header(kept, kContentType);
+    if (keeps(header) && !second_type) kept.push_back(header);
+  }
+  return kept;
+}
+
+std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) const {
+  const Envelope& envelope = delivery.record->envelope;
+  const Form form = form_of(envelope);
+  if (form != Form::line && form != Form::envelope) return std::nullopt;
+  const auto url = url_.expand(delivery, options_.site);
+  if (!url) return std::nullopt;
+  std::vector<Header> kept = kept_headers(envelope);
+  for (Header& header : kept) header.name = in_lower_case(header.name);
+  std::ranges::stable_sort(kept, {}, &Header::name);
+  std::string key = *url + '\n' + delivery.site_or(options_.site);  // a request has one Holdfast-Site
+  for (const Header& header : kept) key.append("\n").append(header.name).append(":").append(header.value);
+  return key;
+}
+
+std::vector<Header> RequestBuilder::record_headers(std::span<const Delivery> records, Form form) const {
+  const Delivery& first = records.front();
+  std::vector<Header> headers = kept_headers(first.record->envelope);
+  if (records.size() > 1) {
+    headers.push_back({"Holdfast-Site", first.site_or(options_.site)});
+    return headers;
+  }
+  const HttpBody body = form == Form::line || form == Form::envelope ? options_.body : HttpBody::raw;
+  std::vector<Header> own = http_record_headers(first, options_.site, body, headers);
+  own.push_back({options_.key_header, first.wire_key});
+  own.insert(own.end(), headers.begin(), headers.end());
+  return own;
+}
+
+std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> records) const {
+  const Envelope& envelope = records.front().record->envelope;
+  const Form form = form_of(envelope);
+  auto url = url_.expand(records.front(), options_.site);
+  std::string encoding = form == Form::payload ? payload_encoding(envelope) : "";
+  if (!url || !http_header_fits({kContentEncoding, encoding})) return std::nullopt;
+
+  BuiltRequest request{options_.method, *std::move(url), record_headers(records, form), std::nullopt};
+  if (form == Form::no_body) request.body.emplace();
+  if (form == Form::line) request.body = payload_lines(records);
+  if (form == Form::envelope) request.body = http_envelopes(records);
+  const ByteView body = request.body ? *request.body : envelope.payload;
+  if (request.method == "GET" && !body.empty()) request.method = "POST";
+  if (encoding.empty() && !body.empty() && options_.compression != Compression::none) {
+    request.body = compressed_body(body, options_.compression, records.size());
+    encoding = options_.compression == Compression::gzip ? "gzip" : "zstd";
+  }
+
+  std::vector<Header>& headers = request.headers;
+  if (form == Form::envelope) {
+    headers.push_back({kContentType, options_.batch > 1 ? "application/x-ndjson" : "application/json"});
+  } else if (form != Form::no_body && !contains_header(headers, kContentType)) {
+    headers.push_back({kContentType, options_.content_type});
+  }
+  if (!encoding.empty()) headers.push_back({kContentEncoding, encoding});
+  for (const Header& header : options_.headers) {
+    if (encoding.empty() || !equal_ignoring_case(header.name, kContentEncoding)) headers.push_back(header);
+  }
+  return request;
+}
+
+bool RequestBuilder::omits_query(const Envelope& envelope) const {
+  return options_.body != HttpBody::envelope && !url_.covers_query(producer_query(envelope));
+}
+
+Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope& envelope) const {
+  if (outcome.kind != OutcomeKind::hold_target || outcome.retry_after) return outcome;
+  const bool about_url = status / 100 == 3 || status == 404 || status == 405 || status == 410 || status == 415;
+  const bool has_own_headers =
+      !kept_headers(envelope).empty() || (form_of(envelope) == Form::payload && !payload_encoding(envelope).empty());
+  // Without a login of the target's own, the one that was refused may be in the producer's query.
+  const bool has_login = !options_.bearer_file.empty() || !options_.basic_file.empty() ||
+                         !options_.header_files.empty() || contains_header(options_.headers, "Authorization");
+  const bool about_query =
+      status == 401 && !has_login && url_.has_query_variable() && !producer_query(envelope).empty();
+  if ((status == 415 && has_own_headers) || about_query || (about_url && url_.varies_within_subject(envelope))) {
+    outcome.kind = OutcomeKind::retry;
+  } else if (about_url && url_.has_variables()) {
+    outcome.kind = OutcomeKind::hold_lane;
+  }
+  return outcome;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,50 @@
+// Turns records into the URL, headers and body of a request, and decides which records can share one.
+// docs/targets/http.md, "Wire format", is the specification. Pure.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "forwarder/clients/http/url_template.h"
+#include "forwarder/targets/http/http_options.h"
+
+namespace holdfast {
+
+// Without the credentials.
+struct BuiltRequest {
+  std::string method;
+  std::string url;
+  std::vector<Header> headers;
+  std::optional<Bytes> body;  // nothing: the payload of the one record, unchanged
+};
+
+class RequestBuilder {
+ public:
+  // `options` must outlive the builder, and its URL must be a valid template.
+  explicit RequestBuilder(const HttpTargetOptions& options);
+
+  // Records can share a request if they have the same batch key. Nothing: the record goes alone.
+  std::optional<std::string> batch_key(const Delivery& delivery) const;
+  // For one record, or several with the same batch key. Nothing if no request can carry the one record.
+  std::optional<BuiltRequest> build(std::span<const Delivery> records) const;
+
+  // Whether neither the URL nor an envelope carries the record's query.
+  bool omits_query(const Envelope& envelope) const;
+  // A response that would hold the whole target holds less if it may be about what one producer put in the request.
+  Outcome narrow_hold(Outcome outcome, int status, const Envelope& envelope) const;
+
+ private:
+  enum class Form : std::uint8_t { no_body, payload, line, envelope };
+
+  Form form_of(const Envelope& envelope) const;
+  bool keeps(const Header& header) const;
+  std::vector<Header> kept_headers(const Envelope& envelope) const;
+  std::vector<Header> record_headers(std::span<const Delivery> records, Form form) const;
+
+  const HttpTargetOptions& options_;
+  const UrlTemplate url_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,258 @@
+// URL templates, kept headers, lines and compression, as an endpoint sees them.
+#include <gtest/gtest.h>
+
+#include "crypto/text.h"
+#include "forwarder/clients/http/url_template.h"
+#include "forwarder/producer_request.h"
+#include "forwarder/targets/http/http_target.h"
+#include "tests/forwarder/delivered.h"
+#include "tests/support/servers/http_stub.h"
+
+namespace holdfast {
+namespace {
+
+using Texts = std::multiset<std::string>;
+
+DueRecord posted(const std::string& target, std::string_view payload, std::vector<Header> headers = {}) {
+  static std::uint64_t number = 0;
+  DueRecord record = made_record(++number, payload, "pump.7");
+  record.envelope.headers = std::move(headers);
+  if (!target.empty()) record.envelope.headers.push_back({"Holdfast-Path", target});
+  return record;
+}
+
+std::string expanded(const char* text, const DueRecord& record, const std::string* site = nullptr) {
+  const auto parsed = UrlTemplate::parse(text);
+  return parsed ? parsed->expand({&record, "msg:1", site}, "truck-07").value_or("none") : parsed.error().text;
+}
+
+TEST(UrlTemplate, PathAndQuery_ArePassedOnAsTheyCame) {
+  const char* const cases[][3] = {
+      {"https://h:1{path}{query}", "/a.b/c%20d/?x=%2F&y={\"a\":1}", "https://h:1/a.b/c%20d/?x=%2F&y={\"a\":1}"},
+      {"https://h{path}{query}", "", "https://h/pump/7"},
+      {"https://h{path}{query}", "/", "https://h/"},
+      {"https://h{query}", "/a?b", "https://h/?b"},
+      {"https://h/own/{path}", "/a?b", "https://h/own/a"},
+      {"https://h{path}/end", "/", "https://h/end"},
+      {"https://h/w?db=a{query}", "/w?precision=ms", "https://h/w?db=a&precision=ms"},
+      {"https://h/w?db=a&{query}", "/w", "https://h/w?db=a"},
+      {"https://h/w?{query}", "/w?a=1", "https://h/w?a=1"},
+      {"https://h/w{query}&db=a", "/w?a=1", "https://h/w?db=a&a=1"},
+      {"https://h/w?from={path}", "/a&b", "https://h/w?from=%2Fa%26b"},
+      {"https://h/a/../b?", "/c?d", "https://h/a/../b?"},
+      {"https://h/{site}/{2}/{subject}/{stream}?k={key}", "", "https://h/truck-07/7/pump.7/TELEMETRY?k=msg%3A1"},
+      {"https://h/{3}", "", "none"}};
+  for (const auto& [text, target, url] : cases) EXPECT_EQ(expanded(text, posted(target, "x")), url) << text;
+  const std::string device = "boat-2";
+  EXPECT_EQ(expanded("https://h/{site}", posted("", "x"), &device), "https://h/boat-2");
+}
+
+TEST(UrlTemplate, ProducersText_CannotChangeTheHost_OrEndTheRequestLine) {
+  const char* const cases[][2] = {{"@other.example/", "https://h/@other.example/"},
+                                  {".other.example", "https://h/.other.example"},
+                                  {"//other.example/a", "https://h/other.example/a"},
+                                  {"/\\other.example", "https://h/%5Cother.example"},
+                                  {"/a#b?c#d", "https://h/a%23b?c%23d"},
+                                  {"/a b\r\nX: y?c\r\nZ: \xff", "https://h/a%20b%0D%0AX:%20y?c%0D%0AZ:%20%FF"}};
+  for (const auto& [target, url] : cases) EXPECT_EQ(expanded("https://h{path}{query}", posted(target, "x")), url);
+  EXPECT_EQ(expanded("https://h/{1}?s={2}", made_record(1, "x", "a/b?c.d&e=#")), "https://h/a%2Fb%3Fc?s=d%26e%3D%23");
+  EXPECT_EQ(expanded("https://h{path}", made_record(1, "x", "a?b.c")), "https://h/a%3Fb/c");
+}
+
+TEST(UrlTemplate, DotSegments_GiveNoUrl_HoweverTheyAreWritten) {
+  for (const char* target : {"/..", "..", "/a/../../b", "/./a", "/%2e%2E/b", "/.%2e", "/..%2fb", "/a%2F..%2F..",
+                             "/..\\b", "/..%5Cb", "/%252e%252e/b", "/%25%32%65./b", "/..;x/b", "/..%00/b", "/..%20/b"})
+    EXPECT_EQ(expanded("https://h/own{path}", posted(target, "x")), "none") << target;
+  EXPECT_EQ(expanded("https://h/own/{subject}", made_record(1, "x", "%2e%2e")), "none");
+  EXPECT_EQ(expanded("https://h/own{path}{query}", posted("/..a/b../.c?d=../..", "x")),
+            "https://h/own/..a/b../.c?d=../..");
+}
+
+// The endpoint answers 400 to a body with "bad" in it, 404 below /wrong, and 415 to the type text/wrong.
+class HttpRequests : public testing::Test {
+ protected:
+  HttpRequests() {
+    options_.site = "truck-07";
+    options_.url = stub_.url("{path}{query}");
+    options_.client.https_only = false;
+  }
+
+  Delivered send(const std::vector<DueRecord>& records) {
+    seen_.clear();
+    HttpTarget target(options_);
+    Delivered delivered = deliver(target, records);
+    warned_ = std::ranges::any_of(target.retention().findings(),
+                                  [](const auto& finding) { return std::string_view(finding.code) == kQueryDropped; });
+    return delivered;
+  }
+  StubRequest request_for(const DueRecord& record) {
+    EXPECT_EQ(send({record}).kinds(), Kinds{OutcomeKind::delivered});
+    return seen_.at(0);
+  }
+  // The path, a space and the body of each request.
+  Texts requests() const {
+    Texts texts;
+    for (const StubRequest& request : seen_) texts.insert(request.path + ' ' + request.body);
+    return texts;
+  }
+  void use_lines() {
+    options_.body = HttpBody::lines;
+    options_.batch = 100;
+  }
+
+  HttpTargetOptions options_;
+  std::vector<StubRequest> seen_;
+  bool warned_ = false;
+  HttpStub stub_{[this](const StubRequest& request) {
+    seen_.push_back(request);
+    StubAnswer answer;
+    if (request.body.find("bad") != std::string::npos) answer.status = 400;
+    if (request.path.starts_with("/wrong")) answer.status = 404;
+    if (request.header("content-type") == "text/wrong") answer.status = 415;
+    return answer;
+  }};
+};
+
+TEST_F(HttpRequests, PathAndQuery_ReachTheEndpointUnchanged) {
+  const std::string target = "/a.b/c%2Fd%2f//e?db=a&q=%2B+|{}";
+  EXPECT_EQ(request_for(posted(target, "x")).path, target);
+  EXPECT_TRUE(HttpTarget(options_).contact().ok());
+}
+
+TEST_F(HttpRequests, QueryWithoutABody_IsSentAsItCame) {
+  options_.compression = Compression::gzip;
+  const DueRecord reading = posted("/gps?lat=48.1", "lat=48.1");
+  const StubRequest request = request_for(reading);
+  EXPECT_EQ(requests(), Texts{"/gps?lat=48.1 "});
+  EXPECT_FALSE(request.headers.contains("content-encoding") || request.headers.contains("content-type"));
+  options_.compression = Compression::none;
+  options_.method = "GET";
+  EXPECT_EQ(request_for(reading).method, "GET");
+  EXPECT_EQ(request_for(posted("/gps?id=1", "body")).method, "POST");
+  options_.method = "POST";
+  options_.url = stub_.url("/in");
+  EXPECT_EQ(request_for(reading).body, "lat=48.1");
+  EXPECT_FALSE(warned_);
+}
+
+TEST_F(HttpRequests, DroppedQuery_IsReported_OnlyIfSomethingIsLost) {
+  request_for(posted("/write?db=b", "x"));
+  EXPECT_FALSE(warned_);
+  options_.url = stub_.url("/write?db=a&rp=week");
+  request_for(posted("/write?db=a", "x"));
+  EXPECT_FALSE(warned_);
+  request_for(posted("/write?db=a&precision=ms", "x"));
+  EXPECT_TRUE(warned_);
+  options_.body = HttpBody::envelope;
+  request_for(posted("/write?db=b", "x"));
+  EXPECT_FALSE(warned_);
+}
+
+TEST_F(HttpRequests, KeptHeaders_AreUnchanged_AndOverrideOnlyTheContentType) {
+  options_.keep_headers = {"content-type", "CE-*"};
+  options_.content_type = "text/csv";
+  options_.headers = {{"ce-source", "operator"}};
+  const DueRecord event = posted("", "x",
+                                 {{"Content-Type", "multipart/form-data; boundary=a b"},
+                                  {"ce-id", "50% \xc3\xa4"},
+                                  {"Ce-Source", "producer"},
+                                  {"X-Other", "1"}});
+  const StubRequest request = request_for(event);
+  EXPECT_EQ(request.header("content-type"), "multipart/form-data; boundary=a b");
+  EXPECT_EQ(request.header("ce-id"), "50% \xc3\xa4");
+  EXPECT_EQ(request.header("ce-source"), "operator");
+  EXPECT_EQ(request.header("holdfast-header-x-other"), "1");
+  EXPECT_FALSE(request.headers.contains("x-other") || request.headers.contains("holdfast-header-ce-id"));
+  EXPECT_EQ(request_for(posted("", "x")).header("content-type"), "text/csv");
+  options_.body = HttpBody::envelope;
+  EXPECT_EQ(request_for(event).header("content-type"), "application/json");
+}
+
+TEST_F(HttpRequests, Wildcard_NeverKeepsCredentials_OrHeadersOfTheConnectionOrOfHoldfast) {
+  options_.keep_headers = {"*"};
+  std::vector<Header> headers = {{"X-Split", "a\r\nX-Injected: forged"}, {"X-Good", "1"}};
+  for (const char* name : {"Authorization", "Proxy-Authorization", "Cookie", "X-Api-Key", "Host", "Content-Length",
+                           "Transfer-Encoding", "Connection", "Holdfast-Site", "Idempotency-Key"})
+    headers.push_back({name, "forged"});
+  const StubRequest request = request_for(posted("", "x", headers));
+  EXPECT_EQ(request.header("x-good"), "1");
+  for (const auto& [name, value] : request.headers)
+    EXPECT_TRUE(name.starts_with("holdfast-header-") || value.find("forged") == std::string::npos) << name;
+}
+
+TEST_F(HttpRequests, OwnContentEncoding_GoesWithARawBody_WhichIsNotCompressedAgain) {
+  const DueRecord encoded = posted("", "snappy bytes", {{"content-encoding", "snappy"}});
+  for (const HttpBody body : {HttpBody::raw, HttpBody::lines}) {
+    for (const Compression compression : {Compression::none, Compression::gzip}) {
+      options_.body = body;
+      options_.compression = compression;
+      const StubRequest request = request_for(encoded);
+      EXPECT_EQ(request.header("content-encoding"), "snappy");
+      EXPECT_EQ(request.body, "snappy bytes");
+    }
+  }
+  options_.body = HttpBody::envelope;
+  EXPECT_EQ(request_for(encoded).header("content-encoding"), "gzip");
+}
+
+TEST_F(HttpRequests, CompressedBody_NamesItsEncoding) {
+  for (const auto& [compression, name] : {std::pair{Compression::gzip, "gzip"}, std::pair{Compression::zstd, "zstd"}}) {
+    options_.compression = compression;
+    const StubRequest request = request_for(posted("", "reading", {{"Content-Encoding", "identity"}}));
+    EXPECT_EQ(request.header("content-encoding"), name);
+    EXPECT_EQ(as_text(decompress(as_bytes(request.body), compression, 100).value_or(Bytes())), "reading");
+  }
+}
+
+TEST_F(HttpRequests, Batch_JoinsOnlyTheSameUrlAndKeptHeaders_EvenIfTheyAlternate) {
+  use_lines();
+  options_.keep_headers = {"X-Tenant"};
+  send({posted("/a", "1"), posted("/b", "2"), posted("/a?db=x", "3"), posted("/a", "4", {{"X-Tenant", "t"}}),
+        posted("/a", "5", {{"X-Other", "o"}}), posted("/b", "6"), posted("/a", "7", {{"x-tenant", "t"}})});
+  EXPECT_EQ(requests(), (Texts{"/a 1\n5\n", "/b 2\n6\n", "/a?db=x 3\n", "/a 4\n7\n"}));
+  for (const StubRequest& request : seen_) {
+    EXPECT_EQ(request.headers.contains("idempotency-key"), request.body == "3\n");
+    EXPECT_EQ(request.header("x-tenant"), request.body == "4\n7\n" ? "t" : "");
+  }
+}
+
+TEST_F(HttpRequests, OneRequestAtATime_KeepsTheOrderOfTheRecords) {
+  use_lines();
+  options_.client.window = 1;
+  send({posted("/a", "1"), posted("/a", "2"), posted("/a", "3\n4"), posted("/a", "5")});
+  std::string bodies;
+  for (const StubRequest& request : seen_) bodies.append(request.body).push_back('|');
+  EXPECT_EQ(bodies, "1\n2\n|3\n4|5\n|");
+}
+
+TEST_F(HttpRequests, PayloadThatALineCannotHold_GoesAloneAndUnchanged) {
+  use_lines();
+  const std::string binary("\x08\0\xff", 3);
+  send({posted("/a", "1"), posted("/a", "7\t8"), posted("/a", "2\n3"), posted("/a", "4\n"), posted("/a", "5\r"),
+        posted("/a", ""), posted("/a", binary), posted("/a", "6", {{"Content-Encoding", "br"}})});
+  EXPECT_EQ(requests(), (Texts{"/a 1\n7\t8\n", "/a 2\n3", "/a 4\n", "/a 5\r", "/a ", "/a " + binary, "/a 6"}));
+}
+
+TEST_F(HttpRequests, BadLine_IsTheOnlyOneRejected) {
+  use_lines();
+  std::vector<DueRecord> records(50, posted("/a", "good"));
+  records[17] = posted("/a", "bad");
+  Kinds wanted(records.size(), OutcomeKind::delivered);
+  wanted[17] = OutcomeKind::rejected;
+  EXPECT_EQ(send(records).kinds(), wanted);
+  EXPECT_LT(seen_.size(), 15U);
+}
+
+TEST_F(HttpRequests, OneProducersMistake_DoesNotHoldTheTarget) {
+  options_.keep_headers = {"Content-Type"};
+  const Delivered delivered = send({made_record(1, "x", "wrong.a"), posted("/wrong?db=x", "x"), posted("/a/..", "x"),
+                                    posted("", "x", {{"Content-Type", "text/wrong"}}), posted("", "x")});
+  EXPECT_EQ(delivered.kinds(), (Kinds{OutcomeKind::hold_lane, OutcomeKind::retry, OutcomeKind::rejected,
+                                      OutcomeKind::retry, OutcomeKind::delivered}));
+  EXPECT_EQ(seen_.size(), 4U);
+  options_.url = stub_.url("/wrong");
+  EXPECT_EQ(send({posted("/a", "x", {{"Content-Type", "text/plain"}})}).kinds(), Kinds{OutcomeKind::hold_target});
+}
+
+}  // namespace
+}  // namespace holdfast
