@@ -112,6 +112,12 @@ void add_source_details(const Json& source, std::vector<std::string>& out) {
     add("rejected", verdicts["refused"].count());
     if (!text.empty()) out.push_back(fmt::format("  by {}{}", strategy, text));
   }
+  for (const Json& refused : source["refused_requests"].list()) {
+    if (refused["from"].text().empty()) continue;  // each was repeated with a login
+    out.push_back(fmt::format("  {} refused, last {} ago, from {}: {}; {}",
+                              counted(refused["count"].count(), "request"), seconds_text(refused["last_s"]),
+                              refused["from"].text(), refused["problem"].text(), refused["action"].text()));
+  }
   if (!source["last_find"].text().empty()) out.push_back("  detected: " + source["last_find"].text());
   const Json& letters = source["dead_letters"];
   if (letters["published"].count() > 0)

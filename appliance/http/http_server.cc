@@ -14,7 +14,6 @@
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
-#include <boost/beast/http/vector_body.hpp>
 #include <deque>
 #include <mutex>
 #include <set>
@@ -22,6 +21,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/http/request_head.h"
 #include "appliance/http/server_certificate.h"
 #include "forwarder/net/file_stamp.h"
 #include "forwarder/settings/quantity.h"
@@ -51,6 +51,63 @@ constexpr std::size_t kResponsesPerTurn = 16;
 
 class Connection;
 
+// A Beast body type. Unlike vector_body, it allocates nothing for bytes that are only announced.
+struct GrowingBody {
+  using value_type = Bytes;
+
+  class reader {
+   public:
+    template <typename Head>
+    reader(Head& /*head*/, Bytes& body) : body_(body) {}
+
+    void init(const boost::optional<std::uint64_t>& /*length*/, NetError& failed) { failed = {}; }
+    std::size_t put(asio::const_buffer piece, NetError& failed) {
+      const auto* bytes = static_cast<const std::uint8_t*>(piece.data());
+      body_.insert(body_.end(), bytes, bytes + piece.size());
+      failed = {};
+      return piece.size();
+    }
+    void finish(NetError& failed) { failed = {}; }
+
+   private:
+    Bytes& body_;
+  };
+};
+
+// The capacity for `needed` bytes of a body of at most `largest`. Capacities are `largest` halved repeatedly, so that
+// the two copies that exist while a body is moved are together no larger than the new capacity.
+std::size_t body_capacity(std::size_t needed, std::size_t largest) {
+  std::size_t capacity = largest;
+  while (capacity > 1 && capacity / 2 >= needed) capacity /= 2;
+  return capacity;
+}
+
+std::string peer_address(const Tcp::socket& socket) {
+  NetError failed;
+  const asio::ip::address address = socket.remote_endpoint(failed).address();
+  if (failed) return "unknown";
+  if (address.is_v6() && address.to_v6().is_v4_mapped())
+    return asio::ip::make_address_v4(asio::ip::v4_mapped, address.to_v6()).to_string();
+  return address.to_string();
+}
+
+// Whether a transfer coding would remain after the chunks are joined.
+bool has_other_transfer_coding(const ServerRequest& request) {
+  for (const Header& header : request.headers) {
+    if (!equal_ignoring_case(header.name, "Transfer-Encoding")) continue;
+    std::string rest = in_lower_case(header.value);
+    for (const std::string_view known : {"chunked", "identity"}) {
+      if (const std::size_t at = rest.find(known); at != std::string::npos) rest.erase(at, known.size());
+    }
+    if (rest.find_first_not_of(", \t") != std::string::npos) return true;
+  }
+  return false;
+}
+
+ServerResponse malformed_response(std::string_view why) {
+  return error_response(400, "malformed", fmt::format("invalid HTTP/1.1 request: {}", why));
+}
+
 }  // namespace
 
 // Everything but `context` and send() belongs to the server's thread.
@@ -64,8 +121,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   std::uint16_t port() const { return port_; }
   bool stopping() const { return stopping_; }
 
-  // Calls the connection's resume() once `bytes` of max_buffered_bytes are reserved for it; first come, first served.
-  void reserve(const std::shared_ptr<Connection>& connection, std::size_t bytes);
+  // Calls the connection's resume() once its wanted_bytes() of max_buffered_bytes are reserved for it.
+  void reserve(const std::shared_ptr<Connection>& connection);
   void release(std::size_t bytes);
   void remove(const std::shared_ptr<Connection>& connection);
   void send(std::weak_ptr<Connection> connection, ServerResponse response);
@@ -80,6 +137,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void admit(Tcp::socket socket);
   void schedule_sweep();
   void write_responses();
+  bool may_grow(const Connection& connection) const;
 
   using Outgoing = std::pair<std::weak_ptr<Connection>, ServerResponse>;
   std::mutex outbox_mutex_;
@@ -91,7 +149,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   std::optional<asio::ssl::context> tls_;
   std::pair<FileStamp, FileStamp> tls_stamps_;
   std::set<std::shared_ptr<Connection>> connections_;
-  std::deque<std::pair<std::weak_ptr<Connection>, std::size_t>> waiting_;
+  std::deque<std::weak_ptr<Connection>> waiting_;
   std::size_t surplus_ = 0;
   std::uint16_t port_ = 0;
   bool accepting_ = false, sweeping_ = false, stopping_ = false;
@@ -104,10 +162,19 @@ namespace {
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   Connection(HttpServer::State& server, Tcp::socket socket, bool surplus)
-      : server_(server), options_(server.options), socket_(std::move(socket)), surplus_(surplus) {}
+      : server_(server),
+        options_(server.options),
+        socket_(std::move(socket)),
+        surplus_(surplus),
+        client_{peer_address(socket_)},
+        head_(options_.max_header_bytes) {}
 
   bool is_surplus() const { return surplus_; }
   bool awaits_memory() const { return phase_ == Phase::awaiting_memory; }
+  // For the body: what it holds, what it needs to hold next, and the most that it can need.
+  std::size_t reserved_bytes() const { return reserved_; }
+  std::size_t wanted_bytes() const { return wanted_; }
+  std::size_t largest_bytes() const { return largest_; }
 
   void start(asio::ssl::context* tls) {
     NetError ignored;
@@ -117,13 +184,15 @@ class Connection : public std::enable_shared_from_this<Connection> {
     enter(Phase::idle, limit);
     tls_.emplace(socket_, *tls)
         .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this(), limit](const NetError& failed) {
-          failed ? self->close() : self->await_request(limit);
+          failed ? self->on_failed_handshake(failed) : self->await_request(limit);
         });
   }
 
-  void resume(std::size_t reserved) {
-    reserved_ = reserved;
-    begin_body();
+  void resume() {
+    reserved_ = wanted_;
+    // The wait is not the client's fault, so it does not count against the minimum rate.
+    body_began_ += Progress::now() - wait_began_;
+    enter(Phase::body, options_.timeout);
     asio::post(server_.context, [self = shared_from_this()] { self->parse(); });
   }
 
@@ -165,21 +234,37 @@ class Connection : public std::enable_shared_from_this<Connection> {
     deadline_ = Progress::now() + limit;
   }
 
+  void on_failed_handshake(const NetError& failed) {
+    const bool plain = failed.category() == asio::error::get_ssl_category() &&
+                       ERR_GET_REASON(static_cast<unsigned>(failed.value())) == SSL_R_HTTP_REQUEST;
+    if (tls_ && BIO_number_read(SSL_get_rbio(tls_->native_handle())) > 0)
+      report_refusal(plain ? "tls_required" : "tls_handshake", 0);
+    close();
+  }
+
+  void report_refusal(std::string_view code, int status) {
+    const bool carried_data = std::exchange(lacked_length_, false) || head_.carries_data();
+    if (server_.handlers.refused && !server_.stopping())
+      server_.handlers.refused({client_, code, status, carried_data, had_authorization_});
+  }
+
   void await_request(Nanoseconds limit) {
     if (phase_ == Phase::closed) return;
     parser_ = std::make_unique<Parser>();
     parser_->header_limit(static_cast<std::uint32_t>(options_.max_header_bytes));
-    // Checked here instead, so that `screen` comes first.
+    // Set in on_headers() instead, so that `screen` comes first.
     parser_->body_limit(UINT64_MAX);
     request_ = {};
-    header_bytes_ = 0;
-    head_only_ = false;
+    head_.clear();
+    head_only_ = had_authorization_ = false;
     enter(Phase::idle, limit);
     parse();
   }
 
+  std::string_view unparsed() const { return {static_cast<const char*>(input_.data().data()), input_.size()}; }
+
   void read() {
-    const auto space = input_.prepare(reserved_ > 0 ? kLargeReadBytes : kReadBytes);
+    const auto space = input_.prepare(std::clamp(reserved_, kReadBytes, kLargeReadBytes));
     auto done = [self = shared_from_this()](const NetError& failed, std::size_t size) { self->on_read(failed, size); };
     tls_ ? tls_->async_read_some(space, std::move(done)) : socket_.async_read_some(space, std::move(done));
   }
@@ -187,9 +272,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void on_read(const NetError& failed, std::size_t size) {
     if (phase_ == Phase::timed_out)
       return refuse(error_response(408, "timeout", "the request arrived too slowly; send it again"));
+    if (failed && (phase_ == Phase::headers || phase_ == Phase::body)) report_refusal("incomplete", 0);
     if (failed || phase_ == Phase::closed) return close();
-    if (phase_ == Phase::closing) return read();
     input_.commit(size);
+    if (phase_ == Phase::closing) return drain();
     if (phase_ == Phase::body) {
       // The minimum rate counts payload only, so that endless chunk framing earns no time.
       const auto earned = std::chrono::seconds(parser_->get().body().size() / options_.min_bytes_per_second);
@@ -198,30 +284,112 @@ class Connection : public std::enable_shared_from_this<Connection> {
     parse();
   }
 
-  void parse() {
-    if (phase_ == Phase::idle && input_.size() > 0) enter(Phase::headers, surplus_ ? kDrainTime : options_.timeout);
-    while (phase_ == Phase::headers || phase_ == Phase::body) {
-      if (phase_ == Phase::body && !within_body_limits()) return;
-      if (parser_->is_done()) return dispatch();
-      if (input_.size() == 0) return read();
-      NetError failed;
-      const std::size_t used = parser_->put(input_.data(), failed);
-      input_.consume(used);
-      const bool incomplete = failed == http::error::need_more;
-      if (phase_ == Phase::headers) header_bytes_ += used;
-      const std::size_t unparsed = incomplete ? input_.size() : 0;
-      if (failed == http::error::header_limit ||
-          (phase_ == Phase::headers ? header_bytes_ : 0) + unparsed > options_.max_header_bytes)
-        return refuse(error_response(431, "headers_too_large",
-                                     "the request's headers exceed " + bytes_text(options_.max_header_bytes)));
-      if (incomplete) return read();
-      if (failed) return refuse(error_response(400, "malformed", "invalid HTTP/1.1 request: " + failed.message()));
-      if (phase_ == Phase::headers && parser_->is_header_done() && !on_headers()) return;
+  void drain() {
+    if (lacked_length_ && leading_line_ends(unparsed()) < input_.size()) {
+      const ServerResponse unsent = length_required_response();
+      report_refusal(unsent.error_code, unsent.status);
     }
-    if (phase_ == Phase::idle) read();
+    input_.clear();
+    read();
   }
 
-  // These two return false if the request was refused or has to wait.
+  void parse() {
+    if (phase_ == Phase::idle) {
+      input_.consume(leading_line_ends(unparsed()));
+      if (input_.size() == 0) return read();
+      enter(Phase::headers, surplus_ ? kDrainTime : options_.timeout);
+    }
+    if (phase_ == Phase::headers && !parse_head()) return;
+    while (phase_ == Phase::body) {
+      if (parser_->is_done()) return dispatch();
+      if (std::exchange(expects_continue_, false)) {
+        output_ = "HTTP/1.1 100 Continue\r\n\r\n";
+        return write();
+      }
+      if (input_.size() == 0) return read();
+      if (!make_space() || !parse_body()) return;
+    }
+  }
+
+  ServerResponse headers_too_large() const {
+    return error_response(431, "headers_too_large",
+                          "the request's headers exceed " + bytes_text(options_.max_header_bytes));
+  }
+
+  ServerResponse body_too_large() const {
+    return error_response(413, "too_large", "the request's body exceeds " + bytes_text(options_.max_body_bytes));
+  }
+
+  ServerResponse response_to(const NetError& failed) const {
+    if (failed == http::error::header_limit) return headers_too_large();
+    return failed == http::error::body_limit ? body_too_large() : malformed_response(failed.message());
+  }
+
+  // The next four return false if the request was refused or has to wait.
+  bool parse_head() {
+    input_.consume(head_.add(unparsed()));
+    switch (head_.state()) {
+      case RequestHead::State::incomplete:
+        read();
+        break;
+      case RequestHead::State::too_large:
+        refuse(headers_too_large());
+        break;
+      case RequestHead::State::malformed:
+        // After a request without a length, this is probably its body.
+        refuse(lacked_length_ ? length_required_response()
+                              : malformed_response("the first line must be like POST /path HTTP/1.1"));
+        break;
+      case RequestHead::State::tls:
+        refuse(error_response(400, "tls_not_configured", "this port serves plain HTTP; use http://"));
+        break;
+      case RequestHead::State::complete:
+        lacked_length_ = false;
+        NetError failed;
+        parser_->put(asio::const_buffer(head_.text().data(), head_.text().size()), failed);
+        if (!failed) return on_headers();
+        refuse(response_to(failed));
+    }
+    return false;
+  }
+
+  bool parse_body() {
+    // Beast does not limit chunk headers and trailers, and throws if a trailer exceeds 64 KiB.
+    const std::string_view piece = unparsed().substr(0, parser_->chunked() ? options_.max_header_bytes : input_.size());
+    NetError failed;
+    const std::size_t used = parser_->put(asio::const_buffer(piece.data(), piece.size()), failed);
+    if (!failed) {
+      input_.consume(used);
+      return true;
+    }
+    if (failed != http::error::need_more) {
+      refuse(response_to(failed));
+    } else if (has_bare_line_feed(piece)) {
+      refuse(malformed_response("the lines of a chunked body must end in CRLF"));
+    } else if (piece.size() == options_.max_header_bytes) {
+      refuse(headers_too_large());
+    } else {
+      input_.consume(used);
+      read();
+    }
+    return false;
+  }
+
+  bool make_space() {
+    Bytes& body = parser_->get().body();
+    const std::size_t needed = std::min(largest_, body.size() + input_.size());
+    if (needed > std::max(kSmallBodyBytes, reserved_)) {
+      wanted_ = body_capacity(needed, largest_);
+      wait_began_ = Progress::now();
+      enter(Phase::awaiting_memory, options_.timeout);
+      server_.reserve(shared_from_this());
+      return false;
+    }
+    if (needed > body.capacity())
+      body.reserve(reserved_ > 0 ? reserved_ : std::min(kSmallBodyBytes, body_capacity(needed, largest_)));
+    return true;
+  }
+
   bool on_headers() {
     const auto& message = parser_->get();
     request_.method = std::string(message.method_string());
@@ -231,51 +399,49 @@ class Connection : public std::enable_shared_from_this<Connection> {
       request_.headers.push_back({std::string(field.name_string()), std::string(field.value())});
     head_only_ = request_.method == "HEAD";
     old_protocol_ = message.version() < 11;
+    had_authorization_ = request_.header("Authorization").has_value();
     if (auto refusal = screen()) {
       refuse(*refusal);
       return false;
     }
     expects_continue_ = !old_protocol_ && equal_ignoring_case(request_.header("Expect").value_or(""), "100-continue");
-    begin_body();
+    // From here on, Beast compares the declared size of each chunk with the limit.
+    parser_->body_limit(options_.max_body_bytes);
+    largest_ = static_cast<std::size_t>(parser_->content_length().value_or(options_.max_body_bytes));
+    body_began_ = Progress::now();
+    enter(Phase::body, options_.timeout);
     return true;
   }
 
-  bool within_body_limits() {
-    const std::uint64_t size = parser_->content_length().value_or(parser_->get().body().size());
-    if (size > options_.max_body_bytes) {
-      refuse(error_response(413, "too_large", "the request's body exceeds " + bytes_text(options_.max_body_bytes)));
-    } else if (size > kSmallBodyBytes && reserved_ == 0) {
-      enter(Phase::awaiting_memory, options_.timeout);
-      server_.reserve(shared_from_this(),
-                      parser_->chunked() ? options_.max_body_bytes : static_cast<std::size_t>(size));
-    } else if (std::exchange(expects_continue_, false) && !parser_->is_done()) {
-      output_ = "HTTP/1.1 100 Continue\r\n\r\n";
-      write();
-    } else {
-      return true;
-    }
-    return false;
-  }
-
-  std::optional<ServerResponse> screen() const {
+  std::optional<ServerResponse> screen() {
+    // The handler comes first, so that each refusal has the client's name.
+    client_.name.clear();
+    auto refusal = server_.handlers.screen ? server_.handlers.screen(request_, client_) : std::nullopt;
     if (surplus_)
       return error_response(429, "too_many_connections",
                             fmt::format("all {} connections are in use; try again", options_.max_connections));
     // Beast would take the body for the next request.
     if (request_.header("Transfer-Encoding") && !parser_->chunked())
-      return error_response(400, "malformed", "unsupported Transfer-Encoding; use chunked or Content-Length");
-    return server_.handlers.screen ? server_.handlers.screen(request_) : std::nullopt;
-  }
-
-  void begin_body() {
-    body_began_ = Progress::now();
-    enter(Phase::body, options_.timeout);
+      return malformed_response("unsupported Transfer-Encoding; use chunked or Content-Length");
+    if (parser_->chunked() && has_other_transfer_coding(request_))
+      return error_response(501, "transfer_encoding",
+                            "Transfer-Encoding can only be chunked; name any compression in Content-Encoding");
+    if (refusal) return refusal;
+    if (parser_->content_length().value_or(0) > options_.max_body_bytes) return body_too_large();
+    if (request_.lacks_length()) {
+      // A body that follows would be acknowledged and lost.
+      const std::string_view following = unparsed().substr(leading_line_ends(unparsed()));
+      if (!following.empty() && !starts_like_request(following)) return length_required_response();
+    }
+    return std::nullopt;
   }
 
   void dispatch() {
     phase_ = Phase::handling;
     deadline_ = Nanoseconds::max();
-    keep_alive_ = parser_->keep_alive();
+    // HTTP/1.0 has no chunks, so a proxy may have framed this request differently (RFC 9112, section 6.1).
+    keep_alive_ = parser_->keep_alive() && !(old_protocol_ && parser_->chunked());
+    lacked_length_ = request_.lacks_length();
     request_.body = std::move(parser_->get().body());
     if (reserved_ > 0) input_.shrink_to_fit();
     server_.handlers.handle(std::move(request_),
@@ -298,17 +464,22 @@ class Connection : public std::enable_shared_from_this<Connection> {
                                                                                        options_.min_bytes_per_second));
     server_.release(std::exchange(reserved_, 0));
     if (server_.handlers.responded) server_.handlers.responded(response.status);
+    if (!response.error_code.empty()) report_refusal(response.error_code, response.status);
     const auto reason = http::obsolete_reason(http::int_to_status(static_cast<unsigned>(response.status)));
     output_.assign("HTTP/1.1 ")
         .append(std::to_string(response.status))
         .append(" ")
         .append(reason.data(), reason.size());
-    output_.append("\r\nContent-Type: ").append(response.content_type);
-    output_.append("\r\nContent-Length: ").append(std::to_string(response.body.size())).append("\r\n");
+    const bool has_content = response.status != 204;
+    if (has_content) {
+      output_.append("\r\nContent-Type: ").append(response.content_type);
+      output_.append("\r\nContent-Length: ").append(std::to_string(response.body.size()));
+    }
+    output_ += "\r\n";
     if (!keep_alive_ || old_protocol_) output_ += keep_alive_ ? "Connection: keep-alive\r\n" : "Connection: close\r\n";
     for (const Header& header : response.headers) output_ += fmt::format("{}: {}\r\n", header.name, header.value);
     output_ += "\r\n";
-    if (!head_only_) output_ += response.body;
+    if (has_content && !head_only_) output_ += response.body;
     write();
   }
 
@@ -326,32 +497,37 @@ class Connection : public std::enable_shared_from_this<Connection> {
     enter(Phase::closing, kDrainTime);
     NetError ignored;
     socket_.shutdown(Tcp::socket::shutdown_send, ignored);
-    read();
+    drain();
   }
 
   void close() {
     if (std::exchange(phase_, Phase::closed) == Phase::closed) return;
     NetError ignored;
     socket_.close(ignored);
+    parser_.reset();
     server_.release(std::exchange(reserved_, 0));
     server_.remove(shared_from_this());
   }
 
-  using Parser = http::request_parser<http::vector_body<std::uint8_t>>;
+  using Parser = http::request_parser<GrowingBody>;
 
   HttpServer::State& server_;
   const ServerOptions& options_;
   Tcp::socket socket_;
   std::optional<asio::ssl::stream<Tcp::socket&>> tls_;
   const bool surplus_;
+  ServerClient client_;
+  RequestHead head_;
   Phase phase_ = Phase::idle;
-  Nanoseconds deadline_{0}, body_began_{0};
+  Nanoseconds deadline_{0}, body_began_{0}, wait_began_{0};
   boost::beast::flat_buffer input_;
   std::unique_ptr<Parser> parser_;
   ServerRequest request_;
   std::string output_;
-  std::size_t header_bytes_ = 0, reserved_ = 0;
+  std::size_t reserved_ = 0, wanted_ = 0, largest_ = 0;
   bool head_only_ = false, old_protocol_ = false, expects_continue_ = false, keep_alive_ = false;
+  bool had_authorization_ = false;
+  bool lacked_length_ = false;  // the request that was handled last; a body may yet follow it
 };
 
 }  // namespace
@@ -462,22 +638,35 @@ void HttpServer::State::schedule_sweep() {
   });
 }
 
-void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection, std::size_t bytes) {
-  waiting_.emplace_back(connection, bytes);
+// Bodies that already hold memory go first, because finishing them frees it.
+void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection) {
+  waiting_.insert(connection->reserved_bytes() > 0 ? waiting_.begin() : waiting_.end(), connection);
   release(0);
 }
 
+// A body may grow only if all of it would fit beside what the others hold now. The body that grew last can therefore
+// always finish, then the one before it, and so on: partly received bodies cannot deadlock.
+bool HttpServer::State::may_grow(const Connection& connection) const {
+  const std::size_t limit = options.max_buffered_bytes;
+  const std::size_t used = handlers.memory->received + handlers.memory->expanded;
+  return used - connection.reserved_bytes() <= limit - std::min(connection.largest_bytes(), limit / 2);
+}
+
 void HttpServer::State::release(std::size_t bytes) {
-  BodyMemory& memory = *handlers.memory;
-  memory.received -= bytes;
-  for (; !waiting_.empty(); waiting_.pop_front()) {
-    const auto connection = waiting_.front().first.lock();
-    const std::size_t wanted = waiting_.front().second;
-    if (!connection || !connection->awaits_memory()) continue;
-    const std::size_t used = memory.received + memory.expanded;
-    if (used > 0 && used + wanted > options.max_buffered_bytes) return;
-    memory.received += wanted;
-    connection->resume(wanted);
+  handlers.memory->received -= bytes;
+  for (auto next = waiting_.begin(); next != waiting_.end();) {
+    const auto connection = next->lock();
+    if (connection && connection->awaits_memory()) {
+      // A new body does not overtake others, or small ones could keep a large one waiting for ever.
+      if (connection->reserved_bytes() == 0 && next != waiting_.begin()) return;
+      if (!may_grow(*connection)) {
+        ++next;
+        continue;
+      }
+      handlers.memory->received += connection->wanted_bytes() - connection->reserved_bytes();
+      connection->resume();
+    }
+    next = waiting_.erase(next);
   }
 }
 

@@ -23,7 +23,8 @@ struct ServerOptions {
   std::size_t max_connections = 64;                      // beyond it: 429
   std::size_t max_header_bytes = std::size_t{16} << 10;  // beyond it: 431
   std::size_t max_body_bytes = 0;                        // beyond it: 413
-  // Of all bodies over 16 KiB. A request that does not fit waits for `timeout`, then gets 503. One always fits.
+  // Of all bodies over 16 KiB, counted as they arrive. A body that may be larger than half of this can exceed it,
+  // beside at most half of it for the others. A request that does not fit waits for `timeout`, then gets 503.
   std::size_t max_buffered_bytes = std::size_t{16} << 20;
   // For a TLS handshake, the headers, or a pause in a body. Beyond it: 408.
   Nanoseconds timeout = std::chrono::seconds(10);
@@ -40,12 +41,28 @@ struct BodyMemory {
   std::atomic<std::size_t> expanded = 0;  // set by the handler, which lowers it before it responds
 };
 
+struct ServerClient {
+  std::string address;  // numeric, without the port
+  std::string name{};   // set by `screen`
+};
+
+// A request that got an error_response(), or that failed before it could get any response.
+struct ServerRefusal {
+  ServerClient client;
+  std::string_view code;      // valid during the call
+  int status = 0;             // 0: no response
+  bool carried_data = false;  // see RequestHead::carries_data()
+  bool had_authorization = false;
+};
+
 struct ServerHandlers {
   std::function<void(ServerRequest, Respond)> handle;
-  // Optional. Sees a request before its body is read, and may refuse it.
-  std::function<std::optional<ServerResponse>(const ServerRequest&)> screen{};
+  // Optional. Sees a request before its body is read, and may name its client and refuse it.
+  std::function<std::optional<ServerResponse>(const ServerRequest&, ServerClient&)> screen{};
   // Optional. Told the status of every response, including those of the server itself.
   std::function<void(int status)> responded{};
+  // Optional. A connection that sends nothing is no refusal.
+  std::function<void(const ServerRefusal&)> refused{};
   std::shared_ptr<BodyMemory> memory = std::make_shared<BodyMemory>();
 };
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "appliance/base/alert.h"
+#include "appliance/intake/refused_requests.h"
 #include "spool/arrival.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
@@ -53,6 +54,7 @@ struct SourceStatus {
   std::string last_find;         // what was found then, and done; one line of ours
   // Problems that do not change `state`. The status adds the source's name. `on_hold`: messages are not accepted.
   std::vector<Alert> alerts;
+  std::vector<RefusedRequests> refused_requests;  // one for each cause, the most recent first
   // Specific to the source's type. Each key is a string literal and becomes a field of the source in `status --json`.
   std::map<std::string_view, std::uint64_t> counters;
   std::map<std::string_view, std::string> labels;

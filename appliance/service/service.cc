@@ -176,6 +176,7 @@ void Service::watch() {
   tell_notices(status.spool);
   drop_log_.tick(now);
   uplink_log_.note(status);
+  refused_request_log_.note(status);
   sources_told_.resize(status.sources.size());
   for (std::size_t place = 0; place < status.sources.size(); ++place)
     tell_changes(sources_told_[place], status.sources[place]);

@@ -18,6 +18,7 @@
 #include "appliance/service/custody.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/drop_log.h"
+#include "appliance/service/refused_request_log.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/source_loop.h"
 #include "appliance/service/target_loop.h"
@@ -108,6 +109,7 @@ class Service {
   Watch watch_;
   DropLog drop_log_{config_, custody_, log_};
   UplinkLog uplink_log_{log_};
+  RefusedRequestLog refused_request_log_{log_};
   std::size_t notices_told_ = 0;
   std::vector<SourceView> sources_told_;  // as of the previous watch()
 };

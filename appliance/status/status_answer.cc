@@ -81,6 +81,23 @@ Json dead_letter_fields(const DeadLetterCounts& counts) {
   return json;
 }
 
+Json refused_request_fields(const RefusedRequests& refused, Nanoseconds now) {
+  const auto ago = [now](Nanoseconds at) { return std::max(0.0, seconds(now - at)); };
+  const auto producer_fields = [&](const RefusedProducer& one) {
+    return Json::Fields{{"name", one.name}, {"address", one.address}, {"count", one.count}, {"last_s", ago(one.last)}};
+  };
+  Json json;
+  json.set("code", refused.code);
+  json.set("status", refused.status);
+  json.set("count", refused.count);
+  json.set("last_s", ago(refused.last));
+  json.set("problem", refused.cause_text());
+  json.set("action", refused.action);
+  json.set("from", producers_text(refused.producers));
+  json.set("producers", json_list(refused.producers, producer_fields));
+  return json;
+}
+
 const char* source_state(const SourceView& source, bool paused) {
   switch (source.status.state) {
     case SourceState::connecting:
@@ -114,6 +131,8 @@ Json source_fields(const SourceView& source, bool paused, Nanoseconds now) {
   json.set("acknowledged", status.acknowledged);
   for (const auto& [key, count] : status.counters) json.set(std::string(key), count);
   for (const auto& [key, text] : status.labels) json.set(std::string(key), text);
+  json.set("refused_requests",
+           json_list(status.refused_requests, [now](const auto& one) { return refused_request_fields(one, now); }));
   json.set("last_find", status.last_find);
   json.set("own_output", status.own_output);
   json.set("dead_letters", dead_letter_fields(source.dead_letters));

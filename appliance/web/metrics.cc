@@ -69,6 +69,15 @@ void add_source_metrics(MetricSet& out, const SourceHealthEntry& source) {
   out.add("source_duplicates_total", "Messages recognized as duplicates.", verdicts.duplicates(), name);
   out.add("source_conflicts_total", "Messages with a known identity and other content.", verdicts.conflicts, name);
   out.add("source_rejected_total", "Messages that cannot be identified, routed or stored.", verdicts.refused, name);
+  for (const RefusedRequests& refused : source.view.status.refused_requests) {
+    MetricLabels labels{{"code", refused.code}, name.front(), {"status", std::to_string(refused.status)}};
+    out.add("source_refused_requests_total", "Requests that were refused and not stored.", refused.count, labels);
+    labels.insert(labels.begin() + 1, {"producer", ""});
+    for (const RefusedProducer& producer : refused.producers) {
+      labels[1].value = producer.name_or_address();
+      out.add("source_producer_refused_requests", "Refused requests of a recent producer.", producer.count, labels);
+    }
+  }
 }
 
 void add_target_metrics(MetricSet& out, const TargetHealthEntry& target) {

@@ -78,7 +78,9 @@ std::unique_ptr<HttpServer> start_read_only_server(const WebConfig& web, WebCont
   ServerOptions options;
   options.listen = *web.listen;
   ServerHandlers handlers;
-  handlers.screen = [hosts = web.hosts](const ServerRequest& request) { return screen_request(request, hosts); };
+  handlers.screen = [hosts = web.hosts](const ServerRequest& request, ServerClient&) {
+    return screen_request(request, hosts);
+  };
   handlers.handle = [content = std::move(content)](const ServerRequest& request, const Respond& respond) {
     respond(secured(route_request(request, content)));
   };

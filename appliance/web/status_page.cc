@@ -238,6 +238,24 @@ std::string endpoint_text(const std::string& type, const std::string& address) {
   return address.empty() ? type : type + " · " + address;
 }
 
+Html source_note(const SourceView& source, Nanoseconds now) {
+  // `status` lists every cause. More than these could push the row off the page.
+  constexpr std::size_t kShownCauses = 4;
+  Html note;
+  if (source.last_received)
+    note = html_sentence("last received " + rounded_duration_text(now - *source.last_received) + " ago");
+  std::size_t shown = 0;
+  for (const RefusedRequests& refused : source.status.refused_requests) {
+    if (refused.producers.empty() || ++shown > kShownCauses) continue;
+    note += Html::markup("{}{} refused, last {} ago, from {}: {}; {}.",
+                         {note.source().empty() ? Html() : Html::markup("<br>"), counted(refused.count, "request"),
+                          rounded_duration_text(std::max(Nanoseconds(0), now - refused.last)),
+                          producers_text(refused.producers), refused.cause_text(), refused.action});
+  }
+  if (shown > kShownCauses) note += Html::markup("<br>Run <code>holdfast status</code> for the other causes.");
+  return note;
+}
+
 Html sources_section(const PageInput& page) {
   std::vector<PageRow> rows;
   for (const SourceHealthEntry& source : page.report.sources) {
@@ -246,11 +264,9 @@ Html sources_section(const PageInput& page) {
     append_count(details, source.verdicts.duplicates(), "repeated");
     append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
     append_count(details, source.view.status.pending, "waiting at the source");
-    const std::optional<Nanoseconds>& at = source.view.last_received;
-    rows.push_back(
-        {source.view.status.name, source.condition.health, std::string(source.condition.word), std::move(details),
-         at ? html_sentence("last received " + rounded_duration_text(page.status.monotonic - *at) + " ago") : Html(),
-         endpoint_text(source.view.type, source.view.address)});
+    rows.push_back({source.view.status.name, source.condition.health, std::string(source.condition.word),
+                    std::move(details), source_note(source.view, page.status.monotonic),
+                    endpoint_text(source.view.type, source.view.address)});
   }
   return rows_section("sources", "Sources", std::move(rows));
 }

@@ -109,6 +109,20 @@ tests:
         eval_time: 90m
         exp_samples: []
 
+  - name: refused requests raise an alert, unless they end within minutes
+    interval: 1m
+    input_series:
+      - series: 'holdfast_alert{instance="pump-7", about="devices", code="source_requests_refused"}'
+        values: '1 1 stale _x7 1x10'
+    promql_expr_test:
+      - expr: sum without (alertstate, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: sum without (alertstate, instance, about, code) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRequestsRefused", severity="warning"}', value: 1}
+
   - name: a full spool raises one alert, not one per source
     interval: 1m
     input_series:

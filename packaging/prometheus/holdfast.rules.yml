@@ -37,6 +37,15 @@ groups:
           summary: "Source {{ $labels.source }} on {{ $labels.instance }} accepts no messages"
           description: "The status page gives the cause."
 
+      - alert: HoldfastRequestsRefused
+        expr: holdfast_alert{code="source_requests_refused"} == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Source {{ $labels.about }} on {{ $labels.instance }} refuses a producer's requests"
+          description: "Run `holdfast status`, which names the producer, the cause and the remedy."
+
       - alert: HoldfastSpoolNearlyFull
         expr: holdfast_spool_fill_ratio > 0.8 unless holdfast_intake_paused == 1
         for: 15m

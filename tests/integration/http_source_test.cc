@@ -7,12 +7,14 @@
 #include <fstream>
 #include <map>
 #include <random>
+#include <regex>
 #include <set>
 #include <thread>
 
 #include "tests/integration/scene.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/http_connection.h"
+#include "tests/support/web_client.h"
 
 namespace holdfast {
 namespace {
@@ -187,6 +189,16 @@ TEST(HttpSource, OverTls_ServesCurlAndSend_AndPicksUpARenewedCertificate) {
   const ProgramAnswer sent = box.command({"send", "pump.7", files / "tokens"});
   EXPECT_EQ(sent.code, 0) << sent.err;
   EXPECT_EQ(HttpConnection(port).exchange(post_request("/pump/7", "plain")).status, 0);
+  HttpConnection(port).send("");  // a port check is no refusal
+  EXPECT_NE(curl(next_authority.ca()).code, 0);
+  std::string refusals;
+  EXPECT_TRUE(eventually([&] {
+    const Json status = box.status();
+    refusals.clear();
+    for (const Json& one : status["sources"].list().at(0)["refused_requests"].list())
+      refusals += fmt::format("{} {} {};", one["code"].text(), one["count"].count(), one["from"].text());
+    return refusals == "tls_handshake 1 127.0.0.1;tls_required 1 127.0.0.1;";
+  })) << refusals;
 
   const auto renewed = next_authority.issue("device", "IP:127.0.0.1");
   std::ofstream(pair.certificate) << file_text(renewed.certificate);
@@ -194,6 +206,57 @@ TEST(HttpSource, OverTls_ServesCurlAndSend_AndPicksUpARenewedCertificate) {
   std::ofstream(pair.key) << file_text(renewed.key);
   EXPECT_EQ(curl(next_authority.ca()).code, 0);
   EXPECT_TRUE(delivered(box, 4));
+}
+
+TEST(HttpSource, RefusedRequests_ShowInStatusPageLogAndMetrics_WithoutTokens) {
+  const TemporaryDirectory files;
+  std::ofstream(files / "tokens") << "<b>camera secret-new\n";
+  const int port = free_port(), web_port = free_port();
+  Appliance box(holdfast_binary(),
+                {http_source(port, fmt::format("token_file = \"{}\"\nmax_body_bytes = 1024", files / "tokens")) +
+                 file_target("out", files / "out") + fmt::format("[web]\nlisten = \"127.0.0.1:{}\"\n", web_port)});
+  box.start();
+  const auto status_of = [&](const std::string& request) { return HttpConnection(port).exchange(request).status; };
+  ASSERT_EQ(status_of("DELETE /favicon.ico HTTP/1.1\r\n\r\n"), 405);
+  EXPECT_EQ(json_text(box.status()["attention"]).find("source_requests_refused"), std::string::npos);
+  for (int i = 0; i < 50; ++i) {
+    ASSERT_EQ(status_of(post_request("/a?key=secret-query", "1", "Authorization: Bearer secret-old\r\n")), 401);
+    ASSERT_EQ(status_of(post_request("/a", std::string(1025, 'x'), "Authorization: Bearer secret-new\r\n")), 413);
+  }
+
+  const Json status = box.status();
+  EXPECT_EQ(status["health"].text(), "attention");
+  const Json& latest = status["sources"].list().at(0)["refused_requests"].list().at(0);
+  EXPECT_EQ(latest["code"].text(), "too_large");
+  EXPECT_EQ(latest["producers"].list().at(0)["name"].text(), "<b>camera");
+  std::string metrics;
+  EXPECT_TRUE(eventually([&] {
+    metrics = web_request(web_port, "/metrics").body;
+    return metric_value(metrics, R"(holdfast_source_producer_refused_requests{code="too_large",producer="<b>camera",)"
+                                 R"(source="devices",status="413"})") == 50;
+  })) << metrics;
+  EXPECT_EQ(
+      metric_value(metrics,
+                   R"(holdfast_source_refused_requests_total{code="unauthorized",source="devices",status="401"})"),
+      50);
+  EXPECT_EQ(web_request(web_port, "/ready").status, 200);
+
+  const std::string text = std::regex_replace(box.command({"status"}).out, std::regex("\\s+"), " ");
+  const std::string page = web_request(web_port, "/").body;
+  for (const std::string& shown : {text, page}) {
+    for (const char* part : {"50 requests refused", "camera (127.0.0.1)", "(401)", "(405)", "raise max_body_bytes"})
+      EXPECT_NE(shown.find(part), std::string::npos) << part << " in " << shown;
+  }
+  EXPECT_EQ(page.find("<b>camera"), std::string::npos);
+
+  ASSERT_TRUE(eventually([&] { return box.log_has("code=unauthorized") && box.log_has("code=too_large"); }));
+  ASSERT_EQ(status_of(post_request("/a", "1")), 401);
+  ASSERT_EQ(status_of("\x16\x03\x01"), 400);
+  ASSERT_TRUE(eventually([&] { return box.log_has("code=tls_not_configured"); }));
+  const std::string log = box.log();
+  EXPECT_EQ(log.find("code=unauthorized"), log.rfind("code=unauthorized")) << log;
+  for (const std::string& shown : {text, page, metrics, log, json_text(status)})
+    EXPECT_EQ(shown.find("secret-"), std::string::npos) << shown;
 }
 
 TEST(HttpSource, RequeuedRequest_GetsTheKeyThatARetryHas) {

@@ -5,6 +5,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/sources/http/request_method.h"
 #include "crypto/text.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -34,6 +35,18 @@ bool is_foreign(std::string_view origin, const ServerOptions& server) {
   return origin != (server.tls_cert.empty() ? "http://" : "https://") + server.listen.local_text();
 }
 
+// Without a length, HTTP takes a request to have no body, so a body that follows it would be acknowledged and lost.
+// One with a query and no Content-Type is taken to be complete, like that of `curl -X POST 'URL?id=1'`.
+bool needs_length(const ServerRequest& request) {
+  const bool has_query = request.target.size() > request.path().size() + 1;
+  return request.lacks_length() && (!has_query || request.header("Content-Type"));
+}
+
+bool has_basic_login(const ServerRequest& request) {
+  constexpr std::string_view kScheme = "Basic ";
+  return equal_ignoring_case(request.header("Authorization").value_or("").substr(0, kScheme.size()), kScheme);
+}
+
 }  // namespace
 
 HttpSource::HttpSource(HttpSourceOptions options)
@@ -56,10 +69,15 @@ void HttpSource::keep_alive() {
     auto started = HttpServer::start(
         options_.server,
         {.handle = [this](ServerRequest request, Respond respond) { submit(std::move(request), std::move(respond)); },
-         .screen = [this](const ServerRequest& request) { return screen(request); },
+         .screen = [this](const ServerRequest& request, ServerClient& client) { return screen(request, client); },
          .responded =
              [this](int code) {
                ++(code < 300 ? responses_2xx_ : code < 500 ? responses_4xx_ : responses_5xx_);
+             },
+         .refused =
+             [this](const ServerRefusal& refusal) {
+               const std::lock_guard lock(mutex_);
+               refused_.note(refusal, system_clock().monotonic());
              },
          .memory = body_memory_});
     if (started) {
@@ -79,17 +97,17 @@ void HttpSource::refresh_tokens() {
   token_error_ = refreshed ? "" : refreshed.error().text;
 }
 
-std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request) {
+std::optional<ServerResponse> HttpSource::screen(const ServerRequest& request, ServerClient& client) {
+  // First, so that any other refusal is counted under the token's name.
+  auto unauthenticated = authenticate(request, client.name);
   if (const auto origin = request.header("Origin"); origin && is_foreign(*origin, options_.server))
     return error_response(403, "foreign_origin", "web pages may not submit messages; send no Origin header");
   if (probe_response(options_, request)) return std::nullopt;
   if (auto refusal = method_refusal(options_, request)) return refusal;
-  // HTTP takes such a request to have no body, so a body that follows it would be acknowledged and lost.
-  if (request.method != "GET" && !request.header("Content-Length") && !request.header("Transfer-Encoding"))
-    return error_response(411, "length_required", "send a Content-Length header, with 0 for an empty message");
-  std::string client;
-  if (auto refusal = authenticate(request, client)) return refusal;
+  if (needs_length(request)) return length_required_response();
+  if (unauthenticated) return unauthenticated;
   const std::lock_guard lock(mutex_);
+  if (has_basic_login(request)) refused_.note_basic_login(client.address, system_clock().monotonic());
   return refusal_.empty() ? std::nullopt : std::optional(not_accepting(refusal_));
 }
 
@@ -228,6 +246,7 @@ SourceStatus HttpSource::status() const {
   if (Progress::now() < line_alert_until_)
     status.alerts.push_back(
         {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});
+  refused_.report(status, system_clock().monotonic());
   return status;
 }
 

@@ -13,6 +13,7 @@
 #include "appliance/intake/source.h"
 #include "appliance/sources/http/body_expander.h"
 #include "appliance/sources/http/http_source_options.h"
+#include "appliance/sources/http/refusal_tally.h"
 #include "appliance/sources/http/submission.h"
 #include "appliance/sources/http/token_file.h"
 
@@ -37,7 +38,7 @@ class HttpSource final : public Source {
     Respond respond;  // empty once it has been called
   };
 
-  std::optional<ServerResponse> screen(const ServerRequest& request);
+  std::optional<ServerResponse> screen(const ServerRequest& request, ServerClient& client);
   // Sets `client` to the name of the request's token, or returns the refusal.
   std::optional<ServerResponse> authenticate(const ServerRequest& request, std::string& client);
   void submit(ServerRequest request, Respond respond);
@@ -61,6 +62,7 @@ class HttpSource final : public Source {
   std::condition_variable arrived_;
   // Guarded by mutex_.
   TokenFile tokens_;
+  RefusalTally refused_;
   std::string listen_error_, token_error_;
   std::deque<Request> arrivals_;  // the server's connection limit bounds it
   std::string_view refusal_;      // why requests get 503; empty while they are accepted

@@ -1,11 +1,14 @@
 #include "appliance/http/http_server.h"
 
+#include <fmt/format.h>
 #include <gtest/gtest.h>
+#include <sys/socket.h>
 
 #include <atomic>
 #include <future>
 #include <list>
 #include <mutex>
+#include <thread>
 
 #include "tests/support/net/http_connection.h"
 #include "tests/support/patience.h"
@@ -20,11 +23,19 @@ class HttpServerTest : public ::testing::Test {
  protected:
   int start() {
     const auto handle = [this](ServerRequest request, Respond respond) {
+      if (request.path() == "/none") return respond({204, "text/plain", "not sent"});
+      if (request.target.starts_with("/target") || request.target.starts_with("/?"))
+        return respond({200, "text/plain", request.target});
       if (request.path() != "/held") return respond({200, "text/plain", std::string(as_text(request.body))});
       const std::lock_guard lock(mutex_);
       held_.push_back(std::move(respond));
     };
-    auto started = HttpServer::start(options_, {handle});
+    const auto refused = [this](const ServerRefusal& refusal) {
+      const std::lock_guard lock(mutex_);
+      refusals_.push_back(fmt::format("{} {} {}{}", refusal.client.address, refusal.status, refusal.code,
+                                      refusal.carried_data ? " data" : ""));
+    };
+    auto started = HttpServer::start(options_, {.handle = handle, .refused = refused});
     CHECK(started.ok());
     server_ = std::move(*started);
     return server_->port();
@@ -35,6 +46,17 @@ class HttpServerTest : public ::testing::Test {
     return held_.size();
   }
 
+  // Waits for a refusal, and returns all since the last call.
+  std::string take_refusals() {
+    std::string all;
+    EXPECT_TRUE(eventually([&] {
+      const std::lock_guard lock(mutex_);
+      for (const std::string& one : std::exchange(refusals_, {})) all.append(all.empty() ? "" : ", ").append(one);
+      return !all.empty();
+    }));
+    return all;
+  }
+
   void release() {
     const std::lock_guard lock(mutex_);
     for (const Respond& respond : std::exchange(held_, {})) respond({201});
@@ -43,6 +65,7 @@ class HttpServerTest : public ::testing::Test {
   ServerOptions options_{.listen = {"127.0.0.1", 0}, .max_body_bytes = 100'000, .timeout = 60s};
   std::mutex mutex_;
   std::vector<Respond> held_;
+  std::vector<std::string> refusals_;
   std::unique_ptr<HttpServer> server_;
 };
 
@@ -87,6 +110,18 @@ TEST_F(HttpServerTest, RequestsBeyondALimitOrMalformed_AreRefusedWithTheirStatus
       {post_request("/" + std::string(20'000, 'a'), ""), 431},
       {chunked + "1;" + std::string(40'000, 'a'), 431},
       {chunked + "zz\r\n", 400},
+      {chunked + "80000000\r\nx", 413},
+      {chunked + "1\r\nx\r\n186A0\r\n", 413},
+      {chunked + "1\nx\n0\n\n", 400},
+      {chunked + "8000\r\n" + std::string(0x8000, 'x') + "\r\n0\r\nA: " + std::string(70'000, 'a') + "\r\n\r\n", 431},
+      {"POST / HTTP/1.1\r\nTransfer-Encoding: gzip, chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", 501},
+      {"POST / HTTP/1.1\r\nTransfer-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", 501},
+      {"POST / HTTP/1.1\nContent-Length: 1\nTransfer-Encoding: chunked\n\n0\r\n\r\n", 400},
+      {"POST / HTTP/1.1\r\nContent-Length : 1\r\n\r\nx", 400},
+      {"POST / HTTP/1.1\r\nA: b\rContent-Length: 1\r\n\r\nx", 400},
+      {"POST /?a=1 HTTP/1.1\r\n\r\nOPEN", 411},
+      {"GET /?t=21.5\r\n&h=40 HTTP/1.1\r\n\r\n", 400},
+      {"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", 400},
       {"POST / HTTP/1.1\r\nContent-Length: -1\r\n\r\n", 400},
       {"POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nxx", 400},
       {"POST / HTTP/1.1\r\nTransfer-Encoding: gzip\r\n\r\nxx", 400},
@@ -96,6 +131,121 @@ TEST_F(HttpServerTest, RequestsBeyondALimitOrMalformed_AreRefusedWithTheirStatus
     EXPECT_EQ(client.exchange(request).status, status) << request.substr(0, 70);
     EXPECT_EQ(client.read().status, 0) << request.substr(0, 70);
   }
+}
+
+TEST_F(HttpServerTest, EmptyLinesBetweenRequests_AreIgnored) {
+  options_.timeout = 1s;
+  HttpConnection client(start());
+  for (const char* before : {"", "\r\n", "\n\r\n\r\n"})
+    EXPECT_EQ(client.exchange(before + post_request("/", "21.5") + "\r\n").body, "21.5");
+  EXPECT_TRUE(stays([&] { return !client.has_input(); }, 1400ms)) << "an empty line starts no request";
+  EXPECT_EQ(client.exchange(post_request("/", "last")).body, "last");
+}
+
+TEST_F(HttpServerTest, LenientLineEnds_AreAccepted_AndTheBodyIsUnchanged) {
+  HttpConnection client(start());
+  for (const std::string head :
+       {"POST / HTTP/1.1\nHost: a\nContent-Length: 4\n\n", "POST / HTTP/1.1\r\nContent-Length: 4\n\r\n",
+        "POST / HTTP/1.1\r\r\nContent-Length: 4\r\r\n\r\r\n", "POST  /  HTTP/1.1 \nA: b\n c\nContent-Length:4\r\n\n"}) {
+    const std::string request = head + "\na\n\n";
+    EXPECT_EQ(client.exchange(request).body, "\na\n\n") << head;
+    for (const char byte : request) client.send({&byte, 1});
+    EXPECT_EQ(client.read().body, "\na\n\n") << head;
+  }
+}
+
+TEST_F(HttpServerTest, TargetsOfSimpleClients_BecomeAPathAndQuery) {
+  const int port = start();
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {"/target/day 1?at=2026-01-01 10:00", "/target/day%201?at=2026-01-01%2010:00"},
+      {"/target/k\xC3\xBChl?unit=\xB0", "/target/k\xC3\xBChl?unit=\xB0"},
+      {"HTTP://device.example:8080/target?next=http://a/b", "/target?next=http://a/b"},
+      {"https://device.example?a=/b", "/?a=/b"}};
+  for (const auto& [sent, seen] : cases) {
+    for (const char* version : {"1.0", "1.1", "1.2"})
+      EXPECT_EQ(HttpConnection(port).exchange(fmt::format("GET {} HTTP/{}\r\n\r\n", sent, version)).body, seen);
+  }
+}
+
+TEST_F(HttpServerTest, Status204_HasNoBodyAndNoLength) {
+  HttpConnection client(start());
+  EXPECT_EQ(client.exchange(post_request("/none", "x")).head, "HTTP/1.1 204 No Content\r\n\r\n");
+  EXPECT_TRUE(client.exchange(post_request("/", "x")).head.starts_with("HTTP/1.1 200"));
+}
+
+TEST_F(HttpServerTest, Refusals_AreReportedWithTheirCause_ButSilentConnectionsAreNot) {
+  const int port = start();
+  HttpConnection(port).send("\r\n");
+  const std::vector<std::pair<std::string, std::string>> cases{
+      {"\x16\x03\x01", "400 tls_not_configured"},
+      {"SSH-2.0-client\r\n", "400 malformed"},
+      {"GET /?" + std::string(20'000, 'a'), "431 headers_too_large data"},
+      {"PUT / HTTP/1.1\r\nContent-Length: 100001\r\n\r\n", "413 too_large data"},
+      {"POST / HTTP/1.1\r\nContent-Length: 5\r\n\r\n21.5", "0 incomplete data"}};
+  for (const auto& [request, refusal] : cases) {
+    HttpConnection client(port);
+    client.send(request);
+    ::shutdown(client.descriptor(), SHUT_WR);
+    EXPECT_EQ(take_refusals(), "127.0.0.1 " + refusal);
+  }
+}
+
+TEST_F(HttpServerTest, LateBodyOfARequestWithoutALength_IsReported) {
+  const int port = start();
+  for (const char* version : {"1.0", "1.1"}) {
+    HttpConnection client(port);
+    EXPECT_EQ(client.exchange(fmt::format("POST /a?id=1 HTTP/{}\r\n\r\n", version)).status, 200);
+    client.send("21.5\r\n");
+    EXPECT_EQ(take_refusals(), "127.0.0.1 411 length_required data");
+  }
+}
+
+TEST_F(HttpServerTest, SlowUploads_HoldOnlyTheMemoryForWhatHasArrived) {
+  const std::string begun(20'000, 'x');
+  for (const std::size_t limit : {std::size_t{1} << 20, std::size_t{128} << 20}) {
+    options_.max_body_bytes = limit;
+    const int port = start();
+    std::list<HttpConnection> chunked, declared;
+    for (int i = 0; i < 20; ++i) {
+      chunked.emplace_back(port).send("POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n4E20\r\n" + begun);
+      declared.emplace_back(port).send(fmt::format("POST / HTTP/1.1\r\nContent-Length: {}\r\n\r\n{}", limit, begun));
+    }
+    EXPECT_EQ(HttpConnection(port).exchange(post_request("/", std::string(1'000'000, 'y'))).body.size(), 1'000'000U);
+    for (HttpConnection& client : chunked) EXPECT_EQ(client.exchange("\r\n0\r\n\r\n").body, begun);
+  }
+}
+
+TEST_F(HttpServerTest, PartlyReceivedBodiesThatExceedTheMemory_AllFinish) {
+  options_.max_buffered_bytes = 250'000;
+  const int port = start();
+  std::list<HttpConnection> clients;
+  const std::string half(45'000, 'x');
+  for (int i = 0; i < 12; ++i) {
+    clients.emplace_back(port).send(i % 2 == 0 ? "POST / HTTP/1.1\r\nContent-Length: 90000\r\n\r\n"
+                                               : "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n15F90\r\n");
+    clients.back().send(half);
+  }
+  std::vector<std::jthread> senders;
+  senders.reserve(clients.size());
+  for (HttpConnection& client : clients) {
+    const char* end = senders.size() % 2 == 0 ? "" : "\r\n0\r\n\r\n";
+    senders.emplace_back([&client, &half, end] { EXPECT_EQ(client.exchange(half + end).body.size(), 90'000U); });
+  }
+}
+
+TEST_F(HttpServerTest, GrowingBodies_StayWithinTheMemoryLimit) {
+  options_.max_buffered_bytes = 250'000;
+  const int port = start();
+  std::list<HttpConnection> clients;
+  for (int i = 0; i < 3; ++i) {
+    clients.emplace_back(port).send(post_request("/held", std::string(100'000, 'x')));
+    ASSERT_TRUE(eventually([&] { return held() == std::min<std::size_t>(clients.size(), 2); }));
+  }
+  EXPECT_TRUE(stays([&] { return held() == 2; }, 100ms));
+  release();
+  EXPECT_TRUE(eventually([&] { return held() == 1; }));
+  release();
+  for (HttpConnection& client : clients) EXPECT_EQ(client.read().status, 201);
 }
 
 TEST_F(HttpServerTest, ConnectionBeyondTheLimit_Gets429_UntilAnotherCloses) {

@@ -627,6 +627,8 @@ ApplianceStatus eventful() {
   status.sources[0].verdicts[0].counts.accepted = 5;
   status.sources[0].verdicts[1].counts.accepted = 6;
   status.sources[0].status.alerts.assign(2, {"source_loop", "", "loops"});
+  status.sources[0].status.refused_requests = {
+      {"too_large", 413, 3, 1h, "too large", "send less", {{"a\"b\\c", "192.0.2.7", 2, 1h}, {"", "::1", 1, 1h}}}};
   add_target(status, "archive");
   status.uplinks = waiting_for_uplink().uplinks;
   return status;

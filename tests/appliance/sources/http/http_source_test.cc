@@ -389,7 +389,10 @@ TEST_F(HttpSourceTest, Utf16Lines_AreConverted_OrRefusedWhole) {
                                   std::string("\xff\xfe\0\0z\0\0\0", 8), compressed("a\nb")})
     EXPECT_EQ(post("/pump/7", body).status, 415);
   EXPECT_EQ(payloads(), expected);
-  EXPECT_TRUE(source_->status().alerts.empty());
+  const SourceStatus status = source_->status();
+  ASSERT_EQ(status.alerts.size(), 1U) << "no warning about line endings";
+  EXPECT_EQ(status.alerts[0].code, "source_requests_refused");
+  EXPECT_EQ(status.refused_requests.at(0).count, 4U);
 }
 
 TEST_F(HttpSourceTest, CrLineEndings_AreKept_AndDrawAWarning) {
@@ -529,6 +532,27 @@ TEST_F(HttpSourceTest, PauseInTheMiddleOfARequest_Is503) {
   EXPECT_EQ(client.read().status, 503);
 }
 
+TEST_F(HttpSourceTest, PostWithoutALength_IsAcceptedOnlyWithAQueryAndNoSignOfABody) {
+  start();
+  for (const char* request :
+       {"POST /pump/7 HTTP/1.1\r\n\r\n", "POST /pump/7? HTTP/1.1\r\n\r\n",
+        "POST /pump/7?id=1 HTTP/1.1\r\nContent-Type: text/plain\r\n\r\n", "POST /pump/7?id=1 HTTP/1.0\r\n\r\n21.5"})
+    EXPECT_EQ(exchange(request).status, 411) << request;
+  EXPECT_EQ(exchange("POST /pump/7?id=1 HTTP/1.1\r\n\r\n").status, 201);
+  EXPECT_EQ(exchange("POST /pump/7?at=10:00 today HTTP/1.0\n\n\n").status, 201);
+  EXPECT_EQ(stored().size(), 2U);
+}
+
+TEST_F(HttpSourceTest, ClientThatLogsInAfterA401_RaisesNoAlert) {
+  const std::string file = directory_ / "tokens";
+  std::ofstream(file) << "pump secret\n";
+  start("token_file = \"" + file + '"');
+  EXPECT_EQ(post("/pump/7", "a").status, 401);
+  EXPECT_EQ(source_->status().alerts.size(), 1U);
+  EXPECT_EQ(post("/pump/7", "a", "Authorization: Basic cHVtcDpzZWNyZXQ=\r\n").status, 201);  // pump:secret
+  EXPECT_TRUE(source_->status().alerts.empty());
+}
+
 TEST_F(HttpSourceTest, TakenPort_IsReported_AndUsedOnceItIsFree) {
   auto other = HttpServer::start({.listen = {"127.0.0.1", static_cast<std::uint16_t>(port_)}}, {});
   start();
@@ -538,6 +562,81 @@ TEST_F(HttpSourceTest, TakenPort_IsReported_AndUsedOnceItIsFree) {
   source_->keep_alive();
   EXPECT_EQ(source_->status().state, SourceState::flowing);
   EXPECT_EQ(post("/pump/7", "a").status, 201);
+}
+
+SourceStatus reported(const RefusalTally& tally, Nanoseconds now) {
+  SourceStatus status;
+  tally.report(status, now);
+  return status;
+}
+
+TEST(RefusalTally, RefusedData_RaisesAnAlertForTenMinutes) {
+  RefusalTally tally;
+  tally.note({{"192.0.2.7", "camera"}, "too_large", 413, true}, 1h);
+  tally.note({{"192.0.2.8", "camera"}, "too_large", 413, true}, 2h);
+  const SourceStatus status = reported(tally, 2h + 9min);
+  ASSERT_EQ(status.alerts.size(), 1U);
+  EXPECT_TRUE(status.alerts[0].problem.starts_with("requests from camera (192.0.2.8) were refused because"));
+  EXPECT_TRUE(status.alerts[0].action.starts_with("raise max_body_bytes"));
+  EXPECT_FALSE(status.alerts[0].on_hold) << "a stranger must not make the source unready";
+  EXPECT_TRUE(reported(tally, 2h + 10min).alerts.empty());
+  EXPECT_EQ(reported(tally, 100h).refused_requests.at(0).producers.at(0).count, 2U);
+}
+
+TEST(RefusalTally, StrayRequests_RaiseNoAlert_AndAScanOnlyABriefOne) {
+  RefusalTally tally;
+  const ServerRefusal stray{{"192.0.2.7"}, "method_not_allowed", 405};
+  for (int day = 1; day <= 20; ++day) {
+    tally.note(stray, day * 24h);
+    tally.note({{"192.0.2.7"}, "timeout", 408, true}, day * 24h);
+    EXPECT_TRUE(reported(tally, day * 24h).alerts.empty());
+  }
+  for (int i = 0; i < 1000; ++i) {
+    tally.note(stray, 1000h);
+    tally.note({{"192.0.2.7"}, "not_accepting", 503, true}, 1000h);
+  }
+  EXPECT_EQ(reported(tally, 1000h).alerts.size(), 1U);
+  EXPECT_TRUE(reported(tally, 1000h + 1min).alerts.empty());
+}
+
+TEST(RefusalTally, LargeFleetThatKeepsFailing_RaisesAnAlert_AndIsCountedExactly) {
+  RefusalTally tally;
+  Nanoseconds now = 1h;
+  for (int round = 0; round < 10; ++round) {
+    for (int device = 0; device < 200; ++device)
+      tally.note({{"192.0.2." + std::to_string(device)}, "tls_handshake"}, now += 1s);
+  }
+  const SourceStatus status = reported(tally, now + 5min);
+  ASSERT_EQ(status.alerts.size(), 1U);
+  EXPECT_NE(status.alerts[0].problem.find(" and others "), std::string::npos);
+  EXPECT_EQ(status.refused_requests.at(0).count, 2000U);
+  EXPECT_EQ(status.refused_requests.at(0).producers.size(), RefusalTally::kReportedProducers);
+}
+
+TEST(RefusalTally, ManyStrangers_DoNotDisplaceAProducerWhoseDataIsRefused) {
+  RefusalTally tally;
+  tally.note({{"192.0.2.7"}, "unauthorized", 401, true, true}, 1h);
+  for (int i = 0; i < 1000; ++i) tally.note({{"2001:db8::" + std::to_string(i)}, "unauthorized", 401}, 1h + 1s);
+  const SourceStatus status = reported(tally, 1h + 1s);
+  EXPECT_TRUE(status.alerts.at(0).problem.starts_with("requests from 192.0.2.7 were"));
+}
+
+TEST(RefusalTally, ChallengeThatALoginAnswers_IsNoFault_ButAWrongTokenIs) {
+  RefusalTally tally;
+  const ServerRefusal challenge{{"192.0.2.7"}, "unauthorized", 401, true};
+  for (int i = 0; i < 2; ++i) tally.note(challenge, 1h);
+  tally.note_basic_login("192.0.2.7", 1h + 1s);
+  tally.note_basic_login("192.0.2.8", 1h + 1s);
+  EXPECT_EQ(reported(tally, 1h + 1s).alerts.size(), 1U);
+  tally.note_basic_login("192.0.2.7", 1h + 1s);
+  EXPECT_TRUE(reported(tally, 1h + 1s).alerts.empty());
+
+  tally.note({{"192.0.2.7"}, "unauthorized", 401, true, true}, 2h);
+  tally.note_basic_login("192.0.2.7", 2h);
+  tally.note(challenge, 2h + 5min);
+  tally.note_basic_login("192.0.2.7", 2h + 5min);
+  EXPECT_EQ(reported(tally, 2h + 9min).alerts.size(), 1U);
+  EXPECT_TRUE(reported(tally, 2h + 10min).alerts.empty());
 }
 
 TEST(HttpSourceConfig, UnsafeOrContradictoryKeys_AreNamed) {

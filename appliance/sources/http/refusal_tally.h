@@ -1,0 +1,54 @@
+// Counts an HTTP source's refused requests by cause and producer, and decides which of them raise an alert
+// (docs/sources/http.md). The count of a cause is exact. Only a bounded number of producers is remembered.
+//
+// Times are monotonic. Threads: one at a time.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "appliance/http/http_server.h"
+#include "appliance/intake/source.h"
+
+namespace holdfast {
+
+class RefusalTally {
+ public:
+  // For each cause. The causes are written in the source code, so they are few.
+  static constexpr std::size_t kRememberedProducers = 64, kReportedProducers = 5;
+
+  void note(const ServerRefusal& refusal, Nanoseconds now);
+  // A request from `address` had a valid Basic login. Many clients send one only after a 401, which is then no fault.
+  void note_basic_login(const std::string& address, Nanoseconds now);
+  // Sets `refused_requests`, and adds an alert for each cause that needs attention.
+  void report(SourceStatus& status, Nanoseconds now) const;
+
+ private:
+  struct History {
+    std::uint64_t count = 0;
+    std::uint64_t in_series = 0;  // refusals without a long pause between them
+    Nanoseconds series_began{0}, last{0}, alert_until = Nanoseconds::min();
+  };
+  struct Producer {
+    ServerClient client;
+    History history{};
+    // Recent 401 responses to requests without credentials, and the history before the first of them.
+    std::uint64_t challenges = 0;
+    History before_challenges{};
+  };
+  struct Cause {
+    std::uint64_t count = 0;
+    Nanoseconds last{0};
+    std::vector<Producer> producers;
+  };
+
+  static Producer& find_or_add(std::vector<Producer>& producers, const ServerClient& client, Nanoseconds now);
+
+  std::map<std::pair<std::string, int>, Cause> causes_;  // by code and status
+};
+
+}  // namespace holdfast
