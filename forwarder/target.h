@@ -80,6 +80,9 @@ class Target {
   virtual void set_device(const DeviceContext&) {}
   // Likewise. Urgent records then no longer overtake others that wait in the target.
   void ignore_priorities() { urgent_first_ = false; }
+  // Likewise, for keep_order. True if a call may then hold several records of a subject: the upstream gets them in
+  // order, and once one has failed, those that follow it are not sent again in that call.
+  virtual bool keep_subjects_in_order() { return false; }
   RetentionCheck& retention() { return retention_; }
 
  protected:

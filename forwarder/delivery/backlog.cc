@@ -16,6 +16,13 @@ void unload(TrackedRecord& pending) {
   pending.record.envelope.headers = std::vector<Header>();
 }
 
+bool has_subject(Backlog::Records::const_iterator first, Backlog::Records::const_iterator last,
+                 const TrackedRecord& pending) {
+  return std::any_of(first, last, [&](const auto& entry) {
+    return entry.second.record.envelope.subject == pending.record.envelope.subject;
+  });
+}
+
 }  // namespace
 
 Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, BacklogOptions options)
@@ -48,6 +55,12 @@ std::size_t Backlog::window_bytes() const {
 bool Backlog::is_tracked(Mark mark) const {
   const Place place = place_of(mark);
   return ready_.contains(place) || in_flight_.contains(place) || parked_.contains(place);
+}
+
+// A parked record of its subject has been rejected, and is passed by one record at a time.
+bool Backlog::may_join(const TrackedRecord& pending) const {
+  return options_.joins_subjects && !pending.is_large() && pending.record.sequence > singly_until_ &&
+         !has_subject(parked_.begin(), parked_.end(), pending);
 }
 
 void Backlog::count(const TrackedRecord& pending, bool add) {
@@ -179,7 +192,7 @@ void Backlog::send(TrackedRecord& pending) {
 void Backlog::land(TrackedRecord& pending) {
   count(pending, false);
   bytes_in_flight_ -= pending.record.bytes;
-  subjects_in_flight_.erase(pending.record.envelope.subject);
+  if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(pending.record.envelope.subject));
   unload(pending);
   landed_.push_back(in_flight_.extract(place_of(pending.mark())));
 }
@@ -187,6 +200,17 @@ void Backlog::land(TrackedRecord& pending) {
 void Backlog::put_back(TrackedRecord pending) {
   if (pending.parked) return park(std::move(pending));
   place(std::move(pending));
+}
+
+bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
+  if (!options_.joins_subjects || pending.parked) return false;
+  const auto has_earlier = [&](const Records& records) {
+    return has_subject(records.begin(), records.lower_bound(place_of(pending.mark())), pending);
+  };
+  if (lane_of(pending.record) == nullptr && !has_earlier(in_flight_) && !has_earlier(ready_)) return false;
+  singly_until_ = std::max(singly_until_, pending.record.sequence);
+  place(pending);
+  return true;
 }
 
 void Backlog::park(TrackedRecord pending) {

@@ -32,6 +32,7 @@ struct BacklogOptions {
   double fresh_share = 0;
   std::function<void(const DueRecord&)> on_read;
   std::function<Nanoseconds(const DueRecord&)> expire_after;
+  bool joins_subjects = false;  // see Target::keep_subjects_in_order
 };
 
 class Backlog {
@@ -62,6 +63,8 @@ class Backlog {
   const Records& in_flight() const { return in_flight_; }
   std::size_t bytes_in_flight() const { return bytes_in_flight_; }
   bool is_in_flight(std::string_view subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
+  // Whether a ready record may go although its subject is in flight (D5).
+  bool may_join(const TrackedRecord& pending) const;
   std::size_t untracked() const { return untracked_.ranges().empty() ? 0 : std::max<std::size_t>(untracked_count_, 1); }
   const Sizes& over_budget(bool urgent) const { return over_budget_sizes_.at(urgent ? 1 : 0); }
   bool waits_for_stick() const { return on_stick_.first != 0; }
@@ -108,6 +111,8 @@ class Backlog {
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);
   void park(TrackedRecord pending);
+  // For a record that has failed. If it had joined an earlier one that is still pending, it is put back to go alone.
+  bool put_back_if_joined(const TrackedRecord& pending);
 
   // Returns null if too many lanes are held. With keep_order it never does.
   Lane* hold_lane(const std::string& name);
@@ -179,7 +184,8 @@ class Backlog {
   std::vector<Records::node_type> landed_;  // the target may still look at them
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
-  std::set<std::string_view> subjects_in_flight_;
+  std::multiset<std::string_view> subjects_in_flight_;
+  Sequence singly_until_ = 0;
   std::optional<Mark> newest_;
 
   Lanes lanes_;

@@ -38,7 +38,7 @@ StandingKind Blame::standing() const {
 Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
   if (!link_.is_metered() || streak_.failed_batches < kQuickAttempts || streak_.last_cost == 0) return Nanoseconds(0);
   return streak_.last_at +
-         wait_for_waste(std::min(streak_.last_cost, link_.cost(std::max(record_bytes, kLargeRecord))), true);
+         wait_for_waste(std::min(streak_.last_cost, link_.cost(std::max(record_bytes, kLargeRecordBytes))), true);
 }
 
 // A cap that the owner has chosen also holds on a budget.
@@ -177,6 +177,7 @@ bool Blame::loses_patience(const std::string& lane) {
 }
 
 void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+  if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
   const bool is_new = !attempt.pending->parked, was_untried = attempt.pending->is_untried();
   const bool is_cut = outcome.state == std::string_view("no_answer");
   const bool names_lane = outcome.kind == OutcomeKind::hold_lane, keeps_order = backlog_.window().keep_order;

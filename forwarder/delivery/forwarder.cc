@@ -20,21 +20,8 @@ constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
 }  // namespace
 
 const char* forwarder_state_text(ForwarderState state) {
-  switch (state) {
-    case ForwarderState::idle:
-      return "idle";
-    case ForwarderState::flowing:
-      return "flowing";
-    case ForwarderState::retrying:
-      return "retrying";
-    case ForwarderState::holding:
-      return "holding";
-    case ForwarderState::held_by_operator:
-      return "held_by_operator";
-    case ForwarderState::waiting:
-      return "waiting";
-  }
-  return "unknown";
+  constexpr std::array kNames{"idle", "flowing", "retrying", "holding", "held_by_operator", "waiting"};
+  return kNames.at(static_cast<std::size_t>(state));
 }
 
 Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, ForwarderOptions options, std::uint64_t seed)
@@ -44,7 +31,8 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       options_(std::move(options)),
       link_(options_.by_stick_only ? nullptr : options_.link, target, clock, options_.carried),
       backlog_(spool, clock, link_,
-               {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after}),
+               {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
+                options_.window.keep_order && target.keep_subjects_in_order()}),
       blame_(backlog_, link_, seed),
       scheduler_(backlog_, blame_, link_),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),

@@ -54,8 +54,8 @@ inline std::string site_lane(const DueRecord& record) {
   return site.empty() ? site : ' ' + site;
 }
 inline std::string size_lane(const DueRecord& record) {
-  if (record.bytes < kLargeRecord) return {};
-  return '\t' + std::to_string((std::bit_width(record.bytes / kLargeRecord) + 1) / 2);  // a factor of four each
+  if (record.bytes < kLargeRecordBytes) return {};
+  return '\t' + std::to_string((std::bit_width(record.bytes / kLargeRecordBytes) + 1) / 2);  // a factor of four each
 }
 
 using Lanes = std::map<std::string, Lane>;

@@ -118,6 +118,7 @@ TrackedRecord* Scheduler::first_ready() {
 
 TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
   Backlog::Records& ready = backlog_.ready();
+  std::set<std::string_view> waiting;  // subjects
   for (auto at = ready.begin(); at != ready.end();) {
     const Backlog::Place place = at->first;
     TrackedRecord& pending = (at++)->second;
@@ -125,7 +126,11 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
       at = ready.lower_bound({place.first, *fresh ? backlog_.fresh()->boundary() : ~Sequence{0}});
       continue;
     }
-    if (backlog_.is_in_flight(pending.record.envelope.subject)) continue;
+    const std::string& subject = pending.record.envelope.subject;
+    if (backlog_.is_in_flight(subject) && (!backlog_.may_join(pending) || waiting.contains(subject))) {
+      waiting.insert(subject);
+      continue;
+    }
     if (!backlog_.skip_if_over_budget(pending)) return &pending;
     at = ready.upper_bound(place);
   }
@@ -165,7 +170,7 @@ Scheduler::Choice Scheduler::choose_waiting(Nanoseconds now) {
 // The lowest goes first: a small record that has failed least and has waited longest (D3).
 std::int64_t Scheduler::test_cost(const TrackedRecord& pending, const Lane* lane) const {
   constexpr std::int64_t kAlways = std::int64_t{1} << 32;
-  const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecord));
+  const auto doublings = static_cast<std::int64_t>(std::bit_width(pending.record.bytes / kLargeRecordBytes));
   // A lane's tests advance through its untried records instead.
   const auto age = lane ? 0 : static_cast<std::int64_t>((backlog_.round() - pending.round) / kRoundsPerAttempt);
   if (!pending.is_untried() && pending.round == backlog_.round()) return kAlways + doublings;  // the last test

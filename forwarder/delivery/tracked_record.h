@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "forwarder/delivery/retry_wait.h"
-#include "spool/due.h"
+#include "forwarder/send_queue.h"
 
 namespace holdfast {
 
@@ -31,9 +31,6 @@ struct Mark {
   static constexpr int kSequenceBits = 60;
 };
 
-// From this size on, an attempt costs more than the connection that it needs.
-inline constexpr std::size_t kLargeRecord = std::size_t{16} << 10;
-
 struct TrackedRecord {
   DueRecord record;  // without payload and headers unless `loaded`
   bool loaded = true;
@@ -49,7 +46,7 @@ struct TrackedRecord {
   bool is_returning = false;  // it had failed, was no longer tracked singly, and has been read again
 
   Mark mark() const { return {record.sequence, record.priority}; }
-  bool is_large() const { return record.bytes >= kLargeRecord; }
+  bool is_large() const { return record.bytes >= kLargeRecordBytes; }
   bool is_untried() const { return failures.attempts == 0; }
 };
 

@@ -88,6 +88,7 @@ class Generator {
       if (!target.parallel && chance(0.4)) target.compression = between(0.05, 0.8);
       target.order = chance(0.7) ? Drain::priority : Drain::fifo;
       target.keep_order = chance(0.2);
+      target.joins_subjects = target.keep_order && !target.parallel && made_.seed % 3 != 0;
       if (!target.keep_order && chance(0.15)) target.fresh_share = between(0.1, 0.9);
       target.window = pick({4U, 64U, 1024U, 1024U});
       target.window_bytes = pick({256U << 10, 2U << 20, 16U << 20, 16U << 20});

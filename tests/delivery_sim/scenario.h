@@ -101,6 +101,7 @@ struct TargetSetup {
   double compression = 1;  // wire bytes per stored byte of a small record
   Drain order = Drain::fifo;
   bool keep_order = false;
+  bool joins_subjects = false;  // see Target::keep_subjects_in_order
   double fresh_share = 0;
   std::size_t window = 0, window_bytes = 0;
 };

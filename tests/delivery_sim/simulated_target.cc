@@ -151,6 +151,7 @@ void SimulatedTarget::arrive(Transfer transfer) {
     double& ratio = learned_ratio_.at(record.large() ? 1 : 0);
     ratio += (transfer.wire / static_cast<double>(record.bytes) - ratio) / 8;
   }
+  if (follows_a_failure(record)) return passengers_.push_back(transfer);
   const Fault* fault = world_.link.fault_for(index_, record);
   const bool queued = world_.link.other_flow(index_).uses_link || transfers_at_once() > 1;
   Nanoseconds takes = world_.scenario.round_trip + (queued ? world_.scenario.queue_delay : 0s);
@@ -166,6 +167,24 @@ void SimulatedTarget::arrive(Transfer transfer) {
   }
   if (outcome) ++flow_.awaiting;
   responses_.emplace(world_.now() + takes, Response{transfer, std::move(outcome)});
+}
+
+bool SimulatedTarget::follows_a_failure(const Record& record) const {
+  return setup_.joins_subjects && std::ranges::any_of(responses_, [&](const auto& entry) {
+           return entry.second.transfer.record->subject == record.subject && !is_accepted(entry.second.outcome);
+         });
+}
+
+void SimulatedTarget::report_successors(const Record& failed, const Outcome& cause, const Report& report) {
+  const auto report_if_behind = [&](const Transfer& transfer) {
+    if (transfer.record->subject != failed.subject) return false;
+    checks_.ended(transfer, std::nullopt);
+    if (transfer.sent == 0) note_unsent(transfer.place);
+    report(transfer.place, cause.kind == OutcomeKind::hold_target ? cause : retry(cause.state));
+    return true;
+  };
+  std::erase_if(passengers_, report_if_behind);
+  std::erase_if(flow_.sending, report_if_behind);
 }
 
 void SimulatedTarget::wait(Nanoseconds tick) {
@@ -194,6 +213,8 @@ bool SimulatedTarget::receive(const Report& report) {
     world_.link.carry(flow_.socket, kAckBytes + response.transfer.response);
     checks_.ended(response.transfer, response.outcome);
     report(response.transfer.place, response.outcome.value_or(retry("no_answer")));
+    if (setup_.joins_subjects && response.outcome && !is_accepted(response.outcome))
+      report_successors(*response.transfer.record, *response.outcome, report);
     any = true;
   }
   return any;
@@ -213,6 +234,7 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
     unreported = true;
   };
   for (const auto& [at, response] : responses_) give_up(response.transfer);
+  for (const Transfer& transfer : std::exchange(passengers_, {})) give_up(transfer);
   for (const Transfer& transfer : flow_.sending) give_up(transfer);
   responses_.clear();
   flow_.sending.clear();

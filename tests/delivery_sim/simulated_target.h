@@ -20,6 +20,7 @@ class SimulatedTarget : public Target {
   void interrupt() override;
   void disconnect() override { close(); }
   std::size_t wire_bytes(const DueRecord& record) const override;
+  bool keep_subjects_in_order() override { return setup_.joins_subjects; }
 
  private:
   struct Response {
@@ -38,6 +39,8 @@ class SimulatedTarget : public Target {
   void arrive(Transfer transfer);
   void wait(Nanoseconds tick);
   bool receive(const Report& report);
+  bool follows_a_failure(const Record& record) const;
+  void report_successors(const Record& failed, const Outcome& cause, const Report& report);
   Result<void> abandon(const Report& report);
 
   World& world_;
@@ -50,6 +53,7 @@ class SimulatedTarget : public Target {
   bool closed_by_upstream_ = false;  // or timed out: a record has ended the serial connection
   std::span<const Delivery> window_;
   std::multimap<Nanoseconds, Response> responses_;  // by when they come
+  std::vector<Transfer> passengers_;                // that have arrived behind a failed record of their subject
   std::array<double, 2> learned_ratio_{1, 1};       // of small and of large records
 };
 

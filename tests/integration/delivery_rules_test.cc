@@ -5,6 +5,9 @@
 #include <atomic>
 #include <filesystem>
 #include <fstream>
+#include <mutex>
+#include <numeric>
+#include <sstream>
 
 #include "tests/integration/field_scene.h"
 #include "tests/support/net/network_namespace.h"
@@ -93,8 +96,8 @@ void retry_readings(std::size_t readings, std::size_t page_bytes, std::size_t mo
 }
 
 // holdfast stops reading a long error page. What arrives nevertheless shows only in an interface's counters.
-void retry_readings_with_a_huge_page() {
-  if (!why_no_namespaces().empty()) return;
+TEST(Retries, WithAHugeErrorPage_StayWithinTheOrdinaryShare) {
+  if (const std::string why = why_no_namespaces(); !why.empty()) GTEST_SKIP() << why;
   constexpr std::uint64_t kOrdinaryShare = 480'000;
   const NetworkNamespace network;
   const NetworkNamespace::Scope inside(network);
@@ -114,7 +117,7 @@ TEST(Retries, OnABudget_CostLittle) {
   in_parallel({retry_a_large_record, retry_an_oversized_record,
                [] { retry_a_record_that_is_always_cut(HubType::http); },
                [] { retry_a_record_that_is_always_cut(HubType::nats); }, [] { retry_readings(3000, 0, 100'000); },
-               [] { retry_readings(500, 50'000, 500'000); }, retry_readings_with_a_huge_page});
+               [] { retry_readings(500, 50'000, 500'000); }});
 }
 
 void throttle_new_records(std::size_t subjects) {
@@ -225,6 +228,53 @@ void keep_order_through_an_outage(const std::string& key) {
 
 TEST(Order, IsNotChangedByRefusedConnections) {
   for (const char* key : {"in_flight = 1", "keep_order = true"}) keep_order_through_an_outage(key);
+}
+
+// Stores the lines of a request all or none, and notes the number of each.
+struct LineStore {
+  StubAnswer answer(const StubRequest& request) {
+    std::vector<std::size_t> numbers;
+    std::istringstream lines(request.body);
+    for (std::string line; std::getline(lines, line);) numbers.push_back(std::stoul(line.substr(line.find(':') + 1)));
+    const std::lock_guard lock(mutex);
+    const int status = status_for(++requests, numbers);
+    if (status == StubAnswer().status) stored.insert(stored.end(), numbers.begin(), numbers.end());
+    return bare_answer(status);
+  }
+
+  std::function<int(std::size_t request, const std::vector<std::size_t>& numbers)> status_for;
+  std::mutex mutex;
+  std::size_t requests = 0;
+  std::vector<std::size_t> stored;
+};
+
+// Returns the number of requests. Record `bad` is always rejected, and request `failing` gets a 503.
+std::size_t deliver_lines_in_order(std::size_t count, std::size_t bad, std::size_t failing) {
+  SCOPED_TRACE(fmt::format("bad record {}, failing request {}", bad, failing));
+  LineStore store;
+  store.status_for = [=](std::size_t request, const std::vector<std::size_t>& numbers) {
+    if (request == failing) return 503;
+    return std::ranges::count(numbers, bad) > 0 ? 400 : StubAnswer().status;
+  };
+  const HttpStub endpoint([&](const StubRequest& request) { return store.answer(request); });
+  FieldDevice device({http_hub_target(endpoint.url()) + "keep_order = true\nbody = \"lines\"\nbatch = 100\n"});
+  EXPECT_EQ(device.box().command({"target", "hold", "hub"}).code, 0);
+  device.post_readings(count);
+  EXPECT_EQ(device.box().command({"target", "resume", "hub"}).code, 0);
+  EXPECT_TRUE(comes_true(device, [&] { return device.target()["waiting_records"].count() == 0; }));
+  std::vector<std::size_t> expected(count);
+  std::iota(expected.begin(), expected.end(), 0);
+  std::erase(expected, bad);
+  const std::lock_guard lock(store.mutex);
+  EXPECT_EQ(store.stored, expected);
+  return store.requests;
+}
+
+TEST(Order, WithKeepOrder_LinesOfOneSubjectShareRequests_AndNonePassesAFailedOne) {
+  constexpr std::size_t kNone = 1'000'000;
+  in_parallel({[] { EXPECT_LE(deliver_lines_in_order(2000, kNone, kNone), 60U); },
+               [] { EXPECT_LE(deliver_lines_in_order(2000, kNone, 6), 200U); },
+               [] { EXPECT_LE(deliver_lines_in_order(2000, 777, kNone), 200U); }});
 }
 
 constexpr const char* kPrometheus = "/usr/bin/prometheus";

@@ -1,7 +1,6 @@
 #include "forwarder/clients/http/request_loop.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 
 #include "forwarder/clients/http/http_outcome.h"
@@ -52,6 +51,7 @@ std::optional<HttpRequest> RequestLoop::next(HttpCapacity capacity) {
     }
     open_.erase(places.front());
     for (const std::size_t place : places) settle(place, std::get<Outcome>(built));
+    report_successors();
   }
   return std::nullopt;
 }
@@ -70,6 +70,34 @@ void RequestLoop::ended(std::size_t tag, const HttpResponse& response) {
     unanswered(open, response);
   }
   open_.erase(tag);
+  report_successors();
+}
+
+std::set<std::string_view> RequestLoop::busy_subjects() const {
+  std::set<std::string_view> busy;
+  if (!settings_.keep_order) return busy;
+  for (const auto& [tag, request] : open_) {
+    for (const std::size_t place : request.places) busy.insert(subject_at(place));
+  }
+  return busy;
+}
+
+void RequestLoop::report_successors() {
+  if (failed_subjects_.empty()) return;
+  const auto report_if_behind = [&](std::size_t place) {
+    const auto failed = failed_subjects_.find(subject_at(place));
+    if (failed == failed_subjects_.end()) return false;
+    if (!entries_[place].sent) owner_.note_unsent(place);
+    const Outcome& cause = failed->second;
+    report(place, cause.kind == OutcomeKind::hold_target ? cause : retry(cause.state));
+    return true;
+  };
+  for (auto& [first, part] : std::exchange(resumed_, {})) {
+    std::erase_if(part, report_if_behind);
+    if (!part.empty()) send_again(std::move(part));
+  }
+  for (const bool urgent : {true, false}) std::erase_if(waiting_.places(urgent), report_if_behind);
+  failed_subjects_.clear();
 }
 
 // The records of the next request, which is then open. Empty if none should start now.
@@ -143,6 +171,9 @@ RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot) {
   const auto first = std::ranges::find_if(
       resumed_, [&](const auto& entry) { return waiting_.is_urgent(*window_[entry.first].record) == urgent; });
   if (first == resumed_.end() || (slot == Slot::small && payload_bytes(first->second) >= kLargeRecordBytes)) return {};
+  const std::set<std::string_view> busy = busy_subjects();
+  if (std::ranges::any_of(first->second, [&](std::size_t place) { return busy.contains(subject_at(place)); }))
+    return {};
   return std::move(resumed_.extract(first).mapped());
 }
 
@@ -151,14 +182,18 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot) {
   std::deque<std::size_t>& queue = waiting_.places(urgent);
   const std::size_t most_bytes = slot == Slot::small ? kLargeRecordBytes - 1 : kBatchBytes;
   Places places, passed;
-  std::set<std::string_view> blocked;  // subjects of passed records that go alone
+  std::set<std::string_view> blocked = busy_subjects();  // and those of passed records that must not be overtaken
   for (std::size_t bytes = 0; !queue.empty() && places.size() < settings_.batch; queue.pop_front()) {
     const DueRecord& record = *window_[queue.front()].record;
+    if (places.empty() && blocked.contains(record.envelope.subject)) {
+      passed.push_back(queue.front());
+      continue;
+    }
     if (!places.empty()) {
       const auto& batch_key = entries_[places.front()].batch_key;
       const auto& key = entries_[queue.front()].batch_key;
       if (!batch_key || passed.size() >= kLookAhead * settings_.batch) break;
-      if (!key) blocked.insert(record.envelope.subject);
+      if (!key || (settings_.keep_order && key != batch_key)) blocked.insert(record.envelope.subject);
       if (key != batch_key || blocked.contains(record.envelope.subject)) {
         passed.push_back(queue.front());
         continue;
@@ -209,6 +244,7 @@ void RequestLoop::settle(std::size_t place, const Outcome& outcome) {
 }
 
 void RequestLoop::report(std::size_t place, const Outcome& outcome) {
+  if (settings_.keep_order && !is_accepted(outcome)) failed_subjects_.emplace(subject_at(place), outcome);
   entries_[place] = {};  // what was kept may refer to the record
   ++reported_;
   report_(place, outcome);

@@ -17,6 +17,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <variant>
 #include <vector>
@@ -55,11 +56,12 @@ class RequestLoop {
     std::size_t batch = 1;  // records in a request
     // Required if batch > 1, and called once for each record. Records with equal keys may share a request, in their
     // order, even if others lie between them. One without a key goes alone, and no record of its subject passes it.
-    // keep_order needs no more: the window then holds one record of a subject at a time.
     std::function<std::optional<std::string>(const Delivery&)> batch_key = {};
     // Whether records that are sent again go on after a pause or a hold, unless the server has asked for a wait.
     bool finishes_started = false;
     const char* (*fault_text)(HttpFault) = http_fault_text;
+    // A subject is in one request at a time. When a record fails, those that follow it are reported too.
+    bool keep_order = false;
   };
 
   RequestLoop(const RequestTarget& target, std::span<const Delivery> window, const Report& report, Options options);
@@ -148,6 +150,9 @@ class RequestLoop {
   void pause(const Outcome& outcome);
   void report(std::size_t place, const Outcome& outcome);
   Places take_remaining(bool resumed_too);
+  std::set<std::string_view> busy_subjects() const;
+  void report_successors();
+  const std::string& subject_at(std::size_t place) const { return window_[place].record->envelope.subject; }
 
   const RequestTarget& owner_;
   const Options settings_;
@@ -163,6 +168,7 @@ class RequestLoop {
   std::size_t reported_ = 0, answers_ = 0;
   std::size_t refusals_ = 0;  // since a record was last accepted
   bool paused_ = false;
+  std::map<std::string, Outcome> failed_subjects_;  // with keep_order, until report_successors()
   std::optional<Outcome> hold_;
   std::optional<NoContact> no_contact_;  // until the next response
 };

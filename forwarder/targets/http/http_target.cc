@@ -24,8 +24,10 @@ class HttpTarget::Round : public RequestLoop {
  public:
   Round(HttpTarget& target, const HttpSecrets& secrets, std::span<const Delivery> window, const Report& report)
       : RequestLoop(target, window, report,
-                    {target.options_.client.window, target.options_.batch,
-                     [&target](const Delivery& one) { return target.builder_.batch_key(one); }}),
+                    {.in_flight = target.options_.client.window,
+                     .batch = target.options_.batch,
+                     .batch_key = [&target](const Delivery& one) { return target.builder_.batch_key(one); },
+                     .keep_order = target.keeps_order_}),
         options_(target.options_),
         builder_(target.builder_),
         retention_(target.retention()),
@@ -116,6 +118,12 @@ HttpTarget::HttpTarget(HttpTargetOptions options)
 std::size_t HttpTarget::wire_bytes(const DueRecord& record) const {
   const bool raw = options_.body != HttpBody::envelope;
   return raw ? record.bytes : record.bytes + record.bytes / 3;  // base64
+}
+
+// An endpoint may give a verdict for each envelope, and so store one after refusing the one before it.
+bool HttpTarget::keep_subjects_in_order() {
+  keeps_order_ = options_.body == HttpBody::lines && options_.batch > 1;
+  return keeps_order_;
 }
 
 Result<void> HttpTarget::contact() {

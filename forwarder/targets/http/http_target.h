@@ -25,6 +25,7 @@ class HttpTarget : public RequestTarget {
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> contact() override;
   std::size_t wire_bytes(const DueRecord& record) const override;
+  bool keep_subjects_in_order() override;
   // Ends the delivery in progress, or the next one if there is none.
   void interrupt() override { client_.interrupt(); }
   void disconnect() override { client_.disconnect(); }
@@ -36,6 +37,7 @@ class HttpTarget : public RequestTarget {
   const RequestBuilder builder_;
   HttpCredentials credentials_;
   HttpClient client_;
+  bool keeps_order_ = false;
 };
 
 }  // namespace holdfast

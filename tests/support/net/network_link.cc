@@ -65,6 +65,8 @@ void NetworkLink::create_veth_pair() const {
 
 void NetworkLink::up() const {
   const std::string& name = options_.interface;
+  // Until the client has its route, its kernel would reset an old connection's retransmissions over another link.
+  server_.ip(fmt::format("route replace blackhole {}/32", address(kClientEnd)));
   client_.ip(fmt::format("link set {} up", name));
   if (options_.medium == LinkMedium::ethernet) {
     const auto add_neighbour = [&](const NetworkNamespace& space, int end) {
@@ -74,6 +76,7 @@ void NetworkLink::up() const {
     add_neighbour(server_, kClientEnd);
   }
   client_.ip(fmt::format("route replace default via {} dev {} metric {}", address(kServerEnd), name, options_.metric));
+  server_.ip(fmt::format("route delete blackhole {}/32", address(kClientEnd)));
 }
 
 void NetworkLink::down() const {
