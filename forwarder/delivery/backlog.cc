@@ -208,7 +208,9 @@ bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
     return has_subject(records.begin(), records.lower_bound(place_of(pending.mark())), pending);
   };
   if (lane_of(pending.record) == nullptr && !has_earlier(in_flight_) && !has_earlier(ready_)) return false;
-  singly_until_ = std::max(singly_until_, pending.record.sequence);
+  const Sequence sequence = pending.record.sequence;
+  if (sequence <= put_back_until_) singly_until_ = std::max(singly_until_, sequence);
+  put_back_until_ = std::max(put_back_until_, sequence);
   place(pending);
   return true;
 }

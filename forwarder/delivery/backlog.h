@@ -111,7 +111,7 @@ class Backlog {
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);
   void park(TrackedRecord pending);
-  // For a record that has failed. If it had joined an earlier one that is still pending, it is put back to go alone.
+  // For a record that has failed. If it had joined an earlier one that is still pending, it is put back uncharged.
   bool put_back_if_joined(const TrackedRecord& pending);
 
   // Returns null if too many lanes are held. With keep_order it never does.
@@ -185,7 +185,7 @@ class Backlog {
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
   std::multiset<std::string_view> subjects_in_flight_;
-  Sequence singly_until_ = 0;
+  Sequence put_back_until_ = 0, singly_until_ = 0;  // of joined records that have failed once, and twice
   std::optional<Mark> newest_;
 
   Lanes lanes_;

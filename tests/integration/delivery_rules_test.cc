@@ -273,8 +273,8 @@ std::size_t deliver_lines_in_order(std::size_t count, std::size_t bad, std::size
 TEST(Order, WithKeepOrder_LinesOfOneSubjectShareRequests_AndNonePassesAFailedOne) {
   constexpr std::size_t kNone = 1'000'000;
   in_parallel({[] { EXPECT_LE(deliver_lines_in_order(2000, kNone, kNone), 60U); },
-               [] { EXPECT_LE(deliver_lines_in_order(2000, kNone, 6), 200U); },
-               [] { EXPECT_LE(deliver_lines_in_order(2000, 777, kNone), 200U); }});
+               [] { EXPECT_LE(deliver_lines_in_order(2000, kNone, 6), 60U); },
+               [] { EXPECT_LE(deliver_lines_in_order(2000, 777, kNone), 80U); }});
 }
 
 constexpr const char* kPrometheus = "/usr/bin/prometheus";
