@@ -16,6 +16,8 @@ std::string producer_path(const Envelope& envelope);
 std::string_view producer_query(const Envelope& envelope);
 // Whether the request had a query and no body, so that the query became the payload.
 bool payload_is_query(const Envelope& envelope);
+// For a payload that came from a request's body. Adds a header if payload_is_query() would otherwise be true.
+void mark_payload_as_body(Envelope& envelope);
 
 // The code of the finding below, and of its alert.
 inline constexpr const char* kQueryDropped = "query_dropped";

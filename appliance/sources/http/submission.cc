@@ -8,6 +8,7 @@
 #include "appliance/base/json.h"
 #include "appliance/sources/http/body_expander.h"
 #include "appliance/sources/http/request_target.h"
+#include "forwarder/producer_request.h"
 #include "spool/base/ascii.h"
 #include "spool/record/derived_key.h"
 #include "spool/record/payload_field.h"
@@ -65,12 +66,14 @@ std::variant<Submission, ServerResponse> Submission::parse(const HttpSourceOptio
   take_parameter(request.target, options.token_parameter);
   auto subject = options.subject.of_path(request.path(), options.name);
   if (!subject) return error_response(400, "invalid_subject", subject.error().text);
-  if (const ByteView query = as_bytes(query_of(request.target)); request.body.empty() && !query.empty()) {
+  const ByteView query = as_bytes(query_of(request.target));
+  Submission submission(options);
+  submission.has_body_and_query_ = !request.body.empty() && !query.empty();
+  if (request.body.empty() && !query.empty()) {
     request.body.assign(query.begin(), query.end());
     std::erase_if(request.headers, [](const Header& one) { return equal_ignoring_case(one.name, "Content-Encoding"); });
   }
 
-  Submission submission(options);
   submission.success_ = success_for(options, request);
   Envelope& common = submission.common_;
   common.source = options.name;
@@ -142,6 +145,7 @@ Envelope Submission::next_message(OriginCounter& origins) {
       if (is_id_header(header.name) && !header.value.empty()) header.value += fmt::format("#{}", line.number);
     }
   }
+  if (has_body_and_query_) mark_payload_as_body(message);
   message.origin = origins.next(message.origin.timestamp_ns);
   return message;
 }

@@ -59,6 +59,7 @@ class Submission {
 
   const HttpSourceOptions* options_;
   Envelope common_;  // its payload is the whole body
+  bool has_body_and_query_ = false;
   Success success_ = Success::standard;
   LineSplitter splitter_;
   std::vector<Line> lines_;

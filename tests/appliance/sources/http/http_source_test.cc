@@ -14,6 +14,7 @@
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/encoding/compression.h"
+#include "forwarder/producer_request.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/nats_server.h"
@@ -277,6 +278,16 @@ TEST_F(HttpSourceTest, QueryWithoutBody_IsThePayload) {
   for (const char* body : {"body", ""}) EXPECT_EQ(post(*body != 0 ? "/pump/gps?id=1" : "/pump/gps", body).status, 201);
   EXPECT_EQ(payloads(), (Texts{"id=123&lat=48.1", "body", ""}));
   EXPECT_NE(get("/pump/ws?tempf=61.1").body.find("accept_get"), std::string::npos);
+}
+
+TEST_F(HttpSourceTest, BodyThatRepeatsTheQuery_IsStillABody) {
+  start();
+  EXPECT_EQ(post("/pump/7?level=3", "level=3").status, 201);
+  EXPECT_FALSE(payload_is_query(stored().back().envelope));
+  EXPECT_EQ(post("/pump/7?level=3", "").status, 201);
+  EXPECT_TRUE(payload_is_query(stored().back().envelope));
+  EXPECT_EQ(post("/pump/7?level=3", "other").status, 201);
+  EXPECT_EQ(last_header("Holdfast-Has-Body"), "none");
 }
 
 TEST_F(HttpSourceTest, GetWithAQuery_IsAReading_IfAccepted) {

@@ -135,6 +135,16 @@ TEST_F(HttpRequests, QueryWithoutABody_IsSentAsItCame) {
   EXPECT_FALSE(warned_);
 }
 
+TEST_F(HttpRequests, BodyThatRepeatsTheQuery_IsSent) {
+  DueRecord form = posted("/in?level=3", "level=3");
+  mark_payload_as_body(form.envelope);
+  request_for(form);
+  EXPECT_EQ(requests(), Texts{"/in?level=3 level=3"});
+  options_.url = stub_.url("/in");
+  request_for(form);
+  EXPECT_FALSE(warned_);
+}
+
 TEST_F(HttpRequests, DroppedQuery_IsReported_OnlyIfSomethingIsLost) {
   request_for(posted("/write?db=b", "x"));
   EXPECT_FALSE(warned_);
