@@ -37,6 +37,18 @@ void unquote(std::string& key) {
   if (key.size() >= 2 && key.front() == '"' && key.back() == '"') key = key.substr(1, key.size() - 2);
 }
 
+// After a conversion to UTF-8. The old charset would make an endpoint misread the payload.
+void declare_utf8(std::vector<Header>& headers) {
+  constexpr std::string_view kCharset = "charset=";
+  for (Header& header : headers) {
+    if (!equal_ignoring_case(header.name, "Content-Type")) continue;
+    const std::size_t at = in_lower_case(header.value).find(kCharset);
+    if (at == std::string::npos) continue;
+    const std::size_t begin = at + kCharset.size();
+    header.value.replace(begin, header.value.find(';', begin) - begin, "utf-8");
+  }
+}
+
 std::string refusal_text(const Incoming& message, const FieldPath& field) {
   const Reason reason = message.verdict.reason;
   if (reason == Reason::no_route) return "no route matches the subject; add a [[route]] or change the path";
@@ -126,6 +138,7 @@ std::optional<ServerResponse> Submission::split_lines() {
     if (lines_.size() > kMaxLines)
       return error_response(413, "too_large", "the body has more than 10,000 lines; send it in several requests");
   }
+  if (splitter_.converts()) declare_utf8(common_.headers);
   count_ = lines_.size();
   if (count_ == 0) return error_response(400, "empty_body", "the body has no lines; send at least one");
   return std::nullopt;

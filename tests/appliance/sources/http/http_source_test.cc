@@ -406,6 +406,17 @@ TEST_F(HttpSourceTest, Utf16Lines_AreConverted_OrRefusedWhole) {
   EXPECT_EQ(status.refused_requests.at(0).count, 4U);
 }
 
+TEST_F(HttpSourceTest, ConvertedLines_DeclareUtf8_AndOthersKeepTheirCharset) {
+  start("split = \"lines\"");
+  const std::string body = utf16(u"\uFEFFa,1\r\n", true);
+  EXPECT_EQ(post("/pump/7", body, "Content-Type: text/csv; Charset=\"UTF-16\"; header=absent\r\n").status, 201);
+  EXPECT_EQ(last_header("Content-Type"), "text/csv; Charset=utf-8; header=absent");
+  EXPECT_EQ(post("/pump/7", body, "Content-Type: text/csv;charset=utf-16le\r\n").status, 201);
+  EXPECT_EQ(last_header("Content-Type"), "text/csv;charset=utf-8");
+  EXPECT_EQ(post("/pump/7", "a,1", "Content-Type: text/csv; charset=latin1\r\n").status, 201);
+  EXPECT_EQ(last_header("Content-Type"), "text/csv; charset=latin1");
+}
+
 TEST_F(HttpSourceTest, CrLineEndings_AreKept_AndDrawAWarning) {
   start("split = \"lines\"");
   EXPECT_NE(body_of(post("/pump/7", "a\rb\r"))["warning"].text().find("CR"), std::string::npos);
