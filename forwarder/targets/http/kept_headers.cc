@@ -33,7 +33,7 @@ bool is_reserved_header(std::string_view name) {
 bool may_keep_header(std::string_view name) {
   if (equal_ignoring_case(name, "Content-Type")) return true;
   return !is_reserved_header(name) &&
-         !header_matches_any({"Cookie*", "Set-Cookie", "X-Api-Key", "Api-Key", "X-Auth-Token", "Proxy-*",
+         !header_matches_any({"Cookie*", "Set-Cookie", "X-Api-Key", "Api-Key", "ApiKey", "X-Auth-Token", "Proxy-*",
                               "HTTP2-Settings", "Accept-Encoding"},
                              name);
 }

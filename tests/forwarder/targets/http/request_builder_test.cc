@@ -181,8 +181,8 @@ TEST_F(HttpRequests, KeptHeaders_AreUnchanged_AndOverrideOnlyTheContentType) {
 TEST_F(HttpRequests, Wildcard_NeverKeepsCredentials_OrHeadersOfTheConnectionOrOfHoldfast) {
   options_.keep_headers = {"*"};
   std::vector<Header> headers = {{"X-Split", "a\r\nX-Injected: forged"}, {"X-Good", "1"}};
-  for (const char* name : {"Authorization", "Proxy-Authorization", "Cookie", "X-Api-Key", "Host", "Content-Length",
-                           "Transfer-Encoding", "Connection", "Holdfast-Site", "Idempotency-Key"})
+  for (const char* name : {"Authorization", "Proxy-Authorization", "Cookie", "X-Api-Key", "ApiKey", "Host",
+                           "Content-Length", "Transfer-Encoding", "Connection", "Holdfast-Site", "Idempotency-Key"})
     headers.push_back({name, "forged"});
   const StubRequest request = request_for(posted("", "x", headers));
   EXPECT_EQ(request.header("x-good"), "1");
