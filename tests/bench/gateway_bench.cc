@@ -1,6 +1,9 @@
 // Bundles against direct delivery and a compressing leaf node: bytes on the wire, a thin link, and loopback speed.
+// Also the bytes of compressed HTTP batches, for the same readings.
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
@@ -9,11 +12,14 @@
 
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/readings.h"
+#include "forwarder/encoding/compression.h"
 #include "tests/bench/drain.h"
 #include "tests/bench/meter.h"
 #include "tests/support/appliance.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/net/network_link.h"
 #include "tests/support/paths.h"
+#include "tests/support/servers/http_stub.h"
 #include "tests/support/servers/jetstream_client.h"
 #include "tests/support/sim/simulated_clock.h"
 #include "tests/support/uplink/remote_server.h"
@@ -111,6 +117,50 @@ void store_slowly(Appliance& box) {
     spool.put(arrivals);
   }
   spool.close();
+}
+
+// Likewise through the HTTP source, with one request for each reading.
+void store_posted(Appliance& box) {
+  const int port = free_port();
+  box.configure({fmt::format("[[source]]\nname = \"devices\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n", port) +
+                 nats_target("hub", "nats://127.0.0.1:1")});
+  box.start();
+  CHECK(eventually([&] { return HttpConnection(port).exchange("GET / HTTP/1.1\r\nHost: a\r\n\r\n").status != 0; }));
+  HttpConnection producer(port);
+  Readings readings;
+  for (std::uint64_t done = 0; done < kReadings; ++done) {
+    Reading reading = readings.next();
+    std::ranges::replace(reading.subject, '.', '/');
+    const std::string request =
+        post_request('/' + reading.subject, reading.payload, "Content-Type: application/json\r\n");
+    CHECK(producer.exchange(request).status == 201);
+  }
+  CHECK(box.terminate() == 0);
+}
+
+// To an endpoint that answers each batch with a bare 204.
+double http_wire_bytes(const std::string& body, const std::function<void(Appliance&)>& store) {
+  std::atomic<std::uint64_t> lines = 0;
+  const HttpStub endpoint([&](const StubRequest& request) {
+    const bool is_compressed = request.header("content-encoding") == "gzip";
+    const Bytes plain =
+        decompress(as_bytes(request.body), is_compressed ? Compression::gzip : Compression::none, std::size_t{64} << 20)
+            .value_or(Bytes());
+    CHECK(!plain.empty());
+    lines += std::ranges::count(plain, '\n') + (plain.back() == '\n' ? 0 : 1);
+    return StubAnswer();
+  });
+  const auto link = counting_link(endpoint.port());
+  Appliance box(holdfast_binary(), {});
+  store(box);
+  box.configure(
+      {fmt::format("[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"http://{}/in\"\nbody = \"{}\"\nbatch = 1000\n"
+                   "compression = \"gzip\"\n",
+                   link->address(), body)});
+  box.start();
+  CHECK(eventually([&] { return box.target("hub")["delivered"].count() == kReadings; }, kDeliveryLimit));
+  CHECK(lines == kReadings);
+  return bytes_per_reading(*link);
 }
 
 double wire_bytes(bool bundles, const std::string& keys, const std::function<void(Appliance&)>& store) {
@@ -213,6 +263,9 @@ void measure_wire_bytes(const Scale& /*scale*/) {
   report("wire_bytes_direct", ours, wire_bytes(false, "", burst), "bytes/record");
   report("wire_bytes_small", wire_bytes(true, "window = 20", burst), 60, "bytes/record");
   report("wire_bytes_slow", wire_bytes(true, "", store_slowly), ours, "bytes/record");
+  report("wire_bytes_http_source", wire_bytes(true, "", store_posted), 20, "bytes/record");
+  report("wire_bytes_http_lines", http_wire_bytes("lines", burst), 18, "bytes/record");
+  report("wire_bytes_http_envelope", http_wire_bytes("envelope", burst), 45, "bytes/record");
 }
 
 void measure_bundle_drain_thin(const Scale& scale) {

@@ -8,7 +8,8 @@
 # backlog_bytes, backlog_wear, wear_by_rate, backlog_speed, web, wire_bytes, bundle_drain_thin, gateway_throughput,
 # uplink, device. The default is all of these; with --quick it is commits, servers, intake_http, backlog, backlog_bytes,
 # backlog_wear, backlog_speed and device. wire_bytes unpacks nats-server 2.10 from Debian 13 into the cache, for its leaf
-# node. coherence downloads the server from Maven Central, and is skipped without Maven.
+# node. It also reports wire_bytes_http_lines, wire_bytes_http_envelope and wire_bytes_http_source. coherence downloads the
+# server from Maven Central, and is skipped without Maven.
 #
 # Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
