@@ -81,10 +81,11 @@ packages_for() {
         echo nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
           swift-proxy swift-account swift-container swift-object openssl systemd python3 xz-utils \
           odbc-postgresql odbc-mariadb libh2-java default-jdk-headless \
-          e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio \
+          e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-influxdb python3-werkzeug \
           curl chromium iproute2 mosquitto-clients zsh prometheus "$(promtool_package)"
         # Not every Debian release has these. The tests of a missing one are skipped.
-        apt-cache show clickhouse-server influxdb victoria-metrics 2>/dev/null | sed -n 's/^Package: //p' || true ;;
+        apt-cache show clickhouse-server influxdb victoria-metrics python3-influxdb-client 2>/dev/null |
+          sed -n 's/^Package: //p' || true ;;
       deb) echo dpkg-dev fakeroot lintian ;;
       lint) echo clang-format shellcheck mypy ;;
       clang-tidy) echo clang-tidy ;;

@@ -3,15 +3,12 @@
 
 #include <algorithm>
 #include <atomic>
-#include <filesystem>
-#include <fstream>
 #include <mutex>
 #include <numeric>
 #include <sstream>
 
 #include "tests/integration/field_scene.h"
 #include "tests/support/net/network_namespace.h"
-#include "tests/support/web_client.h"
 
 namespace holdfast {
 namespace {
@@ -275,78 +272,6 @@ TEST(Order, WithKeepOrder_LinesOfOneSubjectShareRequests_AndNonePassesAFailedOne
   in_parallel({[] { EXPECT_LE(deliver_lines_in_order(2000, kNone, kNone), 60U); },
                [] { EXPECT_LE(deliver_lines_in_order(2000, kNone, 6), 60U); },
                [] { EXPECT_LE(deliver_lines_in_order(2000, 777, kNone), 80U); }});
-}
-
-constexpr const char* kPrometheus = "/usr/bin/prometheus";
-
-class Prometheus {
- public:
-  explicit Prometheus(const std::string& configuration) { std::ofstream(directory_ / "config.yml") << configuration; }
-
-  void start() {
-    program_.start({kPrometheus, "--config.file", directory_ / "config.yml", "--storage.tsdb.path", directory_ / "data",
-                    "--web.listen-address", fmt::format("127.0.0.1:{}", port_), "--web.enable-remote-write-receiver"},
-                   {directory_ / "log", directory_ / "log"});
-    ASSERT_TRUE(eventually([&] { return web_request(port_, "/-/ready").status == 200; }, 90s, 100ms))
-        << file_text(directory_ / "log");
-  }
-  void stop() {
-    program_.signal(SIGTERM);
-    ASSERT_EQ(program_.wait(90s), 0);
-  }
-  std::string write_url() const { return fmt::format("http://127.0.0.1:{}/api/v1/write", port_); }
-
-  // The times and values of the metric `level`.
-  std::vector<std::string> samples() const {
-    const Json answer = parse_json(web_request(port_, "/api/v1/query?query=level%5B1h%5D").body).value_or(Json());
-    std::vector<std::string> found;
-    for (const Json& series : answer["data"]["result"].list())
-      std::ranges::transform(series["values"].list(), std::back_inserter(found), json_text);
-    return found;
-  }
-
- private:
-  const TemporaryDirectory directory_;
-  const int port_ = free_port();
-  Program program_;
-};
-
-// Prometheus rejects a sample that is older than the newest of its series.
-TEST(Order, WithKeepOrder_PrometheusStoresEverySampleAcrossAnOutage) {
-  if (!std::filesystem::exists(kPrometheus)) GTEST_SKIP() << "prometheus is not installed";
-  Prometheus receiver("");
-  ASSERT_NO_FATAL_FAILURE(receiver.start());
-  FieldDevice device({http_hub_target(receiver.write_url()) + "keep_order = true\n"});
-  const HttpStub exporter([level = 0](const StubRequest&) mutable {
-    return StubAnswer{200, {{"Content-Type", "text/plain; version=0.0.4"}}, fmt::format("level {}\n", ++level)};
-  });
-  Prometheus sender(fmt::format(R"(
-scrape_configs:
-  - job_name: tank
-    scrape_interval: 50ms
-    static_configs: [{{targets: ["127.0.0.1:{}"]}}]
-remote_write:
-  - url: {}
-    write_relabel_configs: [{{source_labels: [__name__], regex: level, action: keep}}]
-    queue_config: {{max_samples_per_send: 1, max_shards: 1}}
-    metadata_config: {{send: false}}
-)",
-                                exporter.port(), device.url("metrics")));
-  ASSERT_NO_FATAL_FAILURE(sender.start());
-  ASSERT_TRUE(comes_true(device, [&] { return receiver.samples().size() >= 5; }));
-
-  ASSERT_NO_FATAL_FAILURE(receiver.stop());
-  ASSERT_TRUE(comes_true(device, [&] { return device.target()["waiting_records"].count() >= 100; }));
-  ASSERT_NO_FATAL_FAILURE(receiver.start());
-  device.kick();
-
-  const std::vector<std::string> scraped = sender.samples();
-  EXPECT_TRUE(comes_true(device, [&] { return receiver.samples().size() >= scraped.size(); }));
-  std::vector<std::string> stored = receiver.samples();
-  stored.resize(scraped.size());
-  EXPECT_EQ(stored, scraped);
-  EXPECT_EQ(device.box().status()["accounting"]["quarantined"].count(), 0u);
-  fmt::print("{} samples\n", scraped.size());
 }
 
 }  // namespace

@@ -1,0 +1,431 @@
+// Runs the blocks of docs/recipes.md across an outage of the server. Only ports and paths are replaced, and the sending
+// Prometheus gets something to scrape and small batches.
+// Servers are found on PATH, so other versions can be tried.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <random>
+#include <sstream>
+
+#include "crypto/digest.h"
+#include "forwarder/encoding/compression.h"
+#include "tests/support/appliance.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/paths.h"
+#include "tests/support/patience.h"
+#include "tests/support/servers/http_stub.h"
+#include "tests/support/temporary_directory.h"
+#include "tests/support/web_client.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+using Texts = std::vector<std::string>;
+
+constexpr Nanoseconds kLimit = 90s, kPause = 50ms;
+constexpr const char* kPython = "/usr/bin/python3";  // the one that sees Debian's modules
+
+std::string replaced(std::string text, std::string_view from, std::string_view to) {
+  for (std::size_t at = text.find(from); at != std::string::npos; at = text.find(from, at + to.size()))
+    text.replace(at, from.size(), to);
+  return text;
+}
+
+bool has_program(const std::string& name) {
+  return run_program({"sh", "-c", "command -v " + name}).code == 0;
+}
+
+bool has_python_module(const std::string& name) {
+  return run_program({kPython, "-c", fmt::format("import importlib.util as u; assert u.find_spec('{}')", name)}).code ==
+         0;
+}
+
+// A server on loopback that keeps its port and its files across a restart.
+class Server {
+ public:
+  void define(Texts command, std::string ready_path) {
+    command_ = std::move(command);
+    ready_path_ = std::move(ready_path);
+  }
+  void start() {
+    program_.start(command_, {directory / "log", directory / "log"});
+    const auto is_ready = [&] { return web_request(port, ready_path_).status / 100 == 2; };
+    ASSERT_TRUE(eventually([&] { return !program_.running() || is_ready(); }, kLimit, kPause) && program_.running())
+        << file_text(directory / "log");
+  }
+  void stop() {
+    program_.signal(SIGTERM);
+    ASSERT_TRUE(program_.wait(kLimit).has_value());
+  }
+  std::string address() const { return fmt::format("127.0.0.1:{}", port); }
+
+  const TemporaryDirectory directory;
+  const int port = free_port();
+
+ private:
+  Texts command_;
+  std::string ready_path_;
+  Program program_;
+};
+
+class Recipe : public testing::Test {
+ protected:
+  explicit Recipe(const std::string& heading) {
+    const std::string page = file_text(source_dir() + "/docs/recipes.md");
+    const std::size_t begin = page.find("\n## " + heading + '\n');
+    CHECK(begin != std::string::npos);
+    section_ = page.substr(begin, page.find("\n## ", begin + 1) - begin);
+    section_ = replaced(section_, "8080", std::to_string(port_));
+    section_ = replaced(section_, "/etc/holdfast", files_.path());
+    write("tokens", "pump-7 YOUR-OWN-LONG-TOKEN\n");
+  }
+
+  // The recipe's n-th block in this language.
+  std::string block(const std::string& language, int n = 0) const {
+    const std::string fence = "```" + language + '\n';
+    std::size_t begin = 0;
+    for (; n >= 0; --n) {
+      begin = section_.find(fence, begin);
+      CHECK(begin != std::string::npos);
+      begin += fence.size();
+    }
+    return section_.substr(begin, section_.find("```", begin) - begin);
+  }
+
+  void write(const std::string& name, const std::string& text) const {
+    std::ofstream(files_ / name, std::ios::binary) << text;
+    std::filesystem::permissions(files_ / name, std::filesystem::perms(0600));
+  }
+
+  void remove_line(const std::string& line) {
+    ASSERT_NE(section_.find(line + '\n'), std::string::npos);
+    section_ = replaced(section_, line + '\n', "");
+  }
+
+  // `server` takes the place of the server's address on the page.
+  void start_holdfast(const std::string& server) {
+    std::string tables = block("toml");
+    const std::size_t begin = tables.find("127.0.0.1:", tables.find("\nurl = "));
+    tables.replace(begin, tables.find_first_of("/{", begin) - begin, server);
+    box_.configure({tables, "journal_bytes = \"4MiB\""});
+    const ProgramAnswer checked = box_.command({"check"});
+    ASSERT_EQ(checked.code, 0) << checked.out << checked.err;
+    box_.start();
+    ASSERT_TRUE(comes_true([&] { return web_request(port_, "/", {}, "HEAD").status != 0; }));
+  }
+
+  // Runs a client once.
+  void send(const std::string& language, int n = 0) {
+    const Texts command = language == "python" ? Texts{kPython, "-c", block(language, n)}
+                                               : Texts{"sh", "-c", "cd \"$0\" && " + block(language, n), files_.path()};
+    const ProgramAnswer answer = run_program(command);
+    ASSERT_EQ(answer.code, 0) << block(language, n) << answer.out << answer.err;
+  }
+
+  // Calls `produce` once while the server is up and twice while it is down, and waits for the delivery.
+  template <typename AnyServer>
+  void across_an_outage(AnyServer& server, const std::function<void()>& produce) {
+    ASSERT_NO_FATAL_FAILURE(produce());
+    ASSERT_TRUE(comes_true([&] { return target("delivered") > 0; }));
+    ASSERT_NO_FATAL_FAILURE(server.stop());
+    const std::uint64_t failed = target("failed_tries");
+    ASSERT_NO_FATAL_FAILURE(produce());
+    ASSERT_NO_FATAL_FAILURE(produce());
+    ASSERT_TRUE(comes_true([&] { return target("failed_tries") > failed && target("waiting_records") >= 2; }));
+    const std::uint64_t taken = box_.status()["accounting"]["taken"].count();
+    ASSERT_NO_FATAL_FAILURE(server.start());
+    box_.ask("target kick", Json::Fields{{"target", "server"}});
+    ASSERT_TRUE(comes_true([&] { return target("delivered") >= taken; }));
+    EXPECT_EQ(box_.status()["accounting"]["quarantined"].count(), 0u);
+  }
+
+  testing::AssertionResult comes_true(const std::function<bool()>& condition) {
+    if (eventually(condition, kLimit, kPause)) return testing::AssertionSuccess();
+    return testing::AssertionFailure() << json_text(box_.status()) << '\n' << box_.log();
+  }
+  std::uint64_t target(const char* counter) { return box_.target("server")[counter].count(); }
+
+  Server server_;
+
+ private:
+  const TemporaryDirectory files_;
+  const int port_ = free_port();
+  std::string section_;
+  Appliance box_{holdfast_binary(), {}};
+};
+
+void define_prometheus(Server& server, const std::string& configuration, const std::string& flag) {
+  std::ofstream(server.directory / "config.yml") << configuration;
+  server.define({"prometheus", "--config.file", server.directory / "config.yml", "--storage.tsdb.path",
+                 server.directory / "data", "--web.listen-address", server.address(), flag},
+                "/-/ready");
+}
+
+// The times and values of the metric `level`.
+Texts prometheus_samples(const Server& server) {
+  const Json answer = parse_json(web_request(server.port, "/api/v1/query?query=level%5B1h%5D").body).value_or(Json());
+  Texts found;
+  for (const Json& series : answer["data"]["result"].list())
+    std::ranges::transform(series["values"].list(), std::back_inserter(found), json_text);
+  return found;
+}
+
+class RemoteWrite : public Recipe {
+ protected:
+  RemoteWrite() : Recipe("Prometheus remote write") {}
+};
+
+// Prometheus rejects a sample that is older than the newest of its series.
+TEST_F(RemoteWrite, PrometheusStoresEverySample) {
+  if (!has_program("prometheus")) GTEST_SKIP() << "prometheus is not installed";
+  const HttpStub exporter([level = 0](const StubRequest&) mutable {
+    return StubAnswer{200, {{"Content-Type", "text/plain; version=0.0.4"}}, fmt::format("level {}\n", ++level)};
+  });
+  // With a request for each sample, the outage leaves a hundred requests that could overtake each other.
+  const std::string configuration = block("yaml") + fmt::format(R"(
+    write_relabel_configs: [{{source_labels: [__name__], regex: level, action: keep}}]
+    queue_config: {{max_samples_per_send: 1, max_shards: 1}}
+scrape_configs:
+  - job_name: tank
+    scrape_interval: 50ms
+    static_configs: [{{targets: ["127.0.0.1:{}"]}}]
+)",
+                                                                exporter.port());
+  Server sender;
+  define_prometheus(sender, configuration, "--log.level=info");
+  define_prometheus(server_, "", "--web.enable-remote-write-receiver");
+  ASSERT_NO_FATAL_FAILURE(sender.start());
+  ASSERT_NO_FATAL_FAILURE(server_.start());
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+
+  const auto records = [&] { return target("delivered") + target("waiting_records"); };
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
+    const std::uint64_t wanted = records() + (target("delivered") == 0 ? 5 : 50);
+    ASSERT_TRUE(comes_true([&] { return records() >= wanted; }));
+  }));
+
+  const Texts scraped = prometheus_samples(sender);
+  ASSERT_GE(scraped.size(), 100u);
+  EXPECT_TRUE(comes_true([&] { return prometheus_samples(server_).size() >= scraped.size(); }));
+  Texts stored = prometheus_samples(server_);
+  stored.resize(scraped.size());
+  EXPECT_EQ(stored, scraped);
+  fmt::print("{} samples, {} requests\n", scraped.size(), records());
+}
+
+std::int64_t unix_seconds() {
+  return system_clock().wall().since_1970 / 1s;
+}
+
+void define_victoria_metrics(Server& server, Texts flags = {}) {
+  flags.insert(flags.begin(), {"victoria-metrics", "-httpListenAddr=" + server.address(),
+                               "-storageDataPath=" + server.directory / "data"});
+  server.define(std::move(flags), "/health");
+}
+
+// The values of a metric from the Unix time `since` until now, sorted.
+Texts victoria_metrics_values(const Server& server, const std::string& metric, std::int64_t since,
+                              const std::vector<Header>& login = {}) {
+  web_request(server.port, "/internal/force_flush", login);
+  const std::string path =
+      fmt::format("/api/v1/export/csv?format=__value__&match={}&start={}&end={}", metric, since, unix_seconds() + 1);
+  std::istringstream lines(web_request(server.port, path, login).body);
+  Texts values;
+  for (std::string line; std::getline(lines, line);) values.push_back(line);
+  std::ranges::sort(values);
+  return values;
+}
+
+class LineProtocol : public Recipe {
+ protected:
+  LineProtocol() : Recipe("InfluxDB line protocol") { write("influx.login", "writer:secret\n"); }
+
+  void SetUp() override {
+    if (!has_python_module("influxdb")) GTEST_SKIP() << "python3-influxdb is not installed";
+  }
+
+  void start_victoria_metrics() {
+    define_victoria_metrics(server_, {"-httpAuth.username=writer", "-httpAuth.password=secret"});
+    ASSERT_NO_FATAL_FAILURE(server_.start());
+    start_holdfast(server_.address());
+  }
+
+  // Only points with a time during this test count. A wrong precision puts a point decades away.
+  void expect_speeds(const Texts& expected) {
+    const auto stored = [&] { return victoria_metrics_values(server_, "pump_speed", began_, login_); };
+    EXPECT_TRUE(comes_true([&] { return stored().size() >= expected.size(); }));
+    EXPECT_EQ(stored(), expected);
+  }
+
+  const std::vector<Header> login_{{"Authorization", "Basic d3JpdGVyOnNlY3JldA=="}};  // writer:secret
+  const std::int64_t began_ = unix_seconds();
+};
+
+TEST_F(LineProtocol, InfluxDbStoresEveryPointAtItsTime) {
+  if (!has_program("influxd")) GTEST_SKIP() << "influxdb is not installed";
+  // Debian's build has its own name for the reporting switch.
+  std::ofstream(server_.directory / "influxdb.conf") << fmt::format(
+      "reporting-disabled = true\nreporting-enabled = false\nbind-address = '127.0.0.1:{0}'\n"
+      "[meta]\ndir = '{1}/meta'\n[data]\ndir = '{1}/data'\nwal-dir = '{1}/wal'\n"
+      "[monitor]\nstore-enabled = false\n[http]\nbind-address = '{2}'\nauth-enabled = true\n",
+      free_port(), server_.directory.path(), server_.address());
+  server_.define({"influxd", "-config", server_.directory / "influxdb.conf"}, "/ping");
+  ASSERT_NO_FATAL_FAILURE(server_.start());
+  const auto query = [&](const std::string& text) {
+    return web_request(server_.port, "/query?db=plant&q=" + replaced(text, " ", "+"), login_, "POST");
+  };
+  ASSERT_EQ(query("CREATE USER writer WITH PASSWORD 'secret' WITH ALL PRIVILEGES").status, 200);
+  ASSERT_EQ(query("CREATE DATABASE plant").status, 200);
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("python"); }));
+  const std::string body = query(fmt::format("SELECT speed FROM pump WHERE time %3E= {}s", began_)).body;
+  const Json answer = parse_json(body).value_or(Json());
+  EXPECT_EQ(answer["results"].list().at(0)["series"].list().at(0)["values"].list().size(), 3u) << body;
+}
+
+TEST_F(LineProtocol, VictoriaMetricsStoresPlainAndCompressedRequests) {
+  if (!has_program("victoria-metrics")) GTEST_SKIP() << "victoria-metrics is not installed";
+  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics());
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] {
+    send("python");
+    send("sh");
+  }));
+  expect_speeds({"1", "1", "1", "3", "3", "3"});
+}
+
+TEST_F(LineProtocol, WithoutSplit_VictoriaMetricsCanDecodeACompressedRequest) {
+  if (!has_program("victoria-metrics")) GTEST_SKIP() << "victoria-metrics is not installed";
+  remove_line("split = \"lines\"");
+  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics());
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("sh"); }));
+  expect_speeds(Texts(3, "3"));
+}
+
+TEST_F(LineProtocol, VictoriaMetricsStoresThePointsOfAVersion2Client) {
+  if (!has_program("victoria-metrics")) GTEST_SKIP() << "victoria-metrics is not installed";
+  if (!has_python_module("influxdb_client")) GTEST_SKIP() << "python3-influxdb-client (Debian 13) is not installed";
+  ASSERT_NO_FATAL_FAILURE(start_victoria_metrics());
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("python", 1); }));
+  expect_speeds(Texts(3, "2"));
+}
+
+// Protocol Buffers fields with a number below 16: one of less than 128 bytes, and one of 64 bits.
+std::string short_field(int number, const std::string& bytes) {
+  return std::string{static_cast<char>(number << 3 | 2), static_cast<char>(bytes.size())} + bytes;
+}
+std::string fixed_field(int number, std::uint64_t value) {
+  std::string field{static_cast<char>(number << 3 | 1)};
+  for (int shift = 0; shift < 64; shift += 8) field += static_cast<char>(value >> shift);
+  return field;
+}
+
+class Otlp : public Recipe {
+ protected:
+  Otlp() : Recipe("OTLP over HTTP") {}
+
+  // An ExportMetricsServiceRequest with one point of the gauge `level`, which counts from 0, a second apart.
+  void send_point() {
+    constexpr int kResourceMetrics = 1, kScopeMetrics = 2, kMetrics = 2, kName = 1, kGauge = 5, kDataPoints = 1;
+    constexpr int kTimeUnixNano = 3, kAsInt = 6;
+    const std::string point =
+        fixed_field(kTimeUnixNano, (began_ + sent_.size()) * 1'000'000'000) + fixed_field(kAsInt, sent_.size());
+    const std::string metric = short_field(kName, "level") + short_field(kGauge, short_field(kDataPoints, point));
+    sent_.push_back(short_field(kResourceMetrics, short_field(kScopeMetrics, short_field(kMetrics, metric))));
+    write("metrics.pb", sent_.back());
+    send("sh");
+  }
+
+  const std::int64_t began_ = unix_seconds() - 60;
+  Texts sent_;
+};
+
+TEST_F(Otlp, AMockGetsThePathTheTypeAndTheEncoding) {
+  Texts received;
+  HttpStub mock([&](const StubRequest& request) {
+    EXPECT_EQ(request.method + ' ' + request.path, "POST /v1/metrics");
+    EXPECT_EQ(request.header("content-type"), "application/x-protobuf");
+    EXPECT_EQ(request.header("content-encoding"), "gzip");
+    received.emplace_back(as_text(gunzip(as_bytes(request.body), 1000).value_or(Bytes())));
+    return StubAnswer{200, {}, ""};
+  });
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(fmt::format("127.0.0.1:{}", mock.port())));
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(mock, [&] { send_point(); }));
+  mock.stop();
+  EXPECT_EQ(received, sent_);
+}
+
+TEST_F(Otlp, VictoriaMetricsStoresEveryPoint) {
+  if (run_program({"sh", "-c", "victoria-metrics -help 2>&1 | grep -e -opentelemetry"}).code != 0)
+    GTEST_SKIP() << "no victoria-metrics with an OTLP receiver (Debian 13) is installed";
+  define_victoria_metrics(server_);
+  ASSERT_NO_FATAL_FAILURE(server_.start());
+  ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address() + "/opentelemetry"));
+  ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send_point(); }));
+  const auto stored = [&] { return victoria_metrics_values(server_, "level", began_); };
+  EXPECT_TRUE(comes_true([&] { return stored().size() >= sent_.size(); }));
+  EXPECT_EQ(stored(), (Texts{"0", "1", "2"}));
+}
+
+// Logs each request as Werkzeug has parsed it.
+constexpr const char* kWebApplication = R"(
+import hashlib, sys
+from werkzeug import Request, Response, run_simple
+
+@Request.application
+def application(request):
+    if request.path != "/ready":
+        files = {name: (file.filename, hashlib.sha256(file.read()).hexdigest()) for name, file in request.files.items()}
+        with open(sys.argv[2], "a") as log:
+            print(request.method, request.path, request.args.to_dict(), request.form.to_dict(), files, file=log)
+    return Response("success")
+
+run_simple("127.0.0.1", int(sys.argv[1]), application)
+)";
+
+class WebApplication : public Recipe {
+ protected:
+  using Recipe::Recipe;
+
+  void SetUp() override {
+    if (!has_python_module("werkzeug")) GTEST_SKIP() << "python3-werkzeug is not installed";
+  }
+
+  void expect_every_request_as(const std::string& line) {
+    const std::string log = server_.directory / "requests";
+    server_.define({kPython, "-c", kWebApplication, std::to_string(server_.port), log}, "/ready");
+    ASSERT_NO_FATAL_FAILURE(server_.start());
+    ASSERT_NO_FATAL_FAILURE(start_holdfast(server_.address()));
+    ASSERT_NO_FATAL_FAILURE(across_an_outage(server_, [&] { send("sh"); }));
+    EXPECT_EQ(file_text(log), fmt::format("{0}\n{0}\n{0}\n", line));
+  }
+};
+
+class Multipart : public WebApplication {
+ protected:
+  Multipart() : WebApplication("Multipart upload") {}
+};
+
+TEST_F(Multipart, TheServerParsesEveryUpload) {
+  std::string photo(2'000'000, ' ');  // above the default `max_body_bytes`
+  std::ranges::generate(photo, [random = std::mt19937(1)]() mutable { return static_cast<char>(random()); });
+  write("IMG_001.jpg", photo);
+  expect_every_request_as("POST /upload.php {'album': 'Site 1'} {'camera': 'gate'} {'photo': ('IMG_001.jpg', '" +
+                          to_hex(sha256(as_bytes(photo))) + "')}");
+}
+
+class GetLogger : public WebApplication {
+ protected:
+  GetLogger() : WebApplication("A logger that can only send a GET") {}
+};
+
+TEST_F(GetLogger, TheServerGetsTheQueryWithoutTheToken) {
+  expect_every_request_as("GET /weather/update {'tempf': '61.1', 'dateutc': '2026-03-01 12:00:00'} {} {}");
+}
+
+}  // namespace
+}  // namespace holdfast
