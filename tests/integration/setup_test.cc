@@ -646,5 +646,15 @@ TEST_F(Mqtt, TopicsAndQosLevels_BehaveAsThePageSays) {
   EXPECT_EQ(acknowledged("sensors/a", 2), recent);
 }
 
+TEST_F(Mqtt, Limits_AreAsThePageSays) {
+  const std::string publish = fmt::format("timeout 20 mosquitto_pub -h 127.0.0.1 -p {} -q 1 -t sensors/a ", port_);
+  const auto accepts = [&](const std::string& command) { return shell_.run(command).code == 0; };
+  EXPECT_FALSE(accepts(publish + "-V mqttv31 -m 1"));
+  if (server_is_at_least(2, 11) && !server_is_at_least(2, 15)) return;  // the page makes no claim about these
+  const bool is_lenient = !server_is_at_least(2, 15);
+  EXPECT_EQ(accepts(publish + "-V mqttv311 -i dev.1 -m 1"), is_lenient);
+  EXPECT_EQ(accepts("head -c 1200000 /dev/zero | " + publish + "-V mqttv311 -s"), is_lenient);
+}
+
 }  // namespace
 }  // namespace holdfast
