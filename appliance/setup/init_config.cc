@@ -98,6 +98,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("directory", plan.out_directory.string());
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date")");
+    out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
   } else if (plan.delivers_to_nats()) {
     out.line("\n# Publishes to JetStream. A record stays queued until a stream on this server has confirmed it.");
     out.begin("[[target]]", name, "nats");

@@ -16,6 +16,7 @@
 #include <sstream>
 #include <thread>
 
+#include "appliance/base/json.h"
 #include "appliance/base/quoting.h"
 #include "appliance/config/config_file.h"
 #include "appliance/http/listen_address.h"
@@ -241,6 +242,17 @@ TEST(Init, PrintedCommands_WorkWithAwkwardNames) {
   EXPECT_TRUE(shell.follow(printed_commands(output)).ends_with(":21.5\n"));
   EXPECT_EQ(files_below(shell / out), Texts{"21.5"});
   EXPECT_FALSE(fs::exists(shell / "x"));
+}
+
+TEST(Init, FileTarget_KeepsCapitalsReadable_AndIsCertified) {
+  Shell shell;
+  shell.init("box --to ./out");
+  const std::string report = shell.ok("holdfast certify -c box/holdfast.toml --target out --subject tele.Pump1 --json");
+  EXPECT_EQ(parse_json(report).value_or(Json())["safety"].text(), "safe") << report;
+  EXPECT_EQ(shell.follow({"holdfast run -c box/holdfast.toml",
+                          "printf 21.5 | holdfast send tele.Pump1.SENSOR -c box/holdfast.toml",
+                          "cat out/tele/Pump1/SENSOR/*"}),
+            "21.5");
 }
 
 TEST(Init, DeepDirectory_GetsAShortSocketPath) {

@@ -29,6 +29,7 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   options_.format = format.value_or(FileFormat::json);
   in.choice<FileLayout>("layout", options_.layout,
                         {{"flat", FileLayout::flat}, {"date", FileLayout::date}, {"subject", FileLayout::subject}});
+  in.flag("keep_case", options_.keep_case);
   in.choice<Compression>("compression", options_.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
   read_on_existing(in, options_.on_existing);

@@ -17,17 +17,18 @@ bool is_digit(char c) {
   return c >= '0' && c <= '9';
 }
 
-std::string escape(std::string_view text, char mark = '%') {
+std::string escape(std::string_view text, char mark = '%', bool keep_case = false) {
   const auto is_plain = [&](char c, std::size_t n) {
+    if (keep_case && c >= 'A' && c <= 'Z') return true;
     const bool at_end = n == 0 || n + 1 == text.size();
     return (c >= 'a' && c <= 'z') || is_digit(c) || c == '-' || c == '_' || (c == '.' && !at_end);
   };
   return hex_escaped(text, mark, is_plain, "0123456789abcdef");
 }
 
-std::string directory_name(std::string_view token) {
+std::string directory_name(std::string_view token, bool keep_case) {
   if (token.empty()) return std::string(1, kDirectoryMark);
-  std::string name = escape(token, kDirectoryMark);
+  std::string name = escape(token, kDirectoryMark, keep_case);
   if (name.size() > kMaxName) name = escape("h:" + to_hex(sha256(as_bytes(token))), kDirectoryMark);
   return name;
 }
@@ -38,7 +39,7 @@ std::string temporary_prefix(std::string_view writer) {
 
 }  // namespace
 
-std::string record_directory(FileLayout layout, const Envelope& envelope) {
+std::string record_directory(FileLayout layout, const Envelope& envelope, bool keep_case) {
   constexpr std::size_t kDay = std::string_view("2023-11-14").size();
   if (layout == FileLayout::flat) return {};
   if (layout == FileLayout::date) return format_time(envelope.origin.timestamp_ns).substr(0, kDay);
@@ -46,7 +47,7 @@ std::string record_directory(FileLayout layout, const Envelope& envelope) {
   std::string_view rest = envelope.subject;
   for (std::size_t level = 1;; ++level) {
     const std::size_t dot = level < kMaxLevels ? rest.find('.') : std::string_view::npos;
-    path.append(directory_name(rest.substr(0, dot)));
+    path.append(directory_name(rest.substr(0, dot), keep_case));
     if (dot == std::string_view::npos) return path;
     path.push_back('/');
     rest.remove_prefix(dot + 1);

@@ -30,7 +30,8 @@ namespace holdfast {
 enum class FileLayout : std::uint8_t { flat, date, subject };
 
 // "" or a path beneath the target's directory, without "." or "..".
-std::string record_directory(FileLayout layout, const Envelope& envelope);
+// `keep_case` leaves a subject's capitals unescaped, and is only for a file system that is case-sensitive.
+std::string record_directory(FileLayout layout, const Envelope& envelope, bool keep_case = false);
 
 std::string record_file_name(std::string_view wire_key, std::string_view suffix);
 

@@ -22,9 +22,11 @@ class FileReadback : public Readback {
   Result<std::vector<Held>> look(std::span<const Delivery> records) override {
     const auto fs = open_();
     if (!fs.ok()) return unreadable(fs.error());
+    const auto options = options_for_directory(**fs, options_, records);
+    if (!options.ok()) return disk_failed("write to", options.error());
     std::vector<Held> held(records.size());
     for (std::size_t place = 0; place < records.size(); ++place) {
-      const auto bytes = read_file(**fs, record_path(records[place], options_), kLargestFile);
+      const auto bytes = read_file(**fs, record_path(records[place], *options), kLargestFile);
       if (!bytes.ok() && bytes.error().kind == ErrorKind::not_found) continue;
       if (!bytes.ok()) return unreadable(bytes.error());
       const auto content = decompress(*bytes, options_.compression, kLargestFile);
@@ -37,8 +39,10 @@ class FileReadback : public Readback {
   Result<void> remove(std::span<const Delivery> records) override {
     const auto fs = open_();
     if (!fs.ok()) return unreadable(fs.error());
+    const auto options = options_for_directory(**fs, options_, records);
+    if (!options.ok()) return disk_failed("write to", options.error());
     for (const Delivery& record : records) {
-      const auto removed = (*fs)->remove(record_path(record, options_));
+      const auto removed = (*fs)->remove(record_path(record, *options));
       if (!removed.ok() && removed.error().kind != ErrorKind::not_found)
         return disk_failed("remove from", removed.error());
     }
@@ -97,6 +101,7 @@ class ArchiveReadback : public Readback {
 }  // namespace
 
 std::unique_ptr<Readback> make_file_readback(OpenDirectory open, FileTargetOptions options) {
+  options.writer += "-readback";  // a running target must not see its temporary file disappear
   return std::make_unique<FileReadback>(std::move(open), std::move(options));
 }
 

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <optional>
 #include <set>
@@ -60,7 +61,7 @@ class Round {
   }
 
   std::string directory_of(std::size_t place) const {
-    return record_directory(options_.layout, window_[place].record->envelope);
+    return record_directory(options_.layout, window_[place].record->envelope, options_.keep_case);
   }
   std::string name_of(std::size_t place) const { return record_path(window_[place], options_); }
 
@@ -245,6 +246,27 @@ void sweep(FileSystem& fs, const std::string& writer) {
   for (const std::string& name : leftovers) (void)fs.remove(name);
 }
 
+// The file system's type does not tell: ext4 and network shares can be either.
+Result<bool> is_case_sensitive(FileSystem& fs, const std::string& writer) {
+  const std::string name = temporary_file_name(writer, 0);
+  if (const auto made = fs.open(name, OpenMode::create_new); !made.ok() && made.error().kind != ErrorKind::exists)
+    return made.error();
+  std::string capitals = name;
+  for (char& c : capitals) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+  const Result<NameInfo> found = fs.inspect(capitals);
+  HOLDFAST_TRY(fs.remove(name));
+  if (!found.ok() && found.error().kind != ErrorKind::not_found) return found.error();
+  return !found.ok();
+}
+
+// Gives every record the outcome that a disk error stands for, if there is one.
+Result<void> fail_window(const char* verb, const Error& error, std::size_t records, const Report& report) {
+  const std::optional<Outcome> all = outcome_of_disk(error);
+  if (!all) return disk_failed(verb, error);
+  for (std::size_t place = 0; place < records; ++place) report(place, *all);
+  return {};
+}
+
 }  // namespace
 
 OpenDirectory directory_at(std::string path) {
@@ -256,9 +278,22 @@ OpenDirectory directory_at(std::string path) {
   };
 }
 
+Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTargetOptions options,
+                                                std::span<const Delivery> records) {
+  const auto depends_on_case = [&](const Delivery& delivery) {
+    const Envelope& envelope = delivery.record->envelope;
+    return record_directory(options.layout, envelope, true) != record_directory(options.layout, envelope, false);
+  };
+  if (!options.keep_case || std::none_of(records.begin(), records.end(), depends_on_case)) return options;
+  const Result<bool> sensitive = is_case_sensitive(directory, options.writer);
+  if (!sensitive.ok()) return sensitive.error();
+  options.keep_case = *sensitive;
+  return options;
+}
+
 std::string record_path(const Delivery& delivery, const FileTargetOptions& options) {
   const std::string suffix = std::string(file_suffix(options.format)) + compression_suffix(options.compression);
-  const std::string directory = record_directory(options.layout, delivery.record->envelope);
+  const std::string directory = record_directory(options.layout, delivery.record->envelope, options.keep_case);
   return (directory.empty() ? "" : directory + '/') + record_file_name(delivery.wire_key, suffix);
 }
 
@@ -268,19 +303,16 @@ Result<void> FileTarget::contact() {
 
 Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report& report) {
   auto directory = open_();
-  if (!directory.ok()) {
-    const std::optional<Outcome> all = outcome_of_disk(directory.error());
-    if (!all) return disk_failed("open", directory.error());
-    for (std::size_t place = 0; place < window.size(); ++place) report(place, *all);
-    return {};
-  }
+  if (!directory.ok()) return fail_window("open", directory.error(), window.size(), report);
   check_file_system(**directory, retention());
   if (options_.format == FileFormat::raw) {
     for (const Delivery& delivery : window)
       note_dropped_query(retention(), delivery.record->envelope, "to keep it, set format = \"json\"");
   }
   if (!std::exchange(swept_, true)) sweep(**directory, options_.writer);
-  return Round(**directory, options_, window, report, interrupted_).run();
+  const auto options = options_for_directory(**directory, options_, window);  // the disk may have been swapped
+  if (!options.ok()) return fail_window("write to", options.error(), window.size(), report);
+  return Round(**directory, *options, window, report, interrupted_).run();
 }
 
 }  // namespace holdfast

@@ -39,12 +39,19 @@ struct FileTargetOptions {
   FileLayout layout = FileLayout::flat;
   Compression compression = Compression::none;
   OnExisting on_existing = OnExisting::fail;
+  bool keep_case = false;  // see record_directory()
 };
 
 using OpenDirectory = std::function<Result<std::unique_ptr<FileSystem>>()>;
 // The directory of a path. `invalid` also when it is on a medium that can only be read, or is so for this process alone
 // (a sandbox): what is written there would be told that there is no room.
 OpenDirectory directory_at(std::string path);
+
+// The options to use for these records in this directory. `keep_case` is turned off if the file system ignores case,
+// because two subjects would share a directory there. Finding that out creates and removes one of the writer's
+// temporary files.
+Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTargetOptions options,
+                                                std::span<const Delivery> records);
 
 // Where a record's file is, beneath the directory.
 std::string record_path(const Delivery& delivery, const FileTargetOptions& options);

@@ -37,6 +37,11 @@ TEST(ConfigFileTarget, LayoutAndCompression_AreRead) {
   EXPECT_EQ(target_of("layout = \"date\"\ncompression = \"gzip\"\n").options().compression, Compression::gzip);
 }
 
+TEST(ConfigFileTarget, KeepCase_IsOffUnlessSet) {
+  EXPECT_FALSE(target_of("layout = \"subject\"\n").options().keep_case);
+  EXPECT_TRUE(target_of("layout = \"subject\"\nkeep_case = true\n").options().keep_case);
+}
+
 TEST(ConfigFileTarget, AnArchive_HasItsRotation_AndNoFilesOfItsRecords) {
   EXPECT_FALSE(target_of("").archive());
   const FileTargetFactory archive = target_of("format = \"ndjson\"\nrotate_bytes = \"1MiB\"\nrotate_after = \"5s\"\n");

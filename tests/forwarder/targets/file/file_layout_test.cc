@@ -4,8 +4,10 @@
 #include <unistd.h>
 
 #include "forwarder/encoding/compression.h"
+#include "forwarder/targets/file/file_readback.h"
 #include "spool/fs/path.h"
 #include "tests/forwarder/targets/file/simulated_directory.h"
+#include "tests/support/fat_stick.h"
 #include "tests/support/sim/mutation.h"
 #include "tests/support/temporary_directory.h"
 
@@ -207,6 +209,96 @@ TEST_F(RealLayout, WhatIsCompressed_IsComparedByWhatIsInIt) {
     const Delivered cut = deliver(files, {made_record(1, "payload")});
     ASSERT_EQ(cut.kinds(), (Kinds{OutcomeKind::rejected}));
     EXPECT_EQ(cut.outcomes[0]->reason, Reason::exists_otherwise);
+  }
+}
+
+// --- Capitals
+
+FileTargetOptions keeping_case() {
+  return {.writer = "w", .layout = FileLayout::subject, .keep_case = true};
+}
+
+// One key for both, so only the directories keep them apart.
+std::vector<DueRecord> differing_in_case() {
+  std::vector<DueRecord> records{made_record(1, "upper", "tele.Pump1"), made_record(2, "lower", "tele.pump1")};
+  records[1].key = records[0].key;
+  return records;
+}
+
+std::set<std::string> files_below(const std::string& directory) {
+  std::set<std::string> files;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(directory)) {
+    if (entry.is_regular_file()) files.insert(entry.path().lexically_relative(directory));
+  }
+  return files;
+}
+
+void deliver_repeat_and_read_back(const OpenDirectory& open, const std::string& directory,
+                                  const std::set<std::string>& expected) {
+  const std::vector<DueRecord> records = differing_in_case();
+  FileTarget files(open, keeping_case());
+  for (const OutcomeKind kind : {OutcomeKind::delivered, OutcomeKind::duplicate}) {
+    for (const DueRecord& record : records) EXPECT_EQ(deliver(files, {record}).kinds(), Kinds{kind});
+    EXPECT_EQ(files_below(directory), expected);
+  }
+
+  const auto readback = make_file_readback(open, keeping_case());
+  const std::string key = wire_key(records[0].key);
+  const std::vector<Delivery> window{{&records[0], key}, {&records[1], key}};
+  const auto held = readback->look(window);
+  ASSERT_TRUE(held.ok()) << held.error().text;
+  for (const Held& one : *held) EXPECT_TRUE(one.copies == 1 && one.as_sent);
+  ASSERT_TRUE(readback->remove(window).ok());
+  EXPECT_TRUE(files_below(directory).empty());
+}
+
+TEST(KeepCase, ChangesOnlyCapitals) {
+  EXPECT_EQ(record_directory(FileLayout::subject, envelope("cam.IMG_001.A:/="), true), "cam/IMG_001/A=3a=2f=3d");
+}
+
+TEST(KeepCase, OnACaseSensitiveFileSystem_LeavesCapitalsReadable) {
+  const TemporaryDirectory directory;
+  deliver_repeat_and_read_back(directory_at(directory.path()), directory.path(),
+                               {"tele/Pump1/msg%3a1", "tele/pump1/msg%3a1"});
+}
+
+// Unlike the kernel's driver, the FUSE driver for exFAT cannot rename without replacing.
+class WithPlainRename : public FaultyFileSystem {
+ public:
+  explicit WithPlainRename(FileSystem& fs) : FaultyFileSystem(fs, [](auto, auto) { return std::optional<Error>(); }) {}
+  Result<void> rename(const std::string& from, const std::string& to, Rename /*rename*/) override {
+    return FaultyFileSystem::rename(from, to, Rename::replace);
+  }
+};
+
+TEST(KeepCase, OnExFat_StillKeepsSubjectsApart) {
+  const FatStick stick(true);
+  if (!stick.trouble.empty()) GTEST_SKIP() << stick.trouble;
+  const auto fs = open_posix_file_system(stick.path());
+  ASSERT_TRUE(fs.ok());
+  const OpenDirectory open = [&]() -> Result<std::unique_ptr<FileSystem>> {
+    return std::unique_ptr<FileSystem>(std::make_unique<WithPlainRename>(**fs));
+  };
+  deliver_repeat_and_read_back(open, stick.path(), {"tele/=50ump1/msg%3a1", "tele/pump1/msg%3a1"});
+}
+
+TEST(KeepCase, PowerCutAtEveryStep_LosesNothing) {
+  cut_at_every_step({made_record(1, "upper", "tele.Pump1"), made_record(2, "lower", "tele.pump1")}, keeping_case());
+}
+
+TEST(KeepCase, AFailedCall_NeverChangesTheDirectory) {
+  const std::vector<DueRecord> records{made_record(1, "upper", "tele.Pump1")};
+  for (const FaultKind kind : {FaultKind::io, FaultKind::full, FaultKind::unavailable}) {
+    for (std::uint64_t step = 1;; ++step) {
+      SCOPED_TRACE("step " + std::to_string(step) + ", fault " + std::to_string(static_cast<int>(kind)));
+      SimulatedDirectory disk(step);
+      FileTarget files = disk.target(keeping_case());
+      disk.fs.fail_at(step, {.kind = kind});
+      const bool at_once = is_accepted(deliver(files, records).outcomes[0]);
+      EXPECT_TRUE(at_once || is_accepted(deliver(files, records).outcomes[0]));
+      expect_sound(disk.fs, records, {1}, keeping_case());
+      if (disk.fs.counts().struck == 0) break;
+    }
   }
 }
 

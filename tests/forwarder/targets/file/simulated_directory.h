@@ -40,7 +40,7 @@ inline std::vector<DueRecord> some_records(std::uint64_t count) {
 
 inline std::string expected_path(const DueRecord& record, const FileTargetOptions& options) {
   const std::string suffix = std::string(file_suffix(options.format)) + compression_suffix(options.compression);
-  const std::string directory = record_directory(options.layout, record.envelope);
+  const std::string directory = record_directory(options.layout, record.envelope, options.keep_case);
   return (directory.empty() ? "" : directory + '/') + record_file_name(wire_key(record.key), suffix);
 }
 
