@@ -102,6 +102,8 @@ class TargetFactory {
   virtual std::string local_directory() const { return {}; }
   // Null unless it sends bundles. If it does and uses no network, its records travel only by stick.
   virtual const BundleSettings* bundle_settings() const { return nullptr; }
+  // Whether small records are packed together so that each costs far less on the link than its stored size.
+  virtual bool compresses() const { return false; }
   // Whether a delivered record can come back through one of this appliance's sources.
   virtual bool may_loop_back() const { return false; }
 };

@@ -16,13 +16,6 @@ void unload(TrackedRecord& pending) {
   pending.record.envelope.headers = std::vector<Header>();
 }
 
-bool has_subject(Backlog::Records::const_iterator first, Backlog::Records::const_iterator last,
-                 const TrackedRecord& pending) {
-  return std::any_of(first, last, [&](const auto& entry) {
-    return entry.second.record.envelope.subject == pending.record.envelope.subject;
-  });
-}
-
 }  // namespace
 
 Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, BacklogOptions options)
@@ -57,10 +50,14 @@ bool Backlog::is_tracked(Mark mark) const {
   return ready_.contains(place) || in_flight_.contains(place) || parked_.contains(place);
 }
 
-// A parked record of its subject has been rejected, and is passed by one record at a time.
+// A record that has failed goes alone, and so does the first that passes a rejected one.
 bool Backlog::may_join(const TrackedRecord& pending) const {
+  const std::string& subject = pending.record.envelope.subject;
+  const auto forbids = [&](const auto& entry) {
+    return !entry.second.was_passed && entry.second.record.envelope.subject == subject;
+  };
   return options_.joins_subjects && !pending.is_large() && pending.record.sequence > singly_until_ &&
-         !has_subject(parked_.begin(), parked_.end(), pending);
+         !subjects_in_retry_.contains(subject) && std::ranges::none_of(parked_, forbids);
 }
 
 void Backlog::count(const TrackedRecord& pending, bool add) {
@@ -186,6 +183,7 @@ void Backlog::send(TrackedRecord& pending) {
   if (pending.parked) count(pending, true);
   bytes_in_flight_ += pending.record.bytes;
   if (window().keep_order) subjects_in_flight_.insert(pending.record.envelope.subject);
+  if (window().keep_order && pending.parked) subjects_in_retry_.insert(pending.record.envelope.subject);
   in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
 }
 
@@ -193,6 +191,7 @@ void Backlog::land(TrackedRecord& pending) {
   count(pending, false);
   bytes_in_flight_ -= pending.record.bytes;
   if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(pending.record.envelope.subject));
+  subjects_in_retry_.erase(pending.record.envelope.subject);
   unload(pending);
   landed_.push_back(in_flight_.extract(place_of(pending.mark())));
 }
@@ -205,7 +204,9 @@ void Backlog::put_back(TrackedRecord pending) {
 bool Backlog::put_back_if_joined(const TrackedRecord& pending) {
   if (!options_.joins_subjects || pending.parked) return false;
   const auto has_earlier = [&](const Records& records) {
-    return has_subject(records.begin(), records.lower_bound(place_of(pending.mark())), pending);
+    return std::any_of(records.begin(), records.lower_bound(place_of(pending.mark())), [&](const auto& entry) {
+      return entry.second.record.envelope.subject == pending.record.envelope.subject;
+    });
   };
   if (lane_of(pending.record) == nullptr && !has_earlier(in_flight_) && !has_earlier(ready_)) return false;
   const Sequence sequence = pending.record.sequence;

@@ -185,6 +185,7 @@ class Backlog {
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
   std::multiset<std::string_view> subjects_in_flight_;
+  std::set<std::string_view> subjects_in_retry_;    // those of them whose record is a parked one
   Sequence put_back_until_ = 0, singly_until_ = 0;  // of joined records that have failed once, and twice
   std::optional<Mark> newest_;
 

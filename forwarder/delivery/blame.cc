@@ -74,6 +74,12 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   if (streak_.lost_patience || passed_a_run) patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || streak_.failed_batches >= kBatchesOfAnOutage)
     patience_ = kLeastPatience;
+  if (attempt.pending->blocks) {
+    const DueRecord& record = attempt.pending->record;
+    for (auto& [place, other] : backlog_.parked())
+      other.was_passed |=
+          other.record.sequence < record.sequence && other.record.envelope.subject == record.envelope.subject;
+  }
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, attempt.pending->record); lane != lanes.end();) {
     if (lane->second.is_blocked && !attempt.pending->blocks) break;
@@ -111,6 +117,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   // Many records that fail again cost more than one, so their waits grow faster.
   if (failures.others_accepted(accepted_) && !attempt.tests_lane && !is_rejection)
     failures.strikes += failures.strikes > 0 && streak_.several_failed ? 2 : 1;
+  if (is_rejection) ++streak_.rejections;
   if (is_rejection && failures.rejections++ == 0) failures.accepted_at_rejection = accepted_;
   if (failures.attempts++ == 0) {
     failures.first_at = now;
@@ -148,6 +155,7 @@ void Blame::block_subject(TrackedRecord& pending, const Outcome& outcome, Nanose
   if (may_block) hold(pending.record.envelope.subject, outcome, now);
   Lane* lane = backlog_.lane_of(pending.record);
   if (lane != nullptr && (pending.blocks || !lane->is_blocked)) lane->is_blocked = pending.blocks = may_block;
+  if (lane != nullptr && passes_rejected()) lane->pause.skip(false);
 }
 
 // Records of a lane that the target has named count as one.

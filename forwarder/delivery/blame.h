@@ -39,6 +39,12 @@ class Blame {
   bool suspects_records() const { return streak_.first_failed != 0; }
   // Whether that one record would explain everything.
   bool suspects_one_record() const { return streak_.was_reached && !streak_.several_failed; }
+  // With keep_order on a free link, a subject moves on through a short run of rejected records without waiting (D5). A
+  // long one may mean that the target rejects everything for a while, and each record that is passed loses its place.
+  bool passes_rejected() const {
+    return backlog_.window().keep_order && !link_.is_metered() && !holds_new_records() &&
+           streak_.rejections <= kQuickRejections && std::string_view(streak_.code) == kRejectedUnproven;
+  }
   bool is_in_test() const { return tests_ > 0; }
   // What delays the next test; inactive while the target is working.
   const Pause& pause() const { return holds_new_records() ? streak_.outage : streak_.retries; }
@@ -67,7 +73,7 @@ class Blame {
   void skip_waits(bool by_operator);
 
  private:
-  static constexpr std::uint32_t kLeastPatience = 2;
+  static constexpr std::uint32_t kLeastPatience = 2, kQuickRejections = 32;
 
   struct Streak {  // since the last accepted record
     bool is_down = false, is_failing = false, was_reached = false;
@@ -79,7 +85,7 @@ class Blame {
     std::uint32_t new_failed = 0, lanes_named = 0;  // at first attempts
     std::string first_new_lane;
     bool several_new_lanes = false, lost_patience = false;
-    std::uint32_t failed_batches = 0;
+    std::uint32_t failed_batches = 0, rejections = 0;
     std::int64_t last_cost = 0;
     Nanoseconds last_at{0};
   };

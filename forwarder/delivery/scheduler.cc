@@ -201,7 +201,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   Nanoseconds at = std::max(own_wait(pending), urgent ? Nanoseconds(0) : blame_.paid_at(record.bytes));
   // D2: a new urgent record brings the next test forward.
   const bool hurries = urgent && backlog_.has_urgent_news();
-  const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records());
+  const bool waits_for_target = blame_.pause().is_active() && (!is_new_urgent || blame_.holds_new_records()) &&
+                                !(pending.blocks && blame_.passes_rejected());
   // The target's backoff stands for that of a lane which has only failed with it.
   // A rejection that only needs confirming is no test of its lane.
   if (lane != nullptr && (lane->is_proven || !waits_for_target) && !pending.failures.has_proof(blame_.accepted()))
@@ -213,6 +214,8 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
 }
 
 Nanoseconds Scheduler::own_wait(const TrackedRecord& pending) const {
+  if (pending.blocks && pending.failures.rejections > 0 && blame_.passes_rejected())
+    return pending.failures.paid_at(false);
   return pending.failures.next_attempt(blame_.accepted(), link_.is_metered());
 }
 

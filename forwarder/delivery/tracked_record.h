@@ -41,6 +41,7 @@ struct TrackedRecord {
 
   bool parked = false;        // it has failed, or is kept for a test
   bool blocks = false;        // with keep_order: its subject waits for it
+  bool was_passed = false;    // with keep_order: a later record of its subject has been accepted
   bool is_newest = false;     // it was taken from the end of the backlog for a test
   bool was_skipped = false;   // it counts in Lane::skipped
   bool is_returning = false;  // it had failed, was no longer tracked singly, and has been read again

@@ -34,9 +34,8 @@ Uplinks::Uplinks(std::span<const UplinkConfig> uplinks, std::span<const TargetCo
       listed.push_back(find(name));
       CHECK(listed.back() != nullptr);
     }
-    const BundleSettings* bundles = target.factory ? target.factory->bundle_settings() : nullptr;
     links_[target.name] = std::make_shared<TargetLink>(target.name, std::move(listed), named_interfaces, environment,
-                                                       bundles != nullptr && bundles->compress);
+                                                       target.factory && target.factory->compresses());
   }
 }
 

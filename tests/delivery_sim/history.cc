@@ -73,9 +73,9 @@ void History::note_failure(const Transfer& transfer, const std::optional<Outcome
     seen.debt.wasted += transfer.sent + (world.budget() != nullptr && call_size == 1 ? transfer.response : 0);
     seen.debt.failed_at = world.now();
   }
-  // A parallel target reports "no_answer" for each request that a cut has hit.
+  // An HTTP target reports "no_answer" for each request that a cut has hit.
   const bool blamed = refused || record.large() || transfer.fault != nullptr ||
-                      (first_batch == 1 && transfer.place == 0) || (setup.parallel && transfer.sent > 0);
+                      (first_batch == 1 && transfer.place == 0) || (setup.sends_requests() && transfer.sent > 0);
   if (!blamed || !is_pending(record)) return;
   LaneHistory& lane = lane_of(record);
   if (outcome && outcome->kind == OutcomeKind::hold_lane) lane.failures += 2;

@@ -27,6 +27,7 @@ struct RecordHistory {
 };
 
 struct LaneHistory {
+  Sequence last_stored = 0;
   std::set<Sequence> pending;
   int suspects = 0;                // among the pending
   int failures = 0;                // of different records, since one was accepted

@@ -104,6 +104,8 @@ struct TargetSetup {
   bool joins_subjects = false;  // see Target::keep_subjects_in_order
   double fresh_share = 0;
   std::size_t window = 0, window_bytes = 0;
+
+  bool sends_requests() const { return parallel || joins_subjects; }
 };
 
 struct Scenario {

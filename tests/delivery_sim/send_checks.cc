@@ -194,11 +194,14 @@ bool Checks::store(const Record& record) {
   if (std::exchange(seen_.of(record).stored, true)) return false;
   if (!seen_.setup.keep_order) return true;
   const std::set<Sequence>& pending = seen_.lane_of(record).pending;
+  const Sequence last_stored = seen_.lane_of(record).last_stored;
+  seen_.lane_of(record).last_stored = std::max(last_stored, record.sequence);
   bool passes = false;
   for (auto earlier = pending.begin(); earlier != pending.end() && *earlier < record.sequence; ++earlier) {
     const RecordHistory& seen = seen_.records.at(*earlier);
     if (seen.stored) continue;
-    passes = true;
+    // The first successor goes alone. Once it is stored, the others may share a request.
+    passes = passes || !seen_.setup.joins_subjects || last_stored < *earlier;
     if (seen.rejections >= 2) continue;
     fail(Rule::d5, "with keep_order, #{} arrives before #{}", record.sequence, *earlier);
     return true;

@@ -165,6 +165,11 @@ void SimulatedTarget::arrive(Transfer transfer) {
     transfer.response = outcome ? fault->response_bytes : 0;
     if (fault->effect == Effect::hangs) takes = kResponseTimeout;
   }
+  // Such a target confirms a subject's records in order.
+  for (const auto& [at, earlier] : responses_) {
+    if (!setup_.joins_subjects) break;
+    if (earlier.transfer.record->subject == record.subject) takes = std::max(takes, at - world_.now());
+  }
   if (outcome) ++flow_.awaiting;
   responses_.emplace(world_.now() + takes, Response{transfer, std::move(outcome)});
 }
@@ -227,7 +232,7 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
   bool unreported = false;
   const auto give_up = [&](Transfer transfer) {
     transfer.cut = cut;
-    const bool requested = setup_.parallel && transfer.sent > 0;
+    const bool requested = setup_.sends_requests() && transfer.sent > 0;
     checks_.ended(transfer, std::nullopt);
     if (requested) return report(transfer.place, retry("no_answer"));
     if (setup_.parallel || !transfer.connected) note_unsent(transfer.place);

@@ -16,6 +16,9 @@ class HttpTargetFactory final : public TargetFactory {
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   std::vector<std::string_view> rejectable_codes() const override;
+  bool compresses() const override {
+    return options_.batch > 1 && (options_.body == HttpBody::lines || options_.compression != Compression::none);
+  }
 
   const HttpTargetOptions& options() const { return options_; }
   const std::string& verify_url() const { return verify_url_; }

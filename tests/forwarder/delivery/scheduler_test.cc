@@ -305,6 +305,30 @@ TEST_F(Scheduling, KeepOrder_BlocksOnlyTheSubjectOfAFailingRecord) {
   EXPECT_EQ(hub.arrived.size(), 59U);
 }
 
+TEST_F(Scheduling, KeepOrder_PassesAShortRunOfRejectedRecordsWithoutWaiting) {
+  constexpr std::uint64_t kBad = 16;
+  options.window.keep_order = true;
+  put(kBad + 20, "a");
+  answer([](std::uint64_t number) { return number > 10 && number <= 10 + kBad; }, rejected(Reason::rejected));
+  run_for(5s);
+  EXPECT_EQ(hub.arrived.size(), 20U);
+  EXPECT_TRUE(std::ranges::is_sorted(hub.arrived));
+  run_for(2h);
+  EXPECT_EQ(window().fates.rejected, kBad);
+  EXPECT_LE(hub.attempts.size(), 20 + 4 * kBad);
+}
+
+TEST_F(Scheduling, KeepOrder_PassesFewRecordsWhileTheTargetRejectsEverything) {
+  options.window.keep_order = true;
+  put(500, "a");
+  answer(always, rejected(Reason::rejected));
+  run_for(10min);
+  EXPECT_LE(std::ranges::max(hub.attempts), 24U);
+  heal();
+  run_for(10min);
+  EXPECT_EQ(hub.arrived.size(), 500U);
+}
+
 TEST_F(Scheduling, KeepOrder_RetriesARejectedRecord_AndThenTriesOneSuccessor) {
   options.window.keep_order = true;
   put(4, "a");
