@@ -8,7 +8,6 @@
 #include <memory>
 
 #include "appliance/carry/stick_loader.h"
-#include "appliance/cli/carry_unload.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
 #include "appliance/cli/console.h"
@@ -18,6 +17,7 @@
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/disk_guard.h"
+#include "appliance/gateway/stick_unloader.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -8,7 +8,7 @@
 #include <cstring>
 #include <utility>
 
-#include "appliance/cli/carry_user.h"
+#include "appliance/carry/carry_user.h"
 #include "appliance/cli/console.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/command_progress.h"

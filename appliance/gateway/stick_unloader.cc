@@ -1,4 +1,4 @@
-#include "appliance/cli/carry_unload.h"
+#include "appliance/gateway/stick_unloader.h"
 
 #include <fmt/format.h>
 
@@ -10,8 +10,8 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/carry/carry_user.h"
 #include "appliance/carry/stick.h"
-#include "appliance/cli/carry_user.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/relay.h"

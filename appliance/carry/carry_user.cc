@@ -1,4 +1,4 @@
-#include "appliance/cli/carry_user.h"
+#include "appliance/carry/carry_user.h"
 
 #include <fmt/format.h>
 #include <grp.h>
