@@ -44,6 +44,9 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
     refuse_keys(in, {"user", "password_file", "token_file", "creds_file", "nkey_file", "tls_ca", "tls_cert", "tls_key"},
                 "requires url");
   }
+  if (std::string listen; in.text("listen", listen, listen_rule)) {
+    if (const auto address = parse_listen_address(listen)) config.listener = GatewayListener{*address};
+  }
   if (!in.has("key_files"))
     in.complain("key_files", "is missing; list the gateway's private key, from `holdfast keygen --pair`");
   in.texts("key_files", config.key_files, path_rule, "is empty; list the gateway's private key");

@@ -8,15 +8,24 @@
 #include <vector>
 
 #include "appliance/config/config_file.h"
+#include "appliance/http/listen_address.h"
 #include "forwarder/clients/nats/nats_connection.h"
 
 namespace holdfast {
 
 class WriterName;
 
+// Where a gateway receives bundles over HTTP.
+struct GatewayListener {
+  ListenAddress address;
+  std::string tls_cert{}, tls_key{};  // empty: plain HTTP
+  Nanoseconds answer_within = std::chrono::seconds(50);
+};
+
 // Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web` and the log settings.
 struct GatewayConfig : Config {
-  std::optional<NatsOptions> nats;  // empty without `url`; only `carry unload` works then
+  std::optional<NatsOptions> nats;          // empty without `url`
+  std::optional<GatewayListener> listener;  // empty without `listen`; with neither, only `carry unload` works
   std::vector<std::string> key_files;
   std::string devices;  // the file
   std::string subject = "holdfast.gateway";

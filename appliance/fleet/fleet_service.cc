@@ -5,19 +5,21 @@
 
 namespace holdfast {
 
-FleetService::FleetService(const FleetOptions& options, Log& log)
-    : recorder_(std::make_unique<FleetRecorder>(options.server, options.bucket, log)),
-      monitor_(options.follow ? std::make_unique<FleetMonitor>(options.server, options.bucket, log) : nullptr) {}
+FleetService::FleetService(const FleetOptions& options, Log& log) {
+  if (!options.server) return;
+  recorder_ = std::make_unique<FleetRecorder>(*options.server, options.bucket, log);
+  if (options.follow) monitor_ = std::make_unique<FleetMonitor>(*options.server, options.bucket, log);
+}
 
 FleetService::~FleetService() = default;
 
 void FleetService::note_bundle(const PublicKey& device, const std::string& site,
                                const std::optional<DeviceHealth>& health) {
-  recorder_->add(device.fingerprint(), {site, system_clock().wall().since_1970, health});
+  if (recorder_) recorder_->add(device.fingerprint(), {site, system_clock().wall().since_1970, health});
 }
 
 std::string FleetService::problem() const {
-  std::string text = recorder_->problem();
+  std::string text = recorder_ ? recorder_->problem() : "";
   return text.empty() && monitor_ ? monitor_->problem() : text;
 }
 

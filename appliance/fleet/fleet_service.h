@@ -23,7 +23,7 @@ inline constexpr const char* kFleetBucketAlert = "fleet_bucket";
 inline constexpr std::size_t kWorstDevices = 40;
 
 struct FleetOptions {
-  NatsOptions server;
+  std::optional<NatsOptions> server;  // empty: there is no bucket
   std::string bucket;
   bool follow = true;  // false if nothing calls view(), as without [web]
 };
@@ -45,8 +45,8 @@ class FleetService {
   FleetView view(std::span<const FleetMember> members) const;
 
  private:
-  std::unique_ptr<FleetRecorder> recorder_;
-  std::unique_ptr<FleetMonitor> monitor_;  // null unless it follows
+  std::unique_ptr<FleetRecorder> recorder_;  // null without a server
+  std::unique_ptr<FleetMonitor> monitor_;    // null unless it follows
 };
 
 }  // namespace holdfast

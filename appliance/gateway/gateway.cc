@@ -32,13 +32,13 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
 
 }  // namespace
 
-Gateway::Gateway(const GatewayConfig& config, const NatsOptions& server, const Authenticator& authenticator, Log& log,
+Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
                  const Relay::MakeTarget& make)
     : authenticator_(authenticator),
       refusals_(log),
-      fleet_({server, config.fleet_bucket, config.web.listen.has_value()}, log),
+      fleet_({config.nats, config.fleet_bucket, config.web.listen.has_value()}, log),
       requests_(
-          server, config.subject, [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
+          config, authenticator, [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
       relay_(config, RelayMode::live, make),
       opener_([this] { open_bundles(); }) {
   (void)::pthread_setname_np(opener_.native_handle(), "open bundles");
@@ -116,7 +116,8 @@ bool Gateway::is_hung() const {
 
 GatewayStatus Gateway::status() const {
   GatewayStatus status;
-  status.nats = requests_.state();
+  status.transports = requests_.states();
+  status.requests = combined_state(status.transports);
   status.stopping = stopping_;
   status.uptime = Progress::now() - started_at_;
   const auto table = authenticator_.devices();
@@ -130,7 +131,9 @@ GatewayStatus Gateway::status() const {
   status.targets = relay_.status();
 
   std::vector<Alert>& alerts = status.alerts;
-  if (!status.nats.error.empty()) alerts.push_back({"not_subscribed", "", status.nats.error});
+  for (const RequestServer::State& transport : status.transports) {
+    if (!transport.error.empty()) alerts.push_back({transport.alert, "", transport.error});
+  }
   for (const std::string& text : authenticator_.alerts())
     alerts.push_back({"file_unusable", "", text + "; its previous content stays in use", "repair the file"});
   if (status.bad_lines > 0)

@@ -1,4 +1,4 @@
-// A running gateway: it receives bundles from NATS, opens them on one thread, relays their records, and replies with
+// A running gateway: it receives bundles, opens them on one thread, relays their records, and replies with
 // receipts. It keeps nothing that a crash could lose: a device resends whatever has no receipt.
 //
 // Threads: any, except for stop() and the destructor.
@@ -17,7 +17,7 @@
 #include "appliance/gateway/bundle_queue.h"
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay.h"
-#include "appliance/gateway/request_server.h"
+#include "appliance/gateway/request_servers.h"
 #include "appliance/gateway/shared_key_sites.h"
 
 namespace holdfast {
@@ -27,7 +27,8 @@ namespace holdfast {
 inline constexpr std::size_t kGatewayMemoryBytes = std::size_t{40} << 20;
 
 struct GatewayStatus {
-  RequestServer::State nats;
+  std::vector<RequestServer::State> transports;
+  RequestServer::State requests;  // of all transports together
   bool stopping = false;
   Nanoseconds uptime{0};
   std::uint64_t devices = 0, bad_lines = 0;
@@ -41,7 +42,7 @@ struct GatewayStatus {
 class Gateway {
  public:
   // `authenticator` and `log` outlive it.
-  Gateway(const GatewayConfig& config, const NatsOptions& server, const Authenticator& authenticator, Log& log,
+  Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
           const Relay::MakeTarget& make = make_target);
   ~Gateway();
   Gateway(const Gateway&) = delete;
@@ -73,7 +74,7 @@ class Gateway {
   MemoryBudget memory_{kGatewayMemoryBytes};
   BundleQueue queue_;
   FleetService fleet_;
-  RequestServer requests_;
+  RequestServers requests_;
   Relay relay_;
   std::thread opener_;
 };

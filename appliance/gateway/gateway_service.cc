@@ -117,7 +117,7 @@ class GatewayProcess {
 
   // Ready even if the first connection failed: a restart would not bring the server back.
   void notify(const GatewayStatus& status) {
-    if (status.nats.attempted && !std::exchange(ready_, true)) notify_ready();
+    if (status.requests.attempted && !std::exchange(ready_, true)) notify_ready();
     if (Progress::now() < notify_at_) return;
     notify_at_ = Progress::now() + kNotifyInterval;
     notify_watchdog();
@@ -143,12 +143,11 @@ int run_gateway(const std::string& config_file) {
   LoadedGatewayConfig loaded = load_gateway_config(config_file);
   const GatewayConfig& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
-  if (loaded.ok() && !config.nats)
+  if (loaded.ok() && !config.nats && !config.listener)
     loaded.errors.push_back({config.lines.line, "gateway.url",
-                             "is missing; without a NATS server, this file serves only `holdfast carry unload`"});
+                             "is missing; without url or listen, this file serves only `holdfast carry unload`"});
   log_config_errors(log, config_file, loaded);
-  if (!loaded.ok() || !config.nats) return kExitUsage;
-  const NatsOptions& server = *config.nats;
+  if (!loaded.ok()) return kExitUsage;
   for (const Finding& finding : loaded.warnings)
     log.warning("configuration", {{"what", OwnWords{finding_text(config_file, finding)}}});
   const auto authenticator = Authenticator::create(config.key_files, config.devices);
@@ -159,7 +158,7 @@ int run_gateway(const std::string& config_file) {
 
   log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
   GatewayProcess process(config_file, config, **authenticator, log);
-  Gateway gateway(config, server, **authenticator, log);
+  Gateway gateway(config, **authenticator, log);
   const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config.appliance.site), log);
   // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
   if (!process.supervise(gateway, signals)) {

@@ -16,7 +16,7 @@ namespace {
 constexpr std::chrono::seconds kGatewayPageRefresh{30};
 
 bool is_ready(const GatewayStatus& status) {
-  return status.nats.subscribed && !status.stopping;
+  return status.requests.receiving && !status.stopping;
 }
 
 void add_relay_metrics(MetricSet& out, const RelayTargetStatus& target) {
@@ -48,10 +48,10 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
   out.add("gateway_bundles_total", "Authentic bundles that were relayed.", status.bundles);
   out.add("gateway_bundle_bytes_total", "Their size as received.", status.bundle_bytes);
   out.add("gateway_records_total", "Their records.", status.records);
-  out.add("gateway_bundles_in_progress", "Bundles that have no reply yet.", status.nats.in_progress);
+  out.add("gateway_bundles_in_progress", "Bundles that have no reply yet.", status.requests.in_progress);
   out.add("gateway_memory_bytes", "Memory reserved for those bundles.", status.memory_bytes);
   out.add("gateway_memory_limit_bytes", "The limit of that memory.", std::uint64_t{kGatewayMemoryBytes});
-  out.add("gateway_ignored_messages_total", "Messages without an inbox to reply to.", status.nats.ignored);
+  out.add("gateway_ignored_messages_total", "Messages without an inbox to reply to.", status.requests.ignored);
   for (const auto& [code, count] : status.refusals)
     out.add("gateway_refusals_total", "Bundles refused in whole or in part.", count, {{"code", std::string(code)}});
   for (const RelayTargetStatus& target : status.targets) add_relay_metrics(out, target);
@@ -80,7 +80,7 @@ Html gateway_figures(const GatewayStatus& status) {
   return Html::markup(
       "<section id=\"figures\"><dl>{}{}{}{}</dl></section>",
       {figure("Enrolled keys", status.devices), figure("Bundles since start", status.bundles),
-       figure("Records since start", status.records), figure("Bundles in progress", status.nats.in_progress)});
+       figure("Records since start", status.records), figure("Bundles in progress", status.requests.in_progress)});
 }
 
 Html gateway_row(std::string_view name, const char* tone, std::string_view badge, std::string_view note) {
@@ -129,7 +129,7 @@ WebContent gateway_web_content(const Gateway& gateway, const std::string& name) 
   content.not_ready = [&gateway]() -> std::vector<std::string> {
     const GatewayStatus status = gateway.status();
     if (is_ready(status)) return {};
-    return {status.nats.attempted ? status.nats.error : "connecting"};
+    return {status.requests.attempted ? status.requests.error : "connecting"};
   };
   return content;
 }

@@ -1,89 +1,50 @@
-// Serves requests on a NATS subject as a member of the gateways' queue group, and reconnects for as long as it exists.
-// Until a request has its reply, the sender gets an empty message every five seconds.
+// A transport on which a gateway receives messages: one message in, one reply out.
 //
-// Threads: any. The handler runs on a thread of the client library, which queues without limit, so it must be quick.
+// Threads: any. The handler runs on a thread of the transport, so it must be quick.
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
-#include <map>
-#include <mutex>
-#include <stop_token>
 #include <string>
-#include <thread>
-#include <vector>
 
-#include "appliance/base/log.h"
-#include "forwarder/clients/nats/nats_connection.h"
+#include "crypto/bytes.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
-
-inline constexpr const char* kGatewayQueueGroup = "holdfast-gateway";
-
-// A sender chooses its reply subject, and must not make the gateway publish into a stream or to the JetStream API.
-bool is_inbox_subject(std::string_view subject);
 
 class RequestServer {
  public:
   // Every request must get one call of reply().
   using Handler = std::function<void(std::uint64_t request, ByteView payload)>;
+  // Makes a reply from what is known so far. It is called on another thread, possibly while reply() is.
+  using EarlyReply = std::function<Bytes()>;
 
   struct State {
-    bool attempted = false;  // the first attempt to connect is over
-    bool subscribed = false;
-    std::string error;  // why it is not subscribed
+    const char* transport = "";
+    const char* alert = "";  // the code for `error`
+    bool attempted = false;  // the first attempt to connect or listen is over
+    bool receiving = false;
+    std::string error;  // why it is not receiving
     std::uint64_t in_progress = 0;
-    std::uint64_t ignored = 0;  // messages without an inbox to reply to
+    std::uint64_t ignored = 0;  // messages without an address to reply to
   };
 
-  // `log` outlives it.
-  RequestServer(NatsOptions server, std::string subject, Handler handler, Log& log);
-  // Sends the replies that it has, if it is connected. The handler is not called afterwards.
-  ~RequestServer();
+  RequestServer() = default;
+  // Sends the replies that it has, if it can. The handler is not called afterwards.
+  virtual ~RequestServer() = default;
   RequestServer(const RequestServer&) = delete;
   RequestServer& operator=(const RequestServer&) = delete;
 
+  // Once. The server keeps trying to receive for as long as it exists.
+  virtual void start(Handler handler) = 0;
   // Never waits for the network. A reply can be lost; the sender then repeats its request.
-  void reply(std::uint64_t request, Bytes payload);
+  virtual void reply(std::uint64_t request, Bytes payload) = 0;
+  // A transport that cannot wait for reply() any longer sends this instead; by default, it says that the gateway is
+  // busy. reply() must still be called. Does nothing if it has been.
+  virtual void set_early_reply(std::uint64_t /*request*/, const EarlyReply& /*make*/) {}
   // Waits until every request has its reply, at most for `limit`.
-  bool finish_requests(Nanoseconds limit);
-  State state() const;
-
- private:
-  struct Request {
-    std::string inbox;
-    Nanoseconds heartbeat_at{0};
-  };
-  struct Reply {
-    std::string inbox;
-    Bytes payload;
-  };
-
-  void run();
-  // Returns when the connection ends. Ok means that it must stop.
-  Result<void> connect_and_serve();
-  Result<void> send_replies(NatsConnection& connection);
-  void add_heartbeats(std::vector<Reply>& replies, Nanoseconds now);
-  void receive(const NatsMessage& message);
-  void end_connection(std::string why);
-
-  const NatsOptions server_;
-  const std::string subject_;
-  const Handler handler_;
-  Log& log_;
-  std::stop_source stop_;
-
-  mutable std::mutex mutex_;
-  std::condition_variable changed_, finished_;
-  State state_;
-  std::string ended_;  // why the current connection cannot be used; empty while it can
-  std::uint64_t last_request_ = 0;
-  std::map<std::uint64_t, Request> requests_;
-  std::vector<Reply> replies_;
-  std::size_t reply_bytes_ = 0;
-
-  std::thread thread_;
+  virtual bool finish_requests(Nanoseconds limit) = 0;
+  virtual State state() const = 0;
 };
 
 }  // namespace holdfast

@@ -11,6 +11,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
 #include "forwarder/send_queue.h"
+#include "forwarder/targets/gateway/gateway_links.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -196,7 +197,7 @@ class GatewayTarget::Exchange {
   }
 
   Result<void> send(BundlePlanner::Plan plan, const Sealed& sealed) {
-    const auto request = link_.send(sealed.message);
+    const auto request = link_.send(sealed.message, std::ranges::any_of(plan, &BundlePlanner::Entry::urgent));
     if (!request.ok()) return request.error();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;
@@ -310,8 +311,8 @@ Result<void> GatewayTarget::connect() {
   std::unique_ptr<GatewayLink> link;
   if (!link_ || !link_->alive()) {
     disconnect();
-    link = std::make_unique<GatewayLink>(options_.subject, options_.silence_limit, patience_);
-    HOLDFAST_TRY(link->connect(options_.nats, stop_.get_token()));
+    link = make_gateway_link(options_, patience_);
+    HOLDFAST_TRY(link->connect(stop_.get_token()));
   }
   const std::lock_guard lock(mutex_);
   if (link) link_ = std::move(link);

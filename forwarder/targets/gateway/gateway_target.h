@@ -1,4 +1,4 @@
-// Sends records to a gateway as bundles, in NATS requests (docs/targets/gateway.md).
+// Sends records to a gateway as bundles, over a GatewayLink (docs/targets/gateway.md).
 //
 // A record is reported as delivered, duplicate or rejected by the gateway only through an authentic receipt for its own
 // bundle. Any other reply holds the target. So does none, unless other bundles got receipts meanwhile. Connects when
@@ -17,6 +17,8 @@
 #include <stop_token>
 #include <string>
 
+#include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/net/bounded_call.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/gateway/bundle_planner.h"
 #include "forwarder/targets/gateway/channel_files.h"

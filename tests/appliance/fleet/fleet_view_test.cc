@@ -281,9 +281,9 @@ TEST(ContactQueue, CoalescesWrites_AndKeepsTheNewestValue) {
 class FleetBucket : public testing::Test {
  protected:
   static FleetOptions options_for(const std::string& url, bool follow = true) {
-    FleetOptions options{{}, "fleet", follow};
-    options.server.url = url;
-    return options;
+    NatsOptions server;
+    server.url = url;
+    return {server, "fleet", follow};
   }
   static void report(FleetService& gateway, const FleetMember& device, const std::optional<DeviceHealth>& health) {
     gateway.note_bundle(device.key, device.site, health);

@@ -6,6 +6,7 @@
 #include <deque>
 #include <future>
 
+#include "appliance/gateway/nats_request_server.h"
 #include "appliance/gateway/relay_window.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"

@@ -1,4 +1,4 @@
-#include "forwarder/targets/gateway/gateway_link.h"
+#include "forwarder/targets/gateway/nats_gateway_link.h"
 
 #include <algorithm>
 #include <utility>
@@ -35,10 +35,16 @@ std::string short_inbox() {
 
 }  // namespace
 
-GatewayLink::GatewayLink(std::string subject, Nanoseconds silence_limit, GatewayPatience& patience)
-    : subject_(std::move(subject)), inbox_(short_inbox()), silence_limit_(silence_limit), patience_(patience) {}
+NatsGatewayLink::NatsGatewayLink(NatsOptions options, std::string subject, Nanoseconds silence_limit,
+                                 GatewayPatience& patience)
+    : options_(std::move(options)),
+      subject_(std::move(subject)),
+      inbox_(short_inbox()),
+      silence_limit_(silence_limit),
+      patience_(patience) {}
 
-Result<void> GatewayLink::connect(NatsOptions options, const std::stop_token& stop) {
+Result<void> NatsGatewayLink::connect(const std::stop_token& stop) {
+  NatsOptions options = options_;
   options.pings_time_out = false;
   options.stall_limit = std::max(options.stall_limit, kStallLimits * silence_limit_);
   options.connect_limit *= patience_.connect_factor;
@@ -59,7 +65,7 @@ Result<void> GatewayLink::connect(NatsOptions options, const std::stop_token& st
   return connection_->subscribe(inbox_ + '*', [this](const NatsMessage& message) { on_reply(message); });
 }
 
-Result<std::uint64_t> GatewayLink::send(ByteView message) {
+Result<std::uint64_t> NatsGatewayLink::send(ByteView message, bool /*urgent*/) {
   const std::uint64_t number = ++last_number_;
   {
     const std::lock_guard lock(mutex_);
@@ -79,7 +85,7 @@ Result<std::uint64_t> GatewayLink::send(ByteView message) {
   return number;
 }
 
-Result<std::vector<GatewayLink::Response>> GatewayLink::receive(const std::function<void()>& meanwhile) {
+Result<std::vector<GatewayLink::Response>> NatsGatewayLink::receive(const std::function<void()>& meanwhile) {
   std::unique_lock lock(mutex_);
   changed_.wait_for(lock, kReceivePoll, [&] { return !responses_.empty() || !alive(); });
   if (!responses_.empty()) return std::exchange(responses_, {});
@@ -95,22 +101,22 @@ Result<std::vector<GatewayLink::Response>> GatewayLink::receive(const std::funct
   return std::exchange(responses_, {});
 }
 
-std::vector<GatewayLink::Response> GatewayLink::take_responses() {
+std::vector<GatewayLink::Response> NatsGatewayLink::take_responses() {
   const std::lock_guard lock(mutex_);
   return std::exchange(responses_, {});
 }
 
-void GatewayLink::abort() {
+void NatsGatewayLink::abort() {
   connection_->abort();
   wake();
 }
 
-void GatewayLink::wake() {
+void NatsGatewayLink::wake() {
   const std::lock_guard lock(mutex_);
   changed_.notify_all();
 }
 
-void GatewayLink::on_reply(const NatsMessage& message) {
+void NatsGatewayLink::on_reply(const NatsMessage& message) {
   constexpr int kNoResponders = 503;
   const std::string_view subject = message.subject();
   const auto number = parse_decimal<std::uint64_t>(subject.substr(std::min(inbox_.size(), subject.size())));
@@ -135,7 +141,7 @@ void GatewayLink::on_reply(const NatsMessage& message) {
 }
 
 // The server does not say which message it refused, but all have the same subject.
-void GatewayLink::on_denied(bool subscription) {
+void NatsGatewayLink::on_denied(bool subscription) {
   const std::lock_guard lock(mutex_);
   if (subscription) cannot_subscribe_ = true;
   while (!requests_.empty()) finish(requests_.begin()->first, kGatewayNotPermitted);
@@ -143,14 +149,14 @@ void GatewayLink::on_denied(bool subscription) {
 }
 
 // The server receives requests in order.
-void GatewayLink::note_reached(std::uint64_t last, Moment now) {
+void NatsGatewayLink::note_reached(std::uint64_t last, Moment now) {
   for (auto& [number, request] : requests_) {
     if (number <= last && !request.reached_at) request.reached_at = request.heard_at = moved_at_ = now;
   }
 }
 
 // A round trip has ended, so a reply that was sent before it began would have arrived.
-void GatewayLink::give_up_silent(Moment round_trip_began) {
+void NatsGatewayLink::give_up_silent(Moment round_trip_began) {
   for (auto next = requests_.begin(); next != requests_.end();) {
     const auto current = next++;
     if (current->second.reached_at && round_trip_began - current->second.heard_at >= silence_limit_)
@@ -158,13 +164,13 @@ void GatewayLink::give_up_silent(Moment round_trip_began) {
   }
 }
 
-void GatewayLink::finish(std::uint64_t number, const char* failure, ByteView reply) {
+void NatsGatewayLink::finish(std::uint64_t number, const char* failure, ByteView reply) {
   requests_.erase(number);
   responses_.push_back({number, failure, Bytes(reply.begin(), reply.end())});
   changed_.notify_all();
 }
 
-bool GatewayLink::needs_test(Moment now) const {
+bool NatsGatewayLink::needs_test(Moment now) const {
   return std::ranges::any_of(requests_, [&](const auto& entry) {
     const Request& request = entry.second;
     if (request.reached_at) return now - request.heard_at >= silence_limit_;
@@ -175,7 +181,7 @@ bool GatewayLink::needs_test(Moment now) const {
 }
 
 // In silence limits: how long the bytes that precede the next reply may need on a slow link.
-double GatewayLink::transfer_limits() const {
+double NatsGatewayLink::transfer_limits() const {
   std::size_t first = 0, total = 0;
   for (const auto& [number, request] : requests_) {
     if (request.reached_at) continue;
@@ -187,7 +193,7 @@ double GatewayLink::transfer_limits() const {
 
 // A ping queues behind the requests, and its pong behind the replies. So the pong proves that the server has every
 // request, and that a silence was the gateway's and not the link's.
-Result<void> GatewayLink::test_link(const std::function<void()>& meanwhile) {
+Result<void> NatsGatewayLink::test_link(const std::function<void()>& meanwhile) {
   std::unique_lock lock(mutex_);
   const std::uint64_t replies = replies_, last = last_number_;
   const double needed = transfer_limits();

@@ -1,4 +1,4 @@
-#include "appliance/gateway/request_server.h"
+#include "appliance/gateway/nats_request_server.h"
 
 #include <pthread.h>
 
@@ -27,25 +27,28 @@ bool is_inbox_subject(std::string_view subject) {
   return is_inbox && subject.size() <= kLongestInbox && valid_subject(subject);
 }
 
-RequestServer::RequestServer(NatsOptions server, std::string subject, Handler handler, Log& log)
-    : server_(std::move(server)),
-      subject_(std::move(subject)),
-      handler_(std::move(handler)),
-      log_(log),
-      thread_([this] { run(); }) {
+NatsRequestServer::NatsRequestServer(NatsOptions server, std::string subject, Log& log)
+    : server_(std::move(server)), subject_(std::move(subject)), log_(log) {
+  state_.transport = "nats";
+  state_.alert = "not_subscribed";
+}
+
+void NatsRequestServer::start(Handler handler) {
+  handler_ = std::move(handler);
+  thread_ = std::thread([this] { run(); });
   (void)::pthread_setname_np(thread_.native_handle(), "replies");
 }
 
-RequestServer::~RequestServer() {
+NatsRequestServer::~NatsRequestServer() {
   stop_.request_stop();
   {
     const std::lock_guard lock(mutex_);
     changed_.notify_all();
   }
-  thread_.join();
+  if (thread_.joinable()) thread_.join();
 }
 
-void RequestServer::receive(const NatsMessage& message) {
+void NatsRequestServer::receive(const NatsMessage& message) {
   if (!is_inbox_subject(message.reply())) {
     log_.warning("ignored a message whose reply subject is not an inbox; check who publishes to the gateway's subject");
     const std::lock_guard lock(mutex_);
@@ -61,7 +64,7 @@ void RequestServer::receive(const NatsMessage& message) {
   handler_(request, message.payload());
 }
 
-void RequestServer::reply(std::uint64_t request, Bytes payload) {
+void NatsRequestServer::reply(std::uint64_t request, Bytes payload) {
   {
     const std::lock_guard lock(mutex_);
     auto entry = requests_.extract(request);
@@ -74,25 +77,25 @@ void RequestServer::reply(std::uint64_t request, Bytes payload) {
   changed_.notify_one();
 }
 
-bool RequestServer::finish_requests(Nanoseconds limit) {
+bool NatsRequestServer::finish_requests(Nanoseconds limit) {
   std::unique_lock lock(mutex_);
   return finished_.wait_for(lock, limit, [this] { return requests_.empty(); });
 }
 
-RequestServer::State RequestServer::state() const {
+RequestServer::State NatsRequestServer::state() const {
   const std::lock_guard lock(mutex_);
   State state = state_;
   state.in_progress = requests_.size();
   return state;
 }
 
-void RequestServer::end_connection(std::string why) {
+void NatsRequestServer::end_connection(std::string why) {
   const std::lock_guard lock(mutex_);
   if (ended_.empty()) ended_ = std::move(why);
   changed_.notify_one();
 }
 
-void RequestServer::run() {
+void NatsRequestServer::run() {
   std::mt19937_64 random(std::random_device{}());
   Backoff backoff;
   while (!stop_.stop_requested()) {
@@ -101,9 +104,9 @@ void RequestServer::run() {
     if (served || stop_.stop_requested()) return;
     std::unique_lock lock(mutex_);
     const bool is_news = state_.error != served.error().text;
-    if (state_.subscribed && Progress::now() - began > kReconnectBackoff.cap) backoff.reset();
+    if (state_.receiving && Progress::now() - began > kReconnectBackoff.cap) backoff.reset();
     state_.attempted = true;
-    state_.subscribed = false;
+    state_.receiving = false;
     state_.error = served.error().text;
     lock.unlock();
     if (is_news) log_.warning("not receiving bundles; reconnecting", {{"error", served.error()}});
@@ -113,7 +116,7 @@ void RequestServer::run() {
   }
 }
 
-Result<void> RequestServer::connect_and_serve() {
+Result<void> NatsRequestServer::connect_and_serve() {
   NatsEvents events;
   events.lost = [this] { end_connection("the connection to the NATS server was lost"); };
   events.subscription_refused = [this] {
@@ -131,7 +134,7 @@ Result<void> RequestServer::connect_and_serve() {
   {
     const std::lock_guard lock(mutex_);
     if (!ended_.empty()) return Error{ErrorKind::unavailable, ended_};
-    state_.attempted = state_.subscribed = true;
+    state_.attempted = state_.receiving = true;
     state_.error.clear();
   }
   log_.info("receiving bundles", {{"subject", ConfigName{subject_}}});
@@ -139,7 +142,7 @@ Result<void> RequestServer::connect_and_serve() {
   return connection.flush(kLastFlushLimit);
 }
 
-void RequestServer::add_heartbeats(std::vector<Reply>& replies, Nanoseconds now) {
+void NatsRequestServer::add_heartbeats(std::vector<Reply>& replies, Nanoseconds now) {
   for (auto& [number, request] : requests_) {
     if (request.heartbeat_at > now + kHeartbeatScanInterval) continue;
     request.heartbeat_at = now + kHeartbeatInterval;
@@ -147,7 +150,7 @@ void RequestServer::add_heartbeats(std::vector<Reply>& replies, Nanoseconds now)
   }
 }
 
-Result<void> RequestServer::send_replies(NatsConnection& connection) {
+Result<void> NatsRequestServer::send_replies(NatsConnection& connection) {
   Nanoseconds scan_at{0};
   for (bool stopping = false; !stopping;) {
     std::vector<Reply> replies;

@@ -1,0 +1,75 @@
+// Serves requests on a NATS subject as a member of the gateways' queue group, and reconnects for as long as it exists.
+// Until a request has its reply, the sender gets an empty message every five seconds.
+//
+// Threads: any. The handler runs on a thread of the client library, which queues without limit, so it must be quick.
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <stop_token>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "appliance/base/log.h"
+#include "appliance/gateway/request_server.h"
+#include "forwarder/clients/nats/nats_connection.h"
+
+namespace holdfast {
+
+inline constexpr const char* kGatewayQueueGroup = "holdfast-gateway";
+
+// A sender chooses its reply subject, and must not make the gateway publish into a stream or to the JetStream API.
+bool is_inbox_subject(std::string_view subject);
+
+class NatsRequestServer final : public RequestServer {
+ public:
+  // `log` outlives it.
+  NatsRequestServer(NatsOptions server, std::string subject, Log& log);
+  ~NatsRequestServer() override;
+
+  void start(Handler handler) override;
+  void reply(std::uint64_t request, Bytes payload) override;
+  bool finish_requests(Nanoseconds limit) override;
+  State state() const override;
+
+ private:
+  struct Request {
+    std::string inbox;
+    Nanoseconds heartbeat_at{0};
+  };
+  struct Reply {
+    std::string inbox;
+    Bytes payload;
+  };
+
+  void run();
+  // Returns when the connection ends. Ok means that it must stop.
+  Result<void> connect_and_serve();
+  Result<void> send_replies(NatsConnection& connection);
+  void add_heartbeats(std::vector<Reply>& replies, Nanoseconds now);
+  void receive(const NatsMessage& message);
+  void end_connection(std::string why);
+
+  const NatsOptions server_;
+  const std::string subject_;
+  Handler handler_;
+  Log& log_;
+  std::stop_source stop_;
+
+  mutable std::mutex mutex_;
+  std::condition_variable changed_, finished_;
+  State state_;
+  std::string ended_;  // why the current connection cannot be used; empty while it can
+  std::uint64_t last_request_ = 0;
+  std::map<std::uint64_t, Request> requests_;
+  std::vector<Reply> replies_;
+  std::size_t reply_bytes_ = 0;
+
+  std::thread thread_;
+};
+
+}  // namespace holdfast

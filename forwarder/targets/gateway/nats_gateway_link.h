@@ -1,0 +1,79 @@
+// Requests to a gateway over one NATS connection, and their timeouts (docs/targets/gateway.md, "Wire protocol").
+//
+// A slow link is not a failure. A request is given up only after it has provably reached the server, and the gateway
+// has then been silent about it for the silence limit. Each request has its own reply subject, which is never reused.
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "forwarder/clients/nats/nats_connection.h"
+#include "forwarder/net/bounded_call.h"
+#include "forwarder/targets/gateway/gateway_link.h"
+
+namespace holdfast {
+
+class NatsGatewayLink final : public GatewayLink {
+ public:
+  // `patience` must outlive the link.
+  NatsGatewayLink(NatsOptions options, std::string subject, Nanoseconds silence_limit, GatewayPatience& patience);
+
+  Result<void> connect(const std::stop_token& stop) override;
+  bool alive() const override { return connection_->alive() && !cannot_subscribe_; }
+  std::size_t max_payload() const override { return connection_->max_payload(); }
+  Result<std::uint64_t> send(ByteView message, bool urgent) override;
+  // If nothing has moved for a while, it waits until the server responds.
+  Result<std::vector<Response>> receive(const std::function<void()>& meanwhile) override;
+  std::vector<Response> take_responses() override;
+  void abort() override;
+
+ private:
+  struct Request {
+    std::size_t bytes = 0;
+    Moment sent_at;
+    std::optional<Moment> reached_at;  // when the server was first known to have it
+    Moment heard_at;                   // likewise, or the latest keep-alive
+  };
+
+  // These three are called by the client library.
+  void on_reply(const NatsMessage& message);
+  void on_denied(bool subscription);
+  void wake();
+  // The caller of these five holds the mutex.
+  void note_reached(std::uint64_t last, Moment now);
+  void give_up_silent(Moment round_trip_began);
+  void finish(std::uint64_t number, const char* failure, ByteView reply = {});
+  bool needs_test(Moment now) const;
+  double transfer_limits() const;
+
+  Result<void> test_link(const std::function<void()>& meanwhile);
+
+  const NatsOptions options_;
+  const std::string subject_;
+  const std::string inbox_;  // ends with a dot
+  const Nanoseconds silence_limit_;
+  GatewayPatience& patience_;
+  std::uint64_t last_number_ = 0;
+  std::uint64_t bytes_arrived_ = 0;
+  std::atomic<bool> cannot_subscribe_ = false;  // only a new connection tries again
+
+  std::mutex mutex_;  // guards the next five
+  std::condition_variable changed_;
+  std::map<std::uint64_t, Request> requests_;
+  std::vector<Response> responses_;
+  std::uint64_t replies_ = 0;  // including keep-alives
+  Moment moved_at_;            // when a request last came closer to the server
+
+  std::unique_ptr<NatsConnection> connection_;  // last, so that its callbacks end first
+};
+
+}  // namespace holdfast
