@@ -3,11 +3,25 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "spool/record/reason.h"
+
 namespace holdfast {
+
+// When a report was made, in terms that need no correct clock.
+struct ReportStamp {
+  std::uint32_t spool = 0;                     // from the digest of its id; a replaced card has another
+  std::uint64_t run = 0;                       // how often that spool has been opened
+  std::uint64_t monotonic_ms = 0;              // orders the reports of one run
+  std::uint64_t next_sequence = 0;             // the backlog has only records below it
+  std::optional<std::chrono::seconds> wall{};  // since 1970; empty unless the device trusts its clock
+
+  bool operator==(const ReportStamp&) const = default;
+};
 
 struct DeviceHealth {
   std::string version;
@@ -21,6 +35,9 @@ struct DeviceHealth {
   std::optional<std::chrono::seconds> next_contact_in;
   std::vector<std::string> holds;  // the codes of its alerts, the worst first
   bool waiting = false;            // it waits for an outage to end, and nothing needs attention
+  // Reports of earlier releases have neither of these.
+  std::optional<ReportStamp> stamp{};
+  std::map<Reason, std::uint64_t> quarantine_reasons{};
 
   bool operator==(const DeviceHealth&) const = default;
 };
