@@ -99,6 +99,12 @@ Channel::~Channel() {
   wipe(send_key_);
 }
 
+Channel Channel::peer_side() const {
+  Channel peer = *this;
+  peer.receive_key_.swap(peer.send_key_);
+  return peer;
+}
+
 void Channel::encrypt(ByteView plain, const Nonce& nonce, Bytes& message) const {
   const std::size_t associated = message.size();
   message.resize(associated + plain.size() + kTagBytes);

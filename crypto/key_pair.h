@@ -69,6 +69,8 @@ class Channel {
 
   const KeyId& device() const { return device_; }
   const KeyId& gateway() const { return gateway_; }
+  // The peer's side of the channel, which decrypts what this side has encrypted.
+  Channel peer_side() const;
 
   // Encrypts `plain` for the peer and appends it to `message`, whose content so far is the associated data.
   void encrypt(ByteView plain, const Nonce& nonce, Bytes& message) const;

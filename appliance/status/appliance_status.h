@@ -58,6 +58,7 @@ struct ApplianceStatus {
   std::vector<SourceView> sources;
   std::vector<TargetView> targets;
   std::vector<UplinkStatus> uplinks;
+  std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.
