@@ -98,6 +98,32 @@ std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>
   return deliver(bundle, places);
 }
 
+std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string_view subject) const {
+  if (!device.may_send(subject)) return hold_lane(kSubjectForbidden);
+  const Route* route = route_of(subject);
+  std::optional<Outcome> worst = hold_lane(kGatewayNoRoute);
+  if (route == nullptr) return worst;
+  for (const std::size_t index : route->targets) {
+    const RelayTarget& target = *targets_[index];
+    if (!target.is_required()) continue;
+    std::optional<Outcome> hold = target.expected_hold();
+    if (!hold) return std::nullopt;
+    if (target.serves_some_routes()) hold->kind = OutcomeKind::hold_lane;
+    if (worst->kind != OutcomeKind::hold_target) worst = std::move(hold);
+  }
+  return worst;
+}
+
+std::optional<Outcome> Relay::outage() const {
+  std::optional<Outcome> hold;
+  for (const auto& target : targets_) {
+    if (!target->is_required()) continue;
+    hold = target->expected_hold();
+    if (!hold) break;
+  }
+  return hold;
+}
+
 bool Relay::drain(Nanoseconds limit) {
   const Nanoseconds deadline = Progress::now() + limit;
   return std::ranges::all_of(targets_, [&](const auto& target) { return target->idle_by(deadline); });

@@ -9,6 +9,7 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -63,6 +64,14 @@ class Relay {
   std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle);
   // Delivers all records without waiting. `done` is called once, by this thread or a target's, and must return soon.
   void submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done);
+
+  // These two deliver nothing and return at once. A failing target counts as working again when a probe reaches it, and
+  // also after a wait, so that an attempt can find out (target_gate.h).
+  //
+  // The hold that a record would get; empty if at least one of its required targets may take it now.
+  std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const;
+  // The hold_target of one required target if all of them fail as a whole.
+  std::optional<Outcome> outage() const;
 
   // Waits until the optional targets have finished too. Returns false if `limit` passes first.
   bool drain(Nanoseconds limit);

@@ -79,6 +79,10 @@ void RelayTarget::offer(RelayWork work) {
   offered_.notify_one();
 }
 
+std::optional<Outcome> RelayTarget::expected_hold() const {
+  return gate_.hold(Progress::now());
+}
+
 void RelayTarget::finish(const RelayWork& work) {
   const std::lock_guard lock(mutex_);
   backlog_records_ -= work.items.size();
@@ -178,11 +182,15 @@ void RelayTarget::set_failure(const char* code, std::string error) {
 void RelayTarget::contact() {
   if (const Result<void> reached = target_->contact(); !reached) {
     set_failure(code_of(reached.error()), reached.error().text);
+    gate_.note_failed_contact(own_hold(code_of(reached.error())), Progress::now());
+    failure_stands_until_ = Nanoseconds(0);
     contact_at_ = Progress::now() + kIdleContactInterval;
     return;
   }
-  set_failure("", "");
+  gate_.note_contact();
   contact_at_.reset();
+  if (Progress::now() >= failure_stands_until_) return set_failure("", "");
+  if (failure_stands_until_ != Nanoseconds::max()) contact_at_ = failure_stands_until_;
 }
 
 void RelayTarget::observe(const KeyId& device, const DueRecord& record, Outcome& outcome) {
@@ -192,7 +200,9 @@ void RelayTarget::observe(const KeyId& device, const DueRecord& record, Outcome&
     proof_.note_accepted();
     held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
     // Not only at the end of the window, which can keep growing for a long time.
-    if (!std::exchange(accepted_any_, true)) set_failure("", "");
+    if (std::exchange(accepted_any_, true)) return;
+    set_failure("", "");
+    gate_.note_success();
     return;
   }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
@@ -224,12 +234,13 @@ void RelayTarget::deliver_window() {
   }
   const char* code = result ? "unreported" : code_of(result.error());
   if (!result) set_failure(code, result.error().text);
-  // Without the detail, the device's operator would look for the fault between the device and the gateway.
-  const Outcome unreported =
-      stopping ? stopping_outcome() : with_detail(hold_target(code), "at the gateway's target " + name_);
-  window_.close(unreported);
+  const bool target_named_hold = hold_.has_value();
+  window_.close(stopping ? stopping_outcome() : own_hold(code));
 
-  contact_at_ = result ? std::nullopt : std::optional(Progress::now() + kIdleContactInterval);
+  const Nanoseconds now = Progress::now();
+  failure_stands_until_ = result ? Nanoseconds::max() : now + kIdleContactInterval;
+  contact_at_ = result ? std::nullopt : std::optional(failure_stands_until_);
+  if (!hold_) gate_.note_success();
   if (accepted_any_ || !hold_) {
     failures_ = 0;
     first_failed_.reset();
@@ -237,7 +248,12 @@ void RelayTarget::deliver_window() {
     given_up_for_.clear();
   }
   if (result) set_failure(hold_ ? hold_->state : "", hold_ ? hold_->detail : "");
-  if (hold_) handle_failure(Outcome(*hold_));
+  if (!hold_) return;
+  const Outcome hold = *hold_;
+  handle_failure(hold);
+  if (gives_up_) return;
+  if (!accepted_any_) gate_.note_failure(hold, target_named_hold || several_failed_, now);
+  contact_at_ = now;  // to find out whether a contact shows this fault, and so its end
 }
 
 bool RelayTarget::skip_given_up() {

@@ -17,6 +17,7 @@
 
 #include "appliance/gateway/rejection_proof.h"
 #include "appliance/gateway/relay_window.h"
+#include "appliance/gateway/target_gate.h"
 
 namespace holdfast {
 
@@ -29,6 +30,9 @@ class RelayTarget {
   RelayTarget& operator=(const RelayTarget&) = delete;
 
   bool is_required() const { return required_; }
+  bool serves_some_routes() const { return serves_some_routes_; }
+  // A hold_target, unless an attempt is worthwhile.
+  std::optional<Outcome> expected_hold() const;
   // Never waits for the target. An optional target drops the work if its backlog is full.
   void offer(RelayWork work);
 
@@ -53,6 +57,10 @@ class RelayTarget {
   bool skip_given_up();
   void set_failure(const char* code, std::string error);
   void finish(const RelayWork& work);
+  // Without the detail, the device's operator would look for the fault between the device and the gateway.
+  Outcome own_hold(const char* code) const {
+    return with_detail(hold_target(code), "at the gateway's target " + name_);
+  }
 
   const std::string name_;
   const bool required_;
@@ -74,12 +82,14 @@ class RelayTarget {
   std::atomic<Nanoseconds> heard_at_{Nanoseconds::max()};  // max between calls
 
   HeldSubjects held_subjects_;
+  TargetGate gate_;
 
   // For the thread only.
   LanePauses lane_pauses_;
   RejectionProof proof_;
   RelayWindow window_;
   std::optional<Nanoseconds> contact_at_{Nanoseconds(0)};  // empty while the target is known to be reachable
+  Nanoseconds failure_stands_until_{0};                    // an earlier contact does not disprove it
   std::set<KeyId> held_devices_;                           // that got hold_target in this window
   std::optional<Outcome> hold_;                            // the first of those outcomes
   bool accepted_any_ = false;                              // in this window
