@@ -6,6 +6,7 @@
 #include "forwarder/net/nats_url.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
+#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -15,6 +16,13 @@ const char* nats_user_rule(std::string_view value) {
   const bool right = !value.empty() && value.size() <= kMaxUser && !value.starts_with(' ') && !value.ends_with(' ') &&
                      std::ranges::none_of(value, [](unsigned char c) { return c < ' '; });
   return right ? nullptr : "must be a user name of 1 to 1,024 bytes";
+}
+
+// Gateways reply only to such subjects, and no source or devices file lets a record use them by accident.
+const char* inbox_prefix_rule(std::string_view value) {
+  constexpr std::size_t kMaxPrefix = 128;
+  const bool right = value.starts_with("_INBOX") && is_printable_word(value, kMaxPrefix, "*>") && valid_subject(value);
+  return right ? nullptr : "must be a subject without wildcards that begins with _INBOX, such as \"_INBOX.truck-07\"";
 }
 
 // Whether the text of the file, as opposed to a variable, holds a password or a token.
@@ -65,6 +73,7 @@ NatsOptions read_address(ConfigTable& in, const std::string& name) {
   in.text("token_file", address.token_file, path_rule);
   in.text("creds_file", address.creds_file, path_rule);
   in.text("nkey_file", address.nkey_file, path_rule);
+  in.text("inbox_prefix", address.inbox_prefix, inbox_prefix_rule);
   read_tls_files(in, address);
   return address;
 }

@@ -43,6 +43,7 @@ struct NatsOptions {
   std::string tls_cert;
   std::string tls_key;
   std::string client_name = "holdfast";
+  std::string inbox_prefix = "_INBOX";  // the first tokens of every reply subject
   Nanoseconds connect_limit = std::chrono::seconds(10);
   Nanoseconds ping_interval = std::chrono::seconds(15);  // two unanswered ones end it
   // False for an owner that detects a dead link itself, because pings wait behind its data on a slow link.
@@ -107,6 +108,8 @@ class NatsConnection {
   // Until the connection is destroyed. Nothing is dropped by the library: what is asked for must be bounded.
   // With a `queue_group`, each message goes to only one of the group's subscribers.
   Result<void> subscribe(const std::string& subject, Callback callback, const std::string& queue_group = {});
+  // Ends the subscriptions in that group. Messages that are already on their way are still passed to the callback.
+  Result<void> leave_queue_group(const std::string& queue_group);
   // A subject that only this connection uses, for replies.
   std::string new_inbox();
 
