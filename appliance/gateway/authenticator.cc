@@ -38,7 +38,7 @@ struct ForeignSite {
 // A key with another device's site would make the target drop that device's record as a duplicate.
 std::optional<ForeignSite> foreign_site(const Bundle& bundle, const EnrolledDevice& device, const DeviceTable& table) {
   const BundleOrigin& origin = bundle.origin;
-  if (origin.site != device.site)
+  if (!device.answers_to(origin.site))
     return ForeignSite{origin.site, fmt::format("the device's key is enrolled as {}, but its `site` is {}; correct "
                                                 "`site` on the device, or its line in the gateway's devices file",
                                                 device.site, origin.site)};
@@ -63,7 +63,7 @@ bool has_hashed_key(const DueRecord& record) {
 }  // namespace
 
 const std::string& AuthenticBundle::site() const {
-  return device.was_named(content.origin.key_site) ? content.origin.key_site : content.origin.site;
+  return device.was_named(content.origin.key_site) ? content.origin.key_site : device.site;
 }
 
 Bytes AuthenticBundle::receipt(std::vector<Outcome> outcomes) const {
@@ -180,6 +180,19 @@ std::variant<KeyId, RefusedBundle> Authenticator::screen(ByteView message) const
   auto identified = identify(message);
   if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
   return std::get<Parties>(identified).device_id;
+}
+
+OrRefusal<Claim> Authenticator::open_claim(ByteView message) const {
+  const Keys keys = [this] {
+    const std::lock_guard lock(mutex_);
+    return keys_;
+  }();
+  for (const auto& key : keys) {
+    OrRefusal<Claim> opened = holdfast::open_claim(*key, message);
+    const auto* refusal = std::get_if<Refusal>(&opened);
+    if (refusal == nullptr || *refusal != Refusal::gateway_key_unknown) return opened;
+  }
+  return Refusal::gateway_key_unknown;
 }
 
 OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const {

@@ -13,6 +13,7 @@
 
 #include "appliance/gateway/device_table.h"
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/claim.h"
 #include "forwarder/net/file_stamp.h"
 
 namespace holdfast {
@@ -58,6 +59,8 @@ class Authenticator {
   OpenedBundle open(ByteView message, std::size_t most_bytes = kMaxBundleBytes) const;
   // The checks that need no cryptography, which open() also makes. Returns the device that the header claims.
   std::variant<KeyId, RefusedBundle> screen(ByteView message) const;
+  // With whichever of the gateway's keys it names. The device need not be enrolled.
+  OrRefusal<Claim> open_claim(ByteView message) const;
 
   std::shared_ptr<const DeviceTable> devices() const;
 

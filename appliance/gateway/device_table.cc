@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "forwarder/bundle/claim.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/rules.h"
 #include "spool/base/text_encoding.h"
@@ -14,7 +15,6 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kLongestEnrolledSite = 64;
 constexpr std::size_t kMostSubjectsPerDevice = 256;  // each record is compared with them
 constexpr std::size_t kMostFormerSites = 16;         // likewise
 constexpr std::string_view kFormerly = "formerly";
@@ -70,6 +70,10 @@ Result<EnrolledDevice> parse_device(std::span<const std::string_view> words) {
 }
 
 }  // namespace
+
+bool EnrolledDevice::answers_to(std::string_view configured_site) const {
+  return configured_site == site || is_provisional_site(configured_site, key);
+}
 
 bool EnrolledDevice::may_send(std::string_view subject) const {
   // Through a NATS target, these would be commands, bucket writes or replies with the gateway's rights.

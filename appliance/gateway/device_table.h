@@ -17,6 +17,7 @@ namespace holdfast {
 
 // About 60,000 devices with two subjects each.
 inline constexpr std::size_t kMaxDevicesFileBytes = std::size_t{8} << 20;
+inline constexpr std::size_t kLongestEnrolledSite = 64;
 
 struct EnrolledDevice {
   PublicKey key;
@@ -25,6 +26,8 @@ struct EnrolledDevice {
   int line = 0;
   std::vector<std::string> former_sites{};  // under which it may deliver too
 
+  // Whether a device with this configured site is the enrolled one: it has that site, or was left to be named here.
+  bool answers_to(std::string_view configured_site) const;
   bool may_send(std::string_view subject) const;
   bool was_named(std::string_view former_site) const;
 };

@@ -12,14 +12,14 @@ namespace holdfast {
 
 void SharedKeySites::note(const AuthenticBundle& bundle, const DeviceTable& table, Nanoseconds now) {
   const BundleOrigin& origin = bundle.content.origin;
-  if (origin.key_site == origin.site) return;
+  if (origin.key_site == bundle.device.site) return;
   const std::vector<DueRecord>& records = bundle.content.records;
   // Only a version that still gives new records the former name puts that name into an empty bundle.
   const bool with_owner = records.empty() && table.has_key_site(escape_component(origin.key_site));
   const auto has_site = [](const DueRecord& record) { return site_component(record.key).has_value(); };
   if (!with_owner && std::ranges::none_of(records, has_site)) return;
   const std::lock_guard lock(mutex_);
-  Use& use = uses_[origin.site];
+  Use& use = uses_[bundle.device.site];
   const bool goes_on = use.key_site == origin.key_site && now < use.until;
   if (!goes_on || (with_owner && !use.with_owner)) {
     use = {origin.key_site, with_owner};

@@ -1,0 +1,44 @@
+// A small file that several processes change: one at a time reads it and replaces it as a whole. Readers need no lock,
+// because the new content is synced and then renamed into place. The owner, mode and access list are kept.
+//
+// Threads: one per object. Errors name the file and the cause.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "spool/base/result.h"
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+
+enum class FileKind : std::uint8_t {
+  // Symbolic links are followed. A missing file is created readable for all.
+  configuration,
+  // No link is followed. A missing file or directory is created private, and root gives the file to the directory's
+  // owner, so that a command under sudo does not lock the service out.
+  state,
+};
+
+class LockedFile {
+ public:
+  // Waits a few seconds for the lock; `unavailable` after that. The lock ends with the object.
+  static Result<LockedFile> open(const std::string& path, FileKind kind);
+
+  Result<std::string> read(std::size_t max_bytes) const;
+  // At most once. After a power loss the file has its old or its new content.
+  Result<void> replace(std::string_view content) const;
+
+ private:
+  LockedFile(std::string path, Descriptor file) : path_(std::move(path)), file_(std::move(file)) {}
+
+  std::string path_;
+  Descriptor file_;
+};
+
+// Reads a state file without the lock. A missing file is empty.
+Result<std::string> read_state_file(const std::string& path, std::size_t max_bytes);
+
+}  // namespace holdfast
