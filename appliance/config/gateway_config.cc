@@ -36,6 +36,21 @@ void refuse_device_keys(ConfigTable& in, std::initializer_list<const char*> keys
   refuse_keys(in, keys, std::string("does not apply to a gateway, ") + because + "; remove it");
 }
 
+// The packaged unit provides the first.
+std::string default_gateway_state_dir(const std::string& config_directory) {
+  const std::string within = config_directory + '/';
+  const bool is_installed = config_directory.empty() || within.starts_with("/etc/") || within.starts_with("/usr/");
+  return is_installed ? "/var/lib/holdfast-gateway" : within + "gateway-state";
+}
+
+void read_parts_keys(ConfigTable& in, PartsConfig& parts) {
+  constexpr std::uint64_t kLeast = std::uint64_t{1} << 20, kMost = std::uint64_t{1} << 40;
+  in.text("parts_dir", parts.directory, path_rule);
+  in.bytes("parts_max_bytes", parts.max_bytes, kLeast, kMost);
+  in.bytes("parts_device_bytes", parts.device_bytes, kLeast, kMost);
+  in.duration("parts_keep", parts.keep, std::chrono::minutes(1), std::chrono::days(365));
+}
+
 void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   config.lines = in.lines();
   if (in.has("url")) {
@@ -57,13 +72,15 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   in.text("devices", config.devices, path_rule);
   in.text("subject", config.subject, subject_rule);
   in.text("fleet_bucket", config.fleet_bucket, fleet_bucket_rule);
+  read_parts_keys(in, config.parts);
 }
 
-void read_gateway_appliance(ConfigTable& in, ApplianceConfig& appliance) {
+void read_gateway_appliance(ConfigTable& in, GatewayConfig& config) {
+  ApplianceConfig& appliance = config.appliance;
   appliance.lines = in.lines();
   in.text("site", appliance.site, site_rule);
   read_logging(in, appliance);
-  refuse_device_keys(in, {"state_dir"}, "which stores nothing");
+  in.text("state_dir", config.state_dir, path_rule);
 }
 
 void read_gateway_target(ConfigTable& in, GatewayConfig& config, Findings& findings) {
@@ -92,7 +109,8 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, Findings& findin
   config.appliance.site = default_gateway_name();
   refuse_device_keys(top, {"spool", "source", "uplink", "control"}, "which only passes on what devices send");
   top.section("gateway", true, [&](ConfigTable& in) { read_gateway_section(in, config); });
-  top.section("appliance", false, [&](ConfigTable& in) { read_gateway_appliance(in, config.appliance); });
+  top.section("appliance", false, [&](ConfigTable& in) { read_gateway_appliance(in, config); });
+  if (config.parts.directory.empty()) config.parts.directory = config.state_dir + "/parts";
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
   top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, findings); });
   top.each("route", [&](ConfigTable& in) {
@@ -112,6 +130,7 @@ LoadedGatewayConfig unusable_gateway_file(int line, std::string text) {
 LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory) {
   if (text.size() > kMaxConfigBytes) return unusable_gateway_file(1, kConfigTooLarge);
   LoadedGatewayConfig loaded;
+  loaded.config.state_dir = default_gateway_state_dir(directory);
   Findings findings;
   bool is_of_device = false;
   const auto read = [&](ConfigTable& top) {

@@ -22,6 +22,14 @@ struct GatewayListener {
   Nanoseconds answer_within = std::chrono::seconds(50);
 };
 
+// The cache of large records that arrive in parts (docs/large-records.md). Limits count the records' whole sizes.
+struct PartsConfig {
+  std::string directory;  // by default, "parts" in the state directory
+  std::uint64_t max_bytes = std::uint64_t{4} << 30;
+  std::uint64_t device_bytes = std::uint64_t{256} << 20;
+  Nanoseconds keep = std::chrono::days(60);  // since the last part or offer; long enough for a stick's next trip
+};
+
 // Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web` and the log settings.
 struct GatewayConfig : Config {
   std::optional<NatsOptions> nats;          // empty without `url`
@@ -30,6 +38,10 @@ struct GatewayConfig : Config {
   std::string devices;  // the file
   std::string subject = "holdfast.gateway";
   std::string fleet_bucket = "holdfast_fleet";
+  // For the gateway's own files. It may not exist yet. The default depends only on where the configuration file is, so
+  // that every command and every user finds the same one.
+  std::string state_dir;
+  PartsConfig parts;
   KeyLines lines;
   // Keep the configuration, or a copy, for as long as its targets are in use (writer_name.h).
   std::vector<std::shared_ptr<const WriterName>> writers;

@@ -158,7 +158,7 @@ std::variant<Authenticator::Parties, RefusedBundle> Authenticator::identify(Byte
   const auto parsed = read_message_header(message);
   if (const auto* refusal = std::get_if<Refusal>(&parsed)) return refused_in_clear(*refusal);
   const auto& header = std::get<MessageHeader>(parsed);
-  if (header.kind != MessageKind::bundle) return refused_in_clear(Refusal::not_a_bundle);
+  if (header.kind != MessageKind::bundle && !is_offer_or_part(message)) return refused_in_clear(Refusal::not_a_bundle);
   Parties parties;
   {
     const std::lock_guard lock(mutex_);
@@ -224,6 +224,34 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
     record.surely_unsent = true;
   }
   return bundle;
+}
+
+OpenedPart Authenticator::open_part(ByteView message) const {
+  auto identified = identify(message);
+  if (auto* refused = std::get_if<RefusedBundle>(&identified)) return std::move(*refused);
+  const auto& parties = std::get<Parties>(identified);
+  const EnrolledDevice& device = *parties.device;
+  AuthenticPart opened{{{ChannelSide::gateway, *parties.key, device.key}, short_digest(message), device, {}}, {}};
+  AuthenticBundle& sender = opened.sender;
+  const auto refuse = [&](Refusal refusal, const ForeignSite& foreign = {}) {
+    return RefusedBundle{refusal,         true,       sender.refusal(refusal), parties.device_id, device.site,
+                         foreign.claimed, foreign.why};
+  };
+  auto part = open_offer_or_part(sender.channel, message);
+  if (const auto* refusal = std::get_if<Refusal>(&part)) {
+    const bool authentic = *refusal == Refusal::bundle_malformed;
+    return authentic ? refuse(*refusal) : refused_in_clear(*refusal, parties.device_id, device.site);
+  }
+  opened.part = std::get<Part>(std::move(part));
+  const Offer& offer = opened.part.offer;
+  sender.content.origin = {offer.site, offer.key_site};
+  DueRecord& record = sender.content.records.emplace_back();
+  record.key = offer.key;
+  record.envelope.subject = offer.subject;
+  if (const auto foreign = foreign_site(sender.content, device, *parties.table))
+    return refuse(Refusal::site_refused, *foreign);
+  if (has_hashed_key(record)) return refuse(Refusal::bundle_malformed);
+  return opened;
 }
 
 }  // namespace holdfast

@@ -13,6 +13,7 @@
 
 #include "appliance/gateway/device_table.h"
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/part.h"
 #include "forwarder/bundle/claim.h"
 #include "forwarder/net/file_stamp.h"
 
@@ -45,6 +46,14 @@ struct RefusedBundle {
 
 using OpenedBundle = std::variant<std::shared_ptr<AuthenticBundle>, RefusedBundle>;
 
+// An offer or a part from an enrolled device. The one record of `sender` has only its key and its subject.
+struct AuthenticPart {
+  AuthenticBundle sender;
+  Part part;
+};
+
+using OpenedPart = std::variant<AuthenticPart, RefusedBundle>;
+
 class Authenticator {
  public:
   // What refresh() has read.
@@ -57,6 +66,8 @@ class Authenticator {
 
   // `message` is exactly one bundle. If it declares more than `most_bytes` uncompressed, the refusal is gateway_busy.
   OpenedBundle open(ByteView message, std::size_t most_bytes = kMaxBundleBytes) const;
+  // The same for a message that is_offer_or_part().
+  OpenedPart open_part(ByteView message) const;
   // The checks that need no cryptography, which open() also makes. Returns the device that the header claims.
   std::variant<KeyId, RefusedBundle> screen(ByteView message) const;
   // With whichever of the gateway's keys it names. The device need not be enrolled.

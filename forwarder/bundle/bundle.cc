@@ -5,8 +5,8 @@
 #include <unordered_map>
 
 #include "forwarder/bundle/health_report.h"
+#include "forwarder/bundle/section.h"
 #include "forwarder/bundle/varint.h"
-#include "forwarder/encoding/compression.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/rules.h"
 #include "spool/record/identity.h"
@@ -15,7 +15,6 @@
 namespace holdfast {
 namespace {
 
-constexpr int kBundleZstdLevel = 6;
 // Escaping can triple what a key is computed from, before the key's size is known.
 constexpr std::size_t kMostKeyInputBytes = 65536;
 constexpr std::size_t kLongestSite = 64, kLongestHealthReport = 1024;
@@ -187,25 +186,6 @@ class ColumnReader {
   std::uint64_t expanded_ = 0;
 };
 
-// Its size, its stored size, and what is stored: the bytes themselves if both are equal, else one zstd frame.
-void write_section(ByteView bytes, bool compress, VarintWriter& out) {
-  const Bytes compressed = compress && !bytes.empty() ? zstd_compress(bytes, kBundleZstdLevel) : Bytes();
-  out.number(bytes.size());
-  out.text(as_text(!compressed.empty() && compressed.size() < bytes.size() ? ByteView(compressed) : bytes));
-}
-
-OrRefusal<ByteView> read_section(VarintReader& in, std::size_t most, Bytes& buffer) {
-  const std::uint64_t size = in.number();
-  const ByteView stored = as_bytes(in.text());
-  if (!in.good() || stored.size() > size) return Refusal::bundle_malformed;
-  if (size > most) return Refusal::bundle_too_large;
-  if (stored.size() == size) return stored;
-  buffer.resize(static_cast<std::size_t>(size));
-  const ZstdFit fit = zstd_decompress_into(stored, buffer);
-  if (fit == ZstdFit::exact) return ByteView(buffer);
-  return fit == ZstdFit::larger ? Refusal::bundle_too_large : Refusal::bundle_malformed;
-}
-
 OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   VarintReader in(metadata);
   Bundle bundle;
@@ -217,8 +197,7 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
   origin.health = decode_health(as_bytes(in.text(kLongestHealthReport)));
   const std::uint64_t count = in.number();
   ColumnReader columns(in, payloads, origin.key_site);
-  const auto is_site = [](const std::string& site) { return is_printable_word(site, kLongestSite, "/"); };
-  if (!in.done() || !is_site(origin.site) || !is_site(origin.key_site)) return Refusal::bundle_malformed;
+  if (!in.done() || !is_bundle_site(origin.site) || !is_bundle_site(origin.key_site)) return Refusal::bundle_malformed;
   if (count > kMaxBundleRecords) return Refusal::bundle_too_large;
   bundle.records.reserve(static_cast<std::size_t>(count));
   while (bundle.records.size() < count) {
@@ -231,6 +210,10 @@ OrRefusal<Bundle> read_records(ByteView metadata, ByteView payloads) {
 }
 
 }  // namespace
+
+bool is_bundle_site(std::string_view site) {
+  return is_printable_word(site, kLongestSite, "/");
+}
 
 std::size_t bundled_size(const DueRecord& record) {
   const Envelope& envelope = record.envelope;

@@ -19,6 +19,8 @@ std::size_t bundled_size(const DueRecord& record);
 // The sum of bundled_size() over a bundle's records may be at most this. A larger record cannot be sent.
 inline constexpr std::size_t kMaxBundledRecordBytes = kMaxBundleBytes - 4096;
 
+bool is_bundle_site(std::string_view site);
+
 struct BundleOrigin {
   std::string site;      // as configured
   std::string key_site;  // under which the records were accepted; it differs after the device was renamed

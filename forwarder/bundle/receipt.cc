@@ -27,6 +27,8 @@ bool is_same_outcome(const Outcome& first, const Outcome& second) {
           first.retry_after == second.retry_after && first.words == second.words && first.detail == second.detail);
 }
 
+}  // namespace
+
 void write_outcome(const Outcome& outcome, VarintWriter& out) {
   out.number(
       static_cast<std::uint64_t>(std::ranges::find(kWireOutcomes, kind_on_wire(outcome)) - kWireOutcomes.begin()));
@@ -60,8 +62,6 @@ Outcome read_outcome(VarintReader& in) {
       outcome.detail, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
   return outcome;
 }
-
-}  // namespace
 
 Bytes encode_receipt(const Receipt& receipt) {
   VarintWriter out;
@@ -101,8 +101,12 @@ OrRefusal<Receipt> open_receipt(const Channel& channel, ByteView message) {
   const auto body = open_message(MessageKind::receipt, channel, message);
   const auto* refusal = std::get_if<Refusal>(&body);
   if (refusal == nullptr) return decode_receipt(std::get<Bytes>(body));
-  if (*refusal == Refusal::gateway_key_unknown || *refusal == Refusal::device_unknown) return Refusal::receipt_foreign;
-  return *refusal == Refusal::bundle_version ? Refusal::receipt_malformed : Refusal::receipt_forged;
+  return as_reply_refusal(*refusal);
+}
+
+Refusal as_reply_refusal(Refusal refusal) {
+  if (refusal == Refusal::gateway_key_unknown || refusal == Refusal::device_unknown) return Refusal::receipt_foreign;
+  return refusal == Refusal::bundle_version ? Refusal::receipt_malformed : Refusal::receipt_forged;
 }
 
 OrRefusal<std::vector<Outcome>> outcomes_of_reply(const Channel& channel, ByteView reply, const ShortDigest& bundle,

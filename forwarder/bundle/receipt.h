@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "forwarder/bundle/sealed_message.h"
+#include "forwarder/bundle/varint.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {
@@ -15,6 +16,9 @@ struct Receipt {
   std::vector<Outcome> outcomes;   // by position
 };
 
+void write_outcome(const Outcome& outcome, VarintWriter& out);
+Outcome read_outcome(VarintReader& in);
+
 // Texts are shortened, and left out once they would take more than 64 KiB. A harmless duplicate becomes `delivered`.
 Bytes encode_receipt(const Receipt& receipt);
 // A code that this version does not know becomes "unknown_error". A detail is printable ASCII.
@@ -23,6 +27,8 @@ OrRefusal<Receipt> decode_receipt(ByteView body);
 Bytes seal_receipt(const Channel& channel, const Receipt& receipt);
 // A refusal is one of those that begin with `receipt_`.
 OrRefusal<Receipt> open_receipt(const Channel& channel, ByteView message);
+// What a refusal of open_message() means if the message is a reply.
+Refusal as_reply_refusal(Refusal refusal);
 
 // One outcome for each record of the bundle, if `reply` is an authentic receipt for exactly that bundle. Otherwise the
 // cause of a hold: the gateway's refusal, authentic or not, or what is wrong with the reply.

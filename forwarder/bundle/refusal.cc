@@ -28,6 +28,11 @@ constexpr Code kBundleCodes[] = {
     {"receipt_malformed", "the receipt cannot be read; upgrade this device"},
     {kSubjectForbidden, "the gateway does not allow this subject for the device; extend its line in the devices file"},
     {kGatewayNoRoute, "no route at the gateway matches the subject; add a [[route]] there"},
+    {kGatewayOutdated,
+     "the record is too large for this gateway, which cannot receive it in parts; upgrade the gateway"},
+    {kPartsCacheFull,
+     "the gateway has no space for a large record; check its targets, its disk and its parts_max_bytes"},
+    {kPartsCacheFailed, "the gateway cannot keep the parts of a large record; check its parts_dir, and see its log"},
 };
 
 }  // namespace
@@ -44,7 +49,7 @@ bool is_refused_on_arrival(std::string_view code) {
   for (const Refusal refusal : {Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::site_refused}) {
     if (code == refusal_code(refusal).code) return true;
   }
-  return code == kSubjectForbidden || code == kGatewayNoRoute;
+  return code == kSubjectForbidden || code == kGatewayNoRoute || is_size_hold(code);
 }
 
 std::span<const Code> bundle_codes() {

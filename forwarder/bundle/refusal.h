@@ -10,6 +10,7 @@
 #include <variant>
 
 #include "forwarder/code.h"
+#include "forwarder/size_holds.h"
 
 namespace holdfast {
 

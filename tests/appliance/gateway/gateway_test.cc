@@ -76,7 +76,7 @@ TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
       {section + out + "[spool]\nmax_records = 5\n", "spool: does not apply"},
       {section + out + "[[source]]\nname = \"a\"\n", "source: does not apply"},
       {section + out + "[control]\nsocket = \"/a\"\n", "control: does not apply"},
-      {section + out + "[appliance]\nstate_dir = \"/a\"\n", "state_dir: does not apply"},
+      {section + "parts_max_bytes = \"1kB\"\n" + out, "gateway.parts_max_bytes"},
       {section + target_table("out", "order = \"fifo\""), "order: does not apply"},
       {section + target_table("out", "keep_order = true"), "set it in each device's target"},
       {section + out + route_table("\">\"", "\"out\"", "priority = \"high\""), "priority: does not apply"},

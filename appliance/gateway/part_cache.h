@@ -1,0 +1,54 @@
+// The parts of large records on a gateway's disk, as the device encrypted them (docs/large-records.md).
+//
+// It is only a cache: nothing is synced, and a file that is missing or fails authentication is a part to send again.
+// A record has a directory, whose name reserves its whole size, and each part is a file that appears by a rename. So
+// threads and processes may share it without locks; together they can exceed a limit by one record each. Under root, it
+// acts as the owner of the directory.
+//
+// Errors have the code kPartsCacheFull or kPartsCacheFailed. Threads: any.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <utility>
+
+#include "appliance/config/gateway_config.h"
+#include "forwarder/bundle/part.h"
+
+namespace holdfast {
+
+// Parts from a stick must last until its next trip, so other records never displace them.
+enum class PartsBy : std::uint8_t { link, stick };
+
+class PartCache {
+ public:
+  struct Holding {
+    CacheId cache{};
+    ByteRanges missing{};
+  };
+  struct Joined {
+    Holding holding;
+    std::optional<DueRecord> record{};  // if nothing is missing
+    bool is_repeat = false;             // it was joined before, so a target may have it
+  };
+
+  // The directory is made when it is first needed.
+  explicit PartCache(PartsConfig config) : config_(std::move(config)) {}
+
+  // Reserves nothing, and keeps what is there from being forgotten.
+  Result<Holding> look(const Channel& channel, const Offer& offer) const;
+  // Reserves the record's space. Stores `message`, which `part` was opened from, if it has data that is missing.
+  Result<Holding> add(const Channel& channel, const Part& part, ByteView message, PartsBy by) const;
+  // Reads the record, which takes its size in memory. Removes damaged parts.
+  Result<Joined> join(const Channel& channel, const Offer& offer) const;
+  // The targets have the record. Its parts stay for a day, in case the receipt is lost, unless their space is needed.
+  void note_delivered(const Channel& channel, const Offer& offer) const;
+  void remove(const Channel& channel, const Offer& offer) const;
+  // Removes the records that have had no offer or part for too long.
+  void remove_old() const;
+
+ private:
+  const PartsConfig config_;
+};
+
+}  // namespace holdfast

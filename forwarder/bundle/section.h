@@ -1,0 +1,13 @@
+// A section: bytes that are stored compressed if that makes them smaller (FORMAT.md, "Bundle body"). Pure.
+#pragma once
+
+#include "forwarder/bundle/refusal.h"
+#include "forwarder/bundle/varint.h"
+
+namespace holdfast {
+
+void write_section(ByteView bytes, bool compress, VarintWriter& out);
+// The result has at most `most` bytes, and points into the input or into `buffer`.
+OrRefusal<ByteView> read_section(VarintReader& in, std::size_t most, Bytes& buffer);
+
+}  // namespace holdfast
