@@ -78,7 +78,7 @@ packages_for() {
       test-build) echo ccache lld libgtest-dev patch ;;
       test)
         packages_for test-build
-        echo nats-server nginx postgresql pgbouncer mariadb-server-core mariadb-client-core \
+        echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \
           swift-proxy swift-account swift-container swift-object openssl systemd python3 xz-utils \
           odbc-postgresql odbc-mariadb libh2-java default-jdk-headless \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-influxdb python3-werkzeug \

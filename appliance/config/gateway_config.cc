@@ -51,17 +51,49 @@ void read_parts_keys(ConfigTable& in, PartsConfig& parts) {
   in.duration("parts_keep", parts.keep, std::chrono::minutes(1), std::chrono::days(365));
 }
 
+// With `listen`, tls_cert and tls_key are the listener's, and a client certificate for NATS has keys of its own.
+void read_gateway_listener(ConfigTable& in, GatewayConfig& config) {
+  if (!in.has("listen") || !config.nats) refuse_keys(in, {"nats_tls_cert", "nats_tls_key"}, "requires url and listen");
+  if (!in.has("listen")) {
+    if (!config.nats) refuse_keys(in, {"tls_cert", "tls_key"}, "requires url or listen");
+    return refuse_keys(in, {"answer_within"}, "requires listen");
+  }
+  GatewayListener& listener = config.listener.emplace();
+  std::string listen;
+  in.text("listen", listen, listen_rule);
+  listener.address = parse_listen_address(listen).value_or(ListenAddress());
+  in.duration("answer_within", listener.answer_within, std::chrono::seconds(1), std::chrono::minutes(10));
+  if (listener.answer_within >= std::chrono::seconds(60))
+    in.warn("answer_within", "is not below 60s, when proxies and devices give up by default; raise their timeouts too");
+  if (!config.nats) {
+    in.text("tls_cert", listener.tls_cert, path_rule);
+    in.text("tls_key", listener.tls_key, path_rule);
+    return;
+  }
+  listener.tls_cert = std::exchange(config.nats->tls_cert, {});
+  listener.tls_key = std::exchange(config.nats->tls_key, {});
+  in.text("nats_tls_cert", config.nats->tls_cert, path_rule);
+  in.text("nats_tls_key", config.nats->tls_key, path_rule);
+  if (in.has("nats_tls_cert") == in.has("nats_tls_key")) return;
+  in.complain(in.has("nats_tls_key") ? "nats_tls_cert" : "nats_tls_key",
+              "is missing; set both nats_tls_cert and nats_tls_key");
+  config.nats->tls_cert = config.nats->tls_key = "";
+}
+
+void check_gateway_listener(const GatewayListener& listener, const GatewayConfig& config, Findings& findings) {
+  check_tls_pair(config.lines, listener.tls_cert, listener.tls_key, findings);
+  if (config.web.listen && config.web.listen->overlaps(listener.address))
+    findings.error(config.lines, "listen", "is also used by [web]; choose another port");
+}
+
 void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   config.lines = in.lines();
   if (in.has("url")) {
     config.nats = read_address(in, "gateway");
   } else {
-    refuse_keys(in, {"user", "password_file", "token_file", "creds_file", "nkey_file", "tls_ca", "tls_cert", "tls_key"},
-                "requires url");
+    refuse_keys(in, {"user", "password_file", "token_file", "creds_file", "nkey_file", "tls_ca"}, "requires url");
   }
-  if (std::string listen; in.text("listen", listen, listen_rule)) {
-    if (const auto address = parse_listen_address(listen)) config.listener = GatewayListener{*address};
-  }
+  read_gateway_listener(in, config);
   if (!in.has("key_files"))
     in.complain("key_files", "is missing; list the gateway's private key, from `holdfast keygen --pair`");
   in.texts("key_files", config.key_files, path_rule, "is empty; list the gateway's private key");
@@ -145,6 +177,7 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
                                  "is a device's configuration, for `holdfast run`; this command needs a gateway's, "
                                  "which has a [gateway] section");
   if (loaded.config.nats) check_address(*loaded.config.nats, loaded.config.lines, findings);
+  if (loaded.config.listener) check_gateway_listener(*loaded.config.listener, loaded.config, findings);
   check_gateway_rules(loaded.config, findings);
   loaded.errors = findings.errors();
   loaded.warnings = findings.warnings();

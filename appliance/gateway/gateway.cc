@@ -38,7 +38,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       refusals_(log),
       fleet_({config.nats, config.fleet_bucket, config.web.listen.has_value()}, log),
       requests_(
-          config, authenticator, [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
+          config, sender_check(), [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
       relay_(config, RelayMode::live, make),
       opener_([this] { open_bundles(); }) {
   (void)::pthread_setname_np(opener_.native_handle(), "open bundles");
@@ -60,6 +60,11 @@ bool Gateway::stop() {
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
   refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
   requests_.reply(request, std::move(refused.reply));
+}
+
+SenderCheck Gateway::sender_check() {
+  return {[this](const KeyId& device) { return authenticator_.devices()->find(device) != nullptr; },
+          [this](const KeyId& device) { refusals_.note(refusal_code(Refusal::device_unknown).code, device, ""); }};
 }
 
 void Gateway::receive(std::uint64_t request, ByteView message) {
@@ -95,8 +100,12 @@ void Gateway::open(ReceivedBundle received) {
   bundle_bytes_ += received.message.size();
   records_ += bundle->content.records.size();
   // The relay keeps the function, and so the lease, for as long as a required target refers to the bundle.
-  relay_.submit(bundle, [this, request, bundle, memory = std::move(received.memory)](std::vector<Outcome> outcomes) {
+  auto done = [this, request, bundle, memory = std::move(received.memory)](std::vector<Outcome> outcomes) {
     complete(request, *bundle, std::move(outcomes));
+  };
+  requests_.set_early_reply(request, [bundle, interim = relay_.submit(bundle, std::move(done))] {
+    auto outcomes = interim();
+    return outcomes ? bundle->receipt(*std::move(outcomes)) : Bytes();
   });
 }
 

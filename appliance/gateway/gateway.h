@@ -57,6 +57,7 @@ class Gateway {
   FleetView fleet_view() const;
 
  private:
+  SenderCheck sender_check();
   void receive(std::uint64_t request, ByteView message);
   void open_bundles();
   void open(ReceivedBundle received);

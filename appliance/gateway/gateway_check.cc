@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "appliance/gateway/device_table.h"
+#include "appliance/http/server_certificate.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/file_keys.h"
@@ -64,10 +65,18 @@ std::size_t check_devices_file(const GatewayConfig& config, Findings& findings) 
   return table->devices().size();
 }
 
+void check_listener_certificate(const GatewayListener& listener, const KeyLines& lines, Findings& findings) {
+  const bool has_cert = check_file(listener.tls_cert, "tls_cert", lines, findings);
+  if (!check_file(listener.tls_key, "tls_key", lines, findings) || !has_cert) return;
+  if (const auto loaded = load_server_certificate(listener.tls_cert, listener.tls_key); !loaded)
+    findings.error(lines, "tls_cert", loaded.error().text);
+}
+
 }  // namespace
 
 std::size_t check_gateway_environment(const GatewayConfig& config, Findings& findings) {
   if (config.nats) check_address_files(*config.nats, config.lines, findings);
+  if (config.listener) check_listener_certificate(*config.listener, config.lines, findings);
   for (const std::string& path : config.key_files) check_gateway_key(path, config.lines, findings);
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
   return check_devices_file(config, findings);

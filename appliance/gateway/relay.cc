@@ -48,12 +48,12 @@ const Relay::Route* Relay::route_of(std::string_view subject) const {
   return found == routes_.end() ? nullptr : &*found;
 }
 
-void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
-                   Done done) {
+Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
+                             Done done) {
   std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
   std::vector<std::vector<RelayWork::Item>> urgent(targets_.size()), items(targets_.size());
   const auto is_required = [this](std::size_t target) { return targets_[target]->is_required(); };
-  std::size_t reports = 0;
+  std::vector<std::size_t> reports(places.size());
   for (std::size_t index = 0; index < places.size(); ++index) {
     const DueRecord& record = bundle->content.records.at(places[index]);
     const std::string& subject = record.envelope.subject;
@@ -67,22 +67,29 @@ void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::sp
       outcomes[index] = hold_lane(kGatewayNoRoute);
       continue;
     }
-    reports += static_cast<std::size_t>(required);
+    reports[index] = static_cast<std::size_t>(required);
     for (const std::size_t target : route->targets)
       (is_urgent(record) && is_required(target) ? urgent : items)[target].push_back({places[index], index});
   }
-  if (reports == 0) return done(std::move(outcomes));
-  const auto job = std::make_shared<RelayJob>(std::move(outcomes), reports, std::move(done));
+  if (std::ranges::count(reports, 0) == std::ssize(reports)) {
+    done(std::move(outcomes));
+    return [] { return std::nullopt; };
+  }
+  const auto job = std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done));
   for (std::size_t target = 0; target < targets_.size(); ++target) {
     if (!urgent[target].empty()) targets_[target]->offer({bundle, job, std::move(urgent[target]), true});
     if (!items[target].empty())
       targets_[target]->offer({bundle, is_required(target) ? job : nullptr, std::move(items[target])});
   }
+  return [weak = std::weak_ptr(job)] {
+    const auto running = weak.lock();
+    return running ? running->interim() : std::nullopt;
+  };
 }
 
-void Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) {
+Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) {
   const std::vector<std::size_t> places = first_indexes(bundle->content.records.size());
-  submit(bundle, places, std::move(done));
+  return submit(bundle, places, std::move(done));
 }
 
 std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>& bundle,

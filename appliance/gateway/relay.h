@@ -50,6 +50,8 @@ class Relay {
   // Called first on each target's thread.
   using PrepareThread = std::function<void(const TargetConfig&)>;
   using Done = std::function<void(std::vector<Outcome>)>;
+  // The outcomes so far, with `retry` for unfinished records. Empty once all have finished.
+  using Interim = std::function<std::optional<std::vector<Outcome>>()>;
 
   // Uses config.targets and config.routes. Each target connects in the background.
   explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, const MakeTarget& make = make_target,
@@ -63,7 +65,7 @@ class Relay {
                                std::span<const std::size_t> places);
   std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle);
   // Delivers all records without waiting. `done` is called once, by this thread or a target's, and must return soon.
-  void submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done);
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done);
 
   // These two deliver nothing and return at once. A failing target counts as working again when a probe reaches it, and
   // also after a wait, so that an attempt can find out (target_gate.h).
@@ -90,7 +92,7 @@ class Relay {
     std::vector<std::size_t> targets;
   };
 
-  void submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places, Done done);
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places, Done done);
   const Route* route_of(std::string_view subject) const;
 
   std::vector<Route> routes_;

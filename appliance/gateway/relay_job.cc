@@ -1,5 +1,6 @@
 #include "appliance/gateway/relay_job.h"
 
+#include <numeric>
 #include <utility>
 
 namespace holdfast {
@@ -27,18 +28,34 @@ int precedence_of(const Outcome& outcome) {
 
 }  // namespace
 
-RelayJob::RelayJob(std::vector<Outcome> outcomes, std::size_t reports, Relay::Done done)
-    : outcomes_(std::move(outcomes)), awaited_(reports), done_(std::move(done)) {}
+RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done)
+    : outcomes_(std::move(outcomes)),
+      awaited_by_record_(std::move(reports)),
+      awaited_(std::accumulate(awaited_by_record_.begin(), awaited_by_record_.end(), std::size_t{0})),
+      done_(std::move(done)) {}
 
 void RelayJob::report(std::size_t index, Outcome outcome) {
   {
     const std::lock_guard lock(mutex_);
-    CHECK(awaited_ > 0);
+    CHECK(awaited_by_record_.at(index) > 0);
+    --awaited_by_record_[index];
     Outcome& combined = outcomes_.at(index);
     if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
     if (--awaited_ > 0) return;
   }
   done_(std::move(outcomes_));
+}
+
+std::optional<std::vector<Outcome>> RelayJob::interim() {
+  const std::lock_guard lock(mutex_);
+  if (awaited_ == 0) return std::nullopt;
+  std::vector<Outcome> outcomes = outcomes_;
+  const Outcome unfinished = retry("in_progress");
+  for (std::size_t index = 0; index < outcomes.size(); ++index) {
+    if (awaited_by_record_[index] > 0 && precedence_of(outcomes[index]) < precedence_of(unfinished))
+      outcomes[index] = unfinished;
+  }
+  return outcomes;
 }
 
 }  // namespace holdfast

@@ -11,15 +11,18 @@ namespace holdfast {
 
 class RelayJob {
  public:
-  // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `done` is
-  // called by the last of `reports` calls of report().
-  RelayJob(std::vector<Outcome> outcomes, std::size_t reports, Relay::Done done);
+  // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `reports`
+  // has the number of calls of report() for each record. The last call of all calls `done`.
+  RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done);
 
   void report(std::size_t index, Outcome outcome);
+  // See Relay::Interim.
+  std::optional<std::vector<Outcome>> interim();
 
  private:
   std::mutex mutex_;
   std::vector<Outcome> outcomes_;
+  std::vector<std::size_t> awaited_by_record_;
   std::size_t awaited_;
   const Relay::Done done_;
 };

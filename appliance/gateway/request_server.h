@@ -7,16 +7,23 @@
 #include <functional>
 #include <string>
 
-#include "crypto/bytes.h"
+#include "crypto/key_pair.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
+
+// For a transport that can refuse a message before it has read it.
+struct SenderCheck {
+  std::function<bool(const KeyId&)> is_enrolled;
+  std::function<void(const KeyId&)> note_unknown;  // the transport has refused a message as device_unknown
+};
 
 class RequestServer {
  public:
   // Every request must get one call of reply().
   using Handler = std::function<void(std::uint64_t request, ByteView payload)>;
-  // Makes a reply from what is known so far. It is called on another thread, possibly while reply() is.
+  // Makes a reply from what is known so far. It is called on another thread, possibly while reply() is. If it
+  // returns nothing, reply() is about to be called.
   using EarlyReply = std::function<Bytes()>;
 
   struct State {

@@ -4,13 +4,15 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/gateway/http_request_server.h"
 #include "appliance/gateway/nats_request_server.h"
 
 namespace holdfast {
 
-RequestServers::RequestServers(const GatewayConfig& config, const Authenticator& /*authenticator*/,
+RequestServers::RequestServers(const GatewayConfig& config, const SenderCheck& senders,
                                const RequestServer::Handler& handler, Log& log) {
   if (config.nats) owned_.push_back(std::make_unique<NatsRequestServer>(*config.nats, config.subject, log));
+  if (config.listener) owned_.push_back(std::make_unique<HttpRequestServer>(*config.listener, senders, log));
   servers_.reserve(owned_.size());
   for (const auto& server : owned_) servers_.push_back(server.get());
   for (std::size_t index = 0; index < servers_.size(); ++index) {

@@ -12,12 +12,10 @@
 
 namespace holdfast {
 
-class Authenticator;
-
 class RequestServers {
  public:
-  // Starts each transport that is configured. `authenticator` and `log` outlive it.
-  RequestServers(const GatewayConfig& config, const Authenticator& authenticator, const RequestServer::Handler& handler,
+  // Starts each transport that is configured. `log` outlives it.
+  RequestServers(const GatewayConfig& config, const SenderCheck& senders, const RequestServer::Handler& handler,
                  Log& log);
 
   void reply(std::uint64_t request, Bytes payload);

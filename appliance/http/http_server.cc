@@ -2,19 +2,20 @@
 
 #include <fmt/format.h>
 #include <pthread.h>
+#include <signal.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
-#include <boost/asio/ssl.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <boost/asio/write.hpp>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/status.hpp>
 #include <deque>
+#include <map>
 #include <mutex>
 #include <set>
 #include <thread>
@@ -23,6 +24,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/http/request_head.h"
 #include "appliance/http/server_certificate.h"
+#include "appliance/http/tls_stream.h"
 #include "forwarder/net/file_stamp.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/ascii.h"
@@ -36,6 +38,7 @@ using Tcp = asio::ip::tcp;
 using NetError = boost::system::error_code;
 
 constexpr std::size_t kReadBytes = 4096;
+constexpr std::size_t kTlsRecordSize = std::size_t{16} << 10;
 constexpr std::size_t kLargeReadBytes = std::size_t{64} << 10;
 // Smaller bodies do not count against max_buffered_bytes, because max_connections bounds them.
 constexpr std::size_t kSmallBodyBytes = std::size_t{16} << 10;
@@ -126,6 +129,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void release(std::size_t bytes);
   void remove(const std::shared_ptr<Connection>& connection);
   void send(std::weak_ptr<Connection> connection, ServerResponse response);
+  // `newest` has to wait for its body.
+  void limit_uploads(const Connection& newest);
 
   const ServerOptions options;
   const ServerHandlers handlers;
@@ -138,6 +143,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void schedule_sweep();
   void write_responses();
   bool may_grow(const Connection& connection) const;
+  void displace_most_silent();
+  void displace_slow_uploads();
 
   using Outgoing = std::pair<std::weak_ptr<Connection>, ServerResponse>;
   std::mutex outbox_mutex_;
@@ -146,7 +153,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
 
   Tcp::acceptor acceptor_{context};
   asio::steady_timer sweep_timer_{context};
-  std::optional<asio::ssl::context> tls_;
+  TlsContext tls_;
   std::pair<FileStamp, FileStamp> tls_stamps_;
   std::set<std::shared_ptr<Connection>> connections_;
   std::deque<std::weak_ptr<Connection>> waiting_;
@@ -171,21 +178,27 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   bool is_surplus() const { return surplus_; }
   bool awaits_memory() const { return phase_ == Phase::awaiting_memory; }
+  bool is_uploading() const { return phase_ == Phase::body || phase_ == Phase::awaiting_memory; }
+  bool awaits_response() const { return phase_ == Phase::handling || phase_ == Phase::writing; }
+  const ServerClient& client() const { return client_; }
+  Nanoseconds heard_at() const { return heard_at_; }
+  Nanoseconds request_began() const { return request_began_; }
   // For the body: what it holds, what it needs to hold next, and the most that it can need.
   std::size_t reserved_bytes() const { return reserved_; }
   std::size_t wanted_bytes() const { return wanted_; }
   std::size_t largest_bytes() const { return largest_; }
 
-  void start(asio::ssl::context* tls) {
+  void start(SSL_CTX* tls) {
     NetError ignored;
     socket_.set_option(Tcp::no_delay(true), ignored);
     const Nanoseconds limit = surplus_ ? std::min(kDrainTime, options_.timeout) : options_.timeout;
     if (tls == nullptr) return await_request(limit);
     enter(Phase::idle, limit);
-    tls_.emplace(socket_, *tls)
-        .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this(), limit](const NetError& failed) {
-          failed ? self->on_failed_handshake(failed) : self->await_request(limit);
-        });
+    tls_.emplace(socket_, tls).handshake([self = shared_from_this(), limit](const NetError& failed, std::size_t) {
+      if (failed) return self->on_failed_handshake(failed);
+      self->note_input();
+      self->await_request(limit);
+    });
   }
 
   void resume() {
@@ -197,14 +210,20 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   void check_deadline(Nanoseconds now) {
-    if (now < deadline_) return;
+    if (now - time_for_partial_record() < deadline_) return;
     if (phase_ == Phase::awaiting_memory)
       return refuse(error_response(503, "busy", "too many large requests are in progress; try again"));
     if (phase_ != Phase::headers && phase_ != Phase::body) return close();
     // The pending read completes with an error, and then sends the response.
     enter(Phase::timed_out, kDrainTime);
     NetError ignored;
-    socket_.shutdown(Tcp::socket::shutdown_receive, ignored);
+    // OpenSSL writes nothing more once it has seen the end of the stream.
+    tls_ ? socket_.cancel(ignored) : socket_.shutdown(Tcp::socket::shutdown_receive, ignored);
+  }
+
+  void displace() {
+    if (is_uploading()) report_refusal("displaced", 0);
+    close();
   }
 
   void send(const ServerResponse& response) {
@@ -212,7 +231,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   void stop() {
-    if (phase_ != Phase::handling && phase_ != Phase::writing) return close();
+    if (!awaits_response()) return close();
     deadline_ = Progress::now() + kStopTime;
   }
 
@@ -234,11 +253,22 @@ class Connection : public std::enable_shared_from_this<Connection> {
     deadline_ = Progress::now() + limit;
   }
 
+  void note_input() {
+    heard_at_ = Progress::now();
+    if (tls_) tls_bytes_used_ = tls_->bytes_received();
+  }
+
+  // Nothing of a TLS record can be read until all of it has arrived, which can take minutes on a slow link.
+  Nanoseconds time_for_partial_record() const {
+    if (!tls_ || tls_bytes_used_ == 0 || server_.stopping()) return Nanoseconds(0);
+    const std::uint64_t bytes = std::min<std::uint64_t>(tls_->bytes_received() - tls_bytes_used_, kTlsRecordSize);
+    return std::chrono::seconds(bytes / options_.min_bytes_per_second);
+  }
+
   void on_failed_handshake(const NetError& failed) {
     const bool plain = failed.category() == asio::error::get_ssl_category() &&
                        ERR_GET_REASON(static_cast<unsigned>(failed.value())) == SSL_R_HTTP_REQUEST;
-    if (tls_ && BIO_number_read(SSL_get_rbio(tls_->native_handle())) > 0)
-      report_refusal(plain ? "tls_required" : "tls_handshake", 0);
+    if (tls_ && tls_->bytes_received() > 0) report_refusal(plain ? "tls_required" : "tls_handshake", 0);
     close();
   }
 
@@ -256,7 +286,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
     parser_->body_limit(UINT64_MAX);
     request_ = {};
     head_.clear();
-    head_only_ = had_authorization_ = false;
+    head_only_ = had_authorization_ = upload_counted_ = false;
     enter(Phase::idle, limit);
     parse();
   }
@@ -266,10 +296,11 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void read() {
     const auto space = input_.prepare(std::clamp(reserved_, kReadBytes, kLargeReadBytes));
     auto done = [self = shared_from_this()](const NetError& failed, std::size_t size) { self->on_read(failed, size); };
-    tls_ ? tls_->async_read_some(space, std::move(done)) : socket_.async_read_some(space, std::move(done));
+    tls_ ? tls_->read_some(space, std::move(done)) : socket_.async_read_some(space, std::move(done));
   }
 
   void on_read(const NetError& failed, std::size_t size) {
+    note_input();
     if (phase_ == Phase::timed_out)
       return refuse(error_response(408, "timeout", "the request arrived too slowly; send it again"));
     if (failed && (phase_ == Phase::headers || phase_ == Phase::body)) report_refusal("incomplete", 0);
@@ -306,7 +337,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
         output_ = "HTTP/1.1 100 Continue\r\n\r\n";
         return write();
       }
-      if (input_.size() == 0) return read();
+      if (input_.size() == 0) {
+        if (!std::exchange(upload_counted_, true)) server_.limit_uploads(*this);
+        return read();
+      }
       if (!make_space() || !parse_body()) return;
     }
   }
@@ -317,7 +351,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   ServerResponse body_too_large() const {
-    return error_response(413, "too_large", "the request's body exceeds " + bytes_text(options_.max_body_bytes));
+    return error_response(413, "too_large", "the request's body exceeds " + bytes_text(client_.max_body_bytes));
   }
 
   ServerResponse response_to(const NetError& failed) const {
@@ -406,9 +440,9 @@ class Connection : public std::enable_shared_from_this<Connection> {
     }
     expects_continue_ = !old_protocol_ && equal_ignoring_case(request_.header("Expect").value_or(""), "100-continue");
     // From here on, Beast compares the declared size of each chunk with the limit.
-    parser_->body_limit(options_.max_body_bytes);
-    largest_ = static_cast<std::size_t>(parser_->content_length().value_or(options_.max_body_bytes));
-    body_began_ = Progress::now();
+    parser_->body_limit(client_.max_body_bytes);
+    largest_ = static_cast<std::size_t>(parser_->content_length().value_or(client_.max_body_bytes));
+    body_began_ = request_began_ = Progress::now();
     enter(Phase::body, options_.timeout);
     return true;
   }
@@ -416,6 +450,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   std::optional<ServerResponse> screen() {
     // The handler comes first, so that each refusal has the client's name.
     client_.name.clear();
+    client_.max_body_bytes = options_.max_body_bytes;
     auto refusal = server_.handlers.screen ? server_.handlers.screen(request_, client_) : std::nullopt;
     if (surplus_)
       return error_response(429, "too_many_connections",
@@ -427,7 +462,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
       return error_response(501, "transfer_encoding",
                             "Transfer-Encoding can only be chunked; name any compression in Content-Encoding");
     if (refusal) return refusal;
-    if (parser_->content_length().value_or(0) > options_.max_body_bytes) return body_too_large();
+    if (parser_->content_length().value_or(0) > client_.max_body_bytes) return body_too_large();
     if (request_.lacks_length()) {
       // A body that follows would be acknowledged and lost.
       const std::string_view following = unparsed().substr(leading_line_ends(unparsed()));
@@ -448,6 +483,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
                             [server = server_.weak_from_this(), weak = weak_from_this()](ServerResponse response) {
                               if (const auto running = server.lock()) running->send(weak, std::move(response));
                             });
+    if (options_.handler_drops_body) server_.release(std::exchange(reserved_, 0));
   }
 
   // The rest of the request is unread, so the connection cannot be used again.
@@ -485,11 +521,12 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void write() {
     auto done = [self = shared_from_this()](const NetError& failed, std::size_t) { self->on_written(failed); };
-    tls_ ? asio::async_write(*tls_, asio::buffer(output_), std::move(done))
+    tls_ ? tls_->write_all(asio::buffer(output_), std::move(done))
          : asio::async_write(socket_, asio::buffer(output_), std::move(done));
   }
 
   void on_written(const NetError& failed) {
+    heard_at_ = Progress::now();
     if (output_.capacity() > kReadBytes) std::string().swap(output_);
     if (phase_ == Phase::body && !failed) return parse();  // after 100 Continue
     if (failed || phase_ != Phase::writing || server_.stopping()) return close();
@@ -514,19 +551,20 @@ class Connection : public std::enable_shared_from_this<Connection> {
   HttpServer::State& server_;
   const ServerOptions& options_;
   Tcp::socket socket_;
-  std::optional<asio::ssl::stream<Tcp::socket&>> tls_;
+  std::optional<TlsStream> tls_;
+  std::uint64_t tls_bytes_used_ = 0;  // bytes_received() when the last read ended; 0 during the handshake
   const bool surplus_;
   ServerClient client_;
   RequestHead head_;
   Phase phase_ = Phase::idle;
-  Nanoseconds deadline_{0}, body_began_{0}, wait_began_{0};
+  Nanoseconds deadline_{0}, body_began_{0}, wait_began_{0}, request_began_{0}, heard_at_ = Progress::now();
   boost::beast::flat_buffer input_;
   std::unique_ptr<Parser> parser_;
   ServerRequest request_;
   std::string output_;
   std::size_t reserved_ = 0, wanted_ = 0, largest_ = 0;
   bool head_only_ = false, old_protocol_ = false, expects_continue_ = false, keep_alive_ = false;
-  bool had_authorization_ = false;
+  bool had_authorization_ = false, upload_counted_ = false;
   bool lacked_length_ = false;  // the request that was handled last; a body may yet follow it
 };
 
@@ -546,6 +584,10 @@ Result<void> HttpServer::State::start() {
   accept();
   thread_ = std::thread([this] {
     ::pthread_setname_np(::pthread_self(), "http");
+    sigset_t broken_pipe;
+    ::sigemptyset(&broken_pipe);
+    ::sigaddset(&broken_pipe, SIGPIPE);
+    ::pthread_sigmask(SIG_BLOCK, &broken_pipe, nullptr);
     context.run();
   });
   return {};
@@ -569,7 +611,7 @@ Result<void> HttpServer::State::load_certificate() {
   tls_stamps_ = stamps;
   auto loaded = load_server_certificate(options.tls_cert, options.tls_key);
   if (!loaded) return loaded.error();
-  tls_.emplace(loaded->release());
+  tls_ = *std::move(loaded);
   return {};
 }
 
@@ -588,11 +630,12 @@ void HttpServer::State::accept() {
 void HttpServer::State::admit(Tcp::socket socket) {
   // During a renewal the two files may not match yet. The previous certificate then stays in use.
   (void)load_certificate();
+  if (options.displacement && connections_.size() - surplus_ >= options.max_connections) displace_most_silent();
   const bool surplus = connections_.size() - surplus_ >= options.max_connections;
   surplus_ += surplus ? 1U : 0U;
   const auto connection = std::make_shared<Connection>(*this, std::move(socket), surplus);
   connections_.insert(connection);
-  connection->start(tls_ ? &*tls_ : nullptr);
+  connection->start(tls_.get());
   schedule_sweep();
 }
 
@@ -633,6 +676,7 @@ void HttpServer::State::schedule_sweep() {
     const Nanoseconds now = Progress::now();
     for (const auto& connection : std::vector(connections_.begin(), connections_.end()))
       connection->check_deadline(now);
+    displace_slow_uploads();
     if (!connections_.empty()) schedule_sweep();
     accept();
   });
@@ -642,6 +686,53 @@ void HttpServer::State::schedule_sweep() {
 void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection) {
   waiting_.insert(connection->reserved_bytes() > 0 ? waiting_.begin() : waiting_.end(), connection);
   release(0);
+  displace_slow_uploads();
+}
+
+void HttpServer::State::displace_most_silent() {
+  std::shared_ptr<Connection> chosen;
+  for (const auto& connection : connections_) {
+    if (connection->awaits_response() || connection->is_surplus()) continue;
+    if (!chosen || connection->heard_at() < chosen->heard_at()) chosen = connection;
+  }
+  if (chosen) chosen->displace();
+}
+
+// A name may be no secret. Counting by address keeps those who misuse it from displacing its owner.
+void HttpServer::State::limit_uploads(const Connection& newest) {
+  if (!options.displacement || newest.client().name.empty()) return;
+  std::vector<std::shared_ptr<Connection>> others;
+  std::map<std::string, int> by_address{{newest.client().address, 1}};
+  for (const auto& connection : connections_) {
+    if (connection.get() == &newest || !connection->is_uploading() || connection->client().name != newest.client().name)
+      continue;
+    others.push_back(connection);
+    ++by_address[connection->client().address];
+  }
+  if (others.empty() || others.size() < options.displacement->uploads_per_client) return;
+  std::ranges::min(others, {}, [&](const auto& other) {
+    return std::pair(-by_address[other->client().address], other->heard_at());
+  })->displace();
+}
+
+void HttpServer::State::displace_slow_uploads() {
+  while (options.displacement && !waiting_.empty()) {
+    Nanoseconds limit = Nanoseconds::min();
+    for (const auto& weak : waiting_) {
+      if (const auto waiter = weak.lock(); waiter && waiter->awaits_memory())
+        limit = std::max(limit, waiter->request_began());
+    }
+    limit = std::min(limit, Progress::now() - options.displacement->slow_upload);
+    std::shared_ptr<Connection> oldest;
+    for (const auto& connection : connections_) {
+      if (!connection->is_uploading() || connection->reserved_bytes() == 0 || connection->request_began() >= limit)
+        continue;
+      oldest = connection;
+      limit = connection->request_began();
+    }
+    if (!oldest) return;
+    oldest->displace();
+  }
 }
 
 // A body may grow only if all of it would fit beside what the others hold now. The body that grew last can therefore

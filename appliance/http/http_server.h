@@ -17,6 +17,15 @@
 
 namespace holdfast {
 
+// For a server that strangers can reach: clients that are slow or silent make way for others, instead of blocking them.
+// At max_connections, a new connection ends the one that has been silent for longest, unless that awaits its response.
+struct Displacement {
+  // Unfinished bodies of one ServerClient::name. A further one ends the most silent from the busiest address.
+  std::size_t uploads_per_client = 1;
+  // A body that does not fit max_buffered_bytes ends the oldest one before it that has taken longer than this.
+  Nanoseconds slow_upload = std::chrono::seconds(3);
+};
+
 struct ServerOptions {
   ListenAddress listen;
   std::string tls_cert{}, tls_key{};                     // PEM files, read again when they change; empty: no TLS
@@ -30,6 +39,8 @@ struct ServerOptions {
   Nanoseconds timeout = std::chrono::seconds(10);
   Nanoseconds idle_timeout = std::chrono::seconds(60);  // between requests
   std::size_t min_bytes_per_second = 256;               // average over a body, not counting `timeout`
+  std::optional<Displacement> displacement{};
+  bool handler_drops_body = false;  // a body counts against max_buffered_bytes only until it is handled
 };
 
 // Sends the response to one request. Call it once. Does nothing if the client or the server is gone.
@@ -42,8 +53,9 @@ struct BodyMemory {
 };
 
 struct ServerClient {
-  std::string address;  // numeric, without the port
-  std::string name{};   // set by `screen`
+  std::string address;             // numeric, without the port
+  std::string name{};              // set by `screen`
+  std::size_t max_body_bytes = 0;  // of this request; `screen` may lower it
 };
 
 // A request that got an error_response(), or that failed before it could get any response.

@@ -1,5 +1,6 @@
 // Behind a real gateway, each target type receives exactly what direct delivery sends. Every device delivers each
-// record both ways, to two sets of upstreams, so that both see the same sequences and times.
+// record both ways, to two sets of upstreams, so that both see the same sequences and times. One device reaches the
+// gateway over NATS, and the other over HTTP.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -187,14 +188,15 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
   make_key_pair(keys / "office.key");
   std::ofstream(keys / "devices") << make_key_pair(keys / "a.key") << " truck-07 a.>\n"
                                   << make_key_pair(keys / "b.key") << " new-name b.>\n";
+  const std::string listen = fmt::format("127.0.0.1:{}", free_port());
   std::ofstream(keys / "gateway.toml") << fmt::format(
-      "[gateway]\nurl = \"{}\"\nkey_files = [\"office.key\"]\ndevices = \"devices\"\n{}", hub.url(),
-      relayed.targets() + relayed.odbc_target());
+      "[gateway]\nurl = \"{}\"\nlisten = \"{}\"\nkey_files = [\"office.key\"]\ndevices = \"devices\"\n{}", hub.url(),
+      listen, relayed.targets() + relayed.odbc_target());
 
   const auto setup = [&](const std::string& site, const std::string& stream, const std::string& key) {
     const std::string gateway = fmt::format(
         "[[target]]\nname = \"office\"\ntype = \"gateway\"\nurl = \"{}\"\ngateway_key = \"{}\"\nkey_file = \"{}\"\n",
-        hub.url(), keys / "office.key.pub", keys / key);
+        stream == "A" ? hub.url() : "http://" + listen, keys / "office.key.pub", keys / key);
     return ApplianceSetup{.tables = nats_source(edge.url(), stream) + gateway + direct.targets() + direct.odbc_target(),
                           .site = site};
   };

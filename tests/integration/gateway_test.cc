@@ -1,137 +1,28 @@
-// Devices and gateways as real processes, with real NATS servers between them.
+// Devices and gateways as real processes, over both transports.
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <deque>
 #include <iostream>
 #include <random>
 
 #include "forwarder/targets/nats/nats_target.h"
-#include "tests/appliance/gateway/enrolled.h"
-#include "tests/integration/scene.h"
+#include "tests/integration/gateway_scene.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/notify_socket.h"
 #include "tests/support/servers/database_server.h"
 #include "tests/support/servers/nats_cluster.h"
-#include "tests/support/web_client.h"
+#include "tests/support/servers/web_proxies.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
 
-constexpr const char* kGatewaySubject = "holdfast.gateway";
+using GatewayTest = GatewayFixture;
+HOLDFAST_OVER_BOTH_TRANSPORTS(GatewayTest);
 
-bool has(const std::string& text, const std::string& part) {
-  return text.find(part) != std::string::npos;
-}
-
-// The files that the gateways of one hub share.
-struct Office {
-  TemporaryDirectory directory;
-  KeyPair key = new_key_pair();
-
-  Office() {
-    write_key_pair(directory / "office.key", key);
-    enroll("");
-  }
-  void enroll(const std::string& lines) const { replace_file(directory / "devices", lines); }
-};
-
-class GatewayProgram {
- public:
-  GatewayProgram(const Office& office, std::string url, std::string tables)
-      : office_(office), url_(std::move(url)), tables_(std::move(tables)) {
-    use_keys("\"office.key\"");
-  }
-
-  void use_keys(const std::string& list) const {
-    replace_file(config_file(), fmt::format("[gateway]\nurl = \"{}\"\nkey_files = [{}]\ndevices = \"devices\"\n"
-                                            "[web]\nlisten = \"127.0.0.1:{}\"\n{}",
-                                            url_, list, port_, tables_));
-  }
-  void launch(const std::vector<std::string>& environment = {}) {
-    program.start({holdfast_binary(), "gateway", "--config", config_file()}, {log_file(), log_file()}, environment);
-  }
-  void start() {
-    launch();
-    ASSERT_TRUE(eventually([&] { return get("/ready").status == 200; }, kPatience)) << log();
-  }
-
-  HttpResponse get(const std::string& path) const { return web_request(port_, path); }
-  double metric(const std::string& series) const {
-    return metric_value(get("/metrics").body, "holdfast_gateway_" + series).value_or(-1);
-  }
-  bool reaches(const std::string& series, double value) const {
-    return eventually([&] { return metric(series) == value; }, kPatience);
-  }
-  std::string log() const { return file_text(log_file()); }
-  std::string config_file() const { return office_.directory / fmt::format("{}.toml", port_); }
-
-  Program program;
-
- private:
-  std::string log_file() const { return config_file() + ".log"; }
-
-  const Office& office_;
-  const std::string url_, tables_;
-  const int port_ = free_port();
-};
-
-// A real device with an edge server of its own.
-struct Truck {
-  TestDevice identity;
-  NatsServer edge;
-  TemporaryDirectory keys;
-  Appliance box;
-
-  Truck(const Office& office, const std::string& url, const std::string& site, const std::string& more = "")
-      : identity{site}, box(holdfast_binary(), setup(url, site, more)) {
-    write_key_pair(keys / "device.key", identity.key);
-    trust(office.key);
-    JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
-  }
-
-  ApplianceSetup setup(const std::string& url, const std::string& site, const std::string& more = "") const {
-    ApplianceSetup made{nats_source(edge.url(), kEdgeStream) +
-                        fmt::format("[[target]]\nname = \"office\"\ntype = \"gateway\"\nurl = \"{}\"\n"
-                                    "gateway_key = \"{}\"\nkey_file = \"{}\"\n{}\n",
-                                    url, keys / "office.pub", keys / "device.key", more)};
-    made.site = site;
-    return made;
-  }
-  void trust(const KeyPair& gateway) const { replace_file(keys / "office.pub", gateway.public_key().text()); }
-  void publish(std::uint64_t first, std::uint64_t count, const std::string& subject = kSubject) const {
-    JetStreamClient(edge.url()).publish_many(subject, first, count, 64);
-  }
-  std::uint64_t count(const char* field) { return box.status()["accounting"][field].count(); }
-  bool shows(const std::string& code) {
-    return eventually([&] { return has(pretty_json_text(box.target("office")), '"' + code + '"'); }, kPatience);
-  }
-  // Skips the backoff.
-  bool drains() {
-    const auto is_empty = [&] {
-      box.ask("target kick", Json::Fields{{"target", "office"}});
-      return count("in_custody") == 0;
-    };
-    return eventually(is_empty, kPatience, 100ms);
-  }
-};
-
-class GatewayTest : public testing::Test {
- protected:
-  void SetUp() override { client.make_stream(kHubStream, {"telemetry.>"}); }
-
-  std::string send(const TestDevice& device, ByteView bundle, std::size_t records = 1) {
-    const auto reply = client.connection().request(kGatewaySubject, as_text(bundle), kPatience);
-    return reply ? device.verdict(office.key, bundle, as_bytes(reply->payload), records) : reply.error().text;
-  }
-
-  NatsServer hub;
-  JetStreamClient client{hub.url()};
-  Office office;
-  GatewayProgram gateway{office, hub.url(), nats_target("hub", hub.url())};
-};
-
-TEST_F(GatewayTest, UpsertThatIgnoresAReplacedSpool_RaisesAnAlert_OnTheDeviceAndAtTheGateway) {
+TEST_P(GatewayTest, UpsertThatIgnoresAReplacedSpool_RaisesAnAlert_OnTheDeviceAndAtTheGateway) {
   if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
   const DatabaseServer database({});
   const auto upsert_into = [&](const std::string& table) {
@@ -143,9 +34,9 @@ TEST_F(GatewayTest, UpsertThatIgnoresAReplacedSpool_RaisesAnAlert_OnTheDeviceAnd
         "columns = {{ level = 'field:level', version = 'spool_sequence' }}",
         database.port(), DatabaseServer::kDatabase, DatabaseServer::kUser, database.password_file(), table);
   };
-  Truck truck(office, hub.url(), "truck-07", upsert_into("direct"));
+  Truck truck(office, url, "truck-07", upsert_into("direct"));
   office.enroll(truck.identity.line());
-  GatewayProgram relay(office, hub.url(), upsert_into("relayed"));
+  GatewayProgram relay(office, url, upsert_into("relayed"));
   relay.start();
   JetStreamClient edge(truck.edge.url());
   const auto run_and_send = [&](int level, std::uint64_t in_this_spool) {
@@ -168,11 +59,11 @@ TEST_F(GatewayTest, UpsertThatIgnoresAReplacedSpool_RaisesAnAlert_OnTheDeviceAnd
   EXPECT_TRUE(relay.reaches(R"(alert{about="rows",code="sequence_went_back"})", 1)) << relay.get("/metrics").body;
 }
 
-TEST_F(GatewayTest, RejectedRecord_IsQuarantinedAloneOnItsDevice_WithTheReason) {
+TEST_P(GatewayTest, RejectedRecord_IsQuarantinedAloneOnItsDevice_WithTheReason) {
   const auto limited = client.connection().request(
       "$JS.API.STREAM.UPDATE.HUB", R"({"name":"HUB","subjects":["telemetry.>"],"max_msg_size":2000})", kPatience);
   ASSERT_TRUE(limited.ok() && !has(limited->payload, "error"));
-  Truck truck(office, hub.url(), "truck-1");
+  Truck truck(office, url, "truck-1");
   office.enroll(truck.identity.line("telemetry.>"));
   gateway.start();
   truck.publish(1, 50);
@@ -185,8 +76,8 @@ TEST_F(GatewayTest, RejectedRecord_IsQuarantinedAloneOnItsDevice_WithTheReason) 
   EXPECT_EQ(client.read_all(kHubStream).at(0).header("Holdfast-Site"), "truck-1");
 }
 
-TEST_F(GatewayTest, WrongRotatedOrRevokedKeys_ForeignSites_AndForbiddenSubjects_HoldOnlyThatDevice) {
-  Truck truck(office, hub.url(), "truck-1");
+TEST_P(GatewayTest, WrongRotatedOrRevokedKeys_ForeignSites_AndForbiddenSubjects_HoldOnlyThatDevice) {
+  Truck truck(office, url, "truck-1");
   TestDevice other{"truck-2"};
   const std::string others = other.line();
   office.enroll(others);
@@ -249,8 +140,8 @@ TEST_F(GatewayTest, WrongRotatedOrRevokedKeys_ForeignSites_AndForbiddenSubjects_
   EXPECT_EQ(truck.count("delivered"), published);
 }
 
-TEST_F(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIsGranted) {
-  Truck truck(office, hub.url(), "truck-07", "window = 16");
+TEST_P(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIsGranted) {
+  Truck truck(office, url, "truck-07", "window = 16");
   truck.publish(1, 100);
   truck.box.start();
   ASSERT_TRUE(taken(truck.box, 100));
@@ -259,7 +150,7 @@ TEST_F(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIs
   const std::string lines = truck.identity.line() + TestDevice{"truck-07"}.line();
   office.enroll(lines);
   gateway.start();
-  ApplianceSetup renamed = truck.setup(hub.url(), "truck-12", "window = 16");
+  ApplianceSetup renamed = truck.setup(url, "truck-12", "window = 16");
   renamed.tables.insert(renamed.tables.find("[[target]]"), "identity = \"payload_hash\"\n");  // keys without a site
   truck.box.configure(renamed);
   truck.box.start();
@@ -276,11 +167,11 @@ TEST_F(GatewayTest, RenamedTruck_DeliversNewRecords_AndItsOldOnesOnceTheirSiteIs
     EXPECT_EQ(message.header("Holdfast-Site"), std::stoi(message.payload) <= 100 ? "truck-07" : "truck-12");
 }
 
-TEST_F(GatewayTest, TargetThatDropsAQuery_RaisesAnAlert) {
+TEST_P(GatewayTest, TargetThatDropsAQuery_RaisesAnAlert) {
   const TemporaryDirectory out;
-  Truck truck(office, hub.url(), "truck-07");
+  Truck truck(office, url, "truck-07");
   office.enroll(truck.identity.line());
-  GatewayProgram relay(office, hub.url(), file_target("raw", out / ".", "format = 'raw'"));
+  GatewayProgram relay(office, url, file_target("raw", out / ".", "format = 'raw'"));
   relay.start();
   truck.box.start();
   JetStreamClient(truck.edge.url()).publish(kSubject, "m v=1", {{"Holdfast-Path", "/write?precision=ms"}});
@@ -288,7 +179,7 @@ TEST_F(GatewayTest, TargetThatDropsAQuery_RaisesAnAlert) {
   EXPECT_TRUE(eventually([&] { return has(relay.log(), "without their request's query"); })) << relay.log();
 }
 
-TEST_F(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {
+TEST_P(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {
   const TestDevice one{"truck-01"}, two{"truck-02"};
   office.enroll(one.line() + two.line());
   gateway.start();
@@ -299,16 +190,18 @@ TEST_F(GatewayTest, TrucksThatSendTheKeysOfOneImage_RaiseAnAlert) {
   EXPECT_TRUE(eventually([&] { return has(gateway.log(), "truck-01 and truck-02"); })) << gateway.log();
 }
 
-TEST_F(GatewayTest, RecordsThatTheHubDiscards_RaiseAnAlertAfterARestart_ByGatewayAndDirectly) {
+TEST_P(GatewayTest, RecordsThatTheHubDiscards_RaiseAnAlertAfterARestart_ByGatewayAndDirectly) {
   gateway.start();
   for (const bool direct : {false, true}) {
-    Truck truck(office, hub.url(), direct ? "direct" : "relayed");
+    if (direct && !over_nats()) continue;
+    Truck truck(office, url, direct ? "direct" : "relayed");
     office.enroll(truck.identity.line());
-    ApplianceSetup setup = truck.setup(hub.url(), truck.identity.site);
+    ApplianceSetup setup = truck.setup(url, truck.identity.site);
     if (direct) setup.tables = nats_source(truck.edge.url(), kEdgeStream) + nats_target("office", hub.url());
     ApplianceSetup offline = setup;
-    offline.tables.replace(offline.tables.find(hub.url()), hub.url().size(),
-                           fmt::format("nats://127.0.0.1:{}", free_port()));
+    const std::string used = direct ? hub.url() : url;
+    offline.tables.replace(offline.tables.find(used), used.size(),
+                           fmt::format("{}://127.0.0.1:{}", used.substr(0, used.find(':')), free_port()));
     truck.box.configure(offline);
     truck.publish(1, 20);
     truck.box.start();
@@ -329,8 +222,8 @@ TEST_F(GatewayTest, RecordsThatTheHubDiscards_RaiseAnAlertAfterARestart_ByGatewa
   }
 }
 
-TEST_F(GatewayTest, AlteredTruncatedAndBombBundles_AreRefused_WhileAnotherDeviceDelivers) {
-  Truck truck(office, hub.url(), "truck-1");
+TEST_P(GatewayTest, AlteredTruncatedAndBombBundles_AreRefused_WhileAnotherDeviceDelivers) {
+  Truck truck(office, url, "truck-1");
   TestDevice bad{"truck-2"};
   office.enroll(truck.identity.line() + bad.line());
   gateway.start();
@@ -354,17 +247,19 @@ TEST_F(GatewayTest, AlteredTruncatedAndBombBundles_AreRefused_WhileAnotherDevice
   EXPECT_EQ(gateway.metric("refusals_total{code=\"bundle_altered\"}"), rounds);
   EXPECT_EQ(gateway.metric("refusals_total{code=\"gateway_busy\"}"), 0);
 
-  // A reply to this subject would be stored in the stream.
-  ASSERT_TRUE(client.connection().publish(kGatewaySubject, kSubject, {}, good).ok());
-  EXPECT_TRUE(gateway.reaches("ignored_messages_total", 1));
+  if (over_nats()) {
+    // A reply to this subject would be stored in the stream.
+    ASSERT_TRUE(client.connection().publish(kGatewaySubject, kSubject, {}, good).ok());
+    EXPECT_TRUE(gateway.reaches("ignored_messages_total", 1));
+  }
   EXPECT_EQ(arrivals(hub, kHubStream, 2000), kEachOnce);
   EXPECT_TRUE(gateway.reaches("memory_bytes", 0));
 }
 
-TEST_F(GatewayTest, SlowTarget_GetsHeartbeats_AndOneDeviceCannotTakeAllMemory) {
+TEST_P(GatewayTest, SlowTarget_GetsHeartbeats_AndOneDeviceCannotTakeAllMemory) {
   NatsServer slow;
   JetStreamClient(slow.url()).make_stream("SLOW", {"slow.>"});
-  GatewayProgram routed(office, hub.url(),
+  GatewayProgram routed(office, url,
                         nats_target("hub", hub.url()) + nats_target("slow", slow.url()) + route({"slow.>"}, {"slow"}) +
                             route({">"}, {"hub"}));
   TestDevice greedy{"greedy"}, other{"other"};
@@ -376,26 +271,29 @@ TEST_F(GatewayTest, SlowTarget_GetsHeartbeats_AndOneDeviceCannotTakeAllMemory) {
   const std::string inbox = client.connection().new_inbox();
   const auto count = [heartbeats](const NatsMessage& message) { *heartbeats += message.payload().empty() ? 1 : 0; };
   ASSERT_TRUE(client.connection().subscribe(inbox, count).ok());
+  std::deque<HttpConnection> posts;
   for (int bundle = 0; bundle < 60; ++bundle) {
     const Bytes sealed = greedy.seal(office.key, greedy.records({"slow.a", "slow.a"}, std::string(500'000, '.')));
-    ASSERT_TRUE(client.connection().publish(kGatewaySubject, inbox, {}, sealed).ok());
+    ASSERT_TRUE(over_nats() ? client.connection().publish(kGatewaySubject, inbox, {}, sealed).ok()
+                            : posts.emplace_back(port_of(url))
+                                  .send(post_request(bundle_path(greedy.key.public_key().id()), as_text(sealed))));
   }
   EXPECT_TRUE(routed.reaches("refusals_total{code=\"gateway_busy\"}", 40));
   EXPECT_LE(routed.metric("memory_bytes"), 20 << 20);
   EXPECT_EQ(send(other, other.seal(office.key, other.records({kSubject}))), "delivered");
   EXPECT_EQ(send(greedy, greedy.seal(office.key, greedy.records({kSubject}))), "delivered") << "its own alarm";
-  EXPECT_TRUE(eventually([&] { return *heartbeats > 0; }, kPatience));
+  EXPECT_TRUE(eventually([&] { return *heartbeats > 0 || !over_nats(); }, kPatience));
   slow.thaw();
   EXPECT_TRUE(routed.reaches("memory_bytes", 0));
 }
 
-TEST_F(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
+TEST_P(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
   GTEST_SKIP() << "a sanitizer's memory is not the program's";
 #endif
   NatsServer slow;
   slow.freeze();
-  GatewayProgram loaded(office, hub.url(),
+  GatewayProgram loaded(office, url,
                         nats_target("hub", hub.url()) + nats_target("copy", slow.url(), "required = false"));
   TestDevice device{"truck"};
   office.enroll(device.line());
@@ -413,9 +311,9 @@ TEST_F(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
   std::cout << "peak memory: " << peak_kib << " KiB\n";
 }
 
-TEST_F(GatewayTest, ClonedAndRestoredSpools_LoseNothing) {
+TEST_P(GatewayTest, ClonedAndRestoredSpools_LoseNothing) {
   namespace fs = std::filesystem;
-  Truck truck(office, hub.url(), "truck-1"), clone(office, hub.url(), "truck-1");
+  Truck truck(office, url, "truck-1"), clone(office, url, "truck-1");
   office.enroll(truck.identity.line());
   truck.publish(1, 100);
   truck.box.start();
@@ -447,7 +345,7 @@ TEST_F(GatewayTest, ClonedAndRestoredSpools_LoseNothing) {
       << arrivals(hub, kHubStream, 400);
 }
 
-TEST_F(GatewayTest, Service_Notifies_SurvivesItsServerAndItsFiles_AndStopsCleanly) {
+TEST_P(GatewayTest, Service_Notifies_SurvivesItsServerAndItsFiles_AndStopsCleanly) {
   TestDevice device{"<b>truck"};
   office.enroll(device.line() + "typo\n");
   const auto run = [&](const char* command) {
@@ -460,39 +358,42 @@ TEST_F(GatewayTest, Service_Notifies_SurvivesItsServerAndItsFiles_AndStopsCleanl
   EXPECT_EQ(as_device.code, 2);
   EXPECT_TRUE(has(as_device.err, "holdfast gateway --config")) << as_device.err;
 
-  hub.kill();
+  // Over HTTP, another gateway has the port.
+  GatewayProgram rival(office, url, nats_target("hub", hub.url()));
+  over_nats() ? hub.kill() : rival.start();
   NotifySocket manager;
   gateway.launch({manager.environment()});
   ASSERT_TRUE(manager.hears("READY=1", kPatience)) << gateway.log();
   EXPECT_TRUE(manager.hears("WATCHDOG=1", kPatience));
   EXPECT_EQ(gateway.get("/live").status, 200);
   EXPECT_EQ(gateway.get("/ready").status, 503);
+  EXPECT_EQ(
+      gateway.metric(fmt::format(R"(alert{{about="",code="{}"}})", over_nats() ? "not_subscribed" : "not_listening")),
+      1);
   std::filesystem::remove(office.directory / "devices");
   EXPECT_TRUE(gateway.reaches(R"(alert{about="",code="file_unusable"})", 1));
   EXPECT_EQ(run("check").code, 2);
   EXPECT_EQ(run("gateway").code, 2);
 
-  hub.start();
+  over_nats() ? hub.start() : rival.program.kill();
   ASSERT_TRUE(gateway.reaches("ready", 1));
-  const Bytes bundle = device.seal(office.key, {});
-  const auto reply = JetStreamClient(hub.url()).connection().request(kGatewaySubject, as_text(bundle), kPatience);
-  ASSERT_TRUE(reply.ok());
-  EXPECT_EQ(device.verdict(office.key, bundle, as_bytes(reply->payload), 0), "");
-  EXPECT_TRUE(eventually([&] { return has(gateway.get("/").body, "&lt;b&gt;truck"); })) << gateway.get("/").body;
+  EXPECT_EQ(send(device, device.seal(office.key, {}), 0), "");
+  EXPECT_TRUE(eventually([&] { return !over_nats() || has(gateway.get("/").body, "&lt;b&gt;truck"); }))
+      << gateway.get("/").body;
   gateway.program.signal(SIGTERM);
   EXPECT_TRUE(manager.hears("STOPPING=1", kPatience));
   EXPECT_EQ(gateway.program.wait(kPatience), 0) << gateway.log();
 }
 
-TEST_F(GatewayTest, TargetsThatRejectEverythingOrAreDown_QuarantineNothing_AndDoNotHoldOtherRoutes) {
+TEST_P(GatewayTest, TargetsThatRejectEverythingOrAreDown_QuarantineNothing_AndDoNotHoldOtherRoutes) {
   const auto limited = client.connection().request(
       "$JS.API.STREAM.CREATE.TINY", R"({"name":"TINY","subjects":["tiny.>"],"max_msg_size":8})", kPatience);
   ASSERT_TRUE(limited.ok() && !has(limited->payload, "error"));
-  GatewayProgram routed(office, hub.url(),
+  GatewayProgram routed(office, url,
                         nats_target("hub", hub.url()) + nats_target("tiny", hub.url(), "subject = \"tiny.{subject}\"") +
                             file_target("down", office.directory / "missing") + route({"telemetry.alarm"}, {"tiny"}) +
                             route({"telemetry.log"}, {"down"}) + route({">"}, {"hub"}));
-  Truck truck(office, hub.url(), "truck-1");
+  Truck truck(office, url, "truck-1");
   office.enroll(truck.identity.line());
   routed.start();
   truck.publish(1001, 5, "telemetry.alarm");
@@ -510,9 +411,9 @@ TEST_F(GatewayTest, TargetsThatRejectEverythingOrAreDown_QuarantineNothing_AndDo
   EXPECT_EQ(truck.count("in_custody"), 10u);
 }
 
-TEST_F(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) {
-  GatewayProgram moved(office, hub.url(), nats_target("hub", hub.url(), "subject = \"new.{subject}\""));
-  Truck truck(office, hub.url(), "truck-1");
+TEST_P(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) {
+  GatewayProgram moved(office, url, nats_target("hub", hub.url(), "subject = \"new.{subject}\""));
+  Truck truck(office, url, "truck-1");
   office.enroll(truck.identity.line());
   moved.start();
   truck.publish(1, 7);
@@ -530,22 +431,22 @@ TEST_F(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) 
   EXPECT_TRUE(eventually([&] { return has(moved.log(), "alert cleared code=no_stream"); })) << moved.log();
 }
 
-TEST_F(GatewayTest, StoppedGateway_IsAnOutageOnTheDevice) {
-  Truck truck(office, hub.url(), "truck-1");
+TEST_P(GatewayTest, StoppedGateway_IsAnOutageOnTheDevice) {
+  Truck truck(office, url, "truck-1");
   const int port = free_port();
-  truck.box.configure(truck.setup(hub.url(), "truck-1", fmt::format("[web]\nlisten = \"127.0.0.1:{}\"\n", port)));
+  truck.box.configure(truck.setup(url, "truck-1", fmt::format("[web]\nlisten = \"127.0.0.1:{}\"\n", port)));
   truck.publish(1, 1);
   truck.box.start();
   ASSERT_TRUE(eventually([&] { return truck.count("in_custody") == 1; }));
-  ASSERT_TRUE(truck.shows("no_gateway"));
+  ASSERT_TRUE(truck.shows(over_nats() ? "no_gateway" : "unreachable"));
   EXPECT_TRUE(has(truck.box.command({"status"}).out, "truck-1: WAITING"));
   EXPECT_TRUE(eventually([&] { return has(web_request(port, "/").body, "Waiting for office</h1>"); }));
   EXPECT_EQ(metric_value(web_request(port, "/metrics").body, R"(holdfast_target_blocked{target="office"})"), 0);
 }
 
-TEST_F(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
-  GatewayProgram files(office, hub.url(), file_target("out", office.directory / "missing"));
-  Truck truck(office, hub.url(), "truck-1");
+TEST_P(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
+  GatewayProgram files(office, url, file_target("out", office.directory / "missing"));
+  Truck truck(office, url, "truck-1");
   office.enroll(truck.identity.line());
   files.start();
   truck.publish(1, 1);
@@ -555,7 +456,7 @@ TEST_F(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
       << status();
 }
 
-TEST_F(GatewayTest, Check_NamesMistakesInTheDevicesFile) {
+TEST_P(GatewayTest, Check_NamesMistakesInTheDevicesFile) {
   office.enroll(TestDevice{"telemetry.>"}.line("alarm.*") + TestDevice{"a"}.line("telemetry.>, alarm.*") +
                 TestDevice{"b"}.line("gps,alarm") + TestDevice{"c,"}.line() + office.key.public_key().text() +
                 " d >\n" + TestDevice{"truck.north"}.line("telemetry.> # one, two"));
@@ -636,7 +537,12 @@ TEST(GatewayPermissions, DeniedSubscription_IsReported) {
       << gateway.log();
 }
 
-TEST(GatewayCluster, KillingGatewaysHubNodesAndTheDevice_LosesNothing) {
+using GatewayCluster = testing::TestWithParam<Transport>;
+HOLDFAST_OVER_BOTH_TRANSPORTS(GatewayCluster);
+
+TEST_P(GatewayCluster, KillingGatewaysHubNodesAndTheDevice_LosesNothing) {
+  const bool over_nats = GetParam() == Transport::nats;
+  if (!over_nats && !why_no_nginx().empty()) GTEST_SKIP() << why_no_nginx();
   const char* given = std::getenv("HOLDFAST_SEED");
   const auto seed = given != nullptr ? std::stoul(given) : std::random_device()();
   SCOPED_TRACE(fmt::format("HOLDFAST_SEED={}", seed));
@@ -648,10 +554,14 @@ TEST(GatewayCluster, KillingGatewaysHubNodesAndTheDevice_LosesNothing) {
   stream.duplicate_window = 10min;
   hub.make_stream(stream);
   const Office office;
-  Truck truck(office, hub.url(), "truck-1", "window = 64");
+  const std::vector<std::string> urls{over_nats ? hub.url() : new_gateway_url(),
+                                      over_nats ? hub.url() : new_gateway_url()};
+  const auto balancer =
+      over_nats ? nullptr : std::make_unique<ReverseProxy>(std::vector{port_of(urls[0]), port_of(urls[1])});
+  Truck truck(office, balancer ? balancer->url() : hub.url(), "truck-1", "window = 64");
   office.enroll(truck.identity.line());
   const std::string target = nats_target("hub", hub.url(), "stream = \"HUB\"");
-  GatewayProgram first(office, hub.url(), target), second(office, hub.url(), target);
+  GatewayProgram first(office, urls[0], target), second(office, urls[1], target);
   first.start();
   second.start();
   truck.box.start();

@@ -86,7 +86,7 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   to.set(CURLOPT_NOSIGNAL, 1L);
   to.set(CURLOPT_QUICK_EXIT, 1L);  // a resolver that hangs is left behind
   to.set(CURLOPT_CONNECTTIMEOUT_MS, milliseconds_of(options.connect_limit));
-  to.set(CURLOPT_TCP_KEEPALIVE, 1L);
+  to.set(CURLOPT_TCP_KEEPALIVE, options.frugal ? 0L : 1L);
   to.set(CURLOPT_TCP_KEEPIDLE, kKeepAliveIdle);
   to.set(CURLOPT_TCP_KEEPINTVL, kKeepAliveInterval);
   quiet_milliseconds_ = milliseconds_of(options.deadline);

@@ -89,11 +89,11 @@ struct HttpClient::Exchange {
   bool may_cut_body() const;
 
   // libcurl repeats a request if a reused connection ends without a response. For a large body, the scheduler decides.
-  bool is_large_repeat() const { return starts > 1 && body_bytes >= kLargeRecordBytes; }
+  bool is_unwanted_repeat() const { return starts > 1 && (options.frugal || body_bytes >= kLargeRecordBytes); }
   static int on_start(void* exchange, char*, char*, int, int) {
     auto& self = *static_cast<Exchange*>(exchange);
     ++self.starts;
-    return self.is_large_repeat() ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
+    return self.is_unwanted_repeat() ? CURL_PREREQFUNC_ABORT : CURL_PREREQFUNC_OK;
   }
   static std::size_t on_header(char* bytes, std::size_t, std::size_t size, void* exchange) {
     return static_cast<Exchange*>(exchange)->take_header({bytes, size}) ? size : 0;
@@ -158,6 +158,7 @@ bool HttpClient::Exchange::ask(const HttpRequest& request) {
     if (!append(header.value.empty() ? header.name + ";" : header.name + ": " + header.value)) return false;
   }
   if (!typed && !append("Content-Type:")) return false;
+  if (options.frugal && !append("Accept:")) return false;
   if (!append("Expect:")) return false;  // the body goes at once: one way of a slow link less
   request_bytes = body_bytes + head_bytes - std::min(head_bytes, kOrdinaryHeaderBytes);
 
@@ -209,8 +210,8 @@ void HttpClient::Exchange::end(CURLcode code) {
   long status = 0, proxy_status = 0;
   (void)curl_easy_getinfo(easy, CURLINFO_RESPONSE_CODE, &status);
   (void)curl_easy_getinfo(easy, CURLINFO_HTTP_CONNECTCODE, &proxy_status);
-  if (is_large_repeat()) code = CURLE_RECV_ERROR;
-  response.may_have_arrived = is_large_repeat() || is_sent(easy);
+  if (is_unwanted_repeat()) code = CURLE_RECV_ERROR;
+  response.may_have_arrived = is_unwanted_repeat() || is_sent(easy);
   response.fault = too_large ? HttpFault::too_large : fault_of_curl(code, response.may_have_arrived);
   if (response.fault == HttpFault::certificate) response.certificate = handle.certificate_fault();
   // What said 100 to 199 was about to answer. A head that ends in its middle is taken for a whole one by the library.
@@ -292,8 +293,7 @@ Result<bool> HttpClient::start(const HttpRequest& request) {
 
 Result<void> HttpClient::fill(const Choose& next, const Ended& ended) {
   for (;;) {
-    const std::optional<HttpRequest> request =
-        next({going_.size(), options_.window, ramp_ ? ramp_->limit() : 1, going_.size() >= 2 && room_.is_full()});
+    const std::optional<HttpRequest> request = next(capacity());
     if (!request) return {};
     if (!ramp_) ramp_.emplace(options_.window, connection_cost(request->url));
     const Result<bool> started = start(*request);
@@ -357,6 +357,50 @@ void HttpClient::abandon() {
   room_.end_all();
 }
 
+Result<void> HttpClient::step(const Ended& ended) {
+  int running = 0;
+  const bool moved = curl_multi_perform(multi_->handle, &running) == CURLM_OK;
+  hand_over(ended);
+  if (const auto now = std::chrono::steady_clock::now(); now - looked_at_ >= kLook) {
+    looked_at_ = now;
+    end_stalled(ended);
+  }
+  if (!moved) return Error{ErrorKind::unavailable, "internal error in libcurl"};
+  if (interrupted_.exchange(false)) return interrupted();
+  return {};
+}
+
+Result<void> HttpClient::begin(const HttpRequest& request) {
+  if (going_.empty()) HOLDFAST_TRY(prepare());
+  if (!ramp_) ramp_.emplace(options_.window, connection_cost(request.url));
+  const Result<bool> started = start(request);
+  if (started.ok() && *started) return {};
+  abandon();
+  return started.ok() ? Error{ErrorKind::unavailable, http_fault_text(HttpFault::refused)} : started.error();
+}
+
+Result<void> HttpClient::advance(const Ended& ended, Nanoseconds wait) {
+  const std::size_t open = going_.size();
+  if (open == 0) return {};
+  Result<void> result = step(ended);
+  if (result.ok() && going_.size() == open && wait > Nanoseconds(0)) {
+    (void)curl_multi_poll(multi_->handle, nullptr, 0, static_cast<int>(std::chrono::ceil<milliseconds>(wait).count()),
+                          nullptr);
+    result = step(ended);
+  }
+  if (!result.ok()) abandon();
+  return result;
+}
+
+HttpCapacity HttpClient::capacity() const {
+  return {going_.size(), options_.window, ramp_ ? ramp_->limit() : 1, going_.size() >= 2 && room_.is_full()};
+}
+
+Nanoseconds HttpClient::time_without_progress() const {
+  const auto latest = going_.empty() ? timer_.progress_at() : std::max(timer_.progress_at(), going_.back()->began);
+  return std::chrono::steady_clock::now() - latest;
+}
+
 Result<void> HttpClient::carry(const Next& next, const Ended& ended) {
   return carry([&](const HttpCapacity& capacity) { return capacity.has_room() ? next() : std::nullopt; }, ended);
 }
@@ -366,18 +410,11 @@ Result<void> HttpClient::carry(const Choose& next, const Ended& ended) {
   HOLDFAST_TRY(prepare());
   Result<void> result = fill(next, ended);
   while (result.ok() && !going_.empty()) {
-    int running = 0;
-    const bool moved = curl_multi_perform(multi_->handle, &running) == CURLM_OK;
-    hand_over(ended);
-    if (const auto now = std::chrono::steady_clock::now(); now - looked_at_ >= kLook) {
-      looked_at_ = now;
-      end_stalled(ended);
-    }
-    if (!moved) result = Error{ErrorKind::unavailable, "internal error in libcurl"};
-    if (result.ok() && interrupted_.exchange(false)) result = interrupted();
+    result = step(ended);
+    const std::size_t running = going_.size();
     if (result.ok()) result = fill(next, ended);
     if (!result.ok() || going_.empty()) break;
-    if (static_cast<std::size_t>(running) < going_.size()) continue;  // a new one has not begun yet
+    if (running < going_.size()) continue;  // a new one has not begun yet
     (void)curl_multi_poll(multi_->handle, nullptr, 0, static_cast<int>(kLook.count()), nullptr);
   }
   abandon();
@@ -393,6 +430,7 @@ Result<HttpResponse> HttpClient::exchange(HttpRequest request) {
 }
 
 void HttpClient::disconnect() {
+  abandon();
   idle_.clear();
   std::unique_ptr<Multi> closed;  // destroyed after the lock is released
   const std::lock_guard lock(mutex_);

@@ -55,6 +55,9 @@ struct HttpClientOptions {
   std::string proxy;                        // http://host:port, https://, socks5h://; none: straight
   std::vector<std::string> connect_to;  // "host:port:other:port": goes there, names and certificates stay as they are
   std::string user_agent = "holdfast";
+  Nanoseconds longest_transfer = Nanoseconds::max();  // the most that slowest_link adds to a deadline
+  // Sends only what the caller asks for: no Accept header, no TCP keep-alives, and no request a second time.
+  bool frugal = false;
 };
 
 struct HttpRequest {
@@ -135,9 +138,17 @@ class HttpClient {
   // One exchange.
   Result<HttpResponse> exchange(HttpRequest request);
 
+  // The steps of carry(), for a caller with a loop of its own. After an error, the open exchanges are given up.
+  Result<void> begin(const HttpRequest& request);
+  // Moves the open exchanges. Waits at most `wait` for something to happen, and not at all once one has ended.
+  Result<void> advance(const Ended& ended, Nanoseconds wait);
+  HttpCapacity capacity() const;
+  // Since an exchange last began, uploaded something or was answered.
+  Nanoseconds time_without_progress() const;
+
   // Ends the carry in progress, or the next one if there is none.
   void interrupt();
-  // Closes the connections that are kept. Not during a carry.
+  // Closes all connections, and gives up any open exchange. Not during a carry.
   void disconnect();
 
  private:
@@ -146,6 +157,7 @@ class HttpClient {
   Result<void> prepare();
   Result<bool> start(const HttpRequest& request);
   Result<void> fill(const Choose& next, const Ended& ended);
+  Result<void> step(const Ended& ended);
   void hand_over(const Ended& ended);
   void finish(std::size_t place, int code, const Ended& ended);
   void end_stalled(const Ended& ended);
@@ -159,7 +171,7 @@ class HttpClient {
   std::array<FileStamp, 3> stamps_;                          // of the files, when the connections were begun
   bool suspect_ = false;                                     // a connection timed out
   std::chrono::steady_clock::time_point looked_at_{};        // at what should have ended
-  StallTimer timer_{options_.deadline, options_.slowest_link};
+  StallTimer timer_{options_.deadline, options_.slowest_link, options_.longest_transfer};
   std::atomic<bool> interrupted_ = false;
 
   std::mutex mutex_;  // of the handle itself: interrupt() uses it

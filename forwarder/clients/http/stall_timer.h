@@ -23,7 +23,8 @@ class StallTimer {
   };
   enum class State : std::uint8_t { running, stalled, overtaken };
 
-  StallTimer(Nanoseconds deadline, std::size_t slowest_link) : deadline_(deadline), slowest_link_(slowest_link) {}
+  StallTimer(Nanoseconds deadline, std::size_t slowest_link, Nanoseconds longest_transfer = Nanoseconds::max())
+      : deadline_(deadline), longest_transfer_(longest_transfer), slowest_link_(slowest_link) {}
 
   Time progress_at() const { return progress_at_; }
   void progress(Time now) { progress_at_ = now; }
@@ -61,10 +62,10 @@ class StallTimer {
   static constexpr int kMaxSlowdown = 8;  // 512 bytes a second by default
 
   Nanoseconds limit(std::size_t bytes) const {
-    return deadline_ + slowdown_ * time_on_slowest_link(bytes, slowest_link_);
+    return deadline_ + std::min(longest_transfer_, slowdown_ * time_on_slowest_link(bytes, slowest_link_));
   }
 
-  const Nanoseconds deadline_;
+  const Nanoseconds deadline_, longest_transfer_;
   const std::size_t slowest_link_;  // bytes a second
   Time progress_at_;
   Time answered_began_;  // the latest start of a request that was answered

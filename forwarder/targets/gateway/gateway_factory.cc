@@ -7,6 +7,7 @@
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/refusal.h"
 #include "forwarder/bundle/sealed_message.h"
+#include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/settings/file_keys.h"
@@ -19,6 +20,11 @@ constexpr Code kGatewayCodes[] = {
      CodeKind::outage},
     {kGatewayNotPermitted, "permission denied; allow the user to publish to the subject and subscribe to _INBOX.>"},
     {kGatewayNoAnswer, "the gateway did not reply; check that it runs, and see its log", CodeKind::outage},
+    {kNotAGateway, "the response is not from a gateway; check url, or check for a captive portal"},
+    {kGatewayForbidden, "a proxy or firewall forbids the request; allow POST requests to the gateway's url"},
+    {kGatewayUnavailable, "a proxy reports a server error; check that the gateway behind it runs", CodeKind::outage},
+    {kRequestTooLarge,
+     "a proxy refuses requests of this size; raise its limit, such as client_max_body_size, to 1 MiB"},
     {"stick_only", "the target has no url, so its records travel only by `holdfast carry`"},
 };
 
@@ -34,7 +40,7 @@ class StickOnlyTarget final : public Target {
 };
 
 std::unique_ptr<Target> make_gateway_target(GatewayTargetOptions options) {
-  if (options.nats.url.empty()) return std::make_unique<StickOnlyTarget>();
+  if (!options.http && options.nats.url.empty()) return std::make_unique<StickOnlyTarget>();
   return std::make_unique<GatewayTarget>(std::move(options));
 }
 
@@ -52,13 +58,23 @@ void warn_of_exposed_key(const std::string& path, const KeyLines& lines, Finding
 
 GatewayTargetFactory::GatewayTargetFactory(ConfigTable& in, const TargetContext& context) : has_url_(in.has("url")) {
   options_.site = context.site;
-  if (has_url_) {
+  if (has_http_url(in)) {
+    options_.http = read_http_gateway(in);
+    for (const char* key : {"user", "password_file", "token_file", "creds_file", "nkey_file", "subject"}) {
+      if (in.lines().keys.contains(key) && in.has(key))
+        in.complain(key, "applies only to a NATS url; over HTTP, key_file identifies the device");
+    }
+  } else if (has_url_) {
     options_.nats = read_address(in, context.name);
     in.text("subject", options_.subject, subject_rule);
   }
   for (const char* key : kConnectionKeys) {
-    if (in.has(key) && !has_url_)
+    if (!has_url_ && in.has(key))
       in.complain(key, "requires url; add url, or remove this key to deliver by stick only");
+  }
+  for (const char* key : {"proxy", "proxy_login_file", "in_flight", "timeout", "connect_timeout"}) {
+    if (!options_.http && in.lines().keys.contains(key) && in.has(key))
+      in.complain(key, "requires a url that begins with https:// or http://");
   }
   BundleSettings& bundles = options_.bundles;
   in.required_text("gateway_key", bundles.gateway_key, path_rule);
@@ -68,10 +84,12 @@ GatewayTargetFactory::GatewayTargetFactory(ConfigTable& in, const TargetContext&
 }
 
 void GatewayTargetFactory::validate(const TargetConfig& target, SourceList /*inputs*/, Findings& findings) const {
+  if (options_.http) return check_http_gateway(*options_.http, target.lines, findings);
   if (has_url_) check_address(options_.nats, target.lines, findings);
 }
 
 void GatewayTargetFactory::check_environment(const KeyLines& lines, Findings& findings) const {
+  if (options_.http) check_http_gateway_files(*options_.http, lines, findings);
   check_address_files(options_.nats, lines, findings);
   const BundleSettings& bundles = options_.bundles;
   std::optional<PublicKey> own;
@@ -95,6 +113,7 @@ std::unique_ptr<Target> GatewayTargetFactory::create() const {
 }
 
 std::string GatewayTargetFactory::address() const {
+  if (options_.http) return http_origin_text(options_.http->url);
   return has_url_ ? nats_servers_text(options_.nats.url) : "by stick";
 }
 
@@ -103,6 +122,7 @@ CertifiedTarget GatewayTargetFactory::for_certification(const std::string& /*sub
   target.make = [options = options_](const std::string& connect_to) {
     GatewayTargetOptions redirected = options;
     redirected.nats.connect_to = connect_to;
+    if (redirected.http && !connect_to.empty()) redirected.http->client.connect_to = {"::" + connect_to};
     return make_gateway_target(std::move(redirected));
   };
   target.local = !has_url_;
@@ -110,6 +130,12 @@ CertifiedTarget GatewayTargetFactory::for_certification(const std::string& /*sub
     target.upstream_address = host_and_port(endpoints->front());
   target.to_see = "a device cannot read what a gateway has stored";
   target.deadline = options_.nats.connect_limit + 2 * options_.silence_limit + kConnectSlack;
+  if (const auto& http = options_.http) {
+    // A proxy is what is connected to, and would be asked for the address of the certification's own proxy.
+    const auto url = parse_http_url(http->url);
+    target.upstream_address = url && http->client.proxy.empty() ? address_of(*url) : "";
+    target.deadline = http->client.connect_limit + http->client.deadline + kConnectSlack;
+  }
   target.conditions = [](const DueRecord&) -> Result<std::vector<Condition>> {
     return std::vector<Condition>{
         {"gateway_targets", "records are only as safe as the gateway's own targets; certify those at the hub"}};

@@ -20,11 +20,17 @@ namespace holdfast {
 inline constexpr const char* kNoGateway = "no_gateway";
 inline constexpr const char* kGatewayNotPermitted = "gateway_not_permitted";
 inline constexpr const char* kGatewayNoAnswer = "gateway_no_answer";
+inline constexpr const char* kNotAGateway = "not_a_gateway";
+inline constexpr const char* kGatewayForbidden = "gateway_forbidden";
+inline constexpr const char* kGatewayUnavailable = "gateway_unavailable";
+inline constexpr const char* kRequestTooLarge = "request_too_large";
 
 // Outlives a connection. It grows when a timeout may have been caused by a slow link.
 struct GatewayPatience {
-  int connect_factor = 1;       // multiplies the connect limit
-  double transfer_limits = 16;  // the most silence limits that bytes in flight add to a wait
+  int connect_factor = 1;              // multiplies the connect limit
+  double transfer_limits = 16;         // the most silence limits that bytes in flight add to a wait
+  std::size_t max_payload = SIZE_MAX;  // as far as refusals have shown it
+  Nanoseconds max_payload_set_at{0};
 };
 
 class GatewayLink {
@@ -59,7 +65,7 @@ class GatewayLink {
   // Waits briefly, and returns the requests that have ended, each once. If it has to wait longer, it calls `meanwhile`
   // often. That may send.
   virtual Result<std::vector<Response>> receive(const std::function<void()>& meanwhile) = 0;
-  // The requests that have ended, without waiting.
+  // The requests that have ended, without waiting. After an error of receive(): those that never left, as `unsent`.
   virtual std::vector<Response> take_responses() = 0;
   virtual void abort() = 0;
 };

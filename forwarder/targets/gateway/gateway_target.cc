@@ -44,11 +44,7 @@ void attribute_to_gateway(Outcome& outcome) {
 class GatewayTarget::Exchange {
  public:
   Exchange(GatewayTarget& target, const Channel& channel)
-      : target_(target),
-        link_(*target.link_),
-        planner_(target.planner_),
-        channel_(channel),
-        max_bytes_(std::min(link_.max_payload(), kMaxMessageBytes)) {}
+      : target_(target), link_(*target.link_), planner_(target.planner_), channel_(channel) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) {
     enqueue(window, report);
@@ -63,9 +59,11 @@ class GatewayTarget::Exchange {
       const auto responses = link_.receive([] {});
       if (!responses.ok()) return responses.error();
       if (responses->empty()) continue;
-      const char* failure = conclude(responses->front()).failure;
+      const GatewayLink::Response& response = responses->front();
+      const char* failure = conclude(response).failure;
       if (failure == nullptr) return {};
-      return coded_error(ErrorKind::unavailable, failure, code_text(failure));
+      return coded_error(ErrorKind::unavailable, failure,
+                         response.detail.empty() ? code_text(failure) : std::string_view(response.detail));
     }
   }
 
@@ -87,6 +85,8 @@ class GatewayTarget::Exchange {
     std::vector<Outcome> outcomes;
   };
 
+  std::size_t max_bytes() const { return std::min(link_.max_payload(), kMaxMessageBytes); }
+
   Result<void> run(const Report& report) {
     for (;; grow(report)) {
       Result<void> sent = send_due(report);
@@ -97,9 +97,19 @@ class GatewayTarget::Exchange {
         grow(report);
         sent = send_due(report, false);
       });
-      if (!responses.ok()) return sent.ok() ? responses.error() : sent.error();
+      if (!responses.ok()) {
+        note_bundles_unsent();
+        return sent.ok() ? responses.error() : sent.error();
+      }
       for (const GatewayLink::Response& response : *responses) report_bundle(response, report);
       if (!sent.ok()) return sent.error();
+    }
+  }
+
+  void note_bundles_unsent() {
+    for (const GatewayLink::Response& response : link_.take_responses()) {
+      if (!response.unsent) continue;
+      for (const BundlePlanner::Entry& entry : conclude(response).records) target_.note_unsent(entry.place);
     }
   }
 
@@ -140,18 +150,22 @@ class GatewayTarget::Exchange {
         }
         grow(report);
       }
-      BundlePlanner::Plan plan = planner_.next(load_, max_bytes_, system_clock().monotonic());
+      BundlePlanner::Plan plan = planner_.next(load_, max_bytes(), system_clock().monotonic());
       if (plan.empty()) return {};
       const Sealed sealed = seal_within_limit(plan);
       if (plan.empty()) continue;
-      if (sealed.message.size() <= max_bytes_) {
+      if (sealed.message.size() <= max_bytes()) {
         HOLDFAST_TRY(send(std::move(plan), sealed));
         continue;
       }
       target_.note_unsent(plan.front().place);
+      if (!link_.max_payload_is_known()) {
+        report(plan.front().place, hold_lane(kRequestTooLarge));
+        continue;
+      }
       report(plan.front().place,
              rejected(Reason::oversize, fmt::format("its bundle of {} bytes exceeds the server's max_payload of {}",
-                                                    sealed.message.size(), max_bytes_)));
+                                                    sealed.message.size(), max_bytes())));
     }
   }
 
@@ -165,7 +179,7 @@ class GatewayTarget::Exchange {
         planner_.shorten(plan, 0);
         return {};
       }
-      if (sealed.message.size() <= max_bytes_) return sealed;
+      if (sealed.message.size() <= max_bytes()) return sealed;
       if (plan.size() == 1) return sealed.health_at ? seal(plan, false) : sealed;
     }
   }
@@ -212,7 +226,7 @@ class GatewayTarget::Exchange {
     SentBundle& bundle = node.mapped();
     load_ = {load_.sealed - bundle.load.sealed, load_.bundled - bundle.load.bundled};
     // Others got their receipts, so the fault lies with this bundle or with one of several gateways.
-    if (response.failure != nullptr && response.failure == std::string_view(kGatewayNoAnswer) &&
+    if (response.failure != nullptr && response.failure == std::string_view(kGatewayNoAnswer) && !response.unsent &&
         receipts_ > bundle.receipts_before) {
       std::vector<Outcome> retries(bundle.records.size(), retry(kGatewayNoAnswer));
       return {std::move(bundle.records), nullptr, std::move(retries)};
@@ -239,21 +253,23 @@ class GatewayTarget::Exchange {
 
   void report_bundle(const GatewayLink::Response& response, const Report& report) {
     Conclusion conclusion = conclude(response);
+    if (response.too_large) return planner_.shorten(conclusion.records, 0);
+    Outcome hold = with_detail(hold_target(conclusion.failure != nullptr ? conclusion.failure : ""), response.detail);
+    hold.retry_after = response.retry_after;
     if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
-      Outcome outcome =
-          conclusion.failure != nullptr ? hold_target(conclusion.failure) : std::move(conclusion.outcomes[at]);
+      Outcome outcome = conclusion.failure != nullptr ? hold : std::move(conclusion.outcomes[at]);
       const std::string_view code = outcome.state;
       // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
       const bool held = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::hold_lane;
-      if (held && (code == kNoGateway || is_refused_on_arrival(code)))
+      if (held && (response.unsent || code == kNoGateway || is_refused_on_arrival(code)))
         target_.note_unsent(conclusion.records[at].place);
       report(conclusion.records[at].place, std::move(outcome));
     }
     if (conclusion.failure == nullptr) return;
     for (const BundlePlanner::Entry& entry : planner_.clear()) {
       target_.note_unsent(entry.place);
-      report(entry.place, hold_target(conclusion.failure));
+      report(entry.place, hold);
     }
   }
 
@@ -261,7 +277,6 @@ class GatewayTarget::Exchange {
   GatewayLink& link_;
   BundlePlanner& planner_;
   const Channel& channel_;
-  const std::size_t max_bytes_;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request

@@ -23,11 +23,13 @@
 #include "forwarder/targets/gateway/bundle_planner.h"
 #include "forwarder/targets/gateway/channel_files.h"
 #include "forwarder/targets/gateway/gateway_link.h"
+#include "forwarder/targets/gateway/http_gateway_options.h"
 
 namespace holdfast {
 
 struct GatewayTargetOptions {
   std::string site;
+  std::optional<HttpGatewayOptions> http;  // replaces the next two
   NatsOptions nats;
   std::string subject = "holdfast.gateway";
   BundleSettings bundles;

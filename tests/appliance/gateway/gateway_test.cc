@@ -602,7 +602,10 @@ class HubWindow : public Hub {
     std::string& result = results.emplace_back();
     const auto done = [&result](const std::vector<Outcome>& outcomes) { result = words_of(outcomes); };
     const std::vector<Outcome> neutral(records.size(), harmless_duplicate());
-    RelayWork work{bundle(device, records), std::make_shared<RelayJob>(neutral, records.size(), done), {}, urgent};
+    RelayWork work{bundle(device, records),
+                   std::make_shared<RelayJob>(neutral, std::vector<std::size_t>(records.size(), 1), done),
+                   {},
+                   urgent};
     for (std::size_t place = 0; place < records.size(); ++place) work.items.push_back({place, place});
     last = work.bundle;
     window.add(std::make_shared<RelayWork>(std::move(work)));
