@@ -43,6 +43,8 @@ int main(int argc, char** argv) {
                               {"fleet_10k", measure_fleet, false, false},
                               {"web", measure_web, false},
                               {"wire_bytes", measure_wire_bytes, false},
+                              {"https_wire_bytes", measure_https_wire_bytes, false},
+                              {"https_fleet", measure_https_fleet, false, false},
                               {"bundle_drain_thin", measure_bundle_drain_thin, false},
                               {"gateway_throughput", measure_gateway_throughput, false},
                               {"uplink", measure_uplink, false},

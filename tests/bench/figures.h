@@ -55,6 +55,8 @@ void measure_capacity(const Scale& scale);
 void measure_wire_bytes(const Scale& scale);
 void measure_bundle_drain_thin(const Scale& scale);
 void measure_gateway_throughput(const Scale& scale);
+void measure_https_wire_bytes(const Scale& scale);
+void measure_https_fleet(const Scale& scale);
 void measure_fleet(const Scale& scale);
 
 // Between network namespaces; skipped without root. The first is the next two in parallel.

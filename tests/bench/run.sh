@@ -14,6 +14,9 @@
 # Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
 #
+# https_wire_bytes sends readings through nginx and tinyproxy. https_fleet (1,000 devices over HTTPS, 50 of them
+# uploading slowly) runs only when named.
+#
 # fleet_10k (10,000 simulated devices through two gateways) runs only when named.
 #
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
@@ -39,6 +42,7 @@ while [ $# -gt 0 ]; do
       shift ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
+    https_wire_bytes | https_fleet) names+=("$1") ;;
     coherence | fleet_10k) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     cut_link | refusal_cost | failed_memory) names+=("$1") ;;

@@ -1,6 +1,7 @@
-// Any bytes as the body of an authentic bundle, and as a message. What is decoded keeps its limits and survives being
-// encoded again.
+// Any bytes as the body of an authentic bundle, as a message, and as a request's path. What is decoded keeps its limits
+// and survives being encoded again.
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/bundle_path.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 
@@ -12,6 +13,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static const Channel channel(ChannelSide::gateway, keys, keys.public_key());
   const ByteView bytes(data, size);
   CHECK(std::holds_alternative<Refusal>(open_bundle(channel, bytes)));
+  if (const auto device = device_of_path(as_text(bytes))) CHECK(device_of_path(bundle_path(*device)) == device);
 
   const auto decoded = decode_bundle(bytes);
   const auto* bundle = std::get_if<Bundle>(&decoded);

@@ -70,6 +70,19 @@ TEST(GatewayConfig, EverySetting_IsRead) {
   EXPECT_EQ(config.routes.size(), 1u);
 }
 
+TEST(GatewayConfig, Certificate_IsTheListeners_IfThereIsOne) {
+  const auto certificates = [](const std::string& keys) {
+    const auto loaded = parse_gateway_config(
+        std::string(kSection) + "url = 'nats://hub'\ntls_cert = '/a'\ntls_key = '/k'\n" + keys + target_table("out"));
+    EXPECT_TRUE(loaded.ok()) << keys;
+    return loaded.config.listener.value_or(GatewayListener()).tls_cert + ',' +
+           loaded.config.nats.value_or(NatsOptions()).tls_cert;
+  };
+  EXPECT_EQ(certificates(""), ",/a");
+  EXPECT_EQ(certificates("listen = ':8443'\n"), "/a,");
+  EXPECT_EQ(certificates("listen = ':8443'\nnats_tls_cert = '/b'\nnats_tls_key = '/k'\n"), "/a,/b");
+}
+
 TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
   const std::string section = kSection, out = target_table("out");
   const std::pair<std::string, const char*> cases[] = {
@@ -85,6 +98,13 @@ TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
       {section + out + out, "is used twice"},
       {section, "target: is missing"},
       {section + "user = \"u\"\n" + out, "user: requires url"},
+      {section + "listen = 'hub'\n" + out, "gateway.listen"},
+      {section + "listen = ':8443'\ntls_cert = 'c'\n" + out, "tls_key: is missing"},
+      {section + "listen = ':8443'\n[web]\nlisten = '8443'\n" + out, "also used by [web]"},
+      {section + "answer_within = '5s'\n" + out, "answer_within: requires listen"},
+      {section + "tls_cert = 'c'\n" + out, "tls_cert: requires url or listen"},
+      {section + "url = 'hub'\nnats_tls_key = 'k'\n" + out, "nats_tls_key: requires url and listen"},
+      {section + "url = 'hub'\nlisten = '1'\nnats_tls_key = 'k'\n" + out, "nats_tls_cert: is missing"},
       {section + "subject = \"a.*\"\n" + out, "gateway.subject"},
       {section + "fleet_bucket = \"a.b\"\n" + out, "gateway.fleet_bucket"},
       {"[gateway]\n" + out, "key_files: is missing"},

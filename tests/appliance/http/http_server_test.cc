@@ -260,6 +260,44 @@ TEST_F(HttpServerTest, ConnectionBeyondTheLimit_Gets429_UntilAnotherCloses) {
   EXPECT_TRUE(eventually([&] { return HttpConnection(port).exchange(post_request("/", "x")).status == 200; }));
 }
 
+TEST_F(HttpServerTest, WithDisplacement_ANewConnectionEndsTheMostSilent_ButNoneThatAwaitsItsResponse) {
+  options_.max_connections = 3;
+  options_.displacement = Displacement();
+  const int port = start();
+  HttpConnection waiting(port);
+  waiting.send(post_request("/held", "a"));
+  ASSERT_TRUE(eventually([&] { return held() == 1; }));
+  HttpConnection active(port), silent(port);
+  EXPECT_EQ(silent.exchange(post_request("/", "b")).body, "b");
+  EXPECT_EQ(active.exchange(post_request("/", "c")).body, "c");
+  EXPECT_EQ(HttpConnection(port).exchange(post_request("/", "d")).body, "d");
+  EXPECT_EQ(silent.read().status, 0);
+  EXPECT_EQ(active.exchange(post_request("/", "e")).body, "e");
+  release();
+  EXPECT_EQ(waiting.read().status, 201);
+}
+
+TEST_F(HttpServerTest, WithDisplacement_AStalledUploadGivesUpItsMemory_AndAHandledBodyHoldsNone) {
+  options_.max_buffered_bytes = 120'000;
+  options_.displacement = Displacement{1, 0s};
+  options_.handler_drops_body = true;
+  const auto memory = std::make_shared<BodyMemory>();
+  const auto keep = [this](const ServerRequest&, Respond respond) {
+    const std::lock_guard lock(mutex_);
+    held_.push_back(std::move(respond));
+  };
+  server_ = *HttpServer::start(options_, {.handle = keep, .memory = memory});
+  const std::string request = post_request("/", std::string(100'000, 'x'));
+  HttpConnection stalled(server_->port()), prompt(server_->port());
+  stalled.send(std::string_view(request).substr(0, 90'000));
+  ASSERT_TRUE(eventually([&] { return memory->received == 100'000; }));
+  prompt.send(request);
+  EXPECT_EQ(stalled.read().status, 0);
+  EXPECT_TRUE(eventually([&] { return held() == 1 && memory->received == 0; }));
+  release();
+  EXPECT_EQ(prompt.read().status, 201);
+}
+
 TEST_F(HttpServerTest, SlowClients_AreCutOff_ButASlowHandlerIsNot) {
   options_.timeout = 1s;
   const int port = start();

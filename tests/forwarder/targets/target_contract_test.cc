@@ -178,6 +178,7 @@ std::vector<TargetCase> all_targets() {
       {"Coherence", [] { return std::make_unique<CoherenceWorld>(); }, why_no_coherence},
       {"NatsBucket", [] { return std::make_unique<NatsBucketWorld>(); }},
       {"Gateway", [] { return std::make_unique<GatewayWorld>(); }},
+      {"GatewayOverHttp", [] { return std::make_unique<GatewayWorld>(Transport::http); }},
       {"OracleNosql", [] { return std::make_unique<NosqlWorld>(); }},
       {"S3", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept); }},
       {"S3InGzip", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept, Compression::gzip); }},

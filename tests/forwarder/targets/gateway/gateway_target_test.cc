@@ -1,4 +1,4 @@
-// The gateway target against a real NATS server: what it sends, and what it makes of each kind of reply.
+// The gateway target over both transports: what it sends, and what it makes of each kind of reply.
 #include "forwarder/targets/gateway/gateway_target.h"
 
 #include <fmt/format.h>
@@ -9,6 +9,7 @@
 #include <numeric>
 #include <random>
 
+#include "forwarder/bundle/bundle_path.h"
 #include "forwarder/certify/certification.h"
 #include "forwarder/targets/gateway/gateway_factory.h"
 #include "forwarder/uplink/target_link.h"
@@ -65,10 +66,13 @@ Receipt confirming(const Request& request) {
   return {request.digest, std::nullopt, std::vector<Outcome>(request.bundle.records.size())};
 }
 
+using GatewayTransport = testing::TestWithParam<Transport>;
+HOLDFAST_OVER_BOTH_TRANSPORTS(GatewayTransport);
+
 // --- Replies
 
-TEST(GatewayTarget, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCode) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCode) {
+  GatewayWorld world(GetParam());
   const Channel to_another_device(ChannelSide::gateway, world.gateway(), random_key_pair().public_key());
   const Channel from_another_gateway(ChannelSide::gateway, random_key_pair(), world.device().public_key());
   const auto altered = [&](const std::function<void(Receipt&)>& alter) -> GatewayWorld::Script {
@@ -78,9 +82,10 @@ TEST(GatewayTarget, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCode) {
       return seal_receipt(world.channel(), receipt);
     };
   };
+  const char* other_data = GetParam() == Transport::nats ? "receipt_forged" : kNotAGateway;
   std::vector<std::pair<std::string, GatewayWorld::Script>> cases{
-      {"receipt_forged", [](const Request&) { return Bytes(40, '{'); }},
-      {"receipt_forged", [](const Request& request) { return encode_receipt(confirming(request)); }},
+      {other_data, [](const Request&) { return Bytes(40, '{'); }},
+      {other_data, [](const Request& request) { return encode_receipt(confirming(request)); }},
       {"receipt_forged",
        [&](const Request& request) {
          Bytes reply = seal_receipt(world.channel(), confirming(request));
@@ -108,16 +113,16 @@ TEST(GatewayTarget, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCode) {
   expect_delivered(*target, random_records(3, 10));
 }
 
-TEST(GatewayTarget, ReplayedReceiptForTheSameRecords_IsStale) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, ReplayedReceiptForTheSameRecords_IsStale) {
+  GatewayWorld world(GetParam());
   const auto target = world.target();
   expect_delivered(*target, random_records(3, 10));
   world.script([&, first = world.requests().at(0)](const Request&) { return world.store(first); });
   expect_refused(*target, "receipt_stale");
 }
 
-TEST(GatewayTarget, OutcomesReachTheirRecords_WhenUrgentOnesGoFirst) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, OutcomesReachTheirRecords_WhenUrgentOnesGoFirst) {
+  GatewayWorld world(GetParam());
   world.script([&](const Request& request) {
     Receipt receipt{request.digest, std::nullopt, {}};
     for (const DueRecord& record : request.bundle.records) {
@@ -138,8 +143,8 @@ TEST(GatewayTarget, OutcomesReachTheirRecords_WhenUrgentOnesGoFirst) {
   EXPECT_EQ(world.requests().front().bundle.records.back().sequence, 200U);
 }
 
-TEST(GatewayTarget, RecordsOfAFormerSite_TravelApart_AndItsRefusalHoldsOnlyThem) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, RecordsOfAFormerSite_TravelApart_AndItsRefusalHoldsOnlyThem) {
+  GatewayWorld world(GetParam());
   world.script([&](const Request& request) {
     const bool refuses = request.bundle.origin.key_site == "old:1";
     return refuses ? seal_receipt(world.channel(), {request.digest, Refusal::site_refused, {}}) : world.store(request);
@@ -195,6 +200,7 @@ TEST(GatewayTarget, DeniedPublishOrSubscription_IsNamed) {
 TEST(GatewayTarget, EveryCode_IsRegisteredAndDocumented) {
   const std::string page = file_text(source_dir() + "/docs/targets/gateway.md");
   std::vector<std::string> codes{kNoGateway, kGatewayNotPermitted, kGatewayNoAnswer, "stick_only"};
+  codes.insert(codes.end(), {kNotAGateway, kGatewayForbidden, kGatewayUnavailable, kRequestTooLarge});
   for (const Code& code : bundle_codes()) codes.emplace_back(code.code);
   for (const std::string& code : codes) {
     EXPECT_EQ(known_code(code), code);
@@ -317,8 +323,8 @@ TEST(GatewayTarget, Request_HasNoHeadersAndAShortReplySubject_AndCompressionCanB
   EXPECT_EQ(requests[0].bundle.origin.key_site, "truck-07");
 }
 
-TEST(GatewayTarget, Health_IsSentUntilItArrives_ThenOncePerInterval) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, Health_IsSentUntilItArrives_ThenOncePerInterval) {
+  GatewayWorld world(GetParam());
   const auto reports = [&] {
     return std::ranges::count_if(world.requests(),
                                  [](const auto& one) { return one.bundle.origin.health.has_value(); });
@@ -347,8 +353,8 @@ TEST(GatewayTarget, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   EXPECT_EQ(reports(), 4);
 }
 
-TEST(GatewayTarget, KeyFiles_AreReadAgainWhenTheyChange) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, KeyFiles_AreReadAgainWhenTheyChange) {
+  GatewayWorld world(GetParam());
   const auto target = world.target();
   const auto install = [](const std::string& path, const std::string& text) {
     std::ofstream(path + ".new") << text;
@@ -384,8 +390,8 @@ TEST(GatewayTarget, Disconnect_OpensANewConnection) {
   EXPECT_NE(inbox(1), inbox(2));
 }
 
-TEST(GatewayTarget, WireBytes_AreLearnedForEachSizeClass) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, WireBytes_AreLearnedForEachSizeClass) {
+  GatewayWorld world(GetParam());
   const auto target = world.target();
   const DueRecord reading = ordinary_record(0, std::string(100, 'x'));
   const DueRecord photo = random_records(1, 20'000).front();
@@ -402,8 +408,8 @@ TEST(GatewayTarget, WireBytes_AreLearnedForEachSizeClass) {
   EXPECT_GE(target->wire_bytes(photo), 19'900U);
 }
 
-TEST(GatewayTarget, SilentGateway_IsNoticed_WhileNewRecordsKeepComing) {
-  GatewayWorld world;
+TEST_P(GatewayTransport, SilentGateway_IsNoticed_WhileNewRecordsKeepComing) {
+  GatewayWorld world(GetParam());
   world.set_timeout(1s);
   const auto target = world.target();
   world.hang(*target);
@@ -415,6 +421,155 @@ TEST(GatewayTarget, SilentGateway_IsNoticed_WhileNewRecordsKeepComing) {
   });
   EXPECT_LT(call.elapsed(), 15s);
   EXPECT_GT(call.count(OutcomeKind::hold_target), 0U);
+}
+
+// --- Over HTTP
+
+class CountingUplink final : public ConnectObserver {
+ public:
+  explicit CountingUplink(bool metered) : metered_(metered) {}
+  bool admit_connection(int /*fd*/, const PeerAddress& /*peer*/) override { return ++connections > 0; }
+  bool is_metered() const override { return metered_; }
+
+  std::atomic<int> connections = 0;
+
+ private:
+  const bool metered_;
+};
+
+TEST(GatewayOverHttp, NoStatus_SettlesOrQuarantinesARecord) {
+  GatewayWorld world(Transport::http);
+  const auto target = world.target();
+  const HttpStub portal;
+  const std::vector<std::pair<int, const char*>> cases{
+      {200, kNotAGateway},      {201, kNotAGateway},       {204, kNotAGateway},        {400, kNotAGateway},
+      {404, kNotAGateway},      {409, kNotAGateway},       {511, kNotAGateway},        {302, "redirected"},
+      {307, "redirected"},      {407, "proxy_refused"},    {401, kGatewayForbidden},   {403, kGatewayForbidden},
+      {408, "request_timeout"}, {429, "throttled"},        {500, kGatewayUnavailable}, {502, kGatewayUnavailable},
+      {413, kRequestTooLarge},  {503, kGatewayUnavailable}};
+  for (const auto& one : cases) {
+    SCOPED_TRACE(one.first);
+    world.http().answer_with([&portal, status = one.first](const StubRequest&) {
+      return StubAnswer{
+          status, {{"Location", portal.url()}, {"Retry-After", "7"}}, status == 204 ? "" : "<html>Log in"};
+    });
+    expect_refused(*target, one.second);
+  }
+  EXPECT_EQ(portal.requests(), 0);
+  const Outcome held = deliver(*target, random_records(1, 10)).outcomes.at(0).value_or(Outcome());
+  EXPECT_TRUE(held.detail.starts_with("HTTP 503")) << held.detail;
+  EXPECT_EQ(held.retry_after, 7s);
+}
+
+TEST(GatewayOverHttp, Failure_StopsTheBundlesThatWait) {
+  GatewayWorld world(Transport::http);
+  world.http().answer_with([](const StubRequest&) { return StubAnswer{502, {}, ""}; });
+  GrowingCall call;
+  for (DueRecord& record : random_records(100, 1000)) call.add(std::move(record));
+  ASSERT_TRUE(call.run(*world.target()).ok());
+  EXPECT_EQ(call.count(OutcomeKind::hold_target), 100U);
+  EXPECT_EQ(world.http().requests(), 1);
+  EXPECT_GT(call.unsent.size(), 50U);
+  EXPECT_LT(call.unsent.size(), 100U);
+}
+
+// The gateway would call the repeat a duplicate, and the device would take that for a collision of keys.
+TEST(GatewayOverHttp, CutResponse_IsAnError_AndTheLibraryDoesNotRepeatTheRequest) {
+  GatewayWorld world(Transport::http);
+  const auto target = world.target();
+  for (const Manner manner : {Manner::close_unanswered, Manner::cut_in_head, Manner::cut_in_body}) {
+    world.http().answer_with([&](const StubRequest& request) { return world.answer_post(request); });
+    ASSERT_TRUE(target->probe().ok());
+    world.http().answer_with([&world, manner](const StubRequest& request) {
+      StubAnswer answer = world.answer_post(request);
+      answer.manner = manner;
+      return answer;
+    });
+    const int before = world.http().requests();
+    GrowingCall call;
+    call.add_readings(3);
+    EXPECT_FALSE(call.run(*target).ok());
+    EXPECT_TRUE(call.outcomes.empty() && call.unsent.empty());
+    EXPECT_EQ(world.http().requests(), before + 1);
+  }
+}
+
+TEST(GatewayOverHttp, Status413_HalvesBundles_ForLaterConnectionsToo) {
+  GatewayWorld world(Transport::http);
+  std::atomic<int> refused = 0;
+  world.http().answer_with([&](const StubRequest& request) {
+    if (request.body.size() <= 6000) return world.answer_post(request);
+    ++refused;
+    return StubAnswer{413, {}, ""};
+  });
+  const auto target = world.target();
+  expect_delivered(*target, random_records(200, 1000));
+  EXPECT_GE(refused, 1);
+  target->disconnect();
+  refused = 0;
+  expect_delivered(*target, random_records(200, 1000, 1000));
+  EXPECT_EQ(refused, 0);
+
+  // This responder takes no parts.
+  const Delivered large = deliver(*target, random_records(1, 10'000, 2000));
+  EXPECT_EQ(large.count(OutcomeKind::hold_lane) + large.count(OutcomeKind::hold_target), 1U);
+}
+
+TEST(GatewayOverHttp, OnABudget_OneConnectionCarriesEverything_UntilAnUrgentRecordFindsItStalled) {
+  GatewayWorld world(Transport::http);
+  world.hang_on_subject();
+  const auto uplink = std::make_shared<CountingUplink>(true);
+  const ConnectScope scope(uplink);
+  GatewayTargetOptions options = world.options();
+  GatewayTarget target(options);
+  std::vector<DueRecord> records = random_records(400, 1000, 5000);
+  records[200].priority = kUrgentPriority;
+  expect_delivered(target, records);
+  EXPECT_GE(world.requests().size(), 4U);
+  EXPECT_EQ(uplink->connections, 1);
+
+  GrowingCall call;
+  call.add(ordinary_record(1, "reading", kHangingSubject));
+  (void)call.run(target, [&] {
+    if (call.size() == 1 && call.elapsed() > 100ms) call.add(urgent_record(2));
+    if (call.accepted(1)) target.interrupt();
+  });
+  EXPECT_TRUE(call.accepted(1));
+  EXPECT_LT(call.elapsed(), 15s);
+  EXPECT_EQ(uplink->connections, 2);
+}
+
+TEST(GatewayOverHttp, OnAFreeLink_BundlesTravelInParallel) {
+  GatewayWorld world(Transport::http);
+  const auto uplink = std::make_shared<CountingUplink>(false);
+  const ConnectScope scope(uplink);
+  expect_delivered(*world.target(), random_records(100, 1000));
+  EXPECT_GE(uplink->connections, 2);
+  EXPECT_LE(uplink->connections, 4);
+}
+
+// The bundle needs twice the timeout, and all of it leaves the device at once.
+TEST(GatewayOverHttp, LinkOf1KiBPerSecond_IsNoFailure) {
+  GatewayWorld world(Transport::http);
+  TcpRelay link(world.http().port());
+  link.buffer_deeply(1024);
+  GatewayTargetOptions options = world.options();
+  options.http = HttpGatewayOptions{fmt::format("http://127.0.0.1:{}", link.port())};
+  options.http->client.deadline = 1s;
+  GatewayTarget target(options);
+  expect_delivered(target, random_records(1, 2300));
+  EXPECT_EQ(world.requests().size(), 1U);
+}
+
+TEST(BundlePath, AnyPrefixIsAccepted_ButOnlyAWholeKeyId) {
+  const KeyId id{0x01, 0x23, 0x45, 0x67, 0x89, 0xab, 0xcd, 0xef};
+  EXPECT_EQ(bundle_path(id), "/v1/bundles/0123456789abcdef");
+  for (const char* path : {"/v1/bundles/0123456789abcdef", "//v1/bundles/a/v1/bundles/0123456789ABCDEF"})
+    EXPECT_EQ(device_of_path(path), id) << path;
+  for (const char* path :
+       {"", "/v1/bundles/", "/v1/bundles/0123456789abcde", "/v1/bundles/0123456789abcdef0",
+        "/v1/bundles/0123456789abcdeg", "/v1/bundles/-123456789abcdef", "/xv1/bundles/0123456789abcdef"})
+    EXPECT_FALSE(device_of_path(path)) << path;
 }
 
 // --- Planning
@@ -546,10 +701,35 @@ TEST(GatewayFactory, ReadsAndChecksItsKeys) {
   expect_in(Configured(keys).warnings, "own public key");
 }
 
-TEST(GatewayFactory, Certification_IsAtBestConditional) {
-  GatewayWorld world;
+TEST(GatewayFactory, HttpUrl_TakesTheKeysOfTheHttpTarget) {
+  GatewayWorld world(Transport::http);
+  const std::string keys = key_lines(world.key_file(), world.gateway_key());
+  ASSERT_EQ(::chmod(world.key_file().c_str(), 0600), 0);
+  const Configured secure(keys + "url = 'HTTPS://hub.example/holdfast/'\nproxy = 'proxy.example:3128'\ntimeout = '2m'");
+  EXPECT_EQ(secure.errors + secure.warnings, "");
+  EXPECT_EQ(secure.factory->address(), "https://hub.example:443");
+  const HttpGatewayOptions http = secure.factory->options().http.value_or(HttpGatewayOptions());
+  EXPECT_TRUE(http.url.ends_with("://hub.example/holdfast")) << http.url;
+  EXPECT_EQ(http.client.proxy, "http://proxy.example:3128");
+  EXPECT_EQ(http.client.deadline, 2min);
+
+  const Configured plain(keys + "url = 'http://hub.example'");
+  EXPECT_EQ(plain.errors, "");
+  EXPECT_NE(plain.warnings.find("key ids and sizes are visible"), std::string::npos) << plain.warnings;
+  for (const auto& [lines, error] : {std::pair{"url = 'https://hub/?a=b'", "url: must be like"},
+                                     {"url = 'https://u:p@hub'", "without a login"},
+                                     {"url = 'https://hub'\nsubject = 'a'", "subject: applies only to a NATS url"},
+                                     {"url = 'https://hub'\nin_flight = 7", "in_flight: must be at most 6"},
+                                     {"url = 'nats://hub'\nproxy = 'http://p'", "proxy: requires a url that begins"}}) {
+    const std::string errors = Configured(keys + lines).errors;
+    EXPECT_NE(errors.find(error), std::string::npos) << errors;
+  }
+}
+
+TEST_P(GatewayTransport, Certification_IsAtBestConditional) {
+  GatewayWorld world(GetParam());
   const Configured configured(key_lines(world.key_file(), world.gateway_key()) +
-                              fmt::format("url = \"{}\"", world.server().url()));
+                              fmt::format("url = \"{}\"", world.url()));
   CertificationOptions options;
   options.site = "truck-07";
   options.run = "test";
@@ -559,6 +739,10 @@ TEST(GatewayFactory, Certification_IsAtBestConditional) {
     GatewayTargetOptions quick = configured.factory->options();
     quick.nats.connect_to = connect_to;
     quick.nats.connect_limit = quick.silence_limit = 1s;
+    if (quick.http) {
+      if (!connect_to.empty()) quick.http->client.connect_to = {"::" + connect_to};
+      quick.http->client.connect_limit = quick.http->client.deadline = 1s;
+    }
     return std::make_unique<GatewayTarget>(quick);
   };
   const CertificationReport report = certify(std::move(certified), options);

@@ -1,4 +1,5 @@
-// A real NATS server and a small responder that opens bundles and writes receipts, for tests of the gateway target.
+// A small responder that opens bundles and writes receipts, behind a real NATS server or over HTTP, for tests of the
+// gateway target.
 #pragma once
 
 #include <algorithm>
@@ -12,6 +13,8 @@
 #include "forwarder/targets/gateway/gateway_target.h"
 #include "spool/record/identity.h"
 #include "tests/forwarder/targets/target_worlds.h"
+#include "tests/support/gateway_transport.h"
+#include "tests/support/servers/http_stub.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
@@ -39,9 +42,16 @@ class GatewayWorld : public TargetWorld {
   // Returns the reply, or nothing to send none. Called on the client library's thread.
   using Script = std::function<std::optional<Bytes>(const Request&)>;
 
-  explicit GatewayWorld(NatsServerOptions server_options = {.jetstream = false}) : server_(std::move(server_options)) {
+  explicit GatewayWorld(NatsServerOptions server_options = {.jetstream = false})
+      : GatewayWorld(Transport::nats, std::move(server_options)) {}
+  explicit GatewayWorld(Transport transport, NatsServerOptions server_options = {.jetstream = false}) {
     write_private_key(key_file(), device_);
     std::ofstream(gateway_key()) << gateway_.public_key().text() << '\n';
+    if (transport == Transport::http) {
+      http_ = std::make_unique<HttpStub>([this](const StubRequest& request) { return answer_post(request); });
+      return;
+    }
+    server_ = std::make_unique<NatsServer>(std::move(server_options));
     listen();
   }
 
@@ -50,9 +60,10 @@ class GatewayWorld : public TargetWorld {
     const std::lock_guard lock(mutex_);
     return {stored_.begin(), stored_.end()};
   }
-  void break_upstream() override { server_.stop(); }
+  void break_upstream() override { http_ ? http_->stop() : server_->stop(); }
   void repair_upstream() override {
-    server_.start();
+    if (http_) return http_->start();
+    server_->start();
     listen();
   }
   bool hang(Target&) override {
@@ -71,13 +82,20 @@ class GatewayWorld : public TargetWorld {
   GatewayTargetOptions options() const {
     GatewayTargetOptions options;
     options.site = "truck-07";
-    options.nats.url = server_.url();
+    if (http_) {
+      options.http = HttpGatewayOptions{url()};
+      options.http->client.deadline = timeout();
+    } else {
+      options.nats.url = url();
+    }
     options.bundles.key_file = key_file();
     options.bundles.gateway_key = gateway_key();
     options.silence_limit = timeout();
     return options;
   }
-  NatsServer& server() { return server_; }
+  std::string url() const { return http_ ? http_->url("/hub") : server_->url(); }
+  NatsServer& server() { return *server_; }
+  HttpStub& http() { return *http_; }
   std::string key_file() const { return directory_ / "device.key"; }
   std::string gateway_key() const { return directory_ / "gateway.pub"; }
   const KeyPair& device() const { return device_; }
@@ -86,7 +104,7 @@ class GatewayWorld : public TargetWorld {
 
   void listen() {
     NatsOptions nats;
-    nats.url = server_.url();
+    nats.url = url();
     connection_.reset();
     auto connection = NatsConnection::connect(nats);
     CHECK(connection.ok());
@@ -121,23 +139,33 @@ class GatewayWorld : public TargetWorld {
     const std::lock_guard lock(mutex_);
     return requests_;
   }
+  // What it does over HTTP, unless a test gives http() another function.
+  StubAnswer answer_post(const StubRequest& post) {
+    Request request;
+    const std::optional<Bytes> reply = reply_to(request, as_bytes(post.body));
+    if (!reply) return {200, {}, "", Nanoseconds(0), Manner::hang};
+    return {200, {}, std::string(as_text(*reply))};
+  }
 
  private:
   void respond(const NatsMessage& message) {
-    const ByteView payload = message.payload();
-    Request request{
-        std::string(message.reply()), payload.size(), !message.head_bytes().empty(), short_digest(payload), {}};
+    Request request{std::string(message.reply()), 0, !message.head_bytes().empty(), {}, {}};
+    if (const std::optional<Bytes> answer = reply_to(request, message.payload())) reply(request, *answer);
+  }
+  std::optional<Bytes> reply_to(Request& request, ByteView payload) {
+    request.bytes = payload.size();
+    request.digest = short_digest(payload);
     auto opened = open_bundle(channel_, payload);
-    if (const auto* refusal = std::get_if<Refusal>(&opened)) return reply(request, clear_refusal(*refusal));
+    if (const auto* refusal = std::get_if<Refusal>(&opened)) return clear_refusal(*refusal);
     request.bundle = std::get<Bundle>(std::move(opened));
     std::unique_lock lock(mutex_);
     requests_.push_back(request);
     const Script script = script_;
     lock.unlock();
-    if (const std::optional<Bytes> answer = script ? script(request) : store(request)) reply(request, *answer);
+    return script ? script(request) : store(request);
   }
 
-  NatsServer server_;
+  std::unique_ptr<NatsServer> server_;
   const TemporaryDirectory directory_;
   const KeyPair device_ = random_key_pair(), gateway_ = random_key_pair();
   const Channel channel_{ChannelSide::gateway, gateway_, device_.public_key()};
@@ -146,7 +174,9 @@ class GatewayWorld : public TargetWorld {
   Script script_;
   std::map<std::string, std::string> stored_;
   std::vector<Request> requests_;
-  std::unique_ptr<NatsConnection> connection_;  // last, so that its callbacks end first
+  // Last, so that their callbacks end first.
+  std::unique_ptr<NatsConnection> connection_;
+  std::unique_ptr<HttpStub> http_;
 };
 
 }  // namespace holdfast
