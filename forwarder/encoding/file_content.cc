@@ -31,7 +31,7 @@ void append_text(std::string& out, std::string_view name, std::string_view text)
   append_quoted(out, readable ? text : to_base64(as_bytes(text)));
 }
 
-void append_rest(std::string& out, const Envelope& envelope) {
+void append_rest(std::string& out, const Envelope& envelope, std::string_view site) {
   out.append("\"headers\":[");
   for (const Header& header : envelope.headers) {
     if (out.back() != '[') out.push_back(',');
@@ -48,6 +48,7 @@ void append_rest(std::string& out, const Envelope& envelope) {
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
+  if (!site.empty()) append_text(out.append(","), "site", site);
   out.append("}\n");
 }
 
@@ -57,7 +58,7 @@ const char* file_suffix(FileFormat format) {
   return format == FileFormat::json ? ".json" : "";
 }
 
-FileContent::FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format) {
+FileContent::FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site) {
   const Envelope& envelope = record.envelope;
   if (format == FileFormat::raw) {
     bytes_ = envelope.payload;
@@ -71,7 +72,7 @@ FileContent::FileContent(const DueRecord& record, std::string_view wire_key, Fil
   json.append(",\"payload\":\"").append(to_base64(envelope.payload)).append("\",");
   telling_ = json.size();
   exactly_ = false;
-  append_rest(json, envelope);
+  append_rest(json, envelope, site);
   const ByteView bytes = as_bytes(json);
   bytes_.assign(bytes.begin(), bytes.end());
 }

@@ -1,8 +1,8 @@
 // What a file target writes for a record: a contract with whoever reads its directory. Pure.
 // docs/targets/file.md specifies both formats.
 //
-// The same record gives the same bytes for ever. Two arrivals under one key are the same record when subject and
-// payload are the same (json), or the payload is (raw): the first stays, whatever its headers were.
+// Two arrivals under one key are the same record when subject and payload are the same (json), or the payload is (raw):
+// the first stays, whatever its headers and site were. Those first bytes never change.
 #pragma once
 
 #include "spool/spool.h"
@@ -15,7 +15,8 @@ const char* file_suffix(FileFormat format);
 
 class FileContent {
  public:
-  FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format);
+  // Without a `site`, the JSON has no such field, and is what earlier releases wrote.
+  FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site = {});
 
   const Bytes& bytes() const { return bytes_; }
   // A file with these bytes is this record's.

@@ -233,8 +233,8 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
     const auto has_only_new_name = [](const std::string& text) {
       return text.find("new-name") != std::string::npos && text.find("old-name") == std::string::npos;
     };
-    // A file, a NoSQL row or a cache entry has only the key.
-    if (std::set<std::string>{"file", "oracle_nosql", "coherence"}.contains(type)) continue;
+    // A NoSQL row or a cache entry has only the key.
+    if (std::set<std::string>{"oracle_nosql", "coherence"}.contains(type)) continue;
     EXPECT_EQ(std::ranges::count_if(actual[type], has_only_new_name), kRecordsPerDevice);
   }
 }

@@ -24,7 +24,8 @@ struct ArchiveLine {
   Bytes bytes;  // with its newline
   ArchiveMark mark;
 };
-ArchiveLine make_archive_line(const DueRecord& record, std::string_view wire_key, std::uint64_t window_at);
+ArchiveLine make_archive_line(const DueRecord& record, std::string_view wire_key, std::uint64_t window_at,
+                              std::string_view site = {});
 
 struct ReadLine {
   ArchiveMark mark;

@@ -26,6 +26,7 @@ class Archive {
   Result<void> close_if_due(ArchiveState& state);
   Result<void> open_segment(ArchiveState& state);
 
+  const std::string& site() const { return options_.site; }
   OnExisting on_existing() const { return options_.skips_other_content ? OnExisting::skip : OnExisting::fail; }
   std::string segment(std::uint64_t number) const { return archive_file_name(options_.writer, number, kSegmentSuffix); }
   std::string keys(std::uint64_t number) const { return archive_file_name(options_.writer, number, kKeysSuffix); }
@@ -187,7 +188,9 @@ Result<void> Round::sort_out() {
   const std::uint64_t window_at = state_.open ? state_.open->size : 0;
   for (std::size_t place = 0; place < window_.size(); ++place) {
     if (interrupted_.exchange(false)) return Error{ErrorKind::unavailable, "interrupted"};
-    ArchiveLine line = make_archive_line(*window_[place].record, window_[place].wire_key, window_at);
+    const Delivery& delivery = window_[place];
+    const std::string& site = delivery.site_or(archive_.site());
+    ArchiveLine line = make_archive_line(*delivery.record, delivery.wire_key, window_at, site);
     const ArchiveMark& mark = line.mark;
     const auto there = find(mark);
     if (!there.ok()) return there.error();

@@ -22,6 +22,7 @@ constexpr Code kCodes[] = {
 
 FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& context) {
   options_.writer = context.site + '-' + context.name;
+  options_.site = context.site;
   in.required_text("directory", directory_, path_rule);
   std::optional<FileFormat> format = FileFormat::json;  // none: an archive
   in.choice<std::optional<FileFormat>>(
@@ -36,6 +37,7 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   if (!format && options_.on_existing == OnExisting::replace)
     in.complain("on_existing", "cannot replace a line of an append-only archive; use \"fail\" or \"skip\"", "format");
   ArchiveOptions archive{.writer = options_.writer};
+  archive.site = context.site;
   archive.skips_other_content = options_.on_existing == OnExisting::skip;
   in.bytes("rotate_bytes", archive.rotate_bytes, kMiB, 16 * kGiB);
   in.duration("rotate_after", archive.rotate_after, std::chrono::seconds(1), std::chrono::hours(24 * 365));

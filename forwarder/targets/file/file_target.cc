@@ -113,7 +113,8 @@ Result<void> Round::write_one(std::size_t place) {
     report_(place, hold_lane("directory_taken"));
     return {};
   }
-  const FileContent content(*window_[place].record, window_[place].wire_key, options_.format);
+  const Delivery& delivery = window_[place];
+  const FileContent content(*delivery.record, delivery.wire_key, options_.format, delivery.site_or(options_.site));
   Bytes existing;
   const Result<There> there = look(name_of(place), content, existing);
   if (!there.ok()) return there.error();

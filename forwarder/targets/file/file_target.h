@@ -40,6 +40,7 @@ struct FileTargetOptions {
   Compression compression = Compression::none;
   OnExisting on_existing = OnExisting::fail;
   bool keep_case = false;  // see record_directory()
+  std::string site{};      // see Delivery::site_or
 };
 
 using OpenDirectory = std::function<Result<std::unique_ptr<FileSystem>>()>;

@@ -46,10 +46,11 @@ std::vector<Header> http_record_headers(const Delivery& delivery, const std::str
   return headers;
 }
 
-Bytes http_envelopes(std::span<const Delivery> records) {
+Bytes http_envelopes(std::span<const Delivery> records, const std::string* site) {
   Bytes lines;
   for (const Delivery& delivery : records) {
-    const FileContent line(*delivery.record, delivery.wire_key, FileFormat::json);
+    const FileContent line(*delivery.record, delivery.wire_key, FileFormat::json,
+                           site == nullptr ? std::string_view() : delivery.site_or(*site));
     lines.insert(lines.end(), line.bytes().begin(), line.bytes().end());
   }
   return lines;

@@ -1,6 +1,7 @@
 #include "forwarder/targets/http/http_target.h"
 
 #include <map>
+#include <set>
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/producer_request.h"
@@ -39,19 +40,21 @@ class HttpTarget::Round : public RequestLoop {
   bool is_answer(const HttpResponse& response) const override { return response.status != 0; }
   void judge(const Places& places, const HttpResponse& response) override;
   void hear_verdicts(const Places& places, HttpVerdicts said);
+  bool may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const;
 
   const HttpTargetOptions& options_;
   const RequestBuilder& builder_;
   RetentionCheck& retention_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
+  std::set<std::size_t> without_site_;  // places
 };
 
 HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
   std::vector<Delivery> records;
   records.reserve(places.size());
   for (const std::size_t place : places) records.push_back(delivery(place));
-  std::optional<BuiltRequest> built = builder_.build(records);
+  std::optional<BuiltRequest> built = builder_.build(records, !without_site_.contains(places.front()));
   if (!built)
     return rejected(Reason::unencodable,
                     "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
@@ -87,7 +90,17 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
                : with_http_status(apply_retry_after(outcome_of_response(response, expect), response), response.status);
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
+  if (outcome.kind == OutcomeKind::rejected && may_conflict_with_earlier_body(places, response)) {
+    without_site_.insert(places.front());
+    return send_again(places);
+  }
   conclude(places, builder_.narrow_hold(outcome, response.status, delivery(places.front()).record->envelope));
+}
+
+// An endpoint may refuse a known key with another body, and earlier releases sent envelopes without a site.
+bool HttpTarget::Round::may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const {
+  return options_.body == HttpBody::envelope && (response.status == 409 || response.status == 422) &&
+         !delivery(places.front()).record->surely_unsent && !without_site_.contains(places.front());
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.

@@ -84,26 +84,38 @@ std::string s3_object_key(std::string_view prefix, std::string_view wire_key, st
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   S3Object object;
   object.key = s3_object_key(naming.prefix, delivery.wire_key, naming.suffix);
-  object.content = FileContent(*delivery.record, delivery.wire_key, naming.format).bytes();
+  const std::string& site = delivery.site_or(naming.site);
+  object.content = FileContent(*delivery.record, delivery.wire_key, naming.format, site).bytes();
   const bool as_it_is = naming.compression == Compression::none;
   if (!as_it_is) object.content = compress(object.content, naming.compression);
   const std::string digest = to_hex(sha256(delivery.record->envelope.payload));
   object.sha256 = as_it_is && naming.format == FileFormat::raw ? digest : to_hex(sha256(object.content));
   object.crc32c = crc32c_text(object.content);
   object.metadata = metadata_of(delivery, digest, naming.site);
+  if (naming.format == FileFormat::json) {
+    object.earlier_content = [record = delivery.record, key = delivery.wire_key, compression = naming.compression] {
+      return compress(FileContent(*record, key, FileFormat::json).bytes(), compression);
+    };
+  }
   return object;
 }
 
 S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found) {
   if (!found.header(std::string(kS3Metadata) + "digest")) {
     const auto size = parse_decimal<std::uint64_t>(found.header("Content-Length").value_or(""));
-    return size == object.content.size() ? S3Likeness::unsaid : S3Likeness::other;
+    const bool fits =
+        size == object.content.size() || (object.earlier_content && size == object.earlier_content().size());
+    return fits ? S3Likeness::unsaid : S3Likeness::other;
   }
   for (const char* name : {"key", "digest", "subject", "payload-omitted"}) {
     if (!agree(object, found, name)) return S3Likeness::other;
   }
   const bool same = agree(object, found, "spool-sequence") && agree(object, found, "accepted-at");
   return same ? S3Likeness::same_try : S3Likeness::same_content;
+}
+
+bool s3_has_content(const S3Object& object, std::string_view found) {
+  return as_text(object.content) == found || (object.earlier_content && as_text(object.earlier_content()) == found);
 }
 
 }  // namespace holdfast

@@ -2,6 +2,7 @@
 // A compressed object has no Content-Encoding that somebody on the way could undo. Pure.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -20,6 +21,8 @@ struct S3Object {
   std::string sha256;  // of the content, in hexadecimal
   std::string crc32c;  // of the content, in base64 as x-amz-checksum-crc32c has it
   std::vector<Header> metadata;
+  // The content as earlier releases wrote it, without the site. Only for JSON, and only while the record exists.
+  std::function<Bytes()> earlier_content{};
 };
 
 struct S3Naming {
@@ -42,5 +45,7 @@ enum class S3Likeness : std::uint8_t {
 };
 // What the store has under the object's key, by the headers with which it answered (HEAD or GET).
 S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found);
+// Whether these bytes are the object's, as this release or an earlier one writes it.
+bool s3_has_content(const S3Object& object, std::string_view found);
 
 }  // namespace holdfast

@@ -251,7 +251,7 @@ void S3Target::Round::look_ended(std::size_t place, const Going& going, const Ht
 void S3Target::Round::read_ended(std::size_t place, const Going& going, const HttpResponse& response) {
   if (response.status == 404) return settle(place, retry("in_progress"));
   if (response.status != 200) return refused(place, going, response);
-  const bool same = as_text(going.object.content) == response.body;
+  const bool same = s3_has_content(going.object, response.body);
   settle_by_likeness(place, going.object, same ? S3Likeness::same_content : S3Likeness::other);
 }
 

@@ -54,6 +54,7 @@ TEST(ArchiveLine, DigestsAreOfKey_AndOfKeySubjectAndPayload_AndOfNothingElse) {
   record.envelope.headers = {{"Trace", "2"}};
   record.envelope.origin.sequence = 99;
   EXPECT_EQ(make_archive_line(record, "msg:1", 500).mark, first);
+  EXPECT_EQ(make_archive_line(record, "msg:1", 0, "truck-07").mark, first);
   record.envelope.payload.push_back('x');
   EXPECT_EQ(make_archive_line(record, "msg:1", 0).mark.key, first.key);
   EXPECT_NE(make_archive_line(record, "msg:1", 0).mark.content, first.content);

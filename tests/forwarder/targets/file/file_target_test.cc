@@ -89,6 +89,14 @@ TEST(FileContent, JsonIsOneLine_WithKeysInOrder) {
       "18446744073709551615,\"timestamp_ns\":-5}\n");
 }
 
+TEST(FileContent, JsonEndsWithTheSite_WhichDoesNotMakeItAnotherRecord) {
+  const DueRecord record = made_record(1, "hi");
+  const FileContent earlier(record, "msg:1", FileFormat::json), sited(record, "msg:1", FileFormat::json, "a\"b");
+  EXPECT_TRUE(as_text(sited.bytes()).ends_with(",\"site\":\"a\\\"b\"}\n"));
+  EXPECT_TRUE(sited.is_same_record(earlier.bytes()));
+  EXPECT_TRUE(earlier.is_same_record(sited.bytes()));
+}
+
 TEST(FileContent, JsonSaysWhenThePayloadWasLeftOut) {
   DueRecord record = made_record(1, "");
   record.envelope.payload_omitted = true;

@@ -246,6 +246,18 @@ TEST(S3Object, Likeness) {
   EXPECT_EQ(s3_likeness(object, found(bare)), S3Likeness::other);
 }
 
+TEST(S3Object, JsonHasTheSite_AndWhatAnEarlierReleaseWroteIsTheSameContent) {
+  const DueRecord record = made_record(1, "hello");
+  const S3Object object = object_of(record, {"", "", FileFormat::json, "truck-07"});
+  EXPECT_TRUE(as_text(object.content).ends_with(",\"site\":\"truck-07\"}\n"));
+  const S3Object earlier = object_of(record, {"", "", FileFormat::json, ""});
+  HttpResponse without_metadata;
+  without_metadata.headers = {{"Content-Length", std::to_string(earlier.content.size())}};
+  EXPECT_EQ(s3_likeness(object, without_metadata), S3Likeness::unsaid);
+  EXPECT_TRUE(s3_has_content(object, as_text(earlier.content)));
+  EXPECT_FALSE(s3_has_content(object, "{}\n"));
+}
+
 // --- Credentials
 
 TEST(S3Credentials, AProfileIsFoundAmongOthers) {
