@@ -9,6 +9,7 @@
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/former_site.h"
+#include "forwarder/partly_delivered.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/settings/quantity.h"
 
@@ -171,6 +172,7 @@ class TargetAlerts {
   std::string lanes_text() const {
     const std::string_view code = window_.code;
     const std::size_t blocked = std::min(window_.subjects_blocked, window_.lanes_held);
+    if (blocked == 0 && target_.detail.starts_with(kPartlyDeliveredMark)) return "delivers to its other targets";
     std::string text;
     if (const std::size_t held = window_.lanes_held - blocked; held > 0) {
       // A link that cuts every large record holds a class of sizes instead of a subject.

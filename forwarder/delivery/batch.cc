@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "forwarder/code.h"
+#include "forwarder/partly_delivered.h"
 
 namespace holdfast {
 namespace {
@@ -88,12 +89,14 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;
   TrackedRecord& pending = *entry.attempt.pending;
-  const bool holds_target = outcome.kind == OutcomeKind::hold_target;
+  // With keep_order, later records must not reach the failing target first.
+  const bool is_partial = is_partly_delivered(outcome) && !backlog_.window().keep_order;
+  const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
   const bool is_final = outcome.kind == OutcomeKind::rejected && pending.failures.has_proof(blame_.accepted());
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
   // The target may know better by now how well the record compresses.
-  const bool is_carried = adapts_to_link_ && is_accepted(outcome);
+  const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial);
   limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,
                   now - entry.sent_at, now);
   if (TargetLink* uplinks = link_.uplinks())
@@ -115,6 +118,8 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
     blame_.record_quarantined(entry.attempt);
   } else if (was_not_tried) {
     blame_.record_unsent(entry.attempt);
+  } else if (is_partial) {
+    blame_.record_partly_delivered(entry.attempt, outcome, now);
   } else if (holds_target) {
     entry.is_charged = blame_.record_unanswered(entry.attempt, entries_.size() == 1, outcome.state, now);
   } else {

@@ -4,6 +4,8 @@
 #include <string_view>
 #include <utility>
 
+#include "forwarder/partly_delivered.h"
+
 namespace holdfast {
 namespace {
 
@@ -86,6 +88,11 @@ void Blame::record_accepted(const SendAttempt& attempt) {
     backlog_.release_lane(lane);
     lane = find_lane(lanes, attempt.pending->record);
   }
+  if (std::exchange(awaits_recovery_, false)) {
+    for (auto& [name, lane] : lanes) {
+      if (!lane.partly_delivered.empty()) lane.pause.skip(false);
+    }
+  }
   if (*streak_.code == '\0') return;
   backlog_.note_recovery(holds_new_records());
   streak_ = {};
@@ -95,7 +102,8 @@ void Blame::record_quarantined(const SendAttempt& attempt) {
   end_attempt(attempt);
   streak_.is_down = false;
   const auto lane = find_lane(backlog_.lanes(), attempt.pending->record);
-  if (attempt.pending->blocks && lane != backlog_.lanes().end()) backlog_.release_lane(lane);
+  if (lane == backlog_.lanes().end()) return;
+  if (attempt.pending->blocks || !lane->second.partly_delivered.empty()) backlog_.release_lane(lane);
 }
 
 void Blame::record_unsent(const SendAttempt& attempt) {
@@ -211,6 +219,29 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
   backlog_.park(std::move(pending));
+}
+
+// For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which
+// no new record enters. Only the first and the lane's tests are tracked singly.
+void Blame::record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
+  const bool had_failed = *streak_.code != '\0', was_outage = holds_new_records();
+  TrackedRecord pending = charge(attempt, outcome, now);
+  if (had_failed) backlog_.note_recovery(was_outage);
+  streak_ = {};
+  Lanes& lanes = backlog_.lanes();
+  for (auto lane = find_lane(lanes, pending.record); lane != lanes.end(); lane = find_lane(lanes, pending.record)) {
+    if (!lane->second.partly_delivered.empty()) return backlog_.park(std::move(pending));
+    backlog_.release_lane(lane);
+  }
+  const std::string name = std::string(1, kPartlyDeliveredLane).append(awaited_targets(outcome));
+  const bool is_first = !lanes.contains(name);
+  if (is_first && !hold(name, hold_lane(outcome.state, outcome.retry_after), now))
+    return backlog_.park(std::move(pending));
+  awaits_recovery_ = awaits_recovery_ || is_first;
+  Lane& lane = lanes.at(name);
+  lane.partly_delivered.insert(pending.record.sequence);
+  if (is_first) return backlog_.park(std::move(pending));
+  lane.skip(pending.mark());
 }
 
 // A small record among others was only a passenger.

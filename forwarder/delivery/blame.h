@@ -54,11 +54,12 @@ class Blame {
   const char* code() const { return streak_.code; }
   std::uint32_t failed_batches() const { return streak_.failed_batches; }
 
-  // Each begin() is followed by one of the five methods below it, after Backlog::land().
+  // Each begin() is followed by one of the six methods below it, after Backlog::land().
   SendAttempt begin(TrackedRecord& pending, Nanoseconds now);
   void record_accepted(const SendAttempt& attempt);
   void record_quarantined(const SendAttempt& attempt);
   void record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
+  void record_partly_delivered(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
   // The connection or the whole target failed. Returns whether the record is charged with the attempt.
   bool record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now);
   void record_unsent(const SendAttempt& attempt);
@@ -104,6 +105,7 @@ class Blame {
   std::mt19937_64 random_;
   Streak streak_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;
+  bool awaits_recovery_ = false;             // a lane of partly delivered records began after the last accepted one
   std::uint32_t tests_ = 0;                  // in flight
   std::uint32_t patience_ = kLeastPatience;  // so many new records fail in a row before more than they are blamed
 };

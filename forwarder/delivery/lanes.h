@@ -1,5 +1,6 @@
-// The lanes that are on hold (D3). A lane is a subject, the records of one former site, or the large records of about
-// one size. Its records stay in the spool, and only a few are kept to test it. Pure.
+// The lanes that are on hold (D3). A lane is a subject, the records of one former site, the large records of about one
+// size, or the partly delivered records that wait for the same targets of a gateway. Its records stay in the spool, and
+// only a few are kept to test it. Pure.
 #pragma once
 
 #include <algorithm>
@@ -9,6 +10,7 @@
 #include <optional>
 #include <string>
 
+#include "forwarder/delivery/sequence_ranges.h"
 #include "forwarder/delivery/tracked_record.h"
 #include "forwarder/former_site.h"
 
@@ -25,7 +27,8 @@ struct Lane {
   std::uint64_t accepted_before = 0;  // records that the target had accepted when the hold began
   bool is_proven = false;             // the target has named it, or it has failed again while others were accepted
   bool in_test = false;
-  bool is_blocked = false;  // with keep_order: by one of its records
+  bool is_blocked = false;          // with keep_order: by one of its records
+  SequenceRanges partly_delivered;  // the members, if it is such a lane
 
   // The records that reading has passed over.
   std::uint64_t skipped = 0;
@@ -57,13 +60,18 @@ inline std::string size_lane(const DueRecord& record) {
   if (record.bytes < kLargeRecordBytes) return {};
   return '\t' + std::to_string((std::bit_width(record.bytes / kLargeRecordBytes) + 1) / 2);  // a factor of four each
 }
+inline constexpr char kPartlyDeliveredLane = '\n';  // followed by the names of the targets
 
 using Lanes = std::map<std::string, Lane>;
 
 // The first of the record's lanes that is on hold.
 inline Lanes::iterator find_lane(Lanes& lanes, const DueRecord& record) {
   if (lanes.empty()) return lanes.end();
-  auto found = lanes.find(record.envelope.subject);
+  auto found = lanes.lower_bound(std::string(1, kPartlyDeliveredLane));
+  for (; found != lanes.end() && found->first.front() == kPartlyDeliveredLane; ++found) {
+    if (found->second.partly_delivered.contains(record.sequence)) return found;
+  }
+  found = lanes.find(record.envelope.subject);
   if (found != lanes.end() || lanes.begin()->first.front() > ' ') return found;
   found = lanes.find(size_lane(record));
   return found != lanes.end() ? found : lanes.find(site_lane(record));

@@ -62,7 +62,9 @@ Nanoseconds Scheduler::gathered_at(Nanoseconds now) {
   if (!link_.is_metered() || is_draining_ || backlog_.is_full()) return now;
   // A new record shows whether a failed one is at fault, or the target.
   const auto needs_evidence = [&](const auto& entry) {
-    return !entry.second.is_untried() && blame_.accepted() == entry.second.failures.accepted_at_first;
+    if (entry.second.is_untried() || blame_.accepted() != entry.second.failures.accepted_at_first) return false;
+    const Lane* lane = backlog_.lane_of(entry.second.record);
+    return lane == nullptr || lane->partly_delivered.empty();
   };
   if (std::ranges::any_of(backlog_.parked(), needs_evidence)) return now;
   Nanoseconds at = access.changes_in ? now + *access.changes_in - kSendBeforeClose : kNever;

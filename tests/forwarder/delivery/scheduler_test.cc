@@ -8,6 +8,7 @@
 
 #include "forwarder/delivery/forwarder.h"
 #include "forwarder/former_site.h"
+#include "forwarder/partly_delivered.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -101,6 +102,87 @@ class Scheduling : public testing::Test {
 
 bool always(std::uint64_t) {
   return true;
+}
+
+Outcome partly(Outcome hold, std::string_view awaited = "archive") {
+  mark_partly_delivered(hold, awaited);
+  return hold;
+}
+
+TEST_F(Scheduling, PartlyDeliveredRecords_HoldNoNewOnes_AndAreSentAgainOnlyAfterATestSucceeds) {
+  options.window.held = 16;
+  for (const Outcome& hold : {hold_target("unreachable"), hold_lane("no_stream"), retry("server_error")}) {
+    answer(always, partly(hold));
+    hub.attempts.clear();
+    const std::uint64_t before = last;
+    put(400, "a");
+    for (int minute = 0; minute < 20; ++minute) {
+      put(1, "a");
+      put(1, "", 100, kUrgentPriority);
+      run_for(1s);
+      ASSERT_GE(attempts_of(last) * attempts_of(last - 1), 1) << hold.state;
+      run_for(59s);
+    }
+    EXPECT_LE(hub.attempts.size(), last - before + 60) << hold.state;
+    EXPECT_EQ(forwarder->status().state, ForwarderState::holding);
+    EXPECT_EQ(window().lane_records, last - before);
+    EXPECT_STREQ(window().code, hold.state);
+    heal();
+    run_for(65s);
+    EXPECT_EQ(hub.arrived.size(), last) << hold.state;
+    EXPECT_EQ(window().lanes_held, 0U);
+  }
+}
+
+TEST_F(Scheduling, PartlyDeliveredRecords_AreNotReleasedByOtherRecords_AndWaitOnlyForTheirOwnTarget) {
+  bool second_is_down = true;
+  hub.answer = [&](std::uint64_t number) {
+    if (number % 3 == 1) return partly(hold_lane("unreachable"), "first");
+    return number % 3 == 2 && second_is_down ? partly(hold_lane("unreachable"), "second") : accepted();
+  };
+  for (int second = 0; second < 300; ++second) {
+    put(3, "a");
+    run_for(1s);
+  }
+  EXPECT_EQ(hub.arrived.size(), 300U);
+  EXPECT_LE(hub.attempts.size(), 900U + 50);
+  second_is_down = false;
+  run_for(65s);
+  EXPECT_EQ(hub.arrived.size(), 600U);
+  EXPECT_LE(hub.attempts.size(), 1200U + 60);
+}
+
+TEST_F(Scheduling, PartlyDeliveredRecord_EndsAnOutage_ButWithKeepOrderItIsAnOrdinaryFailure) {
+  for (const bool keep_order : {false, true}) {
+    forwarder.reset();
+    options.window.keep_order = keep_order;
+    const std::uint64_t first = last + 1;
+    put(50, "a");
+    answer(always, retry("server_error"));
+    run_for(1min);
+    answer(always, partly(hold_lane("unreachable")));
+    run_for(2min);
+    std::size_t tried = 0;
+    for (std::uint64_t number = first; number <= last; ++number) tried += attempts_of(number) > 0 ? 1U : 0U;
+    EXPECT_EQ(tried, keep_order ? 1U : 50U);
+    heal();
+    run_for(65s);
+    EXPECT_EQ(hub.arrived.size(), last);
+  }
+}
+
+TEST(SequenceRanges, HoldExactlyTheirMembers_OrForgetSome) {
+  SequenceRanges set;
+  for (const Sequence sequence : Numbers{5, 3, 9, 4, 4, 8, 2}) set.insert(sequence);
+  Numbers members;
+  for (Sequence sequence = 0; sequence < 12; ++sequence) {
+    if (set.contains(sequence)) members.push_back(sequence);
+  }
+  EXPECT_EQ(members, (Numbers{2, 3, 4, 5, 8, 9}));
+  for (Sequence even = 100; even <= 10'000; even += 2) set.insert(even);
+  for (Sequence odd = 101; odd < 10'000; odd += 2) ASSERT_FALSE(set.contains(odd));
+  EXPECT_TRUE(set.contains(100) && set.contains(10'000));
+  EXPECT_FALSE(set.contains(5000));
 }
 
 TEST_F(Scheduling, RefusedConnections_ChangeNoOrder) {
