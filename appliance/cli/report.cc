@@ -273,7 +273,34 @@ std::string since_line(const Json& status) {
   return text + fmt::format("start {}, version {}", status["life"].count(), status["version"].text());
 }
 
+std::string gateway_status_report(const Json& status) {
+  std::string out = fmt::format("holdfast gateway {}: {}\n", status["site"].text(), health_word(status));
+  for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
+  if (!status["running"].flag()) return out;
+  std::vector<std::string> transports, targets;
+  transports.reserve(status["transports"].list().size());
+  for (const Json& one : status["transports"].list())
+    transports.push_back(fmt::format("{:<14} {}", one["name"].text(), one["receiving"].flag() ? "receiving" : "down"));
+  for (const Json& one : status["targets"].list()) {
+    targets.push_back(target_line(one));
+    std::string counts = "  since it started: delivered " + count_text(one["delivered"].count());
+    for (const char* outcome : {"duplicates", "rejected", "held", "dropped"}) {
+      if (one[outcome].count() > 0) counts += fmt::format(", {} {}", outcome, count_text(one[outcome].count()));
+    }
+    targets.push_back(std::move(counts));
+  }
+  out += '\n' + block("transports", transports);
+  out += line("devices", counted(status["enrolled_keys"].count(), "key") + " enrolled; `holdfast fleet` lists them");
+  out += line("received", fmt::format("{} in {}, {}", records_text(status["records"].count()),
+                                      counted(status["bundles"].count(), "bundle"),
+                                      bytes_text(status["bundle_bytes"].count())));
+  out += block("targets", targets);
+  return out + line("process", fmt::format("running for {}, version {}", seconds_text(status["uptime_s"]),
+                                           status["version"].text()));
+}
+
 std::string status_report(const Json& status) {
+  if (status["gateway"].flag()) return gateway_status_report(status);
   std::string out = headline(status);
   out += sources_block(status);
   out += backlog_block(status);

@@ -11,6 +11,7 @@
 #include "appliance/base/systemd.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/sync_locks.h"
 #include "appliance/config/key_file.h"
@@ -114,6 +115,7 @@ Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& s
 
 // The service validates the file, with its own environment, key and permissions. Here it only leads to the socket.
 int reload(const CommonOptions& options) {
+  if (const auto socket = find_gateway_socket(options.config)) return reload_gateway(options, *socket);
   const ServiceConfig service = load_service_config(options.config, "");
   const LoadedConfig& loaded = service.loaded;
   const auto client = connect_for_reload(service);

@@ -8,9 +8,11 @@
 #include <thread>
 
 #include "appliance/cli/console.h"
+#include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/terminal.h"
+#include "appliance/gateway/gateway_socket.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -50,14 +52,16 @@ std::string screen_text(std::string_view report, const std::string& footer, Term
 int watch_status(const CommonOptions& options, const std::string& interval) {
   const auto pause = parse_interval(interval);
   if (!pause) return fail({ErrorKind::invalid, "--interval must be from 100ms to 1h"}, kExitUsage);
-  const auto loaded = config_for_command(options.config);
+  const auto gateway = find_gateway_socket(options.config);
+  const auto loaded = gateway ? CommandConfig() : config_for_command(options.config);
   if (!loaded) return kExitUsage;
+  const SocketAddress socket(gateway.value_or(loaded->config.control.socket));
   for (const int signal : {SIGINT, SIGTERM}) (void)std::signal(signal, [](int) { ::_exit(kExitGood); });
   const bool redraws = !options.json && can_redraw(STDOUT_FILENO);
   std::string footer = fmt::format("Every {}. Press Ctrl-C to stop.", interval);
   if (loaded->has_errors) footer += " The configuration file has errors.";
   for (;; std::this_thread::sleep_for(*pause)) {
-    const auto status = ask_service(loaded->config.control.socket, "status", Json(), kStatusLimit);
+    const auto status = ask_service(socket.text(), "status", Json(), kStatusLimit);
     if (!status && status.error().kind != ErrorKind::unavailable)
       return fail(status.error(), exit_code(status.error()));
     std::string text;

@@ -9,6 +9,7 @@
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/progress_bar.h"
 #include "appliance/cli/record_output.h"
 #include "appliance/cli/report.h"
@@ -38,6 +39,11 @@ int print_answer(const CommonOptions& options, const std::string& command, const
   if (command == "status") return answer["on_hold"].flag() ? kExitFailed : kExitGood;
   if (command == "audit") return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
   return answer["stayed"].count() > 0 ? kExitFailed : kExitGood;
+}
+
+int print_gateway_answer(const CommonOptions& options, const std::string& socket, const std::string& command) {
+  const auto answer = ask_gateway(options.config, socket, command);
+  return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));
 }
 
 // What was moved or given up without the appliance goes to the system's journal, where the appliance's log is.
@@ -193,6 +199,8 @@ int target_schema(const CommonOptions& options, const std::string& name) {
 }
 
 int target_list(const CommonOptions& options) {
+  if (const auto socket = find_gateway_socket(options.config))
+    return print_gateway_answer(options, *socket, "target list");
   return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     const auto answer = list_targets(respondent, config);
     return answer ? print_answer(options, "target list", *answer) : fail(answer.error(), exit_code(answer.error()));
@@ -200,6 +208,8 @@ int target_list(const CommonOptions& options) {
 }
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
+  if (const auto socket = command == "status" ? find_gateway_socket(options.config) : std::nullopt)
+    return print_gateway_answer(options, *socket, command);
   return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     if (command == "spool verify") return verify(respondent, options);
     Json confirmed = arguments;

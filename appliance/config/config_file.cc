@@ -160,16 +160,6 @@ UplinkConfig read_named_uplink(ConfigTable& in) {
   return uplink;
 }
 
-void read_control(ConfigTable& in, ControlConfig& control) {
-  control.lines = in.lines();
-  if (!in.text("socket", control.socket, path_rule)) return;
-  if (control.socket.ends_with('/')) in.complain("socket", "must name a file, not a directory");
-  if (control.socket.size() > kMaxSocketPath)
-    in.complain("socket", "is " + std::to_string(control.socket.size()) +
-                              " bytes long as an absolute path, but a socket's path can have at most 107 bytes; choose "
-                              "a shorter one");
-}
-
 void read_all(ConfigTable& top, Config& config) {
   top.section("appliance", true, [&](ConfigTable& in) { read_appliance(in, config); });
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
@@ -202,6 +192,16 @@ void read_logging(ConfigTable& in, ApplianceConfig& appliance) {
                        {"error", LogLevel::error}});
   in.choice<LogFormat>("log_format", appliance.log_format,
                        {{"auto", LogFormat::automatic}, {"text", LogFormat::text}, {"json", LogFormat::json}});
+}
+
+void read_control(ConfigTable& in, ControlConfig& control) {
+  control.lines = in.lines();
+  if (!in.text("socket", control.socket, path_rule)) return;
+  if (control.socket.ends_with('/')) in.complain("socket", "must name a file, not a directory");
+  if (control.socket.size() > kMaxSocketPath)
+    in.complain("socket", "is " + std::to_string(control.socket.size()) +
+                              " bytes long as an absolute path, but a socket's path can have at most 107 bytes; choose "
+                              "a shorter one");
 }
 
 TargetConfig read_target(ConfigTable& in, const Config& config) {

@@ -115,14 +115,14 @@ void read_gateway_appliance(ConfigTable& in, GatewayConfig& config) {
   in.text("state_dir", config.state_dir, path_rule);
 }
 
-void read_gateway_target(ConfigTable& in, GatewayConfig& config, Findings& findings) {
+void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
   refuse_device_keys(in, {"uplinks", "order", "fresh_share"}, "where each device decides what to send and when");
   refuse_keys(in, {"keep_order"},
               "does not apply to a gateway, which stores nothing and so cannot hold a record back; set it in each "
               "device's target of type gateway instead");
-  const auto writer = std::make_shared<const WriterName>(config.appliance.site, in.written("name"));
+  const auto writer = claim ? claim(config.appliance.site, in.written("name")) : nullptr;
   Config context;
-  context.appliance.site = writer->text();
+  context.appliance.site = writer ? writer->text() : config.appliance.site;
   TargetConfig target = read_target(in, context);
   if (target.factory->bundle_settings() != nullptr)
     in.complain("type", "a gateway cannot deliver to another gateway; name the final destination");
@@ -137,14 +137,16 @@ void read_gateway_target(ConfigTable& in, GatewayConfig& config, Findings& findi
   config.targets.push_back(std::move(target));
 }
 
-void read_gateway_file(ConfigTable& top, GatewayConfig& config, Findings& findings) {
+void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
   config.appliance.site = default_gateway_name();
-  refuse_device_keys(top, {"spool", "source", "uplink", "control"}, "which only passes on what devices send");
+  refuse_device_keys(top, {"spool", "source", "uplink"}, "which only passes on what devices send");
   top.section("gateway", true, [&](ConfigTable& in) { read_gateway_section(in, config); });
   top.section("appliance", false, [&](ConfigTable& in) { read_gateway_appliance(in, config); });
   if (config.parts.directory.empty()) config.parts.directory = config.state_dir + "/parts";
+  config.control.socket.clear();
+  top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
-  top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, findings); });
+  top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, claim, findings); });
   top.each("route", [&](ConfigTable& in) {
     refuse_device_keys(in, {"priority", "expire_after", "identity"}, "because the device's routes decide it");
     config.routes.push_back(read_route(in));
@@ -159,7 +161,12 @@ LoadedGatewayConfig unusable_gateway_file(int line, std::string text) {
 
 }  // namespace
 
-LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory) {
+std::shared_ptr<const WriterName> claim_writer_name(const std::string& site, const std::string& target) {
+  return std::make_shared<const WriterName>(site, target);
+}
+
+LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory,
+                                         const ClaimWriter& claim) {
   if (text.size() > kMaxConfigBytes) return unusable_gateway_file(1, kConfigTooLarge);
   LoadedGatewayConfig loaded;
   loaded.config.state_dir = default_gateway_state_dir(directory);
@@ -168,7 +175,7 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
   const auto read = [&](ConfigTable& top) {
     const auto& keys = top.lines().keys;
     is_of_device = !keys.contains("gateway") && (keys.contains("spool") || keys.contains("source"));
-    read_gateway_file(top, loaded.config, findings);
+    read_gateway_file(top, loaded.config, claim, findings);
   };
   if (const auto fault = ConfigTable::parse(text, findings, read, directory))
     return unusable_gateway_file(fault->line, fault->text);

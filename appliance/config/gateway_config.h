@@ -1,6 +1,7 @@
 // The configuration of `holdfast gateway` and `holdfast carry unload`: a file with a [gateway] section.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -30,7 +31,8 @@ struct PartsConfig {
   Nanoseconds keep = std::chrono::days(60);  // since the last part or offer; long enough for a stick's next trip
 };
 
-// Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web` and the log settings.
+// Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web`, the log settings and
+// `control`, whose socket is empty unless the file names one.
 struct GatewayConfig : Config {
   std::optional<NatsOptions> nats;          // empty without `url`
   std::optional<GatewayListener> listener;  // empty without `listen`; with neither, only `carry unload` works
@@ -56,8 +58,14 @@ struct LoadedGatewayConfig {
   bool ok() const { return errors.empty(); }
 };
 
-// A device's configuration yields one error that says so, as a gateway's does in load_config().
-LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory = {});
+using ClaimWriter =
+    std::function<std::shared_ptr<const WriterName>(const std::string& site, const std::string& target)>;
+std::shared_ptr<const WriterName> claim_writer_name(const std::string& site, const std::string& target);
+
+// Without `claim`, the targets must not be used. A device's configuration yields one error that says so, as a
+// gateway's does in load_config().
+LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::string& directory = {},
+                                         const ClaimWriter& claim = claim_writer_name);
 LoadedGatewayConfig load_gateway_config(const std::string& path);
 
 // Whether the file is valid TOML with a [gateway] section.

@@ -10,7 +10,7 @@ namespace holdfast {
 namespace {
 
 // By PrivateTmp=, RemoveIPC= and RuntimeDirectory=.
-constexpr const char* kEmptiedByUnit[] = {"/tmp", "/var/tmp", "/dev/shm", "/run/holdfast"};
+constexpr const char* kEmptiedByUnit[] = {"/tmp", "/var/tmp", "/dev/shm", "/run/holdfast", "/run/holdfast-gateway"};
 
 void warn_if_emptied(ConfigTable& in, const char* key, const char* consequence, Findings& findings) {
   std::string path;

@@ -57,6 +57,10 @@ bool Gateway::stop() {
   return relay_.stopped_within(kInterruptTargetsLimit);
 }
 
+void Gateway::reconfigure(const Config& config, const std::set<std::string>& unchanged_targets) {
+  relay_.reconfigure(config, unchanged_targets, kFinishBundlesLimit);
+}
+
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
   refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
   requests_.reply(request, std::move(refused.reply));
@@ -96,6 +100,8 @@ void Gateway::open(ReceivedBundle received) {
   if (!received.memory->resize(bundle->bytes))
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
                             bundle->device.site});
+  if (bundle->content.records.empty() && probes_.refuses(received.device, relay_.outage()))
+    return requests_.reply(request, bundle->refusal(Refusal::gateway_busy));
   ++bundles_;
   bundle_bytes_ += received.message.size();
   records_ += bundle->content.records.size();
@@ -116,6 +122,7 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
     };
     if (std::ranges::any_of(outcomes, has_code)) refusals_.note(code, bundle.channel.device(), bundle.device.site);
   }
+  probes_.note(bundle, outcomes);
   requests_.reply(request, bundle.receipt(std::move(outcomes)));
 }
 

@@ -15,6 +15,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/bundle_queue.h"
+#include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay.h"
 #include "appliance/gateway/request_servers.h"
@@ -52,6 +53,9 @@ class Gateway {
   // the destructor.
   bool stop();
 
+  // See Relay::reconfigure(). Takes up to seven seconds.
+  void reconfigure(const Config& config, const std::set<std::string>& unchanged_targets);
+
   bool is_hung() const;
   GatewayStatus status() const;
   FleetView fleet_view() const;
@@ -72,6 +76,7 @@ class Gateway {
   // Each uses only those above it.
   RefusalLog refusals_;
   SharedKeySites key_sites_;
+  ProbeRefusals probes_;
   MemoryBudget memory_{kGatewayMemoryBytes};
   BundleQueue queue_;
   FleetService fleet_;

@@ -5,13 +5,23 @@
 #include <sched.h>
 #include <signal.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
+#include <mutex>
 #include <utility>
 
 #include "appliance/base/exit_code.h"
+#include "appliance/base/quoting.h"
 #include "appliance/base/systemd.h"
+#include "appliance/control/commands.h"
+#include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/gateway.h"
+#include "appliance/gateway/gateway_answer.h"
+#include "appliance/gateway/gateway_control.h"
+#include "appliance/gateway/gateway_reload.h"
+#include "appliance/gateway/gateway_socket.h"
 #include "appliance/gateway/gateway_web.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/read_only_server.h"
@@ -22,6 +32,7 @@ namespace {
 // A changed file is read within two ticks.
 constexpr timespec kGatewayTick{.tv_sec = 0, .tv_nsec = 100'000'000};
 constexpr Nanoseconds kNotifyInterval = std::chrono::milliseconds(500);
+constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);  // a reload takes up to seven
 
 sigset_t block_gateway_signals() {
   sigset_t signals;
@@ -51,41 +62,97 @@ void log_config_errors(Log& log, const std::string& file, const LoadedGatewayCon
 
 class GatewayProcess {
  public:
-  GatewayProcess(std::string file, const GatewayConfig& config, Authenticator& authenticator, Log& log)
-      : file_(std::move(file)), devices_file_(config.devices), authenticator_(authenticator), log_(log) {
+  GatewayProcess(std::string file, GatewayConfigs& configs, Authenticator& authenticator, Gateway& gateway, Log& log)
+      : file_(std::move(file)),
+        configs_(configs),
+        authenticator_(authenticator),
+        gateway_(gateway),
+        log_(log),
+        devices_file_(configs.at_start().loaded.config.devices),
+        values_(configs.at_start().values) {
     log_devices();
   }
 
   // Returns false if the gateway hangs.
-  bool supervise(const Gateway& gateway, const sigset_t& signals) {
+  bool supervise(const sigset_t& signals) {
     for (;;) {
       const int number = ::sigtimedwait(&signals, nullptr, &kGatewayTick);
       if (number == SIGTERM || number == SIGINT) return true;
       if (number == SIGHUP) {
-        reload();
-      } else {
+        (void)reload();
+      } else if (const std::unique_lock lock(reload_mutex_, std::try_to_lock); lock.owns_lock()) {
         log_changes(authenticator_.refresh(false));
       }
-      if (gateway.is_hung()) return false;
-      const GatewayStatus status = gateway.status();
+      if (gateway_.is_hung()) return false;
+      const GatewayStatus status = gateway_.status();
       log_alerts(status.alerts);
       notify(status);
     }
   }
 
+  // On a thread of the control server.
+  CallAnswer answer(const CommandCall& call, const Peer& peer) {
+    if (call.command == "status") return {status()};
+    if (call.command != "reload") return {unknown_command()};
+    if (may(Right::change, peer.uid, ::geteuid())) return {reload()};
+    log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
+    return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};
+  }
+
  private:
-  void reload() {
-    const LoadedGatewayConfig loaded = load_gateway_config(file_);
-    log_config_errors(log_, file_, loaded);
-    const Result<void> used = loaded.ok() ? authenticator_.use_files(loaded.config.key_files, loaded.config.devices)
-                                          : Error{ErrorKind::invalid, "the configuration has errors"};
-    if (!used) {
-      log_.error("keeping the previous key_files and devices settings", {{"error", used.error()}});
-      return log_changes(authenticator_.refresh(true));
+  Json status() {
+    std::vector<Alert> alerts;
+    const ConfigValues in_file = read_config_values(file_);
+    {
+      const std::lock_guard lock(values_mutex_);
+      if (in_file != values_)
+        alerts.push_back({"config_changed", "", "the configuration file differs from the running configuration",
+                          fmt::format("run `holdfast reload --config {}`", shell_word(file_))});
+      if (!needs_restart_.empty())
+        alerts.push_back({"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
     }
-    devices_file_ = loaded.config.devices;
+    return gateway_status_answer(gateway_.status(), configs_.at_start().loaded.config.appliance.site, alerts);
+  }
+
+  Result<Json> reload() {
+    const std::lock_guard reloading(reload_mutex_);
+    GatewayConfigs::Candidate candidate = configs_.prepare();
+    const GatewayConfig& config = candidate.file.loaded.config;
+    if (candidate.errors.empty()) {
+      const Result<void> used = authenticator_.use_files(config.key_files, config.devices);
+      if (!used) candidate.errors.push_back(used.error().text);
+    }
+    if (!candidate.errors.empty()) return refuse_reload(candidate.errors);
+
+    log_.configure(config.appliance.log_level, config.appliance.log_format);
+    devices_file_ = config.devices;
     log_devices();
-    log_.info("reloaded the keys and the devices; other settings need a restart");
+    gateway_.reconfigure(config, candidate.unchanged_targets);
+    configs_.adopt(candidate);
+    const std::string keys = fmt::format("{}", fmt::join(candidate.needs_restart, ", "));
+    {
+      const std::lock_guard lock(values_mutex_);
+      values_ = candidate.file.values;
+      needs_restart_ = keys;
+    }
+    for (const std::string& warning : candidate.warnings) log_.warning("configuration", {{"what", OwnWords{warning}}});
+    if (!keys.empty()) log_.warning("some settings need a restart", {{"keys", OwnWords{keys}}});
+    log_.info("reloaded", {{"file", ConfigName{file_}}});
+    return Json(Json::Fields{{"reloaded", true},
+                             {"config", file_},
+                             {"warnings", json_list(candidate.warnings)},
+                             {"needs_restart", json_list(candidate.needs_restart)}});
+  }
+
+  // The files that are in use are read again all the same, so that an error cannot delay a revocation.
+  Error refuse_reload(const std::vector<std::string>& reasons) {
+    Error error{ErrorKind::invalid, "reload failed; the gateway keeps its previous configuration"};
+    for (const std::string& reason : reasons) {
+      log_.error("reload failed; keeping the previous configuration", {{"what", OwnWords{reason}}});
+      error.text.append("\n").append(reason);
+    }
+    log_changes(authenticator_.refresh(true));
+    return error;
   }
 
   void log_changes(Authenticator::Changes changes) {
@@ -127,9 +194,15 @@ class GatewayProcess {
   }
 
   const std::string file_;
-  std::string devices_file_;
+  GatewayConfigs& configs_;
   Authenticator& authenticator_;
+  Gateway& gateway_;
   Log& log_;
+  std::mutex reload_mutex_;  // guards changes to configs_ and authenticator_, and devices_file_
+  std::string devices_file_;
+  std::mutex values_mutex_;  // guards the next two
+  ConfigValues values_;
+  std::string needs_restart_;
   Watch watch_{Nanoseconds(0)};
   bool ready_ = false;
   Nanoseconds notify_at_{0};
@@ -140,7 +213,10 @@ class GatewayProcess {
 int run_gateway(const std::string& config_file) {
   const sigset_t signals = block_gateway_signals();
   prepare_gateway_process();
-  LoadedGatewayConfig loaded = load_gateway_config(config_file);
+  std::error_code ignored;
+  const std::string absolute = std::filesystem::absolute(config_file, ignored);
+  GatewayConfigs configs(config_file);
+  LoadedGatewayConfig loaded = configs.at_start().loaded;
   const GatewayConfig& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
   if (loaded.ok() && !config.nats && !config.listener)
@@ -157,17 +233,20 @@ int run_gateway(const std::string& config_file) {
   }
 
   log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
-  GatewayProcess process(config_file, config, **authenticator, log);
   Gateway gateway(config, **authenticator, log);
+  GatewayProcess process(absolute, configs, **authenticator, gateway, log);
+  GatewayControl control(
+      config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,
+      [&process](const CommandCall& call, const Peer& peer) { return process.answer(call, peer); }, log);
   const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config.appliance.site), log);
   // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
-  if (!process.supervise(gateway, signals)) {
+  if (!process.supervise(signals)) {
     log.error("a thread hangs; exiting, to be restarted");
     std::_Exit(kExitTemporary);
   }
   notify_stopping();
   log.info("gateway stopping");
-  if (!gateway.stop()) {
+  if (!control.stop(kFinishCommandsLimit) || !gateway.stop()) {
     log.warning("a target does not stop; exiting without it");
     std::_Exit(kExitGood);
   }

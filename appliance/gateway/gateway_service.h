@@ -1,4 +1,4 @@
-// The process of `holdfast gateway`: signals, the service manager, and rereading the keys and the devices file.
+// The process of `holdfast gateway`: signals, the service manager, the control socket and reloads.
 #pragma once
 
 #include <string>

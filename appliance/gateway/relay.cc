@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <future>
+#include <iterator>
 #include <numeric>
 #include <utility>
 
@@ -13,6 +14,21 @@
 namespace holdfast {
 namespace {
 
+constexpr Nanoseconds kRetiredEndWait = std::chrono::seconds(2);  // after its interruption
+
+// One target's records of a bundle.
+struct TargetItems {
+  std::vector<RelayWork::Item> urgent, ordinary;
+  std::vector<RelayWork::Item> unsent;  // they would take memory that the other targets' records need
+};
+
+SharedRecords::Targets memories_of(const std::vector<std::shared_ptr<RelayTarget>>& targets) {
+  SharedRecords::Targets memories;
+  memories.reserve(targets.size());
+  for (const auto& target : targets) memories.push_back(target->memory());
+  return memories;
+}
+
 std::vector<std::size_t> first_indexes(std::size_t count) {
   std::vector<std::size_t> indexes(count);
   std::iota(indexes.begin(), indexes.end(), std::size_t{0});
@@ -21,65 +37,141 @@ std::vector<std::size_t> first_indexes(std::size_t count) {
 
 }  // namespace
 
-Relay::Relay(const Config& config, RelayMode mode, const MakeTarget& make, const PrepareThread& prepare) {
-  for (const RouteConfig& route : config.routes) {
-    Route& added = routes_.emplace_back(Route{route.subjects, {}});
-    for (std::size_t index = 0; index < config.targets.size(); ++index) {
-      if (std::ranges::count(route.targets, config.targets[index].name) > 0) added.targets.push_back(index);
-    }
-  }
-  if (routes_.empty()) routes_.push_back({{">"}, first_indexes(config.targets.size())});
-  for (std::size_t index = 0; index < config.targets.size(); ++index) {
-    const auto uses_it = [index](const Route& route) { return std::ranges::count(route.targets, index) > 0; };
-    const TargetConfig& target = config.targets[index];
-    targets_.push_back(
-        std::make_unique<RelayTarget>(target, make(target), mode, std::ranges::all_of(routes_, uses_it), prepare));
-  }
+Relay::Relay(const Config& config, RelayMode mode, MakeTarget make, PrepareThread prepare)
+    : mode_(mode), make_(std::move(make)), prepare_(std::move(prepare)) {
+  reconfigure(config, {}, Nanoseconds(0));
 }
 
 Relay::~Relay() {
   stop();
 }
 
-const Relay::Route* Relay::route_of(std::string_view subject) const {
+std::shared_ptr<const Relay::Setup> Relay::setup() const {
+  const std::lock_guard lock(mutex_);
+  return setup_;
+}
+
+void Relay::use(Setup setup) {
+  auto other = std::make_shared<const Setup>(std::move(setup));  // the previous one is freed without the lock
+  const std::lock_guard lock(mutex_);
+  setup_.swap(other);
+}
+
+void Relay::reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace) {
+  const auto before = setup();
+  Setup next{{}, {}, before->retired};
+  for (const auto& target : before->targets) {
+    if (!unchanged.contains(target->name())) next.retired.push_back(target);
+  }
+  for (const RouteConfig& route : config.routes) {
+    Route& added = next.routes.emplace_back(Route{route.subjects, {}});
+    for (std::size_t index = 0; index < config.targets.size(); ++index) {
+      if (std::ranges::count(route.targets, config.targets[index].name) > 0) added.targets.push_back(index);
+    }
+  }
+  if (next.routes.empty()) next.routes.push_back({{">"}, first_indexes(config.targets.size())});
+  for (std::size_t index = 0; index < config.targets.size(); ++index) {
+    const TargetConfig& target = config.targets[index];
+    const auto uses_it = [index](const Route& route) { return std::ranges::count(route.targets, index) > 0; };
+    const bool on_every_route = std::ranges::all_of(next.routes, uses_it);
+    const auto has_its_name = [&](const auto& other) { return other->name() == target.name; };
+    const auto running = std::ranges::find_if(before->targets, has_its_name);
+    if (running != before->targets.end() && unchanged.contains(target.name)) {
+      next.targets.emplace_back(*running)->set_on_every_route(on_every_route);
+      continue;
+    }
+    Targets predecessors;
+    std::ranges::copy_if(next.retired, std::back_inserter(predecessors), has_its_name);
+    next.targets.push_back(
+        std::make_shared<RelayTarget>(target, make_(target), mode_, on_every_route, prepare_, std::move(predecessors)));
+  }
+  use(next);
+
+  const Nanoseconds deadline = Progress::now() + grace;
+  for (const auto& target : next.retired) {
+    if (target->idle_by(Nanoseconds(0))) target->stop();  // so that a busy one does not delay its successor
+  }
+  for (const auto& target : next.retired) {
+    (void)target->idle_by(deadline);
+    target->stop();
+  }
+  const Nanoseconds end = Progress::now() + kRetiredEndWait;
+  std::erase_if(next.retired, [end](const auto& target) { return target->ended_by(end); });
+  use(std::move(next));
+}
+
+const Relay::Route* Relay::Setup::route_of(std::string_view subject) const {
   const auto matches = [subject](const std::string& pattern) { return subject_matches(pattern, subject); };
   const auto found =
-      std::ranges::find_if(routes_, [&](const Route& route) { return std::ranges::any_of(route.subjects, matches); });
-  return found == routes_.end() ? nullptr : &*found;
+      std::ranges::find_if(routes, [&](const Route& route) { return std::ranges::any_of(route.subjects, matches); });
+  return found == routes.end() ? nullptr : &*found;
+}
+
+std::size_t Relay::Setup::required_of(const Route* route) const {
+  const auto is_required = [this](std::size_t target) { return targets[target]->is_required(); };
+  return route == nullptr ? 0 : static_cast<std::size_t>(std::ranges::count_if(route->targets, is_required));
+}
+
+// Or has shared some, before a reconfiguration.
+bool Relay::Setup::shares_records() const {
+  return std::ranges::any_of(routes, [this](const Route& route) { return required_of(&route) > 1; }) ||
+         std::ranges::any_of(targets, [](const auto& target) { return !target->memory()->is_empty(); });
+}
+
+Relay::Targets Relay::Setup::all() const {
+  Targets both = targets;
+  both.insert(both.end(), retired.begin(), retired.end());
+  return both;
 }
 
 Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
                              Done done) {
+  const auto current = setup();
+  const Targets& targets = current->targets;
+  std::unique_ptr<SharedRecords> shared;
+  if (mode_ == RelayMode::live && current->shares_records())
+    shared = std::make_unique<SharedRecords>(bundle, places, memories_of(targets));
   std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
-  std::vector<std::vector<RelayWork::Item>> urgent(targets_.size()), items(targets_.size());
-  const auto is_required = [this](std::size_t target) { return targets_[target]->is_required(); };
+  std::vector<TargetItems> items(targets.size());
   std::vector<std::size_t> reports(places.size());
   for (std::size_t index = 0; index < places.size(); ++index) {
     const DueRecord& record = bundle->content.records.at(places[index]);
-    const std::string& subject = record.envelope.subject;
-    if (!bundle->device.may_send(subject)) {
+    if (!bundle->device.may_send(record.envelope.subject)) {
       outcomes[index] = hold_lane(kSubjectForbidden);
       continue;
     }
-    const Route* route = route_of(subject);
-    const auto required = route == nullptr ? 0 : std::ranges::count_if(route->targets, is_required);
+    const Route* route = current->route_of(record.envelope.subject);
+    const std::size_t required = current->required_of(route);
     if (required == 0) {
       outcomes[index] = hold_lane(kGatewayNoRoute);
       continue;
     }
-    reports[index] = static_cast<std::size_t>(required);
-    for (const std::size_t target : route->targets)
-      (is_urgent(record) && is_required(target) ? urgent : items)[target].push_back({places[index], index});
+    for (const std::size_t target : route->targets) {
+      const bool is_required = targets[target]->is_required();
+      if (is_required && shared && !shared->await(index, target)) continue;
+      if (is_required) ++reports[index];
+      TargetItems& own = items[target];
+      const bool gives_way = is_required && shared && required > 1 && targets[target]->is_clogged();
+      auto& list = is_required && is_urgent(record) ? own.urgent : gives_way ? own.unsent : own.ordinary;
+      list.push_back({places[index], index});
+    }
   }
   if (std::ranges::count(reports, 0) == std::ssize(reports)) {
+    if (shared) shared->conclude(outcomes);
     done(std::move(outcomes));
     return [] { return std::nullopt; };
   }
-  const auto job = std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done));
-  for (std::size_t target = 0; target < targets_.size(); ++target) {
-    if (!urgent[target].empty()) targets_[target]->offer({bundle, job, std::move(urgent[target]), true});
-    if (!items[target].empty())
-      targets_[target]->offer({bundle, is_required(target) ? job : nullptr, std::move(items[target])});
+  const bool may_answer_early = shared != nullptr;
+  const auto job =
+      std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done), std::move(shared));
+  if (may_answer_early) early_answers_.watch(job);
+  for (std::size_t number = 0; number < targets.size(); ++number) {
+    RelayTarget& target = *targets[number];
+    TargetItems& own = items[number];
+    if (!own.urgent.empty()) target.offer({bundle, job, std::move(own.urgent), true, number});
+    if (!own.ordinary.empty())
+      target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
+    for (const RelayWork::Item& item : own.unsent) job->report(item.index, retry("no_answer"), number);
   }
   return [weak = std::weak_ptr(job)] {
     const auto running = weak.lock();
@@ -107,11 +199,12 @@ std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>
 
 std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string_view subject) const {
   if (!device.may_send(subject)) return hold_lane(kSubjectForbidden);
-  const Route* route = route_of(subject);
+  const auto current = setup();
+  const Route* route = current->route_of(subject);
   std::optional<Outcome> worst = hold_lane(kGatewayNoRoute);
   if (route == nullptr) return worst;
   for (const std::size_t index : route->targets) {
-    const RelayTarget& target = *targets_[index];
+    const RelayTarget& target = *current->targets[index];
     if (!target.is_required()) continue;
     std::optional<Outcome> hold = target.expected_hold();
     if (!hold) return std::nullopt;
@@ -122,8 +215,9 @@ std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string
 }
 
 std::optional<Outcome> Relay::outage() const {
+  const auto current = setup();
   std::optional<Outcome> hold;
-  for (const auto& target : targets_) {
+  for (const auto& target : current->targets) {
     if (!target->is_required()) continue;
     hold = target->expected_hold();
     if (!hold) break;
@@ -133,28 +227,29 @@ std::optional<Outcome> Relay::outage() const {
 
 bool Relay::drain(Nanoseconds limit) {
   const Nanoseconds deadline = Progress::now() + limit;
-  return std::ranges::all_of(targets_, [&](const auto& target) { return target->idle_by(deadline); });
+  return std::ranges::all_of(setup()->all(), [&](const auto& target) { return target->idle_by(deadline); });
 }
 
 void Relay::stop() {
-  for (const auto& target : targets_) target->stop();
+  for (const auto& target : setup()->all()) target->stop();
 }
 
 bool Relay::stopped_within(Nanoseconds limit) {
   const Nanoseconds deadline = Progress::now() + limit;
-  return std::ranges::all_of(targets_, [&](const auto& target) { return target->ended_by(deadline); });
+  return std::ranges::all_of(setup()->all(), [&](const auto& target) { return target->ended_by(deadline); });
 }
 
 std::vector<RelayTargetStatus> Relay::status() const {
   std::vector<RelayTargetStatus> all;
-  all.reserve(targets_.size());
-  for (const auto& target : targets_) all.push_back(target->status());
+  const auto current = setup();
+  all.reserve(current->targets.size());
+  for (const auto& target : current->targets) all.push_back(target->status());
   return all;
 }
 
 Nanoseconds Relay::longest_silence() const {
   Nanoseconds longest{0};
-  for (const auto& target : targets_) longest = std::max(longest, target->silence());
+  for (const auto& target : setup()->all()) longest = std::max(longest, target->silence());
   return longest;
 }
 

@@ -2,20 +2,24 @@
 // nothing and retries nothing. Each target has one instance and one thread.
 //
 // A record is accepted only if every required target of its route accepted it. A hold or retry beats a rejection. A
-// subject that is forbidden or has no route is hold_lane. Optional targets never delay or change an outcome.
+// subject that is forbidden or has no route is hold_lane. Optional targets never delay or change an outcome. In live
+// mode, required targets that share a record do not hold each other up (shared_records.h).
 //
 // Threads: any.
 #pragma once
 
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "appliance/config/config.h"
 #include "appliance/gateway/authenticator.h"
+#include "appliance/gateway/early_answers.h"
 #include "appliance/gateway/held_subjects.h"
 
 namespace holdfast {
@@ -33,6 +37,7 @@ struct RelayTargetStatus {
   std::vector<RetentionFinding> retention{};
   std::vector<HoldCause> holds{};  // why single subjects wait
   bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
+  std::string type{};
 };
 
 enum class RelayMode : std::uint8_t {
@@ -54,8 +59,8 @@ class Relay {
   using Interim = std::function<std::optional<std::vector<Outcome>>()>;
 
   // Uses config.targets and config.routes. Each target connects in the background.
-  explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, const MakeTarget& make = make_target,
-                 const PrepareThread& prepare = {});
+  explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, MakeTarget make = make_target,
+                 PrepareThread prepare = {});
   // Calls stop() and waits for the threads.
   ~Relay();
 
@@ -75,6 +80,10 @@ class Relay {
   // The hold_target of one required target if all of them fail as a whole.
   std::optional<Outcome> outage() const;
 
+  // Later bundles use these routes and targets. The targets named in `unchanged` keep running. The others get `grace`
+  // to finish their records, and the rest become hold_target. One thread at a time, and not after stop().
+  void reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace);
+
   // Waits until the optional targets have finished too. Returns false if `limit` passes first.
   bool drain(Nanoseconds limit);
   // Interrupts the targets. Records without an outcome, and later ones, become hold_target.
@@ -92,11 +101,28 @@ class Relay {
     std::vector<std::size_t> targets;
   };
 
-  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places, Done done);
-  const Route* route_of(std::string_view subject) const;
+  using Targets = std::vector<std::shared_ptr<RelayTarget>>;
+  struct Setup {
+    std::vector<Route> routes;
+    Targets targets;
+    Targets retired;  // by a reconfiguration; they may not have ended yet
 
-  std::vector<Route> routes_;
-  std::vector<std::unique_ptr<RelayTarget>> targets_;
+    const Route* route_of(std::string_view subject) const;
+    std::size_t required_of(const Route* route) const;
+    bool shares_records() const;
+    Targets all() const;
+  };
+
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places, Done done);
+  std::shared_ptr<const Setup> setup() const;
+  void use(Setup setup);
+
+  const RelayMode mode_;
+  const MakeTarget make_;
+  const PrepareThread prepare_;
+  mutable std::mutex mutex_;
+  std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
+  EarlyAnswers early_answers_;
 };
 
 }  // namespace holdfast

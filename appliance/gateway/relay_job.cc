@@ -28,27 +28,45 @@ int precedence_of(const Outcome& outcome) {
 
 }  // namespace
 
-RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done)
+RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,
+                   std::unique_ptr<SharedRecords> shared)
     : outcomes_(std::move(outcomes)),
       awaited_by_record_(std::move(reports)),
       awaited_(std::accumulate(awaited_by_record_.begin(), awaited_by_record_.end(), std::size_t{0})),
-      done_(std::move(done)) {}
+      done_(std::move(done)),
+      shared_(std::move(shared)) {}
 
-void RelayJob::report(std::size_t index, Outcome outcome) {
-  {
-    const std::lock_guard lock(mutex_);
-    CHECK(awaited_by_record_.at(index) > 0);
-    --awaited_by_record_[index];
-    Outcome& combined = outcomes_.at(index);
-    if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
-    if (--awaited_ > 0) return;
-  }
-  done_(std::move(outcomes_));
+void RelayJob::report(std::size_t index, Outcome outcome, std::size_t target) {
+  std::unique_lock lock(mutex_);
+  CHECK(awaited_by_record_.at(index) > 0);
+  --awaited_by_record_[index];
+  --awaited_;
+  if (shared_) shared_->note(index, target, outcome);
+  if (is_answered_) return;
+  Outcome& combined = outcomes_.at(index);
+  if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
+  if (awaited_ == 0) answer(std::move(lock));
+}
+
+bool RelayJob::answer_if_only_silent_remain(Nanoseconds now) {
+  std::unique_lock lock(mutex_);
+  if (is_answered_) return true;
+  if (!shared_ || !shared_->awaits_only_silent(now)) return false;
+  answer(std::move(lock));
+  return true;
+}
+
+void RelayJob::answer(std::unique_lock<std::mutex> lock) {
+  is_answered_ = true;
+  if (shared_) shared_->conclude(outcomes_);
+  std::vector<Outcome> outcomes = std::move(outcomes_);
+  lock.unlock();
+  done_(std::move(outcomes));
 }
 
 std::optional<std::vector<Outcome>> RelayJob::interim() {
   const std::lock_guard lock(mutex_);
-  if (awaited_ == 0) return std::nullopt;
+  if (is_answered_) return std::nullopt;
   std::vector<Outcome> outcomes = outcomes_;
   const Outcome unfinished = retry("in_progress");
   for (std::size_t index = 0; index < outcomes.size(); ++index) {

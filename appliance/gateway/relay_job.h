@@ -6,25 +6,33 @@
 #include <vector>
 
 #include "appliance/gateway/relay.h"
+#include "appliance/gateway/shared_records.h"
 
 namespace holdfast {
 
 class RelayJob {
  public:
   // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `reports`
-  // has the number of calls of report() for each record. The last call of all calls `done`.
-  RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done);
+  // has the number of calls of report() for each record. The last call of all calls `done`. `shared` may be null.
+  RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,
+           std::unique_ptr<SharedRecords> shared = nullptr);
 
-  void report(std::size_t index, Outcome outcome);
+  void report(std::size_t index, Outcome outcome, std::size_t target);
   // See Relay::Interim.
   std::optional<std::vector<Outcome>> interim();
+  // Calls `done` now if SharedRecords::awaits_only_silent(). Returns whether it has been called, now or before.
+  bool answer_if_only_silent_remain(Nanoseconds now);
 
  private:
+  void answer(std::unique_lock<std::mutex> lock);
+
   std::mutex mutex_;
   std::vector<Outcome> outcomes_;
   std::vector<std::size_t> awaited_by_record_;
   std::size_t awaited_;
   const Relay::Done done_;
+  const std::unique_ptr<SharedRecords> shared_;
+  bool is_answered_ = false;
 };
 
 // One target's part of a bundle.
@@ -37,6 +45,7 @@ struct RelayWork {
   std::shared_ptr<RelayJob> job;  // null for an optional target
   std::vector<Item> items;        // at least one
   bool urgent = false;            // all of them are
+  std::size_t target = 0;         // its number in the job
 };
 
 }  // namespace holdfast

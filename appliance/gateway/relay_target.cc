@@ -18,6 +18,8 @@ constexpr Nanoseconds kIdleContactInterval = std::chrono::seconds(5);
 // In plain mode. Each failed window may have cost a connection timeout.
 constexpr unsigned kFailuresToGiveUp = 3;
 constexpr std::size_t kDevicesToGiveUpForAll = 3;
+constexpr std::uint64_t kSilentBacklogBytes = std::uint64_t{4} << 20;  // a tenth of the gateway's memory for bundles
+constexpr Nanoseconds kPredecessorPoll = std::chrono::milliseconds(100);
 
 Outcome stopping_outcome() {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), "the gateway is stopping");
@@ -26,14 +28,18 @@ Outcome stopping_outcome() {
 }  // namespace
 
 RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode,
-                         bool on_every_route, const Relay::PrepareThread& prepare)
+                         bool on_every_route, const Relay::PrepareThread& prepare,
+                         std::vector<std::shared_ptr<RelayTarget>> predecessors)
     : name_(config.name),
+      type_(config.type),
       required_(config.required),
       pauses_lanes_(mode == RelayMode::live && required_),
       gives_up_(mode == RelayMode::plain && required_),
       serves_some_routes_(mode == RelayMode::live && required_ && !on_every_route),
       backlog_limit_(config.backlog),
+      factory_(config.factory),
       target_(std::move(target)),
+      memory_(std::make_shared<TargetMemory>(name_)),
       window_(
           config.window, config.window_bytes,
           [this](const KeyId& device, const DueRecord& record, Outcome& outcome) { observe(device, record, outcome); },
@@ -42,8 +48,9 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
     take_offers();
     return window_.grow(Progress::now());
   });
-  thread_ = std::thread([this, config, prepare] {
+  thread_ = std::thread([this, config, prepare, predecessors = std::move(predecessors)]() mutable {
     if (prepare) prepare(config);
+    wait_for(std::exchange(predecessors, {}));
     run();
   });
   (void)::pthread_setname_np(thread_.native_handle(), ("to " + name_).substr(0, 15).c_str());
@@ -65,12 +72,13 @@ void RelayTarget::offer(RelayWork work) {
   }
   if (stopping_) {
     lock.unlock();
-    for (const RelayWork::Item& item : work.items) work.job->report(item.index, stopping_outcome());
+    for (const RelayWork::Item& item : work.items) work.job->report(item.index, stopping_outcome(), work.target);
     return;
   }
   backlog_records_ += records;
   backlog_bytes_ += bytes;
   queued_ += records;
+  memory_->note_request(Progress::now());
   offers_.emplace_back(new RelayWork(std::move(work)), [this](const RelayWork* released) {
     const std::unique_ptr<const RelayWork> owned(released);
     finish(*owned);
@@ -81,6 +89,11 @@ void RelayTarget::offer(RelayWork work) {
 
 std::optional<Outcome> RelayTarget::expected_hold() const {
   return gate_.hold(Progress::now());
+}
+
+bool RelayTarget::is_clogged() const {
+  const std::lock_guard lock(mutex_);
+  return backlog_bytes_ >= kSilentBacklogBytes && memory_->is_silent(Progress::now());
 }
 
 void RelayTarget::finish(const RelayWork& work) {
@@ -111,6 +124,7 @@ bool RelayTarget::ended_by(Nanoseconds deadline) {
 
 RelayTargetStatus RelayTarget::status() const {
   RelayTargetStatus status{name_, required_};
+  status.type = type_;
   status.queued = queued_;
   status.delivered = delivered_;
   status.duplicates = duplicates_;
@@ -129,6 +143,15 @@ RelayTargetStatus RelayTarget::status() const {
 Nanoseconds RelayTarget::silence() const {
   const Nanoseconds heard_at = heard_at_, now = Progress::now();
   return heard_at < now ? now - heard_at : Nanoseconds(0);
+}
+
+void RelayTarget::wait_for(const std::vector<std::shared_ptr<RelayTarget>>& predecessors) {
+  for (const auto& predecessor : predecessors) {
+    while (!predecessor->ended_by(Progress::now() + kPredecessorPoll)) {
+      const std::lock_guard lock(mutex_);
+      if (stopping_) return;
+    }
+  }
 }
 
 void RelayTarget::run() {
@@ -194,7 +217,9 @@ void RelayTarget::contact() {
 }
 
 void RelayTarget::observe(const KeyId& device, const DueRecord& record, Outcome& outcome) {
-  --queued_;
+  const bool more_are_open = --queued_ > 0;
+  if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable")
+    memory_->note_response(more_are_open, heard_at_.load(std::memory_order_relaxed));
   if (is_accepted(outcome)) {
     ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
     proof_.note_accepted();

@@ -18,19 +18,26 @@
 #include "appliance/gateway/rejection_proof.h"
 #include "appliance/gateway/relay_window.h"
 #include "appliance/gateway/target_gate.h"
+#include "appliance/gateway/target_memory.h"
 
 namespace holdfast {
 
 class RelayTarget {
  public:
+  // It makes no call until `predecessors` have ended, because they may write to the same files.
   RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode, bool on_every_route,
-              const Relay::PrepareThread& prepare);
+              const Relay::PrepareThread& prepare, std::vector<std::shared_ptr<RelayTarget>> predecessors);
   ~RelayTarget();
   RelayTarget(const RelayTarget&) = delete;
   RelayTarget& operator=(const RelayTarget&) = delete;
 
+  const std::string& name() const { return name_; }
   bool is_required() const { return required_; }
   bool serves_some_routes() const { return serves_some_routes_; }
+  void set_on_every_route(bool on_every_route) { serves_some_routes_ = pauses_lanes_ && !on_every_route; }
+  const std::shared_ptr<TargetMemory>& memory() const { return memory_; }
+  // Whether it is silent, and the bundles that wait for it already take all the memory that they should.
+  bool is_clogged() const;
   // A hold_target, unless an attempt is worthwhile.
   std::optional<Outcome> expected_hold() const;
   // Never waits for the target. An optional target drops the work if its backlog is full.
@@ -45,6 +52,7 @@ class RelayTarget {
   Nanoseconds silence() const;
 
  private:
+  void wait_for(const std::vector<std::shared_ptr<RelayTarget>>& predecessors);
   void run();
   // Returns false once it must stop.
   bool wait_for_work();
@@ -62,12 +70,14 @@ class RelayTarget {
     return with_detail(hold_target(code), "at the gateway's target " + name_);
   }
 
-  const std::string name_;
+  const std::string name_, type_;
   const bool required_;
   const bool pauses_lanes_, gives_up_;
-  const bool serves_some_routes_;  // a device then cannot judge this target by the outcomes of its other records
+  std::atomic<bool> serves_some_routes_;  // a device then cannot judge this target by the outcomes of its other records
   const LagLimit backlog_limit_;
+  const std::shared_ptr<const TargetFactory> factory_;  // outlives the target, even after a reload
   const std::unique_ptr<Target> target_;
+  const std::shared_ptr<TargetMemory> memory_;
 
   mutable std::mutex mutex_;
   std::condition_variable offered_, finished_;

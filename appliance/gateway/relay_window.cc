@@ -10,14 +10,15 @@ namespace {
 
 // Targets keep some state for each place until their call returns.
 constexpr std::size_t kMostPlaces = 16384;
-// A target gives up on unanswered records only when nothing else moves, so other traffic must pause at some point.
-constexpr Nanoseconds kLongestGrowthPastOpenRecord = std::chrono::seconds(30);
+// A call cannot end while a record is open. These further places last until its timeout.
+constexpr std::size_t kPlacesForUrgent = 8192;
+constexpr Nanoseconds kSlowRelayedRecord = std::chrono::seconds(3);
 
 }  // namespace
 
 RelayWindow::RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses)
     : most_records_(most_records), most_bytes_(most_bytes), observer_(std::move(observer)), pauses_(pauses) {
-  deliveries_.reserve(std::max(kMostPlaces, most_records));
+  deliveries_.reserve(std::max(kMostPlaces, most_records) + kPlacesForUrgent);
 }
 
 void RelayWindow::add(std::shared_ptr<const RelayWork> work) {
@@ -37,9 +38,16 @@ bool RelayWindow::has_waiting(const KeyId& device) const {
   return waits(true) || waits(false);
 }
 
+// Behind a slow record, urgent records are measured only against each other.
+bool RelayWindow::has_room(bool urgent, std::size_t own_records, std::size_t own_bytes) const {
+  const bool passes = urgent && has_slow_record_;
+  if (deliveries_.size() + (passes ? 0 : kPlacesForUrgent) >= deliveries_.capacity()) return false;
+  return (passes ? urgent_records_ : records_) + own_records < most_records_ &&
+         (passes ? urgent_bytes_ : bytes_) + own_bytes < most_bytes_;
+}
+
 bool RelayWindow::may_admit_next(const Sender& sender) const {
-  if (sender.waiting.empty() || deliveries_.size() == deliveries_.capacity()) return false;
-  if (records_ + sender.records >= most_records_ || bytes_ + sender.bytes >= most_bytes_) return false;
+  if (sender.waiting.empty() || !has_room(sender.urgent, sender.records, sender.bytes)) return false;
   const RelayWork& work = *sender.waiting.front();
   return !open_keys_.contains(work.bundle->content.records[work.items[sender.next_item].place].key);
 }
@@ -66,6 +74,8 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
       ++sender.records;
       bytes_ += record.bytes;
       sender.bytes += record.bytes;
+      if (sender.urgent) ++urgent_records_;
+      if (sender.urgent) urgent_bytes_ += record.bytes;
     }
     if (++sender.next_item < work.items.size()) continue;
     sender.waiting.pop_front();
@@ -77,17 +87,14 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
 std::span<const Delivery> RelayWindow::grow(Nanoseconds now) {
   release_finished();
   while (oldest_open_ < runs_.size() && runs_[oldest_open_].open == 0) ++oldest_open_;
-  if (oldest_open_ < runs_.size() && now - runs_[oldest_open_].began > kLongestGrowthPastOpenRecord) may_grow_ = false;
+  has_slow_record_ = oldest_open_ < runs_.size() && now - runs_[oldest_open_].began >= kSlowRelayedRecord;
   take_turns(urgent_turns_, now);
   take_turns(turns_, now);
   return deliveries_;
 }
 
 void RelayWindow::take_turns(std::deque<Sender*>& turns, Nanoseconds now) {
-  const auto is_full = [this] {
-    return records_ >= most_records_ || bytes_ >= most_bytes_ || deliveries_.size() == deliveries_.capacity();
-  };
-  for (std::size_t left = turns.size(); may_grow_ && left > 0 && !is_full(); --left) {
+  for (std::size_t left = turns.size(); may_grow_ && left > 0 && has_room(turns.front()->urgent, 0, 0); --left) {
     Sender* sender = turns.front();
     turns.pop_front();
     admit(*sender, now);
@@ -101,7 +108,7 @@ void RelayWindow::take_turns(std::deque<Sender*>& turns, Nanoseconds now) {
 
 void RelayWindow::tell(const Sender& sender, const RelayWork& work, std::size_t item, Outcome outcome) {
   observer_(sender.device, work.bundle->content.records[work.items[item].place], outcome);
-  if (work.job) work.job->report(work.items[item].index, std::move(outcome));
+  if (work.job) work.job->report(work.items[item].index, std::move(outcome), work.target);
 }
 
 void RelayWindow::report(std::size_t place, Outcome outcome) {
@@ -114,6 +121,8 @@ void RelayWindow::report(std::size_t place, Outcome outcome) {
   --run.sender->records;
   bytes_ -= bytes;
   run.sender->bytes -= bytes;
+  if (run.sender->urgent) --urgent_records_;
+  if (run.sender->urgent) urgent_bytes_ -= bytes;
   if (--run.open == 0) finished_.push_back(number);
   if (outcome.kind == OutcomeKind::hold_target) may_grow_ = false;
   tell(*run.sender, *run.work, run.first_item + (place - run.first_place), std::move(outcome));

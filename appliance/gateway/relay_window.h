@@ -1,7 +1,7 @@
 // Merges the bundles that wait for one target into a window that grows. Devices take turns, and none gets more of the
 // window than it leaves free, so records that are slow to be confirmed cannot fill it. As on a device, no two
 // records that await an outcome have the same key: a repeat waits for the first. A device's urgent records have a turn
-// and a share of their own, and go first (D2).
+// and a share of their own, and go first (D2). Other records that get no response cannot keep them out.
 //
 // Threads: one.
 #pragma once
@@ -66,6 +66,7 @@ class RelayWindow {
   void take_turns(std::deque<Sender*>& turns, Nanoseconds now);
   void forget(const Sender& sender) { senders_.erase({sender.device, sender.urgent}); }
   void fail_waiting(Sender& sender, const Outcome& outcome);
+  bool has_room(bool urgent, std::size_t own_records, std::size_t own_bytes) const;
   bool may_admit_next(const Sender& sender) const;
   void admit(Sender& sender, Nanoseconds now);
   void release_finished();
@@ -83,6 +84,8 @@ class RelayWindow {
   std::vector<std::size_t> finished_;  // runs that are still to be released
   std::size_t oldest_open_ = 0;        // no earlier run is open
   std::size_t records_ = 0, bytes_ = 0;
+  std::size_t urgent_records_ = 0, urgent_bytes_ = 0;  // among those
+  bool has_slow_record_ = false;
   std::unordered_set<std::string_view> open_keys_;
   bool may_grow_ = true;
 };

@@ -346,6 +346,10 @@ Json status_answer(const ApplianceStatus& status) {
   return json;
 }
 
+Json alert_answer(const Alert& alert) {
+  return attention_fields(alert);
+}
+
 Json audit_answer(const AuditReport& report) {
   Json json;
   json.set("balanced", report.balanced());

@@ -20,6 +20,7 @@ enum class PayloadForm : std::uint8_t {
 };
 
 Json status_answer(const ApplianceStatus& status);
+Json alert_answer(const Alert& alert);
 Json audit_answer(const AuditReport& report);
 Json summary_answer(const RecordSummary& record, const TargetNames& names);
 Json quarantined_answer(const QuarantinedRecord& record, const TargetNames& names);

@@ -7,6 +7,7 @@
 #define TOML_ASSERT(expression) static_cast<void>(0)
 #include <toml++/toml.h>
 #include <algorithm>
+#include <bit>
 #include <cmath>
 #include <filesystem>
 #include <map>
@@ -14,6 +15,7 @@
 #include <utility>
 
 #include "forwarder/settings/config_text.h"
+#include "forwarder/settings/config_values.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
@@ -71,6 +73,26 @@ std::optional<std::string> digits_of(const toml::node& node) {
 
 bool is_valid_toml(std::string_view text) {
   return !find_text_fault(text) && static_cast<bool>(toml::parse(shield_characters(text) + '\n'));
+}
+
+std::string comparable_text(const toml::node& node) {
+  std::string text;
+  const auto add = [&](std::string_view part) { text.append(std::to_string(part.size())).append(":").append(part); };
+  if (const auto* table = node.as_table()) {
+    for (const auto& [key, value] : *table) {
+      add(key.str());
+      add(comparable_text(value));
+    }
+  } else if (const auto* array = node.as_array()) {
+    for (const toml::node& entry : *array) add(comparable_text(entry));
+  } else if (const auto* real = node.as_floating_point()) {
+    add(std::to_string(std::bit_cast<std::uint64_t>(**real)));
+  } else if (const auto* flag = node.as_boolean()) {
+    add(**flag ? "true" : "false");
+  } else {
+    add(digits_of(node).value_or(written_text(node)));
+  }
+  return text + type_text(node);
 }
 
 // What all tables of one file share.
@@ -228,6 +250,23 @@ std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findi
   read(top);
   top.inside_->finish();
   return std::nullopt;
+}
+
+ConfigValues config_values(std::string_view text) {
+  ConfigValues values;
+  if (find_text_fault(text)) return values;
+  const toml::parse_result parsed = toml::parse(shield_characters(text));
+  if (!parsed) return values;
+  for (const auto& [section, node] : parsed.table()) {
+    const std::string prefix = restore_characters(section.str()) + '.';
+    if (const auto* table = node.as_table()) {
+      for (const auto& [key, value] : *table) values[prefix + restore_characters(key.str())] = comparable_text(value);
+      continue;
+    }
+    std::size_t index = 0;
+    for (const toml::node* entry : entries_of(node)) values[prefix + std::to_string(index++)] = comparable_text(*entry);
+  }
+  return values;
 }
 
 const KeyLines& ConfigTable::lines() const {

@@ -199,6 +199,7 @@ gateway_logs() { journalctl -u holdfast-gateway -o cat | grep -qF "$1"; }
 holds "and the journal says why" eventually gateway_logs "(PrivateTmp)"
 deliver_to /media/hub /etc/holdfast/gateway.toml
 holds "with a real directory it reloads" systemctl reload holdfast-gateway
+holds "status reaches the gateway" quietly holdfast status --config /etc/holdfast/gateway.toml
 systemctl stop holdfast-gateway
 
 mount /dev/vdc /mnt && quietly holdfast carry prepare /mnt && umount /mnt

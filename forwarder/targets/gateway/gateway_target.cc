@@ -61,7 +61,12 @@ class GatewayTarget::Exchange {
       if (responses->empty()) continue;
       const GatewayLink::Response& response = responses->front();
       const char* failure = conclude(response).failure;
+      if (failure == nullptr) target_.gateway_hold_.reset();
       if (failure == nullptr) return {};
+      // The gateway refuses probes for as long as that hold lasts.
+      if (const auto& hold = target_.gateway_hold_;
+          hold && failure == refusal_code(Refusal::gateway_busy).code && !read_clear_refusal(response.reply))
+        return coded_error(ErrorKind::unavailable, hold->state, hold->detail);
       return coded_error(ErrorKind::unavailable, failure,
                          response.detail.empty() ? code_text(failure) : std::string_view(response.detail));
     }
@@ -259,6 +264,7 @@ class GatewayTarget::Exchange {
     if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
       Outcome outcome = conclusion.failure != nullptr ? hold : std::move(conclusion.outcomes[at]);
+      if (conclusion.failure == nullptr && outcome.kind == OutcomeKind::hold_target) target_.gateway_hold_ = outcome;
       const std::string_view code = outcome.state;
       // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
       const bool held = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::hold_lane;

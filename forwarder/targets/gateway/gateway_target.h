@@ -62,6 +62,7 @@ class GatewayTarget final : public Target {
   BundlePlanner planner_;
   GatewayPatience patience_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
+  std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site
 
   std::mutex mutex_;                   // guards the rest

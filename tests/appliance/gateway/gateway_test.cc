@@ -6,8 +6,12 @@
 #include <deque>
 #include <future>
 
+#include "appliance/control/control_socket.h"
+#include "appliance/gateway/gateway_socket.h"
 #include "appliance/gateway/nats_request_server.h"
 #include "appliance/gateway/relay_window.h"
+#include "appliance/gateway/target_gate.h"
+#include "forwarder/partly_delivered.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"
 #include "tests/support/sim/scripted_target.h"
@@ -88,7 +92,7 @@ TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
   const std::pair<std::string, const char*> cases[] = {
       {section + out + "[spool]\nmax_records = 5\n", "spool: does not apply"},
       {section + out + "[[source]]\nname = \"a\"\n", "source: does not apply"},
-      {section + out + "[control]\nsocket = \"/a\"\n", "control: does not apply"},
+      {section + out + "[control]\nsocket = \"/a/\"\n", "control.socket: must name a file"},
       {section + "parts_max_bytes = \"1kB\"\n" + out, "gateway.parts_max_bytes"},
       {section + target_table("out", "order = \"fifo\""), "order: does not apply"},
       {section + target_table("out", "keep_order = true"), "set it in each device's target"},
@@ -615,6 +619,123 @@ TEST_F(Hub, PlainMode_GivesUpAFailingTarget_ForOneDeviceAndThenForAll) {
   EXPECT_FALSE(relay->status()[1].skipped);
 }
 
+TEST_F(Hub, TargetThatHasARecord_IsSkippedForThatRecordAlone_UntilItIsSettled) {
+  start(target_table("one") + target_table("two"));
+  targets[1]->cut_off(true);
+  std::vector<DueRecord> records = a.records({"t.x"});
+  for (int round = 0; round < 3; ++round) {
+    const Outcome outcome = relay->deliver(bundle(a, records)).at(0);
+    ASSERT_TRUE(is_partly_delivered(outcome)) << words_of({outcome});
+    EXPECT_EQ(awaited_targets(outcome), "two");
+  }
+  EXPECT_EQ(targets[0]->delivered_records(), 1u);
+
+  targets[1]->cut_off(false);
+  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "delivered");
+  EXPECT_EQ(targets[0]->delivered_records(), 1u);
+  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "duplicate");
+  EXPECT_EQ(targets[0]->delivered_records(), 2u);
+
+  records = a.records({"t.x"});
+  targets[1]->script([](const Delivery&) { return retry("refused"); });
+  ASSERT_TRUE(is_partly_delivered(relay->deliver(bundle(a, records)).at(0)));
+  targets[1]->script({});
+  records[0].envelope.payload.push_back('!');
+  EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "rejected") << "the first target has other content";
+}
+
+TEST_F(Hub, SilentTarget_IsNotAwaitedForARecordThatAnotherHas_AndItsLateResponseCounts) {
+  const auto opened = bundle(a, a.records({"t.x"}));
+  const SharedRecords::Targets memories{std::make_shared<TargetMemory>("quick"),
+                                        std::make_shared<TargetMemory>("slow")};
+  const std::vector<std::size_t> places{0};
+  auto shared = std::make_unique<SharedRecords>(opened, places, memories);
+  ASSERT_TRUE(shared->await(0, 0) && shared->await(0, 1));
+  std::vector<std::string> answers;
+  const auto done = [&](const std::vector<Outcome>& outcomes) { answers.push_back(words_of(outcomes)); };
+  RelayJob job({harmless_duplicate()}, {2}, done, std::move(shared));
+  for (const auto& memory : memories) memory->note_request(1h);
+  EXPECT_FALSE(job.answer_if_only_silent_remain(2h)) << "no target has it";
+  job.report(0, accepted(), 0);
+  EXPECT_FALSE(job.answer_if_only_silent_remain(1h + 7s));
+  EXPECT_TRUE(job.answer_if_only_silent_remain(1h + 8s));
+  job.report(0, accepted(), 1);
+  EXPECT_EQ(answers, std::vector<std::string>{"retry:no_answer"});
+  SharedRecords again(opened, places, memories);
+  EXPECT_FALSE(again.await(0, 0) || again.await(0, 1));
+}
+
+TEST_F(Hub, Questions_AreAnsweredWithoutADelivery_AndAWorkingTargetIsEnough) {
+  start(target_table("one") + target_table("two") + route_table("\"t.one\"", "\"one\"") +
+        route_table("\"t.both\"", "\"one\", \"two\""));
+  const auto table = authenticator->devices();
+  const auto hold_for = [&](const char* subject) {
+    return words_of({relay->hold_for(table->devices().front(), subject).value_or(accepted())});
+  };
+  EXPECT_EQ(hold_for("x"), "hold_lane:subject_forbidden");
+  EXPECT_EQ(hold_for("t.other"), "hold_lane:gateway_no_route");
+  EXPECT_EQ(hold_for("t.one"), "delivered");
+  targets[0]->cut_off(true);
+  deliver(a, {"t.one"});
+  ASSERT_TRUE(eventually([&] { return hold_for("t.one") == "hold_target:unreachable"; }));
+  EXPECT_EQ(hold_for("t.both"), "delivered");
+  EXPECT_FALSE(relay->outage());
+  targets[1]->cut_off(true);
+  deliver(a, {"t.both"});
+  ASSERT_TRUE(eventually([&] { return relay->outage().has_value(); }));
+  const std::size_t deliveries = targets[0]->deliveries();
+  targets[0]->cut_off(false);
+  EXPECT_TRUE(eventually([&] { return !relay->outage() && hold_for("t.one") == "delivered"; }));
+  EXPECT_EQ(targets[0]->deliveries(), deliveries);
+}
+
+TEST(GatewayTargetGate, OpensAfterAWait_IfContactsDoNotShowTheFault_OrAreWrong) {
+  TargetGate gate;
+  Nanoseconds now = 1h;
+  gate.note_failure(hold_target("unreachable"), false, now);
+  EXPECT_FALSE(gate.hold(now)) << "one device's record may have broken the connection";
+  gate.note_success();
+  for (const auto wait : {1s, 2s, 4s, 8s, 16s, 30s, 30s}) {
+    gate.note_failure(hold_target("credentials_refused"), true, now);
+    gate.note_contact();
+    EXPECT_TRUE(gate.hold(now + wait - 1ms));
+    now += wait;
+    EXPECT_FALSE(gate.hold(now));
+  }
+  gate.note_failed_contact(hold_target("unreachable"), now);
+  gate.note_failed_contact(hold_target("unreachable"), now + 14min);
+  EXPECT_TRUE(gate.hold(now + 14min));
+  EXPECT_FALSE(gate.hold(now + 15min));
+}
+
+TEST_F(Hub, Reconfiguration_HoldsWhatTheOldTargetHasNotConfirmed_AndOnlyThenStartsItsSuccessor) {
+  start(target_table("one"));
+  targets[0]->hang();
+  auto open = submit(a, {"t.x"});
+  ASSERT_TRUE(eventually([&] { return targets[0]->hanging(); }));
+  const auto next = parse_gateway_config(kSection + target_table("one") + target_table("two"));
+  auto reconfigured = std::async(std::launch::async, [&] { relay->reconfigure(next.config, {}, 300ms); });
+  ASSERT_TRUE(eventually([&] { return relay->status().size() == 2; }));
+  EXPECT_EQ(deliver(b, {"t.x"}), "delivered");
+  ASSERT_EQ(open.wait_for(0s), std::future_status::ready);
+  EXPECT_EQ(open.get(), "hold_target:gateway_busy");
+  reconfigured.get();
+  EXPECT_EQ(targets[1]->order(), targets[2]->order());
+}
+
+TEST(GatewaySocket, FollowsFromTheFile_HoweverLongItsPathIs) {
+  EXPECT_EQ(default_gateway_socket("/etc/holdfast/gateway.toml"), "/run/holdfast-gateway/control.sock");
+  EXPECT_NE(default_gateway_socket("/etc/a/gateway.toml"), default_gateway_socket("/etc/b/gateway.toml"));
+  const TemporaryDirectory directory;
+  const std::string deep = directory / std::string(150, 'd');
+  std::filesystem::create_directory(deep);
+  const std::string socket = default_gateway_socket(deep + "/./gateway.toml");
+  const auto listening = listen_at(SocketAddress(socket).text());
+  ASSERT_TRUE(listening.ok()) << listening.error().text;
+  const Descriptor owned(*listening);
+  EXPECT_TRUE(std::filesystem::is_socket(deep + "/gateway.toml.sock"));
+}
+
 class HubWindow : public Hub {
  protected:
   // The string gets the bundle's outcomes.
@@ -651,7 +772,20 @@ TEST_F(HubWindow, SlowDeviceLeavesRoom_AndOtherBundlesFinishAndAreFreed) {
   EXPECT_TRUE(last.expired());
 
   add(b, b.records({"x"}));
-  EXPECT_EQ(window.grow(1min).size(), 6u) << "the target must get a chance to give up on the slow records";
+  EXPECT_EQ(window.grow(1min).size(), 7u) << "however long the slow records stay open";
+}
+
+TEST_F(HubWindow, UrgentRecord_JoinsACallThatHasUsedUpItsPlaces_IfASlowRecordKeepsItOpen) {
+  add(a, a.records({"t.slow"}));
+  add(b, b.records(std::vector<std::string>(16384, "x")));
+  std::size_t reported = 1;
+  while (window.grow(0s).size() > reported) window.report(reported++, accepted());
+  ASSERT_EQ(reported, 16384u);
+  add(b, b.records({"alarm"}), true);
+  EXPECT_EQ(window.grow(1s).size(), reported);
+  const auto grown = window.grow(40s);
+  ASSERT_EQ(grown.size(), reported + 1);
+  EXPECT_EQ(grown.back().record->envelope.subject, "alarm");
 }
 
 TEST_F(HubWindow, UrgentRecord_NeedsNoneOfItsDevicesShare) {

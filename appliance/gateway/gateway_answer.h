@@ -1,0 +1,15 @@
+// A gateway's answer to `status`. Fields that a device has too have the same names and meaning. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "appliance/base/json.h"
+#include "appliance/gateway/gateway.h"
+
+namespace holdfast {
+
+// `more` are alerts that do not stop delivery.
+Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more);
+
+}  // namespace holdfast

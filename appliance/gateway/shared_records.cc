@@ -1,0 +1,81 @@
+#include "appliance/gateway/shared_records.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "forwarder/bundle/varint.h"
+#include "forwarder/partly_delivered.h"
+
+namespace holdfast {
+
+SharedRecords::SharedRecords(std::shared_ptr<const AuthenticBundle> bundle, std::span<const std::size_t> places,
+                             Targets targets)
+    : bundle_(std::move(bundle)),
+      places_(places.begin(), places.end()),
+      targets_(std::move(targets)),
+      states_(places_.size() * targets_.size(), State::unrouted),
+      digests_(places_.size()) {}
+
+// The key is not enough: a restored spool or another device can use it for another record.
+const ShortDigest& SharedRecords::digest_of(std::size_t index) {
+  std::optional<ShortDigest>& digest = digests_[index];
+  if (digest) return *digest;
+  const DueRecord& record = bundle_->content.records[places_[index]];
+  VarintWriter identity;
+  identity.raw(bundle_->channel.device());
+  identity.text(bundle_->site());
+  identity.text(record.key);
+  identity.text(record.envelope.subject);
+  identity.number(record.sequence);
+  identity.number(static_cast<std::uint64_t>(record.accepted_wall_ns));
+  identity.raw(short_digest(record.envelope.payload));
+  return digest.emplace(short_digest(identity.bytes()));
+}
+
+bool SharedRecords::await(std::size_t index, std::size_t target) {
+  const TargetMemory& memory = *targets_[target];
+  const bool is_known = !memory.is_empty() && memory.has(digest_of(index));
+  states_of(index)[target] = is_known ? State::remembered : State::awaited;
+  return !is_known;
+}
+
+void SharedRecords::note(std::size_t index, std::size_t target, const Outcome& outcome) {
+  states_of(index)[target] = is_accepted(outcome) ? State::accepted : State::failed;
+  // The device was told to retry, and its next attempt need not wait for this target again.
+  if (is_concluded_ && is_accepted(outcome)) targets_[target]->remember(digest_of(index));
+}
+
+bool SharedRecords::awaits_only_silent(Nanoseconds now) const {
+  for (std::size_t first = 0; first < states_.size(); first += targets_.size()) {
+    const auto states = std::span(states_).subspan(first, targets_.size());
+    for (std::size_t target = 0; target < states.size(); ++target) {
+      if (states[target] != State::awaited) continue;
+      if (!targets_[target]->is_silent(now) || std::ranges::none_of(states, has_record)) return false;
+    }
+  }
+  return true;
+}
+
+void SharedRecords::conclude(std::vector<Outcome>& outcomes) {
+  is_concluded_ = true;
+  for (std::size_t index = 0; index < outcomes.size(); ++index) conclude(index, outcomes[index]);
+}
+
+void SharedRecords::conclude(std::size_t index, Outcome& outcome) {
+  const std::span<const State> states = states_of(index);
+  if (*outcome.state == '\0' && std::ranges::count(states, State::awaited) > 0) outcome = retry("no_answer");
+  std::string lacking;
+  for (std::size_t target = 0; target < states.size(); ++target) {
+    TargetMemory& memory = *targets_[target];
+    if (is_accepted(outcome)) {
+      if (states[target] == State::remembered) memory.forget(digest_of(index));
+    } else if (has_record(states[target])) {
+      memory.remember(digest_of(index));
+    } else if (states[target] != State::unrouted) {
+      lacking.append(lacking.empty() ? "" : ", ").append(memory.name());
+    }
+  }
+  if (*outcome.state != '\0' && std::ranges::any_of(states, has_record)) mark_partly_delivered(outcome, lacking);
+}
+
+}  // namespace holdfast

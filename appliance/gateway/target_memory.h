@@ -1,0 +1,49 @@
+// What a gateway knows about one required target beyond a single bundle: the records that it has while another target
+// lacks them, and whether it has fallen silent. Forgetting a record only means that the target gets it once more.
+//
+// Threads: any. Times are monotonic.
+#pragma once
+
+#include <atomic>
+#include <mutex>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "crypto/key_pair.h"
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+class TargetMemory {
+ public:
+  // Below the ten seconds in which records should reach the other targets.
+  static constexpr Nanoseconds kSilentAfter = std::chrono::seconds(8);
+  // At least so many records are remembered, and at most twice as many, in 4 MiB.
+  static constexpr std::size_t kRecords = 32768;
+
+  explicit TargetMemory(std::string name) : name_(std::move(name)) {}
+
+  const std::string& name() const { return name_; }
+
+  bool is_empty() const;
+  bool has(const ShortDigest& record) const;
+  // Also makes a known record the last to be forgotten.
+  void remember(const ShortDigest& record);
+  void forget(const ShortDigest& record);
+
+  void note_request(Nanoseconds now);
+  // A timeout is no response.
+  void note_response(bool more_are_open, Nanoseconds now) { silent_since_ = more_are_open ? now : kNotSilent; }
+  bool is_silent(Nanoseconds now) const { return silent_since_.load() <= now - kSilentAfter; }
+
+ private:
+  static constexpr Nanoseconds kNotSilent = Nanoseconds::max();
+
+  const std::string name_;
+  std::atomic<Nanoseconds> silent_since_{kNotSilent};
+  mutable std::mutex mutex_;
+  std::set<ShortDigest> recent_, older_;
+};
+
+}  // namespace holdfast

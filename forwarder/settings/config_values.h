@@ -1,0 +1,16 @@
+// The values of a configuration as they are written, to find out what an edit has changed. Pure; defined in
+// config_table.cc, which wraps the parser.
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+namespace holdfast {
+
+// By "section.key", or "list.N" for the whole Nth table of a list, from 0. A value is only good for comparisons, which
+// ignore comments, layout and the order of keys. Empty if the text is not valid TOML.
+using ConfigValues = std::map<std::string, std::string>;
+ConfigValues config_values(std::string_view text);
+
+}  // namespace holdfast
