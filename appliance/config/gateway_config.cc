@@ -91,7 +91,8 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   if (in.has("url")) {
     config.nats = read_address(in, "gateway");
   } else {
-    refuse_keys(in, {"user", "password_file", "token_file", "creds_file", "nkey_file", "tls_ca"}, "requires url");
+    refuse_keys(in, {"user", "password_file", "token_file", "creds_file", "nkey_file", "inbox_prefix", "tls_ca"},
+                "requires url");
   }
   read_gateway_listener(in, config);
   if (!in.has("key_files"))

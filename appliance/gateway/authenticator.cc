@@ -154,6 +154,11 @@ std::shared_ptr<const DeviceTable> Authenticator::devices() const {
   return devices_;
 }
 
+bool Authenticator::has_key(const KeyId& id) const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(keys_, [&](const auto& key) { return key->public_key().id() == id; });
+}
+
 std::variant<Authenticator::Parties, RefusedBundle> Authenticator::identify(ByteView message) const {
   const auto parsed = read_message_header(message);
   if (const auto* refusal = std::get_if<Refusal>(&parsed)) return refused_in_clear(*refusal);

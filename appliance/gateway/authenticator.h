@@ -13,8 +13,8 @@
 
 #include "appliance/gateway/device_table.h"
 #include "forwarder/bundle/bundle.h"
-#include "forwarder/bundle/part.h"
 #include "forwarder/bundle/claim.h"
+#include "forwarder/bundle/part.h"
 #include "forwarder/net/file_stamp.h"
 
 namespace holdfast {
@@ -74,6 +74,8 @@ class Authenticator {
   OrRefusal<Claim> open_claim(ByteView message) const;
 
   std::shared_ptr<const DeviceTable> devices() const;
+  // Whether one of the gateway's own keys has this id.
+  bool has_key(const KeyId& id) const;
 
   // Reads the files that have changed and have then stayed the same since the previous call, so that a file that is
   // being written is not read; with `now`, all files. An unusable file keeps its previous content in use.

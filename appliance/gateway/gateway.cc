@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/fleet/bucket_problem.h"
+#include "forwarder/bundle/receipt.h"
 
 namespace holdfast {
 namespace {
@@ -38,13 +39,16 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       refusals_(log),
       fleet_({config.nats, config.fleet_bucket, config.web.listen.has_value()}, log),
       requests_(
-          config, sender_check(), [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
+          config, sender_check(), readiness_,
+          [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
       relay_(config, RelayMode::live, make),
       opener_([this] { open_bundles(); }) {
   (void)::pthread_setname_np(opener_.native_handle(), "open bundles");
+  readiness_.test_targets_with([this] { return !stopping_ && !relay_.has_failing_target(); });
 }
 
 Gateway::~Gateway() {
+  readiness_.test_targets_with(nullptr);
   stopping_ = true;
   queue_.close();
   opener_.join();
@@ -63,6 +67,7 @@ void Gateway::reconfigure(const Config& config, const std::set<std::string>& unc
 
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
   refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
+  if (refused.device) readiness_.note_failure(*refused.device);
   requests_.reply(request, std::move(refused.reply));
 }
 
@@ -123,6 +128,7 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
     if (std::ranges::any_of(outcomes, has_code)) refusals_.note(code, bundle.channel.device(), bundle.device.site);
   }
   probes_.note(bundle, outcomes);
+  if (!std::ranges::all_of(outcomes, is_verdict)) readiness_.note_failure(bundle.channel.device());
   requests_.reply(request, bundle.receipt(std::move(outcomes)));
 }
 

@@ -15,6 +15,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/bundle_queue.h"
+#include "appliance/gateway/gateway_readiness.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay.h"
@@ -80,6 +81,7 @@ class Gateway {
   MemoryBudget memory_{kGatewayMemoryBytes};
   BundleQueue queue_;
   FleetService fleet_;
+  GatewayReadiness readiness_{authenticator_};
   RequestServers requests_;
   Relay relay_;
   std::thread opener_;

@@ -33,10 +33,23 @@ ServerResponse message_response(ByteView message) {
   return {200, "application/octet-stream", std::string(as_text(message))};
 }
 
+// A device that is not welcome gets 403, because nginx does not count that as a failure of the gateway.
+std::optional<ServerResponse> answer_balancer(const ServerRequest& request, const GatewayReadiness& readiness) {
+  if (request.method != "GET" && request.method != "HEAD") return std::nullopt;
+  if (const std::optional<KeyId> device = device_of_path(request.path())) {
+    if (readiness.for_device(*device) == Readiness::ready) return ServerResponse{204};
+    return error_response(403, "not_ready", "another gateway may serve this device better; a POST gets the cause");
+  }
+  if (!request.path().ends_with("/v1/ready")) return std::nullopt;
+  if (readiness.has_targets()) return ServerResponse{204};
+  return error_response(503, "not_ready", "a required target fails, or the gateway is stopping");
+}
+
 }  // namespace
 
-HttpRequestServer::HttpRequestServer(GatewayListener listener, SenderCheck senders, Log& log)
-    : listener_(std::move(listener)), senders_(std::move(senders)), log_(log) {
+HttpRequestServer::HttpRequestServer(GatewayListener listener, SenderCheck senders, const GatewayReadiness& readiness,
+                                     Log& log)
+    : listener_(std::move(listener)), senders_(std::move(senders)), readiness_(readiness), log_(log) {
   state_.transport = "http";
   state_.alert = "not_listening";
 }
@@ -95,12 +108,13 @@ std::unique_ptr<HttpServer> HttpRequestServer::listen() {
 }
 
 std::optional<ServerResponse> HttpRequestServer::screen(const ServerRequest& request, ServerClient& client) const {
+  if (auto response = answer_balancer(request, readiness_)) return response;
   const std::optional<KeyId> device = device_of_path(request.path());
   if (!device)
     return error_response(404, "not_found", "this is a holdfast gateway; devices POST to /v1/bundles/KEY_ID");
   if (request.method != "POST") {
     ServerResponse response = error_response(405, "method_not_allowed", "send a bundle with POST");
-    response.headers.push_back({"Allow", "POST"});
+    response.headers.push_back({"Allow", "GET, HEAD, POST"});
     return response;
   }
   if (senders_.is_enrolled(*device)) {

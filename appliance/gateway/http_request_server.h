@@ -11,6 +11,7 @@
 
 #include "appliance/base/log.h"
 #include "appliance/config/gateway_config.h"
+#include "appliance/gateway/gateway_readiness.h"
 #include "appliance/gateway/request_server.h"
 #include "appliance/http/http_server.h"
 
@@ -18,8 +19,8 @@ namespace holdfast {
 
 class HttpRequestServer final : public RequestServer {
  public:
-  // `log` outlives it.
-  HttpRequestServer(GatewayListener listener, SenderCheck senders, Log& log);
+  // `readiness` and `log` outlive it.
+  HttpRequestServer(GatewayListener listener, SenderCheck senders, const GatewayReadiness& readiness, Log& log);
   ~HttpRequestServer() override;
 
   void start(Handler handler) override;
@@ -45,6 +46,7 @@ class HttpRequestServer final : public RequestServer {
 
   const GatewayListener listener_;
   const SenderCheck senders_;
+  const GatewayReadiness& readiness_;
   Log& log_;
   Handler handler_;
 

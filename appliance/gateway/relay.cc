@@ -225,6 +225,12 @@ std::optional<Outcome> Relay::outage() const {
   return hold;
 }
 
+bool Relay::has_failing_target() const {
+  const auto current = setup();
+  return std::ranges::any_of(current->targets,
+                             [](const auto& target) { return target->is_required() && target->expected_hold(); });
+}
+
 bool Relay::drain(Nanoseconds limit) {
   const Nanoseconds deadline = Progress::now() + limit;
   return std::ranges::all_of(setup()->all(), [&](const auto& target) { return target->idle_by(deadline); });

@@ -79,6 +79,8 @@ class Relay {
   std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const;
   // The hold_target of one required target if all of them fail as a whole.
   std::optional<Outcome> outage() const;
+  // Whether any required target does.
+  bool has_failing_target() const;
 
   // Later bundles use these routes and targets. The targets named in `unchanged` keep running. The others get `grace`
   // to finish their records, and the rest become hold_target. One thread at a time, and not after stop().

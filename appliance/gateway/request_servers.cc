@@ -10,9 +10,9 @@
 namespace holdfast {
 
 RequestServers::RequestServers(const GatewayConfig& config, const SenderCheck& senders,
-                               const RequestServer::Handler& handler, Log& log) {
-  if (config.nats) owned_.push_back(std::make_unique<NatsRequestServer>(*config.nats, config.subject, log));
-  if (config.listener) owned_.push_back(std::make_unique<HttpRequestServer>(*config.listener, senders, log));
+                               const GatewayReadiness& readiness, const RequestServer::Handler& handler, Log& log) {
+  if (config.nats) owned_.push_back(std::make_unique<NatsRequestServer>(*config.nats, config.subject, readiness, log));
+  if (config.listener) owned_.push_back(std::make_unique<HttpRequestServer>(*config.listener, senders, readiness, log));
   servers_.reserve(owned_.size());
   for (const auto& server : owned_) servers_.push_back(server.get());
   for (std::size_t index = 0; index < servers_.size(); ++index) {

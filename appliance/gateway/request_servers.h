@@ -8,15 +8,16 @@
 
 #include "appliance/base/log.h"
 #include "appliance/config/gateway_config.h"
+#include "appliance/gateway/gateway_readiness.h"
 #include "appliance/gateway/request_server.h"
 
 namespace holdfast {
 
 class RequestServers {
  public:
-  // Starts each transport that is configured. `log` outlives it.
-  RequestServers(const GatewayConfig& config, const SenderCheck& senders, const RequestServer::Handler& handler,
-                 Log& log);
+  // Starts each transport that is configured. `readiness` and `log` outlive it.
+  RequestServers(const GatewayConfig& config, const SenderCheck& senders, const GatewayReadiness& readiness,
+                 const RequestServer::Handler& handler, Log& log);
 
   void reply(std::uint64_t request, Bytes payload);
   void set_early_reply(std::uint64_t request, const RequestServer::EarlyReply& make);

@@ -19,6 +19,11 @@ struct Receipt {
 void write_outcome(const Outcome& outcome, VarintWriter& out);
 Outcome read_outcome(VarintReader& in);
 
+// Whether the gateway has done its part for the record. After any other outcome, another gateway might do better.
+inline bool is_verdict(const Outcome& outcome) {
+  return is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
+}
+
 // Texts are shortened, and left out once they would take more than 64 KiB. A harmless duplicate becomes `delivered`.
 Bytes encode_receipt(const Receipt& receipt);
 // A code that this version does not know becomes "unknown_error". A detail is printable ASCII.

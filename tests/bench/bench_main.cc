@@ -41,6 +41,7 @@ int main(int argc, char** argv) {
                               {"backlog_10m", measure_large_backlog, false, false},
                               {"capacity_4g", measure_capacity, false, false},
                               {"fleet_10k", measure_fleet, false, false},
+                              {"gateway_failover", measure_gateway_failover, false, false},
                               {"web", measure_web, false},
                               {"wire_bytes", measure_wire_bytes, false},
                               {"https_wire_bytes", measure_https_wire_bytes, false},

@@ -58,6 +58,7 @@ void measure_gateway_throughput(const Scale& scale);
 void measure_https_wire_bytes(const Scale& scale);
 void measure_https_fleet(const Scale& scale);
 void measure_fleet(const Scale& scale);
+void measure_gateway_failover(const Scale& scale);
 
 // Between network namespaces; skipped without root. The first is the next two in parallel.
 void measure_uplink(const Scale& scale);

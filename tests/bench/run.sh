@@ -19,6 +19,8 @@
 #
 # fleet_10k (10,000 simulated devices through two gateways) runs only when named.
 #
+# gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
+#
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
 # million pending records) run only when named. All of these use network namespaces and need root.
 #
@@ -44,6 +46,7 @@ while [ $# -gt 0 ]; do
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
     coherence | fleet_10k) names+=("$1") ;;
+    gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     cut_link | refusal_cost | failed_memory) names+=("$1") ;;
     wire_bytes | bundle_drain_thin | gateway_throughput) names+=("$1") ;;

@@ -1,6 +1,8 @@
-// Any bytes as the body of an authentic receipt, and as a reply. No reply without the key settles a record.
+// Any bytes as the body of an authentic receipt, as a reply, and as a message of a roll call. No reply without the key
+// settles a record.
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/roll_call.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 
@@ -12,6 +14,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static const Channel channel(ChannelSide::device, keys, keys.public_key());
   const ByteView bytes(data, size);
   CHECK(std::holds_alternative<Refusal>(outcomes_of_reply(channel, bytes, {}, 1)));
+  if (const auto call = read_roll_call(bytes)) CHECK(std::ranges::equal(encode_roll_call(*call), bytes));
+  if (const auto answer = read_roll_answer(bytes)) CHECK(std::ranges::equal(encode_roll_answer(*answer), bytes));
+  if (const auto addressed = read_addressed(bytes))
+    CHECK(std::ranges::equal(address_message(addressed->to, addressed->message), bytes));
 
   const auto decoded = decode_receipt(bytes);
   const auto* receipt = std::get_if<Receipt>(&decoded);

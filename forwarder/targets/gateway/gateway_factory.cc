@@ -18,7 +18,9 @@ namespace {
 constexpr Code kGatewayCodes[] = {
     {kNoGateway, "no gateway listens on the subject; start `holdfast gateway`, or correct the target's subject",
      CodeKind::outage},
-    {kGatewayNotPermitted, "permission denied; allow the user to publish to the subject and subscribe to _INBOX.>"},
+    {kGatewayNotPermitted,
+     "permission denied; allow the user to publish to the subject and subscribe to _INBOX.>, or set inbox_prefix to "
+     "what it may subscribe to"},
     {kGatewayNoAnswer, "the gateway did not reply; check that it runs, and see its log", CodeKind::outage},
     {kNotAGateway, "the response is not from a gateway; check url, or check for a captive portal"},
     {kGatewayForbidden, "a proxy or firewall forbids the request; allow POST requests to the gateway's url"},
@@ -29,7 +31,7 @@ constexpr Code kGatewayCodes[] = {
 };
 
 constexpr const char* kConnectionKeys[] = {"user",   "password_file", "token_file", "creds_file", "nkey_file",
-                                           "tls_ca", "tls_cert",      "tls_key",    "subject"};
+                                           "tls_ca", "tls_cert",      "tls_key",    "subject",    "inbox_prefix"};
 
 class StickOnlyTarget final : public Target {
  public:
@@ -60,7 +62,8 @@ GatewayTargetFactory::GatewayTargetFactory(ConfigTable& in, const TargetContext&
   options_.site = context.site;
   if (has_http_url(in)) {
     options_.http = read_http_gateway(in);
-    for (const char* key : {"user", "password_file", "token_file", "creds_file", "nkey_file", "subject"}) {
+    for (const char* key :
+         {"user", "password_file", "token_file", "creds_file", "nkey_file", "subject", "inbox_prefix"}) {
       if (in.lines().keys.contains(key) && in.has(key))
         in.complain(key, "applies only to a NATS url; over HTTP, key_file identifies the device");
     }

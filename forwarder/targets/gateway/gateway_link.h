@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "crypto/bytes.h"
+#include "forwarder/targets/gateway/gateway_choice.h"
 #include "spool/base/clock.h"
 #include "spool/base/result.h"
 
@@ -31,6 +32,7 @@ struct GatewayPatience {
   double transfer_limits = 16;         // the most silence limits that bytes in flight add to a wait
   std::size_t max_payload = SIZE_MAX;  // as far as refusals have shown it
   Nanoseconds max_payload_set_at{0};
+  GatewayChoice choice;  // over NATS
 };
 
 class GatewayLink {
@@ -54,6 +56,9 @@ class GatewayLink {
 
   // Once, before any other call.
   virtual Result<void> connect(const std::stop_token& stop) = 0;
+
+  // Before each delivery or probe, when no request is open. A link that can tell gateways apart chooses one here.
+  virtual void choose_gateway(const Channel& /*channel*/, bool /*last_call_failed*/) {}
 
   virtual bool alive() const = 0;
   // It can fall with any response.

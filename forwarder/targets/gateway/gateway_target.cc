@@ -301,7 +301,10 @@ Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Repo
   bool connected = false;
   Result<void> result = exchange([&](Exchange& bundles) {
     connected = true;
-    return bundles.deliver(window, report);
+    return bundles.deliver(window, [&](std::size_t place, Outcome outcome) {
+      call_failed_ = call_failed_ || !is_verdict(outcome);
+      report(place, std::move(outcome));
+    });
   });
   if (!connected) note_unsent(0, window.size());
   return result;
@@ -317,10 +320,12 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
     const auto channel = keys_.read();
     if (!channel.ok()) return channel.error();
     HOLDFAST_TRY(connect());
+    link_->choose_gateway(*channel, std::exchange(call_failed_, false));
     Exchange bundles(*this, *channel);
     return work(bundles);
   };
   Result<void> result = run();
+  call_failed_ = call_failed_ || !result.ok();
   const std::lock_guard lock(mutex_);
   in_call_ = false;
   if (result.ok() || !stop_.stop_requested()) return result;

@@ -64,6 +64,7 @@ class GatewayTarget final : public Target {
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site
+  bool call_failed_ = false;               // the latest, for at least one record
 
   std::mutex mutex_;                   // guards the rest
   std::unique_ptr<GatewayLink> link_;  // changed only by the calling thread, which may read it without the mutex

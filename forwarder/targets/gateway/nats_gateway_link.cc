@@ -5,6 +5,7 @@
 
 #include "crypto/nonce.h"
 #include "crypto/text.h"
+#include "forwarder/bundle/sealed_message.h"
 #include "forwarder/net/connect_progress.h"
 #include "spool/base/error_code.h"
 
@@ -22,13 +23,24 @@ constexpr int kKeepAliveLimits = 40;
 // is a little under 1 KiB a second.
 constexpr double kBytesPerLimit = 12U << 10;
 constexpr std::size_t kTlsRecordBytes = 16U << 10;  // the server may need this much before it can read any of it
+constexpr int kNoResponders = 503;
+// Without an answer, messages go to any gateway, so a slow link need not be waited for.
+constexpr Nanoseconds kRollCallLimit = std::chrono::seconds(2);
+constexpr Nanoseconds kRollCallMargin = std::chrono::milliseconds(80);  // after an old gateway's quicker refusal
+constexpr const char* kSingleResponseHint =
+    "the gateway's first keep-alive crossed NATS accounts, but nothing after it; check that the export has "
+    "response_type: Stream";
 
-// Half as long as the client library's, and under the prefix that permissions usually allow. It has 66 random bits.
-std::string short_inbox() {
+bool is_old_gateways_refusal(ByteView reply) {
+  return read_clear_refusal(reply) == Refusal::not_a_bundle;
+}
+
+// Half as long as the client library's. It has 66 random bits.
+std::string short_inbox(const std::string& prefix) {
   constexpr std::string_view kDigits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
   constexpr std::size_t kLength = 11;
   const Nonce random = fresh_nonce();
-  std::string inbox = "_INBOX.";
+  std::string inbox = prefix + '.';
   for (std::size_t at = 0; at < kLength; ++at) inbox += kDigits[random.at(at) % kDigits.size()];
   return inbox + '.';
 }
@@ -39,7 +51,7 @@ NatsGatewayLink::NatsGatewayLink(NatsOptions options, std::string subject, Nanos
                                  GatewayPatience& patience)
     : options_(std::move(options)),
       subject_(std::move(subject)),
-      inbox_(short_inbox()),
+      inbox_(short_inbox(options_.inbox_prefix)),
       silence_limit_(silence_limit),
       patience_(patience) {}
 
@@ -65,17 +77,82 @@ Result<void> NatsGatewayLink::connect(const std::stop_token& stop) {
   return connection_->subscribe(inbox_ + '*', [this](const NatsMessage& message) { on_reply(message); });
 }
 
+std::size_t NatsGatewayLink::max_payload() const {
+  return std::max(connection_->max_payload(), kAddressBytes) - kAddressBytes;
+}
+
+void NatsGatewayLink::choose_gateway(const Channel& channel, bool last_call_failed) {
+  device_ = channel.device();
+  gateway_key_ = channel.gateway();
+  std::unique_lock lock(mutex_);
+  if (cannot_subscribe_ || !patience_.choice.should_choose(last_call_failed, steady_clock::now().time_since_epoch()))
+    return;
+  const RollCall call = send_roll_call(RollCall::Purpose::choose, lock);
+  const auto has_ended = [&] { return roll_call_ == 0 || !alive(); };
+  changed_.wait_for(lock, std::min(kRollCallLimit, silence_limit_ / 2),
+                    [&] { return has_ended() || roll_call_refused_; });
+  if (roll_call_refused_) changed_.wait_for(lock, longest_ready_delay(call) + kRollCallMargin, has_ended);
+}
+
+RollCall NatsGatewayLink::send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock) {
+  RollCall call = patience_.choice.begin(purpose, steady_clock::now().time_since_epoch());
+  call.device = device_;
+  call.gateway_key = gateway_key_;
+  roll_call_ = ++last_number_;
+  roll_call_refused_ = false;
+  lock.unlock();
+  if (!connection_->publish(subject_, inbox_ + std::to_string(last_number_), {}, encode_roll_call(call)).ok()) abort();
+  lock.lock();
+  return call;
+}
+
+void NatsGatewayLink::on_roll_call_reply(const NatsMessage& message, Moment now) {
+  GatewayChoice& choice = patience_.choice;
+  const GatewayInstance former = choice.current();
+  note_reached(roll_call_, now);
+  ++replies_;
+  changed_.notify_all();
+  const auto answer = read_roll_answer(message.payload());
+  if (message.status() == kNoResponders) {
+    choice.note_no_gateway();
+  } else if (!answer) {
+    roll_call_refused_ = true;
+    return choice.note_old_gateway(now.time_since_epoch());
+  } else if (!choice.note_answer(*answer, now.time_since_epoch())) {
+    return;
+  }
+  roll_call_ = 0;
+  gateway_heard_at_ = now;
+  if (former == GatewayInstance::none || former == choice.current()) return;
+  for (auto next = requests_.begin(); next != requests_.end();) {
+    const auto current = next++;
+    if (current->second.to == former) finish(current->first, kGatewayNoAnswer);
+  }
+}
+
+bool NatsGatewayLink::needs_check(Moment now) const {
+  if (requests_.empty()) return false;
+  const Request& oldest = requests_.begin()->second;
+  const Moment silent_since = std::max(oldest.sent_at, gateway_heard_at_);
+  return oldest.to == patience_.choice.current() &&
+         patience_.choice.should_check(silent_since.time_since_epoch(), now.time_since_epoch());
+}
+
 Result<std::uint64_t> NatsGatewayLink::send(ByteView message, bool /*urgent*/) {
   const std::uint64_t number = ++last_number_;
+  GatewayInstance to = GatewayInstance::none;
   {
     const std::lock_guard lock(mutex_);
-    requests_[number] = {message.size(), steady_clock::now(), std::nullopt, {}};
+    to = patience_.choice.current();
+    requests_[number] = {message.size(), steady_clock::now(), std::nullopt, {}, to};
     if (cannot_subscribe_) {
       finish(number, kGatewayNotPermitted);
       return number;
     }
   }
-  const auto sent = connection_->publish(subject_, inbox_ + std::to_string(number), {}, message);
+  const Bytes addressed = to == GatewayInstance::none ? Bytes() : address_message(to, message);
+  const auto sent = connection_->publish(subject_, inbox_ + std::to_string(number), {},
+                                         addressed.empty() ? message : ByteView(addressed));
   if (!sent.ok()) {
     abort();
     return with_kind(ErrorKind::unavailable, sent.error());
@@ -93,6 +170,10 @@ Result<std::vector<GatewayLink::Response>> NatsGatewayLink::receive(const std::f
   const Moment now = steady_clock::now();
   const std::uint64_t arrived = connection_->bytes_arrived();
   if (std::exchange(bytes_arrived_, arrived) != arrived) moved_at_ = now;
+  if (needs_check(now)) {
+    send_roll_call(RollCall::Purpose::check, lock);
+    return std::exchange(responses_, {});
+  }
   if (!needs_test(now)) return std::vector<Response>();
   lock.unlock();
   const Result<void> tested = test_link(meanwhile);
@@ -117,25 +198,35 @@ void NatsGatewayLink::wake() {
 }
 
 void NatsGatewayLink::on_reply(const NatsMessage& message) {
-  constexpr int kNoResponders = 503;
   const std::string_view subject = message.subject();
   const auto number = parse_decimal<std::uint64_t>(subject.substr(std::min(inbox_.size(), subject.size())));
   const Moment now = steady_clock::now();
   const std::lock_guard lock(mutex_);
+  if (roll_call_ != 0 && number == roll_call_) return on_roll_call_reply(message, now);
   const auto found = number ? requests_.find(*number) : requests_.end();
   if (found == requests_.end()) return;  // it has ended, and its records may be in another bundle by now
   note_reached(found->first, now);
   Request& request = found->second;
   const Moment sent_at = request.sent_at;
-  if (!message.payload().empty()) {
-    finish(found->first, nullptr, message.payload());
+  const ByteView payload = message.payload();
+  // An old gateway gets its share of all messages from the queue group, and refuses those with an address.
+  if (request.to != GatewayInstance::none && is_old_gateways_refusal(payload)) {
+    request.refused_by_old_gateway = true;
+    return;
+  }
+  if (!payload.empty()) {
+    const auto addressed = read_addressed(payload);
+    finish(found->first, nullptr, addressed ? addressed->message : payload);
   } else if (message.status() == kNoResponders) {
+    patience_.choice.note_no_gateway();
     finish(found->first, kNoGateway);
   } else if (now - request.reached_at.value_or(now) < kKeepAliveLimits * silence_limit_) {
     request.heard_at = now;
+    if (!message.head_bytes().empty()) ++request.keep_alives_across_accounts;
   } else {
     return;
   }
+  gateway_heard_at_ = now;
   ++replies_;
   give_up_silent(sent_at);
 }
@@ -144,6 +235,9 @@ void NatsGatewayLink::on_reply(const NatsMessage& message) {
 void NatsGatewayLink::on_denied(bool subscription) {
   const std::lock_guard lock(mutex_);
   if (subscription) cannot_subscribe_ = true;
+  patience_.choice.note_no_gateway();
+  roll_call_ = 0;
+  changed_.notify_all();
   while (!requests_.empty()) finish(requests_.begin()->first, kGatewayNotPermitted);
   ++replies_;
 }
@@ -159,8 +253,11 @@ void NatsGatewayLink::note_reached(std::uint64_t last, Moment now) {
 void NatsGatewayLink::give_up_silent(Moment round_trip_began) {
   for (auto next = requests_.begin(); next != requests_.end();) {
     const auto current = next++;
-    if (current->second.reached_at && round_trip_began - current->second.heard_at >= silence_limit_)
-      finish(current->first, kGatewayNoAnswer);
+    const Request request = current->second;
+    if (!request.reached_at || round_trip_began - request.heard_at < silence_limit_) continue;
+    if (request.refused_by_old_gateway) patience_.choice.note_addressing_failed(round_trip_began.time_since_epoch());
+    finish(current->first, kGatewayNoAnswer);
+    if (request.keep_alives_across_accounts == 1) responses_.back().detail = kSingleResponseHint;
   }
 }
 

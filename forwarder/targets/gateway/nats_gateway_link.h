@@ -2,6 +2,7 @@
 //
 // A slow link is not a failure. A request is given up only after it has provably reached the server, and the gateway
 // has then been silent about it for the silence limit. Each request has its own reply subject, which is never reused.
+// It is given up sooner if a roll call shows that its gateway is gone and another one is there.
 #pragma once
 
 #include <atomic>
@@ -28,8 +29,10 @@ class NatsGatewayLink final : public GatewayLink {
   NatsGatewayLink(NatsOptions options, std::string subject, Nanoseconds silence_limit, GatewayPatience& patience);
 
   Result<void> connect(const std::stop_token& stop) override;
+  // Waits briefly for the answer to a roll call. A later one still counts.
+  void choose_gateway(const Channel& channel, bool last_call_failed) override;
   bool alive() const override { return connection_->alive() && !cannot_subscribe_; }
-  std::size_t max_payload() const override { return connection_->max_payload(); }
+  std::size_t max_payload() const override;
   Result<std::uint64_t> send(ByteView message, bool urgent) override;
   // If nothing has moved for a while, it waits until the server responds.
   Result<std::vector<Response>> receive(const std::function<void()>& meanwhile) override;
@@ -42,19 +45,26 @@ class NatsGatewayLink final : public GatewayLink {
     Moment sent_at;
     std::optional<Moment> reached_at;  // when the server was first known to have it
     Moment heard_at;                   // likewise, or the latest keep-alive
+    GatewayInstance to = GatewayInstance::none;
+    bool refused_by_old_gateway = false;  // which was not addressed
+    unsigned keep_alives_across_accounts = 0;
   };
 
   // These three are called by the client library.
   void on_reply(const NatsMessage& message);
   void on_denied(bool subscription);
   void wake();
-  // The caller of these five holds the mutex.
+  // The caller of these holds the mutex.
+  void on_roll_call_reply(const NatsMessage& message, Moment now);
+  bool needs_check(Moment now) const;
   void note_reached(std::uint64_t last, Moment now);
   void give_up_silent(Moment round_trip_began);
   void finish(std::uint64_t number, const char* failure, ByteView reply = {});
   bool needs_test(Moment now) const;
   double transfer_limits() const;
 
+  // Releases the lock meanwhile. If it fails, the link is no longer alive.
+  RollCall send_roll_call(RollCall::Purpose purpose, std::unique_lock<std::mutex>& lock);
   Result<void> test_link(const std::function<void()>& meanwhile);
 
   const NatsOptions options_;
@@ -62,16 +72,20 @@ class NatsGatewayLink final : public GatewayLink {
   const std::string inbox_;  // ends with a dot
   const Nanoseconds silence_limit_;
   GatewayPatience& patience_;
-  std::uint64_t last_number_ = 0;
+  KeyId device_{}, gateway_key_{};
+  std::uint64_t last_number_ = 0;  // of requests and roll calls
   std::uint64_t bytes_arrived_ = 0;
   std::atomic<bool> cannot_subscribe_ = false;  // only a new connection tries again
 
-  std::mutex mutex_;  // guards the next five
+  std::mutex mutex_;  // guards the following members, and the choice in `patience_`
   std::condition_variable changed_;
   std::map<std::uint64_t, Request> requests_;
   std::vector<Response> responses_;
   std::uint64_t replies_ = 0;  // including keep-alives
   Moment moved_at_;            // when a request last came closer to the server
+  Moment gateway_heard_at_;
+  std::uint64_t roll_call_ = 0;  // the number of the one that waits for its answer
+  bool roll_call_refused_ = false;
 
   std::unique_ptr<NatsConnection> connection_;  // last, so that its callbacks end first
 };
