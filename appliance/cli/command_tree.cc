@@ -59,7 +59,9 @@ void CommandTree::add_key_file(CLI::App* command) {
 }
 
 void CommandTree::on_run(CLI::App* command, std::function<int()> action) {
-  command->callback([this, action = std::move(action)] { chosen_ = action; });
+  command->callback([this, command, action = std::move(action)] {
+    if (command->get_subcommands().empty()) chosen_ = action;
+  });
 }
 
 int CommandTree::run(int argc, char** argv) {
@@ -76,8 +78,9 @@ int CommandTree::run(int argc, char** argv) {
   }
   if (chosen_) return chosen_();
   // No command was named: list those of the group that was.
-  const auto named = app_.get_subcommands();
-  std::fputs((named.empty() ? app_ : *named.front()).help().c_str(), stderr);
+  const CLI::App* named = &app_;
+  while (!named->get_subcommands().empty()) named = named->get_subcommands().front();
+  std::fputs(named->help().c_str(), stderr);
   return kExitUsage;
 }
 

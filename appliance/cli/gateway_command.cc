@@ -1,23 +1,29 @@
-// `holdfast gateway`.
+// `holdfast gateway`, which runs the gateway unless one of its commands is named.
 
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/enrolment_commands.h"
 #include "appliance/cli/gateway_config_option.h"
+#include "appliance/cli/setup_commands.h"
 #include "appliance/gateway/gateway_service.h"
 
 namespace holdfast {
 
 void add_gateway_command(CommandTree& tree) {
   CLI::App* command =
-      tree.add_configured(tree.root(), "gateway", "Receive devices' bundles at the hub and deliver them",
-                          "  holdfast gateway\n  holdfast gateway --config ./gateway.toml\n\n"
-                          "Runs in the foreground. The configuration needs a [gateway] section.\n"
+      tree.add_configured(tree.root(), "gateway", "Receive devices' bundles at the hub, and enrol devices",
+                          "  holdfast gateway init hub --to ./out --listen 0.0.0.0:8443\n"
+                          "  holdfast gateway --config hub/gateway.toml\n\n"
+                          "Without a subcommand, runs the gateway in the foreground.\n"
                           "Key files and the devices file are read again when they change, or on SIGHUP.");
   default_to_gateway_config(*command);
+  command->require_subcommand(0, 1);
   tree.on_run(command, [&tree, command] {
     return guard_secrets() ? run_gateway(gateway_options(tree, *command).config) : kExitTemporary;
   });
+  add_gateway_init_command(tree, *command);
+  add_enrolment_commands(tree, *command);
 }
 
 }  // namespace holdfast

@@ -1,4 +1,6 @@
-// `holdfast init` and `holdfast send`.
+// `holdfast init`, `holdfast gateway init` and `holdfast send`.
+
+#include "appliance/cli/setup_commands.h"
 
 #include <fmt/format.h>
 #include <unistd.h>
@@ -29,9 +31,9 @@ bool offer_on_terminal(const std::string& question) {
   }
 }
 
-int run_init(const InitOptions& options) {
+int run_init(const InitOptions& options, decltype(&initialize) create) {
   if (!guard_secrets()) return kExitTemporary;
-  const auto text = initialize(options, program_invocation_name, offer_on_terminal);
+  const auto text = create(options, program_invocation_name, offer_on_terminal);
   if (!text) return fail(text.error(), text.error().kind == ErrorKind::invalid ? kExitUsage : kExitFailed);
   put(*text);
   return kExitGood;
@@ -63,16 +65,25 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
 
 void add_init_command(CommandTree& tree) {
   const auto options = std::make_shared<InitOptions>();
-  CLI::App* init = tree.add(tree.root(), "init", "Create a key and a configuration in a directory",
-                            "  holdfast init box --to ./out\n"
-                            "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
-                            "  holdfast init box --from nats://127.0.0.1:4222 --stream TELEMETRY \\\n"
-                            "      --to tls://hub.example:4222 --create-stream\n\n"
-                            "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
+  CLI::App* init =
+      tree.add(tree.root(), "init", "Create a key and a configuration in a directory",
+               "  holdfast init box --to ./out\n"
+               "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
+               "  holdfast init box --gateway https://hub.example:8443 --gateway-key holdfast-public-1:...\n"
+               "  holdfast init box --from nats://127.0.0.1:4222 --stream TELEMETRY \\\n"
+               "      --to tls://hub.example:4222 --create-stream\n\n"
+               "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the spool")
       ->required();
-  init->add_option("--to", options->to, "Where to deliver: a directory, or a nats://, tls://\nor https:// URL")
-      ->required();
+  CLI::Option* to =
+      init->add_option("--to", options->to, "Where to deliver: a directory, or a nats://, tls://\nor https:// URL");
+  CLI::Option* gateway =
+      init->add_option("--gateway", options->gateway, "Instead of --to: a gateway's URL, or `stick`")->excludes(to);
+  gateway->needs(
+      init->add_option("--gateway-key", options->gateway_key, "The gateway's public key, or its file")->needs(gateway));
+  init->add_option("--enrolment-token", options->enrolment_token, "A token from `holdfast gateway token`, or its file")
+      ->needs(gateway);
+  init->add_option("--tls-ca", options->tls_ca, "The CA certificate of the gateway, if it is private")->needs(gateway);
   init->add_option("--listen", options->listen,
                    "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from)");
   init->add_option("--from", options->from, "Pull from this NATS server; needs --stream");
@@ -80,10 +91,14 @@ void add_init_command(CommandTree& tree) {
   init->add_option("--web", options->web, "Address of the status page (default: 127.0.0.1:8480)");
   init->add_option("--site", options->site, "This device's name (default: the host name and\nrandom digits)");
   init->add_flag("--create-stream", options->create_stream, "Create missing NATS streams without asking");
-  init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")
+  init->add_option("--subjects", options->subjects,
+                   "Subjects of a new stream, or to send to the gateway,\nseparated by commas")
       ->delimiter(',')
       ->allow_extra_args(false);
-  tree.on_run(init, [options] { return run_init(*options); });
+  tree.on_run(init, [options, to, gateway] {
+    if (to->count() + gateway->count() > 0) return run_init(*options, initialize);
+    return fail({ErrorKind::invalid, "--to or --gateway is required; see `holdfast init --help`"}, kExitUsage);
+  });
 }
 
 void add_send_command(CommandTree& tree) {
@@ -106,6 +121,30 @@ void add_send_command(CommandTree& tree) {
 }
 
 }  // namespace
+
+void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
+  const auto options = std::make_shared<InitOptions>();
+  CLI::App* init = tree.add(gateway, "init", "Create a gateway's key and configuration in a directory",
+                            "  holdfast gateway init hub --to ./out --listen 0.0.0.0:8443\n"
+                            "  sudo holdfast gateway init /etc/holdfast --to https://ingest.example/v1/events \\\n"
+                            "      --tls-cert /etc/holdfast/hub.pem --tls-key /etc/holdfast/hub.key\n\n"
+                            "Overwrites nothing. Without a certificate, the gateway listens for plain HTTP;\n"
+                            "records are encrypted either way.");
+  init->add_option("directory", options->directory, "Directory for the key, the configuration and the devices")
+      ->required();
+  init->add_option("--to", options->to, "Where to deliver: a directory, or a nats://, tls://\nor https:// URL")
+      ->required();
+  init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
+  CLI::Option* certificate =
+      init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
+  certificate->needs(init->add_option("--tls-key", options->tls_key, "Its private key")->needs(certificate));
+  init->add_option("--web", options->web, "Address of the gateway's page (default: 127.0.0.1:8481)");
+  init->add_flag("--create-stream", options->create_stream, "Create a missing NATS stream without asking");
+  init->add_option("--subjects", options->subjects, "Subjects of a new stream, separated by commas")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
+}
 
 void add_setup_commands(CommandTree& tree) {
   add_init_command(tree);

@@ -15,30 +15,12 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostSubjectsPerDevice = 256;  // each record is compared with them
-constexpr std::size_t kMostFormerSites = 16;         // likewise
+constexpr std::size_t kMostFormerSites = 16;  // a bundle's sites are compared with them
 constexpr std::string_view kFormerly = "formerly";
-
-// Up to the first word that begins with '#'.
-std::vector<std::string_view> words_of_line(std::string_view line) {
-  std::vector<std::string_view> words;
-  for (line = trim_blanks(line); !line.empty() && !line.starts_with('#');) {
-    const std::string_view word = line.substr(0, line.find_first_of(" \t"));
-    words.push_back(trim_blanks(word));
-    line = trim_blanks(line.substr(word.size()));
-  }
-  return words;
-}
 
 bool is_wildcard_pattern(std::string_view word) {
   if (word.ends_with(',')) word.remove_suffix(1);
   return word.find_first_of("*>") != std::string_view::npos && valid_pattern(word);
-}
-
-// A grant has a line of its own. On the device's line, an older gateway would take it for subjects or skip the device.
-bool is_grant(std::span<const std::string_view> words) {
-  const bool has_key = words[0].starts_with("holdfast-public") || words[0].starts_with("holdfast-private");
-  return !has_key && words.size() > 1 && words[1] == kFormerly;
 }
 
 bool is_valid_grant(std::span<const std::string_view> words) {
@@ -61,6 +43,8 @@ Result<EnrolledDevice> parse_device(std::span<const std::string_view> words) {
   EnrolledDevice device{*key, std::string(words[1]), {}};
   for (std::string_view word : words.subspan(2)) {
     if (word.ends_with(',')) word.remove_suffix(1);
+    if (pattern_rule(word) != nullptr && word.find(kPublicKeyStart) != std::string_view::npos)
+      return bad("it has a second key, so two lines were joined; begin a new line before that key");
     if (pattern_rule(word) != nullptr)
       return bad(fmt::format("subject {} is not a pattern like telemetry.>; separate subjects with spaces",
                              device.subjects.size() + 1));
@@ -69,7 +53,60 @@ Result<EnrolledDevice> parse_device(std::span<const std::string_view> words) {
   return device;
 }
 
+// Appending to a file without a final line end joins two lines. A comment may quote a key, but not directly after text.
+bool has_joined_line(std::string_view line) {
+  line = trim_blanks(line);
+  const bool is_comment = line.starts_with('#');
+  line.remove_prefix(std::min(line.find_first_not_of('#'), line.size()));
+  for (std::size_t at = 0; (at = line.find(kPublicKeyStart, at + 1)) != std::string_view::npos;) {
+    if (!is_comment || std::string_view(" \t(\"'`").find(line[at - 1]) == std::string_view::npos) return true;
+  }
+  return false;
+}
+
 }  // namespace
+
+std::vector<std::string_view> words_of_devices_line(std::string_view line) {
+  std::vector<std::string_view> words;
+  for (line = trim_blanks(line); !line.empty() && !line.starts_with('#');) {
+    const std::string_view word = line.substr(0, line.find_first_of(" \t"));
+    words.push_back(trim_blanks(word));
+    line = trim_blanks(line.substr(word.size()));
+  }
+  return words;
+}
+
+// A grant has a line of its own. On the device's line, an older gateway would take it for subjects or skip the device.
+bool is_grant_line(std::span<const std::string_view> words) {
+  if (words.empty()) return false;
+  const bool has_key = words[0].starts_with("holdfast-public") || words[0].starts_with("holdfast-private");
+  return !has_key && words.size() > 1 && words[1] == kFormerly;
+}
+
+bool looks_like_mqtt_filter(std::string_view pattern) {
+  for (std::size_t at = 0; at < pattern.size(); ++at) {
+    const char before = at == 0 ? '.' : pattern[at - 1], after = at + 1 == pattern.size() ? '.' : pattern[at + 1];
+    if ((before != '.' && before != '/') || (after != '.' && after != '/')) continue;
+    if (pattern[at] == '#' || pattern[at] == '+') return true;
+    if ((pattern[at] == '*' || pattern[at] == '>') && (before == '/' || after == '/')) return true;
+  }
+  return false;
+}
+
+Outcome EnrolledDevice::forbidden_subject() const {
+  constexpr std::size_t kLongestList = 200;  // it is in every receipt with such a hold
+  std::string list;
+  for (const std::string& pattern : subjects) {
+    if (list.size() + pattern.size() > kLongestList) {
+      list += " ...";
+      break;
+    }
+    list.append(" ").append(pattern);
+  }
+  return with_detail(
+      hold_lane(kSubjectForbidden),
+      fmt::format("the gateway allows {} only the subjects{}; extend its line in the devices file", site, list));
+}
 
 bool EnrolledDevice::answers_to(std::string_view configured_site) const {
   return configured_site == site || is_provisional_site(configured_site, key);
@@ -120,10 +157,12 @@ DeviceTable DeviceTable::parse(std::string_view text) {
   for (int line = 1; !text.empty(); ++line) {
     const std::string_view content = text.substr(0, text.find('\n'));
     text.remove_prefix(std::min(content.size() + 1, text.size()));
-    const std::vector<std::string_view> words = words_of_line(content);
+    const std::vector<std::string_view> words = words_of_devices_line(content);
+    if (has_joined_line(content))
+      table.warn(line, "has a second key, or a key after other text, which enrols nobody; begin a new line before it");
     if (words.empty()) continue;
     const auto has_comma = [](std::string_view word) { return word.find(',') != std::string_view::npos; };
-    if (is_grant(words)) {
+    if (is_grant_line(words)) {
       if (!is_valid_grant(words)) {
         skip(line, "needs the device's site, the word formerly, and 1 to 16 former sites");
         continue;
@@ -147,6 +186,9 @@ DeviceTable DeviceTable::parse(std::string_view text) {
       table.warn(line, "has a comma; separate the site and the subjects with spaces only");
     if (std::ranges::count(device->subjects, kFormerly) > 0)
       table.warn(line, "has the subject formerly; to grant a former name, write SITE formerly NAME on another line");
+    if (const auto filter = std::ranges::find_if(device->subjects, looks_like_mqtt_filter);
+        filter != device->subjects.end())
+      table.warn(line, fmt::format("subject {} {}", filter - device->subjects.begin() + 1, kMqttFilterAdvice));
     device->line = line;
     table.key_sites_.insert(escape_component(device->site));
     table.devices_.push_back(*std::move(device));

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "crypto/key_pair.h"
+#include "forwarder/outcome.h"
 #include "forwarder/settings/config_finding.h"
 #include "spool/base/result.h"
 
@@ -18,6 +19,17 @@ namespace holdfast {
 // About 60,000 devices with two subjects each.
 inline constexpr std::size_t kMaxDevicesFileBytes = std::size_t{8} << 20;
 inline constexpr std::size_t kLongestEnrolledSite = 64;
+inline constexpr std::size_t kMostSubjectsPerDevice = 256;  // each record is compared with them
+inline constexpr std::string_view kPublicKeyStart = "holdfast-public-";
+
+// The words of a line, up to the first that begins with '#'.
+std::vector<std::string_view> words_of_devices_line(std::string_view line);
+bool is_grant_line(std::span<const std::string_view> words);
+
+// Such as pump/# or pump.+.level: valid as a subject, but it would match only itself.
+bool looks_like_mqtt_filter(std::string_view pattern);
+inline constexpr const char* kMqttFilterAdvice =
+    "looks like an MQTT filter; write . for /, * for + and > for #, as in pump.*.level or pump.>";
 
 struct EnrolledDevice {
   PublicKey key;
@@ -29,6 +41,8 @@ struct EnrolledDevice {
   // Whether a device with this configured site is the enrolled one: it has that site, or was left to be named here.
   bool answers_to(std::string_view configured_site) const;
   bool may_send(std::string_view subject) const;
+  // The hold for a subject that it may not send. It names what is allowed, because a record's subject is never logged.
+  Outcome forbidden_subject() const;
   bool was_named(std::string_view former_site) const;
 };
 

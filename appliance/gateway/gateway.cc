@@ -37,6 +37,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
                  const Relay::MakeTarget& make)
     : authenticator_(authenticator),
       refusals_(log),
+      claims_(config.state_dir, authenticator, log),
       fleet_({config.nats, config.fleet_bucket, config.web.listen.has_value()}, log),
       requests_(
           config, sender_check(), readiness_,
@@ -78,6 +79,7 @@ SenderCheck Gateway::sender_check() {
 
 void Gateway::receive(std::uint64_t request, ByteView message) {
   if (stopping_) return requests_.reply(request, clear_refusal(Refusal::gateway_busy));
+  if (is_claim(message)) return requests_.reply(request, clear_refusal(claims_.receive(message)));
   auto screened = authenticator_.screen(message);
   if (auto* refused = std::get_if<RefusedBundle>(&screened)) return refuse(request, std::move(*refused));
   const KeyId device = std::get<KeyId>(screened);
@@ -163,6 +165,7 @@ GatewayStatus Gateway::status() const {
                       fmt::format("the devices file has bad lines ({}), the first at line {}", status.bad_lines,
                                   table->problems().front().line),
                       "`holdfast check` lists them"});
+  if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (std::string problem = fleet_.problem(); !problem.empty())
     alerts.push_back({kFleetBucketAlert, "", std::move(problem), kFleetBucketAction});

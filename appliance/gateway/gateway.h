@@ -15,6 +15,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/bundle_queue.h"
+#include "appliance/gateway/claim_receiver.h"
 #include "appliance/gateway/gateway_readiness.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
@@ -76,6 +77,7 @@ class Gateway {
   Progress opening_;
   // Each uses only those above it.
   RefusalLog refusals_;
+  ClaimReceiver claims_;
   SharedKeySites key_sites_;
   ProbeRefusals probes_;
   MemoryBudget memory_{kGatewayMemoryBytes};

@@ -35,7 +35,7 @@ PartAnswer PartReceiver::receive(const AuthenticPart& request, ByteView message,
     return answer;
   }
   if (!request.sender.device.may_send(offer.subject)) {
-    answer.outcome = hold_lane(kSubjectForbidden);
+    answer.outcome = request.sender.device.forbidden_subject();
     return answer;
   }
   const auto holding = hold ? cache_.look(channel, offer) : cache_.add(channel, request.part, message, by);

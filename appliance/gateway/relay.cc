@@ -137,7 +137,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   for (std::size_t index = 0; index < places.size(); ++index) {
     const DueRecord& record = bundle->content.records.at(places[index]);
     if (!bundle->device.may_send(record.envelope.subject)) {
-      outcomes[index] = hold_lane(kSubjectForbidden);
+      outcomes[index] = bundle->device.forbidden_subject();
       continue;
     }
     const Route* route = current->route_of(record.envelope.subject);
@@ -198,7 +198,7 @@ std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>
 }
 
 std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string_view subject) const {
-  if (!device.may_send(subject)) return hold_lane(kSubjectForbidden);
+  if (!device.may_send(subject)) return device.forbidden_subject();
   const auto current = setup();
   const Route* route = current->route_of(subject);
   std::optional<Outcome> worst = hold_lane(kGatewayNoRoute);

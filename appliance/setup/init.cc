@@ -1,30 +1,38 @@
 #include "appliance/setup/init.h"
 
 #include <fmt/format.h>
+#include <pwd.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstring>
 
 #include "appliance/config/config_file.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/config/surroundings.h"
+#include "appliance/gateway/gateway_check.h"
 #include "appliance/setup/init_config.h"
 #include "appliance/setup/new_files.h"
 #include "appliance/setup/next_steps.h"
 #include "appliance/setup/stream_admin.h"
 #include "crypto/secret.h"
+#include "forwarder/bundle/claim_files.h"
 
 namespace holdfast {
 namespace {
 
 // Reports an error in the generated configuration as one in the option that it came from.
-Error option_error(const Finding& finding) {
+Error option_error(const InitPlan& plan, const Finding& finding) {
   if (finding.key == "appliance.site") return {ErrorKind::invalid, "--site " + finding.text};
-  const char* option = finding.key.starts_with("target.")   ? "--to"
-                       : finding.key == "source.listen"     ? "--listen"
-                       : finding.key.starts_with("source.") ? "--from"
-                       : finding.key.starts_with("web.")    ? "--web"
-                                                            : "the directory";
+  const char* option = finding.key.starts_with("target.")       ? (plan.gateway ? "--gateway" : "--to")
+                       : finding.key.starts_with("gateway.tls") ? "--tls-cert and --tls-key"
+                       : finding.key == "gateway.listen"        ? "--listen"
+                       : finding.key == "source.listen"         ? "--listen"
+                       : finding.key.starts_with("source.")     ? "--from"
+                       : finding.key.starts_with("web.")        ? "--web"
+                                                                : "the directory";
   return {ErrorKind::invalid, fmt::format("{} cannot be used: {} {}", option, finding.key, finding.text)};
 }
 
@@ -34,15 +42,39 @@ Result<void> add_login_file(const InitPlan& plan, const std::optional<ServerUrl>
   return files.add_file(plan.directory / url->secret_file(owner), url->secret + '\n', 0600);
 }
 
-// Returns the key's id. The configuration comes last, so that it never refers to a missing file.
-Result<std::string> write_files(const InitPlan& plan, NewFiles& files) {
+Result<void> add_directories(const InitPlan& plan, NewFiles& files) {
   HOLDFAST_TRY(files.add_directory(plan.directory));
-  if (!plan.to) {
+  if (plan.writes_files()) {
     HOLDFAST_TRY(files.add_directory(plan.out_directory));
     if (::access(plan.out_directory.c_str(), R_OK | W_OK | X_OK) != 0)
       return Error{ErrorKind::io,
                    fmt::format("cannot write to {}: {}", plan.out_directory.string(), std::strerror(errno))};
   }
+  return {};
+}
+
+Result<void> add_key_pair(const InitPlan& plan, const std::string& name, NewFiles& files) {
+  Bytes text;
+  plan.key_pair->render(text);
+  const Result<void> written = files.add_file(plan.directory / name, as_text(text), 0600);
+  wipe(text);
+  HOLDFAST_TRY(written);
+  return files.add_file(plan.directory / (name + ".pub"), plan.key_pair->public_key().text() + '\n', 0644);
+}
+
+Result<void> add_gateway_access(const InitPlan& plan, const GatewayAccess& gateway, NewFiles& files) {
+  HOLDFAST_TRY(add_key_pair(plan, kInitDeviceKeyFile, files));
+  HOLDFAST_TRY(
+      files.add_file(plan.directory / (std::string(kInitGatewayKeyFile) + ".pub"), gateway.key.text() + '\n', 0644));
+  if (!gateway.token.empty())
+    HOLDFAST_TRY(files.add_file(plan.directory / kEnrolmentTokenFile, gateway.token + '\n', 0600));
+  return add_login_file(plan, gateway.url, kInitGatewayTarget, files);
+}
+
+// Returns the key's id. The configuration comes last, so that it never refers to a missing file.
+Result<std::string> write_files(const InitPlan& plan, NewFiles& files) {
+  HOLDFAST_TRY(add_directories(plan, files));
+  if (plan.gateway) HOLDFAST_TRY(add_gateway_access(plan, *plan.gateway, files));
   auto key_id = files.add_key(plan.directory / kInitKeyFile);
   if (!key_id) return key_id;
   if (plan.needs_token())
@@ -56,11 +88,49 @@ Result<std::string> write_files(const InitPlan& plan, NewFiles& files) {
 // As `holdfast check` does. Returns the warnings.
 Result<std::vector<Finding>> check_files(const InitPlan& plan) {
   LoadedConfig loaded = load_config(plan.directory / kInitConfigFile);
-  if (!loaded.ok()) return option_error(loaded.errors.front());
+  if (!loaded.ok()) return option_error(plan, loaded.errors.front());
   Findings findings;
   check_surroundings(loaded.config, findings);
-  if (const auto errors = findings.errors(); !errors.empty()) return option_error(errors.front());
+  if (const auto errors = findings.errors(); !errors.empty()) return option_error(plan, errors.front());
   std::ranges::move(findings.warnings(), std::back_inserter(loaded.warnings));
+  return std::move(loaded.warnings);
+}
+
+// The service reads its files as a member of its group. It owns the target's directory if that is new.
+Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
+  const passwd* account = plan.is_service && ::geteuid() == 0 ? ::getpwnam("holdfast") : nullptr;
+  if (account == nullptr) return {};
+  for (const std::filesystem::path& path : files.created()) {
+    std::error_code ignored;
+    const bool is_output = path == plan.out_directory;
+    if (!is_output && std::filesystem::is_directory(path, ignored)) continue;
+    const mode_t mode = is_output ? 0755 : path.extension() == ".pub" ? 0644 : 0640;
+    if (::chown(path.c_str(), is_output ? account->pw_uid : 0, account->pw_gid) != 0 ||
+        ::chmod(path.c_str(), mode) != 0)
+      return Error{ErrorKind::io, fmt::format("cannot set the owner of {}: {}", path.string(), std::strerror(errno))};
+  }
+  return {};
+}
+
+Result<void> write_gateway_files(const InitPlan& plan, NewFiles& files) {
+  HOLDFAST_TRY(add_directories(plan, files));
+  HOLDFAST_TRY(add_key_pair(plan, kInitGatewayKeyFile, files));
+  HOLDFAST_TRY(add_login_file(plan, plan.to, plan.target_name(), files));
+  HOLDFAST_TRY(
+      files.add_file(plan.directory / kInitDevicesFile, "# One device a line: PUBLIC_KEY SITE SUBJECT...\n", 0644));
+  HOLDFAST_TRY(files.add_file(plan.directory / kGatewayConfigFile, initial_gateway_config(plan), 0644));
+  return give_to_service(plan, files);
+}
+
+Result<std::vector<Finding>> check_gateway_files(const InitPlan& plan) {
+  LoadedGatewayConfig loaded = load_gateway_config(plan.directory / kGatewayConfigFile);
+  if (!loaded.ok()) return option_error(plan, loaded.errors.front());
+  Findings findings;
+  (void)check_gateway_environment(loaded.config, findings);
+  if (const auto errors = findings.errors(); !errors.empty()) return option_error(plan, errors.front());
+  std::ranges::move(findings.warnings(), std::back_inserter(loaded.warnings));
+  // No device can be enrolled yet.
+  std::erase_if(loaded.warnings, [](const Finding& one) { return one.key == "gateway.devices"; });
   return std::move(loaded.warnings);
 }
 
@@ -95,6 +165,24 @@ Result<std::string> initialize(const InitOptions& options, const std::string& pr
   HOLDFAST_TRY(create_streams(*streams));
   files.keep();
   return next_steps({options, *plan, *streams, *key_id, *warnings, program});
+}
+
+Result<std::string> initialize_gateway(const InitOptions& options, const std::string& program, const Confirm& confirm) {
+  auto plan = plan_gateway(options);
+  if (!plan) return plan.error();
+  auto streams = survey_streams(options, *plan, confirm);
+  if (!streams) return streams.error();
+  plan->subject_prefix = streams->subject_prefix;
+
+  NewFiles files;
+  HOLDFAST_TRY(write_gateway_files(*plan, files));
+  const auto warnings = check_gateway_files(*plan);
+  if (!warnings) return warnings.error();
+  HOLDFAST_TRY(create_streams(*streams));
+  files.keep();
+  std::array<char, 256> host{};
+  (void)::gethostname(host.data(), host.size() - 1);
+  return next_gateway_steps({options, *plan, *streams, "", *warnings, program}, host.data());
 }
 
 }  // namespace holdfast

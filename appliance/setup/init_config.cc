@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "appliance/base/quoting.h"
+#include "forwarder/bundle/claim.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -36,6 +37,8 @@ class ConfigWriter {
 void write_appliance(const InitPlan& plan, ConfigWriter& out) {
   out.line("\n[appliance]");
   out.line("# This device's name in idempotency keys. It must be unique in a fleet.");
+  if (plan.key_pair && is_provisional_site(plan.site, plan.key_pair->public_key()))
+    out.line("# While it ends in the start of the device's fingerprint, the hub may enrol the device under any name.");
   out.set("site", plan.site);
   out.set("state_dir", kInitStateDirectory, "holds the spool, the encrypted queue");
   out.entry(R"(#log_level = "info")", "debug, info, warning, error");
@@ -90,9 +93,27 @@ void write_nats_source(const ServerUrl& from, const std::string& stream, ConfigW
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
 }
 
+void write_gateway_target(const GatewayAccess& gateway, ConfigWriter& out) {
+  out.line("\n# Sends encrypted bundles. A record stays queued until the gateway's own targets have confirmed it.");
+  out.begin("[[target]]", kInitGatewayTarget, "gateway");
+  if (const std::optional<ServerUrl>& url = gateway.url) {
+    out.set("url", url->address);
+    if (!url->user.empty()) out.set("user", url->user);
+    if (!url->secret.empty()) out.set(url->secret_key(), url->secret_file(kInitGatewayTarget));
+    if (gateway.tls_ca.empty()) out.set("#tls_ca", "ca.pem", "if the server's certificate is from a private CA");
+  } else {
+    out.set("#url", "https://hub.example:8443", "without it, records travel only by `holdfast carry`");
+  }
+  if (!gateway.tls_ca.empty()) out.set("tls_ca", gateway.tls_ca);
+  out.set("gateway_key", std::string(kInitGatewayKeyFile) + ".pub");
+  out.set("key_file", kInitDeviceKeyFile, "it never leaves this device");
+}
+
 void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
-  if (!plan.to) {
+  if (plan.gateway) {
+    write_gateway_target(*plan.gateway, out);
+  } else if (!plan.to) {
     out.line("\n# Writes one file per message.");
     out.begin("[[target]]", name, "file");
     out.set("directory", plan.out_directory.string());
@@ -133,6 +154,30 @@ std::string initial_config(const InitPlan& plan) {
   if (plan.control_socket.starts_with('/'))
     out.line("# It is not in this directory because a socket's path is limited to 107 bytes.");
   out.set("socket", plan.control_socket);
+  return out.text();
+}
+
+std::string initial_gateway_config(const InitPlan& plan) {
+  ConfigWriter out;
+  out.line("# holdfast gateway configuration. `man holdfast.toml` describes every key.");
+  out.line("# Relative paths start at this file's directory. After an edit, run `holdfast check -c FILE`.");
+  out.line("\n[gateway]");
+  if (plan.listen) out.set("listen", plan.listen->text(), "devices send their bundles here");
+  const bool has_tls = !plan.tls_cert.empty();
+  out.set(has_tls ? "tls_cert" : "#tls_cert", has_tls ? plan.tls_cert : "hub.pem",
+          "with tls_key: HTTPS instead of HTTP");
+  out.set(has_tls ? "tls_key" : "#tls_key", has_tls ? plan.tls_key : "hub.key");
+  out.set("#url", "nats://127.0.0.1:4222", "also receive bundles through this NATS server");
+  out.entry(fmt::format("key_files = [{}]", config_string(kInitGatewayKeyFile)),
+            "back it up: every device is set to it");
+  out.set("devices", kInitDevicesFile, "changed by `holdfast gateway add`, `accept` and `remove`");
+  if (!plan.is_service) {
+    out.line("\n[appliance]");
+    out.set("state_dir", kInitStateDirectory, "holds parts of large records, pending claims and tokens");
+  }
+  write_target(plan, out);
+  out.line("\n# The read-only page with the fleet, /metrics, /live and /ready.\n[web]");
+  out.set("listen", plan.web.text());
   return out.text();
 }
 

@@ -1,4 +1,4 @@
-// The commented configuration file that `holdfast init` writes. Pure.
+// The commented configuration files that `holdfast init` and `holdfast gateway init` write. Pure.
 #pragma once
 
 #include <string>
@@ -9,5 +9,6 @@ namespace holdfast {
 
 // Contains no secret.
 std::string initial_config(const InitPlan& plan);
+std::string initial_gateway_config(const InitPlan& plan);
 
 }  // namespace holdfast

@@ -10,10 +10,14 @@
 
 #include "crypto/secret.h"
 #include "crypto/text.h"
+#include "forwarder/bundle/claim_files.h"
+#include "forwarder/bundle/key_files.h"
 #include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/net/secret_file.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
 #include "spool/base/ascii.h"
+#include "spool/base/text_encoding.h"
 #include "spool/fs/file_system.h"
 #include "spool/record/subject.h"
 #include "spool/sizing.h"
@@ -42,7 +46,10 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--from", options.from));
   HOLDFAST_TRY(check_text("--site", options.site));
   if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
-  if (options.to.empty()) return bad_option("--to", "is empty; give a directory or a URL");
+  HOLDFAST_TRY(check_text("--gateway", options.gateway));
+  if (options.gateway.empty() != options.gateway_key.empty())
+    return bad_option(options.gateway.empty() ? "--gateway" : "--gateway-key", "is empty");
+  if (options.to.empty() && options.gateway.empty()) return bad_option("--to", "is empty; give a directory or a URL");
   if (!options.from.empty() && options.stream.empty()) return bad_option("--from", "needs --stream NAME");
   if (options.from.empty() && !options.stream.empty())
     return bad_option("--stream", "names the stream of a NATS source; add --from nats://HOST:PORT");
@@ -50,6 +57,7 @@ Result<void> check_options(const InitOptions& options) {
     return bad_option("--stream", why);
   for (const std::string& pattern : options.subjects) {
     HOLDFAST_TRY(check_text("--subjects", pattern));
+    if (pattern == ">" && options.from.empty() && !options.gateway.empty()) continue;
     if (!valid_pattern(pattern) || pattern.starts_with('>') || pattern.starts_with('*') ||
         pattern.find_first_of("#+") != std::string::npos)
       return bad_option("--subjects", "must be NATS subjects that begin with a fixed word, like 'telemetry.>'");
@@ -110,10 +118,55 @@ Result<void> plan_target(const std::string& to, InitPlan& plan) {
   if (!directory) return directory.error();
   HOLDFAST_TRY(check_text("the full path of --to", directory->string()));
   if ((*directory / "").string().starts_with((plan.directory / kInitStateDirectory / "").string()))
-    return bad_option("--to", "is inside the state directory, which holds the spool; choose another directory");
+    return bad_option("--to", "is inside the state directory, which is private; choose another directory");
   if ((plan.directory / "").string().starts_with((*directory / "").string()))
-    return bad_option("--to", "contains the key and the spool; choose a separate directory, such as ./out");
+    return bad_option("--to", "contains the key and the state; choose a separate directory, such as ./out");
   plan.out_directory = *directory;
+  return {};
+}
+
+// Empty if `typed` is.
+Result<std::string> resolve_file(std::string_view option, const std::string& typed) {
+  if (typed.empty()) return typed;
+  std::error_code error;
+  const fs::path path = fs::absolute(typed, error).lexically_normal();
+  HOLDFAST_TRY(check_text(option, path.string()));
+  if (error || !fs::is_regular_file(path, error)) return bad_option(option, typed + " is not a file");
+  return path.string();
+}
+
+Result<std::string> resolve_enrolment_token(const std::string& typed) {
+  if (typed.empty()) return typed;
+  if (const auto token = EnrolmentToken::parse(trim_blanks(typed))) return token->text();
+  const auto read = read_enrolment_token(typed);
+  if (!read) return bad_option("--enrolment-token", secret_problem(read.error()));
+  if (const std::optional<EnrolmentToken>& token = *read) return token->text();
+  return bad_option("--enrolment-token", "must be a token from `holdfast gateway token create`, or a file with one");
+}
+
+Result<void> plan_gateway_access(const InitOptions& options, InitPlan& plan) {
+  GatewayAccess access;
+  if (options.gateway != "stick") {
+    if (options.gateway.find("://") == std::string::npos)
+      return bad_option("--gateway", "must be a URL like https://hub.example:8443 or nats://hub.example, or `stick`");
+    auto url = parse_server_url(options.gateway);
+    const bool is_http = in_lower_case(options.gateway).starts_with("http");
+    if (is_http && options.gateway.find_first_of("@{?#") != std::string::npos)
+      return bad_option("--gateway", "takes no login, query or template; the device's key identifies it");
+    if (!url) return bad_option("--gateway", url.error().text);
+    access.url = *std::move(url);
+  }
+  const auto key = public_key_argument(options.gateway_key, "--gateway-key");
+  if (!key) return key.error();
+  access.key = *key;
+  const auto token = resolve_enrolment_token(options.enrolment_token);
+  if (!token) return token.error();
+  access.token = *token;
+  const auto authority = resolve_file("--tls-ca", options.tls_ca);
+  if (!authority) return authority.error();
+  access.tls_ca = *authority;
+  plan.gateway = std::move(access);
+  plan.key_pair = std::make_shared<const KeyPair>(KeyPair::random());
   return {};
 }
 
@@ -139,7 +192,7 @@ std::string random_digits(std::size_t bytes) {
 }
 
 // Devices made from one image share a host name, and two sites with one name can produce the same idempotency keys.
-std::string unique_site() {
+std::string unique_site(const KeyPair* key_pair) {
   constexpr std::size_t kLongestHostPart = 40;
   std::array<char, 256> host{};
   (void)::gethostname(host.data(), host.size() - 1);
@@ -148,7 +201,8 @@ std::string unique_site() {
     const char c = ascii_lower(*next);
     if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c == '-' && !site.empty())) site += c;
   }
-  return (site.empty() ? "site" : site) + '-' + random_digits(4);
+  if (site.empty()) site = "site";
+  return key_pair == nullptr ? site + '-' + random_digits(4) : provisional_site(site, key_pair->public_key());
 }
 
 std::string choose_control_socket(const fs::path& directory) {
@@ -187,10 +241,20 @@ Result<void> fit_to_disk(InitPlan& plan) {
   return {};
 }
 
-Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan) {
+std::vector<std::string> device_file_names(const InitPlan& plan) {
   std::vector<std::string> names = {kInitConfigFile, kInitKeyFile, kInitStateDirectory};
   if (plan.needs_token()) names.emplace_back(kInitTokenFile);
   if (plan.from && !plan.from->secret.empty()) names.push_back(plan.from->secret_file(kInitNatsSource));
+  if (!plan.gateway) return names;
+  names.insert(names.end(), {kInitDeviceKeyFile, std::string(kInitDeviceKeyFile) + ".pub",
+                             std::string(kInitGatewayKeyFile) + ".pub"});
+  if (!plan.gateway->token.empty()) names.emplace_back(kEnrolmentTokenFile);
+  if (const auto& url = plan.gateway->url; url && !url->secret.empty())
+    names.push_back(url->secret_file(kInitGatewayTarget));
+  return names;
+}
+
+Result<void> check_nothing_exists(const std::string& typed, const InitPlan& plan, std::vector<std::string> names) {
   if (plan.to && !plan.to->secret.empty()) names.push_back(plan.to->secret_file(plan.target_name()));
   for (const std::string& name : names) {
     if (std::error_code ignored; fs::exists(fs::symlink_status(plan.directory / name, ignored)))
@@ -212,16 +276,46 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
   if (!web) return web.error();
   plan.web = *web;
   HOLDFAST_TRY(plan_sources(options, plan));
-  HOLDFAST_TRY(plan_target(options.to, plan));
-  if (!plan.from && !plan.delivers_to_nats() && !options.subjects.empty())
+  HOLDFAST_TRY(options.gateway.empty() ? plan_target(options.to, plan) : plan_gateway_access(options, plan));
+  if (!plan.from && !plan.gateway && !plan.delivers_to_nats() && !options.subjects.empty())
     return bad_option("--subjects", "applies to a NATS stream, but neither --from nor --to is a NATS server");
   // On the source's own server, unchanged subjects would return to the source stream.
   if (plan.from && plan.to && plan.from->address == plan.to->address && plan.from->user == plan.to->user)
     plan.subject_prefix = "forwarded.";
-  plan.site = options.site.empty() ? unique_site() : options.site;
+  plan.site = options.site.empty() ? unique_site(plan.key_pair.get()) : options.site;
   plan.control_socket = choose_control_socket(plan.directory);
-  HOLDFAST_TRY(check_nothing_exists(options.directory, plan));
+  HOLDFAST_TRY(check_nothing_exists(options.directory, plan, device_file_names(plan)));
   HOLDFAST_TRY(fit_to_disk(plan));
+  return plan;
+}
+
+Result<InitPlan> plan_gateway(const InitOptions& options) {
+  HOLDFAST_TRY(check_options(options));
+  InitPlan plan;
+  const auto directory = resolve_directory("the directory", options.directory);
+  if (!directory) return directory.error();
+  plan.directory = *directory;
+  std::error_code ignored;
+  plan.is_service = plan.directory == fs::weakly_canonical(kServiceConfigDirectory, ignored);
+  const auto web = resolve_address("--web", options.web, "127.0.0.1:8481");
+  if (!web) return web.error();
+  plan.web = *web;
+  const auto listen = resolve_address("--listen", options.listen, "0.0.0.0:8443");
+  if (!listen) return listen.error();
+  if (listen->overlaps(plan.web)) return bad_option("--listen", "and --web use the same port; change one of them");
+  plan.listen = *listen;
+  const auto certificate = resolve_file("--tls-cert", options.tls_cert),
+             key = resolve_file("--tls-key", options.tls_key);
+  if (!certificate || !key) return certificate ? key.error() : certificate.error();
+  plan.tls_cert = *certificate;
+  plan.tls_key = *key;
+  HOLDFAST_TRY(plan_target(options.to, plan));
+  if (!plan.delivers_to_nats() && !options.subjects.empty())
+    return bad_option("--subjects", "applies to a NATS stream, but --to is not a NATS server");
+  plan.key_pair = std::make_shared<const KeyPair>(KeyPair::random());
+  HOLDFAST_TRY(check_nothing_exists(
+      options.directory, plan,
+      {kGatewayConfigFile, kInitGatewayKeyFile, std::string(kInitGatewayKeyFile) + ".pub", kInitDevicesFile}));
   return plan;
 }
 

@@ -1,13 +1,16 @@
-// Turns the options of `holdfast init` into the settings of a new installation. Looks at the disk but changes nothing.
+// Turns the options of `holdfast init` or `holdfast gateway init` into the settings of a new installation. Looks at the
+// disk but changes nothing.
 #pragma once
 
 #include <filesystem>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "appliance/http/listen_address.h"
 #include "appliance/setup/server_url.h"
+#include "crypto/key_pair.h"
 #include "spool/spool_options.h"
 
 namespace holdfast {
@@ -17,7 +20,14 @@ inline constexpr const char* kInitConfigFile = "holdfast.toml";
 inline constexpr const char* kInitKeyFile = "spool.key";
 inline constexpr const char* kInitTokenFile = "devices.token";
 inline constexpr const char* kInitStateDirectory = "state";
+inline constexpr const char* kInitDeviceKeyFile = "device.key";
+inline constexpr const char* kInitGatewayKeyFile = "gateway.key";  // a device gets only its .pub file
+inline constexpr const char* kGatewayConfigFile = "gateway.toml";
+inline constexpr const char* kInitDevicesFile = "devices";
+// Where the packaged units look for their configurations.
+inline constexpr const char* kServiceConfigDirectory = "/etc/holdfast";
 // Names in the new configuration.
+inline constexpr const char* kInitGatewayTarget = "office";
 inline constexpr const char* kInitHttpSource = "devices";
 inline constexpr const char* kInitNatsSource = "local";
 
@@ -32,6 +42,16 @@ struct InitOptions {
   std::string web;
   std::string site;
   bool create_stream = false;
+  std::string gateway{}, gateway_key{}, enrolment_token{}, tls_ca{};  // of a device that delivers to a gateway
+  std::string tls_cert{}, tls_key{};                                  // of a gateway
+};
+
+// How a device reaches its gateway.
+struct GatewayAccess {
+  std::optional<ServerUrl> url;  // none: by stick only
+  PublicKey key;
+  std::string token{};  // a secret; empty if there is none
+  std::string tls_ca{};
 };
 
 struct InitPlan {
@@ -47,10 +67,17 @@ struct InitPlan {
   std::string stream;
   ListenAddress web;
 
-  std::optional<ServerUrl> to;  // none: the target is `out_directory`
+  std::optional<ServerUrl> to;  // none: the target is `gateway` or `out_directory`
+  std::optional<GatewayAccess> gateway;
   std::filesystem::path out_directory;
   std::string subject_prefix;  // such as "out."; a NATS target adds it to every subject
 
+  std::shared_ptr<const KeyPair> key_pair;  // of a gateway, or of a device that has one
+  // Of a gateway, whose `listen` is for devices.
+  std::string tls_cert, tls_key;
+  bool is_service = false;  // the packaged unit will run it
+
+  bool writes_files() const { return !to && !gateway; }
   bool needs_token() const { return listen && !listen->is_loopback(); }
   bool delivers_to_nats() const { return to && to->protocol == ServerUrl::Protocol::nats; }
   std::string target_name() const { return !to ? "out" : delivers_to_nats() ? "hub" : "api"; }
@@ -59,5 +86,6 @@ struct InitPlan {
 // Errors: `invalid` names the option that is wrong, `exists` a file that would be overwritten, and `full` a disk that
 // is too small.
 Result<InitPlan> plan_installation(const InitOptions& options);
+Result<InitPlan> plan_gateway(const InitOptions& options);
 
 }  // namespace holdfast

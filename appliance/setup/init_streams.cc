@@ -55,7 +55,9 @@ class Surveyor {
   Result<StreamSurvey> run() {
     if (plan_.from) HOLDFAST_TRY(survey_source(*plan_.from));
     if (plan_.to && plan_.delivers_to_nats()) HOLDFAST_TRY(survey_target(*plan_.to));
-    survey_.example_subject = subjects_.empty() ? kExampleSubject : example_of(subjects_.front());
+    // It must pass whether the hub allows all subjects or, as in the manual, 'telemetry.>'.
+    const char* fallback = plan_.gateway ? "telemetry.pump.7" : kExampleSubject;
+    survey_.example_subject = subjects_.empty() ? fallback : example_of(subjects_.front());
     return std::move(survey_);
   }
 

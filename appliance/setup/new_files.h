@@ -25,6 +25,7 @@ class NewFiles {
   Result<void> add_file(const std::filesystem::path& path, std::string_view content, mode_t mode);
   // Creates a spool key and returns its id.
   Result<std::string> add_key(const std::filesystem::path& path);
+  const std::vector<std::filesystem::path>& created() const { return created_; }
   void keep() { created_.clear(); }
 
  private:

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "appliance/base/quoting.h"
+#include "forwarder/bundle/claim.h"
 
 namespace holdfast {
 namespace {
@@ -27,21 +28,16 @@ std::string step(std::string_view purpose, std::string_view command) {
   return fmt::format("\n{}:\n    {}\n", purpose, command);
 }
 
-std::string created_text(const Installation& made) {
+std::string created_login_text(const Installation& made, const std::optional<ServerUrl>& url,
+                               const std::string& owner) {
+  if (!url || url->secret.empty()) return "";
+  return fmt::format("Created {} with the login for {}.\n", file_in_directory(made, url->secret_file(owner)),
+                     url->address);
+}
+
+std::string created_for_target_text(const Installation& made) {
   const InitPlan& plan = made.plan;
-  std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, kInitConfigFile), plan.site);
-  text += fmt::format("Created {} (key id {}). Back it up: queued records cannot be read without it.\n",
-                      file_in_directory(made, kInitKeyFile), made.key_id);
-  if (plan.needs_token())
-    text +=
-        fmt::format("Created {}. Devices must send it as a bearer token.\n", file_in_directory(made, kInitTokenFile));
-  const auto login = [&](const std::optional<ServerUrl>& url, const std::string& owner) {
-    if (!url || url->secret.empty()) return;
-    text += fmt::format("Created {} with the login for {}.\n", file_in_directory(made, url->secret_file(owner)),
-                        url->address);
-  };
-  login(plan.from, kInitNatsSource);
-  login(plan.to, plan.target_name());
+  std::string text = created_login_text(made, plan.to, plan.target_name());
   for (const MissingStream& stream : made.streams.missing) {
     if (stream.create)
       text += fmt::format("Created stream {} for {} on {}, with one replica.\n", stream.request.name,
@@ -52,7 +48,24 @@ std::string created_text(const Installation& made) {
   return text;
 }
 
-std::string warnings_text(const Installation& made) {
+std::string created_text(const Installation& made) {
+  const InitPlan& plan = made.plan;
+  std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, kInitConfigFile), plan.site);
+  text += fmt::format("Created {} (key id {}). Back it up: queued records cannot be read without it.\n",
+                      file_in_directory(made, kInitKeyFile), made.key_id);
+  if (plan.needs_token())
+    text +=
+        fmt::format("Created {}. Devices must send it as a bearer token.\n", file_in_directory(made, kInitTokenFile));
+  text += created_login_text(made, plan.from, kInitNatsSource);
+  if (plan.gateway) {
+    text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, kInitDeviceKeyFile),
+                        plan.key_pair->public_key().fingerprint());
+    text += created_login_text(made, plan.gateway->url, kInitGatewayTarget);
+  }
+  return text + created_for_target_text(made);
+}
+
+std::string warnings_text(const Installation& made, const char* config_file) {
   std::string text;
   if (!made.plan.unsafe_file_system.empty())
     text += fmt::format(
@@ -64,7 +77,7 @@ std::string warnings_text(const Installation& made) {
         "\nWarning: http:// sends records unencrypted, so the configuration sets allow_plain_http.\n"
         "Use https:// unless the network is trusted, like a LAN or a VPN.\n";
   for (const Finding& finding : made.warnings)
-    text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, kInitConfigFile), finding));
+    text += fmt::format("\nWarning: {}\n", finding_text(file_in_directory(made, config_file), finding));
   return text;
 }
 
@@ -94,7 +107,7 @@ std::string submit_command(const Installation& made) {
 
 std::string arrival_step(const Installation& made) {
   const InitPlan& plan = made.plan;
-  if (!plan.to) return step("Read it", "grep -r '' " + as_argument(made.options.to));
+  if (plan.writes_files()) return step("Read it", "grep -r '' " + as_argument(made.options.to));
   if (!plan.delivers_to_nats()) return "";
   return step("Read it with the NATS client",
               fmt::format("nats --server {} stream get {} --last-for {}", shell_word(plan.to->address),
@@ -102,13 +115,60 @@ std::string arrival_step(const Installation& made) {
                           shell_word(plan.subject_prefix + made.streams.example_subject)));
 }
 
-}  // namespace
-
-std::string next_steps(const Installation& made) {
-  std::string text = created_text(made) + warnings_text(made);
+std::string stream_steps(const Installation& made) {
+  std::string text;
   for (const MissingStream& stream : made.streams.missing) {
     if (!stream.create) text += stream_step(stream);
   }
+  return text;
+}
+
+std::string enrolment_step(const Installation& made, const GatewayAccess& gateway) {
+  std::string subjects = made.options.subjects.empty() ? "'>'" : "";
+  for (const std::string& pattern : made.options.subjects)
+    subjects += (subjects.empty() ? "" : " ") + shell_word(pattern);
+  if (!gateway.token.empty())
+    return step("At the hub, enrol this device once it has run",
+                "holdfast gateway accept --all --subjects " + subjects);
+  const std::string& site = made.plan.site;
+  const PublicKey& key = made.plan.key_pair->public_key();
+  return step(is_provisional_site(site, key) ? "At the hub, enrol this device under this or any other site"
+                                             : "At the hub, enrol this device",
+              fmt::format("holdfast gateway add {}{} {} {}", site.starts_with('-') ? "-- " : "", key.text(),
+                          shell_word(site), subjects));
+}
+
+}  // namespace
+
+std::string next_gateway_steps(const Installation& made, const std::string& host) {
+  const InitPlan& plan = made.plan;
+  const std::string config = file_in_directory(made, kGatewayConfigFile), key = plan.key_pair->public_key().text();
+  std::string text =
+      fmt::format("Created {}, and {} for the enrolled devices.\n", config, file_in_directory(made, kInitDevicesFile));
+  text += fmt::format("Created {}. Back it up: a new key must be given to every device.\n",
+                      file_in_directory(made, kInitGatewayKeyFile));
+  text += created_for_target_text(made) + fmt::format("The gateway's public key is {}\n", key);
+  if (plan.tls_cert.empty())
+    text +=
+        "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"
+        "For HTTPS, set tls_cert and tls_key, or put a reverse proxy in front.\n";
+  text += warnings_text(made, kGatewayConfigFile) + stream_steps(made);
+  text +=
+      step("Start the gateway", plan.is_service ? "systemctl enable --now holdfast-gateway"
+                                                : fmt::format("{} gateway -c {}", shell_word(made.program), config));
+  const ListenAddress listen = plan.listen.value_or(ListenAddress());
+  const bool by_name = listen.is_wildcard() || (!plan.tls_cert.empty() && !listen.is_loopback());
+  const std::string url = fmt::format("{}://{}", plan.tls_cert.empty() ? "http" : "https",
+                                      by_name ? fmt::format("{}:{}", host, listen.port) : listen.text());
+  text += step("On each device, with the address under which it reaches this host",
+               fmt::format("holdfast init box --gateway {} --gateway-key {}", shell_word(url), key));
+  return text + fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
+                            plan.web.local_text());
+}
+
+std::string next_steps(const Installation& made) {
+  std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
+  if (made.plan.gateway) text += enrolment_step(made, *made.plan.gateway);
   text += step("Start the service", holdfast_command(made, "run"));
   text += step("In another terminal, send a message", submit_command(made));
   text += arrival_step(made);

@@ -21,5 +21,7 @@ struct Installation {
 
 // Contains no secret.
 std::string next_steps(const Installation& made);
+// After `holdfast gateway init`. Devices reach a listener on all addresses as `host`.
+std::string next_gateway_steps(const Installation& made, const std::string& host);
 
 }  // namespace holdfast

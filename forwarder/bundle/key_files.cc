@@ -1,5 +1,7 @@
 #include "forwarder/bundle/key_files.h"
 
+#include <unistd.h>
+
 #include "forwarder/net/secret_file.h"
 #include "spool/base/text_encoding.h"
 
@@ -32,6 +34,20 @@ Result<PublicKey> read_public_key_file(const std::string& path) {
   if (key) return *key;
   return unusable_secret(path, is_private ? "holds a private key, which must stay on its own host; use its .pub file"
                                           : "is not a public key from `holdfast keygen --pair`");
+}
+
+Result<PublicKey> public_key_argument(const std::string& argument, const std::string& what) {
+  const std::string_view text = trim_blanks(argument);
+  if (const auto key = PublicKey::parse(text)) return *key;
+  if (::access(argument.c_str(), F_OK) == 0) {
+    auto key = read_public_key_file(argument);
+    if (!key) return Error{ErrorKind::invalid, what + ": " + secret_problem(key.error())};
+    return key;
+  }
+  return Error{ErrorKind::invalid,
+               what + (text.starts_with("holdfast-private")
+                           ? " is a private key, which must stay on its own host; use the content of its .pub file"
+                           : " must be holdfast-public-1: and 64 hexadecimal digits, or a file that holds them")};
 }
 
 }  // namespace holdfast

@@ -11,5 +11,8 @@ namespace holdfast {
 
 Result<KeyPair> read_key_pair_file(const std::string& path);
 Result<PublicKey> read_public_key_file(const std::string& path);
+// A command's argument, which is a public key or the name of its file. The error is `invalid`, begins with `what`, and
+// does not repeat the argument, which may be a secret.
+Result<PublicKey> public_key_argument(const std::string& argument, const std::string& what);
 
 }  // namespace holdfast

@@ -6,6 +6,7 @@ add_custom_target(fuzz_cases)
 # The last room that a case looks into.
 set(sees_batch holdfast_test_support holdfast_spool)
 set(sees_bundle holdfast_forwarder)
+set(sees_claim holdfast_forwarder)
 set(sees_coherence holdfast_forwarder)
 set(sees_receipt holdfast_forwarder)
 set(sees_sent holdfast_test_support holdfast_forwarder)

@@ -175,7 +175,6 @@ logged_line() { journalctl -t holdfast-first-boot -o cat | grep -qxFf /etc/holdf
 holds "the journal has its line for the gateway" eventually logged_line
 
 mkdir /root/lines && cp /etc/holdfast/device.key.enrol "/root/lines/$site.enrol" && cd /root/lines || echo "FAIL: no line"
-holds "the page's command enrols it" follow_page '^cat'
 install -d -o holdfast -g holdfast /media/hub
 cat >/etc/holdfast/gateway.toml <<'TOML'
 [gateway]
@@ -187,6 +186,7 @@ name = "hub"
 type = "file"
 directory = "/media/hub"
 TOML
+holds "the page's command enrols it" follow_page '^cat'
 holds "the gateway starts" systemctl start holdfast-gateway
 holds "behind a filter of system calls" grep -q '^Seccomp:.2' "/proc/$(systemctl show --value -p MainPID holdfast-gateway)/status"
 quietly holdfast target hold office

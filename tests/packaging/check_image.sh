@@ -63,7 +63,7 @@ done
 for file in site spool.key device.key; do
   if cmp -s "one/$file" "two/$file"; then fail "both copies have the same $file"; fi
 done
-(cd hub && eval "$(block sh | sed -n '/^cat/s,/etc/holdfast/,,p')")
+(cd hub && HOLDFAST_CONFIG=gateway.toml eval "$(block sh | grep '^cat')")
 holdfast carry unload stick -c hub/gateway.toml
 [ "$(count_files hub/out)" -eq 40 ] || fail "$(count_files hub/out) of 40 records arrived"
 

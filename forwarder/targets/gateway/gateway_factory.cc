@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "forwarder/bundle/claim_files.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/bundle/refusal.h"
 #include "forwarder/bundle/sealed_message.h"
@@ -107,6 +108,8 @@ void GatewayTargetFactory::check_environment(const KeyLines& lines, Findings& fi
   if (!check_file(bundles.gateway_key, "gateway_key", lines, findings)) return;
   const auto gateway = read_public_key_file(bundles.gateway_key);
   if (!gateway.ok()) return findings.error(lines, "gateway_key", secret_problem(gateway.error()));
+  if (const auto token = read_enrolment_token(enrolment_token_path(bundles.gateway_key)); !token)
+    findings.warning(lines, "gateway_key", "the enrolment token " + secret_problem(token.error()));
   if (own == *gateway)
     findings.warning(lines, "gateway_key", "is this device's own public key; name the gateway's .pub file", "key_file");
 }

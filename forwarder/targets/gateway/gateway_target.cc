@@ -294,6 +294,7 @@ class GatewayTarget::Exchange {
 GatewayTarget::GatewayTarget(GatewayTargetOptions options)
     : options_(std::move(options)),
       keys_(options_.bundles.key_file, options_.bundles.gateway_key),
+      claims_(options_.bundles.key_file, options_.bundles.gateway_key, options_.site),
       planner_(options_.bundles.compress) {}
 
 Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Report& report) {
@@ -303,7 +304,7 @@ Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Repo
     connected = true;
     return bundles.deliver(window, [&](std::size_t place, Outcome outcome) {
       call_failed_ = call_failed_ || !is_verdict(outcome);
-      report(place, std::move(outcome));
+      report(place, claims_.explained(std::move(outcome)));
     });
   });
   if (!connected) note_unsent(0, window.size());
@@ -322,7 +323,9 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
     HOLDFAST_TRY(connect());
     link_->choose_gateway(*channel, std::exchange(call_failed_, false));
     Exchange bundles(*this, *channel);
-    return work(bundles);
+    Result<void> result = claims_.explained(work(bundles));
+    claims_.send_if_due(*link_);
+    return result;
   };
   Result<void> result = run();
   call_failed_ = call_failed_ || !result.ok();

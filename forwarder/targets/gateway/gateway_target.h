@@ -22,6 +22,7 @@
 #include "forwarder/target_type.h"
 #include "forwarder/targets/gateway/bundle_planner.h"
 #include "forwarder/targets/gateway/channel_files.h"
+#include "forwarder/targets/gateway/claim_sender.h"
 #include "forwarder/targets/gateway/gateway_link.h"
 #include "forwarder/targets/gateway/http_gateway_options.h"
 
@@ -59,6 +60,7 @@ class GatewayTarget final : public Target {
   const GatewayTargetOptions options_;
   DeviceContext device_;
   ChannelFiles keys_;
+  ClaimSender claims_;
   BundlePlanner planner_;
   GatewayPatience patience_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made

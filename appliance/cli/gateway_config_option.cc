@@ -1,0 +1,69 @@
+#include "appliance/cli/gateway_config_option.h"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "appliance/cli/console.h"
+#include "appliance/cli/terminal_text.h"
+#include "appliance/setup/init_plan.h"
+
+namespace holdfast {
+namespace {
+
+bool has_config_variable() {
+  const char* file = std::getenv("HOLDFAST_CONFIG");
+  return file != nullptr && *file != '\0';
+}
+
+std::string packaged_gateway_config() {
+  return std::string(kServiceConfigDirectory) + '/' + kGatewayConfigFile;
+}
+
+// In a shared directory such as /tmp, another user could otherwise choose what the command reads and writes.
+bool belongs_to_caller(const std::filesystem::path& path) {
+  struct stat facts {};
+  return ::lstat(path.c_str(), &facts) == 0 && facts.st_uid == ::geteuid();
+}
+
+std::vector<std::string> nearby_gateway_configs() {
+  if (belongs_to_caller(kGatewayConfigFile)) return {kGatewayConfigFile};
+  std::vector<std::string> found;
+  std::error_code error;
+  for (std::filesystem::directory_iterator entry(".", error), end; !error && entry != end; entry.increment(error)) {
+    const std::filesystem::path directory = entry->path().filename();
+    if (belongs_to_caller(directory) && belongs_to_caller(directory / kGatewayConfigFile))
+      found.push_back(directory / kGatewayConfigFile);
+  }
+  return found;
+}
+
+}  // namespace
+
+void default_to_gateway_config(CLI::App& command) {
+  if (!has_config_variable()) command.get_option("--config")->default_str(packaged_gateway_config());
+}
+
+CommonOptions gateway_options(CommandTree& tree, const CLI::App& command) {
+  CommonOptions options = tree.common();
+  for (const CLI::App* level = &command; level != nullptr; level = level->get_parent()) {
+    const CLI::Option* option = level->get_option_no_throw("--config");
+    if (option != nullptr && option->count() > 0) return options;
+  }
+  if (has_config_variable()) return options;
+  options.config = packaged_gateway_config();
+  if (::access(options.config.c_str(), F_OK) == 0 || errno != ENOENT) return options;
+  const std::vector<std::string> nearby = nearby_gateway_configs();
+  if (nearby.size() == 1) options.config = nearby.front();
+  say(nearby.size() == 1 ? "holdfast: using " + escape_line(options.config)
+      : nearby.empty()   ? "holdfast: name the gateway's configuration with -c, or create one: `holdfast gateway init`"
+                         : "holdfast: several directories here have a gateway.toml; name one with -c");
+  return options;
+}
+
+}  // namespace holdfast
