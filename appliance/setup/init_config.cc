@@ -169,7 +169,7 @@ std::string initial_gateway_config(const InitPlan& plan) {
   out.set(has_tls ? "tls_key" : "#tls_key", has_tls ? plan.tls_key : "hub.key");
   out.set("#url", "nats://127.0.0.1:4222", "also receive bundles through this NATS server");
   out.entry(fmt::format("key_files = [{}]", config_string(kInitGatewayKeyFile)),
-            "back it up: every device is set to it");
+            "back it up: devices trust only this key");
   out.set("devices", kInitDevicesFile, "changed by `holdfast gateway add`, `accept` and `remove`");
   if (!plan.is_service) {
     out.line("\n[appliance]");

@@ -1,5 +1,6 @@
 #include "forwarder/bundle/refusal.h"
 
+#include "forwarder/enrolment_wait.h"
 #include "forwarder/former_site.h"
 
 namespace holdfast {
@@ -16,7 +17,7 @@ constexpr Code kBundleCodes[] = {
     {"bundle_malformed", "the bundle's content is invalid; report this as a bug"},
     {"bundle_too_large", "the bundle expands beyond its declared size or the limit; check the device"},
     {"gateway_key_unknown", "the gateway does not have the key in gateway_key; install its current public key"},
-    {"device_unknown", "the gateway does not know this device's key; add it to the gateway's devices file"},
+    {kDeviceUnknown, "the gateway does not know this device's key; add it to the gateway's devices file"},
     {kSiteRefused,
      "the device's key is not enrolled for its site, or its records have another device's site; the gateway's log "
      "names both sites and the remedy"},

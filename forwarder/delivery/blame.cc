@@ -4,6 +4,7 @@
 #include <string_view>
 #include <utility>
 
+#include "forwarder/enrolment_wait.h"
 #include "forwarder/partly_delivered.h"
 
 namespace holdfast {
@@ -47,6 +48,7 @@ Nanoseconds Blame::paid_at(std::size_t record_bytes) const {
 void Blame::extend(Pause& pause, std::optional<Nanoseconds> asked, Nanoseconds now) {
   BackoffOptions options = backlog_.window().backoff;
   if (link_.is_metered() && options.cap == BackoffOptions{}.cap) options.cap = kMeteredBackoffCap;
+  if (!link_.is_metered() && &pause == &streak_.outage) options = backoff_for(streak_.code, pause.failures(), options);
   pause.extend(options, random_(), asked, now);
 }
 

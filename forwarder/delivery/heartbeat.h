@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "forwarder/delivery/retry_wait.h"
+#include "forwarder/enrolment_wait.h"
 
 namespace holdfast {
 
@@ -33,7 +34,7 @@ class Heartbeat {
     if (every_) beat_at_ = now + *every_;
   }
   void failed(const char* code, bool metered, std::uint64_t random, Nanoseconds now) {
-    const BackoffOptions& options = metered ? kMeteredBackoff : kBackoff;
+    const BackoffOptions options = metered ? kMeteredBackoff : backoff_for(code, backoff_.failures(), kBackoff);
     code_ = code;
     retry_at_ = now + options.first + backoff_.next(options, random);
   }

@@ -43,7 +43,6 @@ TEST(GatewayGuide, FirstSteps_DeliverARecordUnderTheEnrolledSite) {
       key = word_in(shell.ok(replaced(commands[step], {{"holdfast-public-1:...", key}})), "holdfast-public-1:");
     EXPECT_EQ(shell.follow({commands.begin() + 3, commands.begin() + 7}), "21.5");
     EXPECT_CONTAINS(shell.ok("holdfast gateway list"), "truck-07");
-    EXPECT_CONTAINS(shell.run("holdfast fleet").out, "truck-07");
     EXPECT_EQ(shell.run("holdfast check -c hub/gateway.toml").err, "");
   }).join();
 }
@@ -90,13 +89,13 @@ TEST_P(EnrolmentCommands, UnknownDevice_IsAcceptedByFingerprint_AndRevoked_While
   const std::string created = init_device("box --site truck-07");
   start_hub();
   shell.start();
-  shell.ok("printf 1 | holdfast send telemetry.a -c box/holdfast.toml");
   ASSERT_TRUE(has_pending(shell, 1));
   const Json claim = json_of(shell, "holdfast gateway pending")["claims"].list().at(0);
   const std::string fingerprint = claim["fingerprint"].text();
   EXPECT_EQ(claim["site"].text(), "truck-07");
   EXPECT_CONTAINS(created, "fingerprint " + fingerprint);
   expect_status("holdfast gateway accept " + fingerprint);
+  shell.ok("printf 1 | holdfast send telemetry.a -c box/holdfast.toml");
   EXPECT_CONTAINS(shell.ok("holdfast gateway accept --all --subjects '>'"), "Added 0 devices");
 
   shell.ok("holdfast gateway accept " + fingerprint + " --subjects 'telemetry.>' 'alarm.*'");

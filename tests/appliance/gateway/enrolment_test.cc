@@ -5,12 +5,14 @@
 
 #include <cmath>
 #include <list>
+#include <random>
 #include <sstream>
 #include <thread>
 
 #include "appliance/gateway/claim_acceptance.h"
 #include "appliance/gateway/claim_receiver.h"
 #include "forwarder/bundle/claim_files.h"
+#include "forwarder/delivery/heartbeat.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/targets/gateway/claim_sender.h"
 #include "tests/appliance/gateway/enrolled.h"
@@ -347,6 +349,23 @@ TEST_F(Enrolment, OnlyAGeneratedSite_MayDifferFromTheEnrolledOne) {
   };
   EXPECT_EQ(site_at_hub(provisional_site("host", truck.key.public_key())), "truck-07");
   EXPECT_EQ(site_at_hub(provisional_site("host", office.public_key())), "site_refused");
+}
+
+TEST(EnrolmentWait, UnknownDevice_AsksOftenAtFirst_ButNotOnABudget) {
+  const auto longest_wait = [](const char* code, bool metered, int failures) {
+    Heartbeat heartbeat(true, std::nullopt, 0s);
+    std::mt19937_64 random(failures);
+    Nanoseconds longest(0);
+    for (int count = 0; count < failures; ++count) {
+      heartbeat.failed(code, metered, random(), 0s);
+      longest = std::max(longest, heartbeat.due(true, true));
+    }
+    return longest;
+  };
+  EXPECT_LE(longest_wait(kDeviceUnknown, false, 360), 11s);
+  EXPECT_GT(longest_wait(kDeviceUnknown, false, 400), 1min);
+  EXPECT_GT(longest_wait(kDeviceUnknown, true, 1), 1min);
+  EXPECT_GT(longest_wait("unreachable", false, 40), 1min);
 }
 
 // Replies to every message with one refusal.
