@@ -9,6 +9,7 @@ namespace holdfast {
 namespace {
 
 constexpr BackoffOptions kUntrackedBackoff{.first = std::chrono::minutes(2), .cap = std::chrono::hours(1)};
+constexpr std::size_t kFullWeightBytes = 256U << 10, kWeightDivisor = 16;
 
 void unload(TrackedRecord& pending) {
   if (!std::exchange(pending.loaded, false)) return;
@@ -60,10 +61,29 @@ bool Backlog::may_join(const TrackedRecord& pending) const {
          !subjects_in_retry_.contains(subject) && std::ranges::none_of(parked_, forbids);
 }
 
+bool Backlog::waits_for_transfers(const DueRecord& record) const {
+  const std::size_t before = bytes_in_transfers_.at(is_urgent(record) ? 1 : 0);
+  if (before == 0) return false;
+  return before + record.bytes > std::min(link_.resumable()->transfer_window(), window().bytes) &&
+         link_.goes_in_parts(record.bytes);
+}
+
+// What a record takes of the window for reading ahead. Where records go in parts, a very large one waits without its
+// payload, so that those behind it are read too. It still counts, because reading it takes time.
+std::size_t Backlog::weight(const DueRecord& record) const {
+  if (link_.resumable() == nullptr || record.bytes <= kFullWeightBytes) return record.bytes;
+  return std::min(std::max(kFullWeightBytes, record.bytes / kWeightDivisor), window().bytes / 2);
+}
+
+bool Backlog::has_reduced_weight() const {
+  return std::ranges::any_of(usage_, [](const Usage& usage) { return usage.weight < usage.bytes; });
+}
+
 void Backlog::count(const TrackedRecord& pending, bool add) {
   Usage& usage = usage_.at(place_of(pending.mark()).first);
-  usage = add ? Usage{usage.records + 1, usage.bytes + pending.record.bytes}
-              : Usage{usage.records - 1, usage.bytes - pending.record.bytes};
+  const DueRecord& record = pending.record;
+  usage = add ? Usage{usage.records + 1, usage.bytes + record.bytes, usage.weight + weight(record)}
+              : Usage{usage.records - 1, usage.bytes - record.bytes, usage.weight - weight(record)};
 }
 
 Backlog::Records::iterator Backlog::erase(Records::iterator at) {
@@ -100,6 +120,7 @@ void Backlog::place(TrackedRecord pending) {
     if (is_newest && !window().keep_order) keep_as_newest(lane->newest, std::move(pending));
     return;
   }
+  if (weight(pending.record) < pending.record.bytes && has_reduced_weight()) unload(pending);
   count(pending, true);
   const Place at = place_of(pending.mark());
   TrackedRecord& ready = ready_.emplace_hint(ready_.end(), at, std::move(pending))->second;
@@ -174,14 +195,16 @@ void Backlog::limit_payloads() {
   std::size_t bytes = bytes_in_flight_;
   for (auto& [place, pending] : ready_) {
     const bool is_only = bytes == 0;
-    bytes += pending.record.bytes;
+    bytes += weight(pending.record);
     if (bytes > most && !is_only) unload(pending);
   }
 }
 
 void Backlog::send(TrackedRecord& pending) {
   if (pending.parked) count(pending, true);
-  bytes_in_flight_ += pending.record.bytes;
+  pending.in_parts = link_.goes_in_parts(pending.record.bytes);
+  (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) +=
+      pending.record.bytes;
   if (window().keep_order) subjects_in_flight_.insert(pending.record.envelope.subject);
   if (window().keep_order && pending.parked) subjects_in_retry_.insert(pending.record.envelope.subject);
   in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
@@ -189,7 +212,8 @@ void Backlog::send(TrackedRecord& pending) {
 
 void Backlog::land(TrackedRecord& pending) {
   count(pending, false);
-  bytes_in_flight_ -= pending.record.bytes;
+  (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) -=
+      pending.record.bytes;
   if (window().keep_order) subjects_in_flight_.erase(subjects_in_flight_.find(pending.record.envelope.subject));
   subjects_in_retry_.erase(pending.record.envelope.subject);
   unload(pending);

@@ -61,7 +61,9 @@ class Backlog {
   Lane* lane_of(const DueRecord& record);
   FreshShare* fresh() { return fresh_ ? &*fresh_ : nullptr; }
   const Records& in_flight() const { return in_flight_; }
-  std::size_t bytes_in_flight() const { return bytes_in_flight_; }
+  std::size_t bytes_in_flight() const { return bytes_in_flight_; }  // without transfers
+  // Whether the record would go in parts, and earlier transfers leave no space for it (D9).
+  bool waits_for_transfers(const DueRecord& record) const;
   bool is_in_flight(std::string_view subject) const { return subjects_in_flight_.contains(subject); }  // keep_order
   // Whether a ready record may go although its subject is in flight (D5).
   bool may_join(const TrackedRecord& pending) const;
@@ -129,6 +131,7 @@ class Backlog {
 
   struct Usage {
     std::size_t records = 0, bytes = 0;
+    std::size_t weight = 0;  // see weight()
   };
   struct Room {
     Priority priorities = 0;  // records below this priority may be read
@@ -161,6 +164,8 @@ class Backlog {
   void skip(Skipped& group, Sequence sequence);
   void keep_as_newest(std::optional<Mark>& newest, TrackedRecord pending);
   void drop_if_untried(Mark mark);
+  std::size_t weight(const DueRecord& record) const;
+  bool has_reduced_weight() const;
   void count(const TrackedRecord& pending, bool add);
   Records::iterator erase(Records::iterator at);
   void forget(TrackedRecord& pending);
@@ -184,6 +189,7 @@ class Backlog {
   std::vector<Records::node_type> landed_;  // the target may still look at them
   std::array<Usage, kPriorities> usage_{};  // of ready records and those in flight, by the first part of their place
   std::size_t bytes_in_flight_ = 0;
+  std::array<std::size_t, 2> bytes_in_transfers_{};  // ordinary and urgent
   std::multiset<std::string_view> subjects_in_flight_;
   std::set<std::string_view> subjects_in_retry_;    // those of them whose record is a parked one
   Sequence put_back_until_ = 0, singly_until_ = 0;  // of joined records that have failed once, and twice

@@ -69,7 +69,7 @@ Backlog::Room Backlog::room(std::size_t ordinary_limit) const {
   Room room;
   Usage used;
   for (Priority priority = 0; priority < kPriorities; ++priority) {
-    used = {used.records + usage_.at(priority).records, used.bytes + usage_.at(priority).bytes};
+    used = {used.records + usage_.at(priority).records, used.bytes + usage_.at(priority).weight};
     const std::size_t limit = by_priority && priority <= kUrgentPriority ? window().records : ordinary_limit;
     if (seeks_small_) used = {ready_.size() < window().held ? 0 : limit, 0};
     if (used.records >= limit || used.bytes >= window().bytes) break;

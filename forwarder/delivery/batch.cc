@@ -16,6 +16,17 @@ constexpr std::size_t kLongestBatch = 8192, kUrgentPlaces = 256;
 // has been open for kSlowRecord, because everything else would have to wait for that one.
 constexpr Nanoseconds kGrowsFor = std::chrono::seconds(30), kSlowRecord = std::chrono::seconds(12);
 constexpr Nanoseconds kUrgentPassEvery = std::chrono::seconds(5);  // so often an alarm need not wait for the rate
+// A transfer pauses so that its batch can end: after the first time, or after the second if few places are left.
+constexpr Nanoseconds kLongestTransfer = std::chrono::minutes(5), kShortestTransfer = std::chrono::seconds(10);
+constexpr std::size_t kOfferBytes = 512;
+
+// What the uplink is asked for in place of a record that goes in parts.
+DueRecord message_of(const DueRecord& record, std::size_t bytes) {
+  DueRecord message;
+  message.priority = record.priority;
+  message.bytes = bytes;
+  return message;
+}
 
 }  // namespace
 
@@ -37,12 +48,14 @@ Result<void> Batch::fill(Nanoseconds now) {
     TrackedRecord* pending = scheduler_.next(now);
     if (pending == nullptr || !takes(*pending, now)) break;
     const std::size_t bytes = adapts_to_link_ ? target_.wire_bytes(pending->record) : 0;
-    const auto slot = limit_.find_slot(bytes, is_urgent(pending->record), now);
+    const bool in_parts = link_.goes_in_parts(pending->record.bytes), urgent = is_urgent(pending->record);
+    if (in_parts && should_pause(now)) break;
+    const auto slot = in_parts ? FlightLimit::Slot{0, urgent} : limit_.find_slot(bytes, urgent, now);
     if (!slot) break;
     const Result<bool> loaded = backlog_.load(*pending);
     if (!loaded.ok()) return loaded.error();
     if (!*loaded) continue;
-    if (!admit(*pending, now)) break;
+    if (!admit(*pending, in_parts, now)) break;
     add(*pending, *slot, now);
   }
   return {};
@@ -59,10 +72,12 @@ bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
 }
 
 // A test must not be delayed by the rate, and nor should an alarm.
-bool Batch::admit(const TrackedRecord& pending, Nanoseconds now) {
+bool Batch::admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now) {
   if (link_.uplinks() == nullptr) return true;
   const bool passes = is_urgent(pending.record) && !pending.is_large() && now >= next_urgent_pass_;
-  const auto wait = link_.uplinks()->admit(pending.record, passes || blame_.is_down());
+  const DueRecord offer = message_of(pending.record, kOfferBytes);
+  const auto wait = link_.uplinks()->admit(in_parts ? offer : pending.record, passes || blame_.is_down());
+  if (in_parts && wait == Nanoseconds(0)) link_.uplinks()->reported(offer.bytes, false, true);
   if (wait != Nanoseconds(0)) rate_wait_ = wait;
   if (wait == Nanoseconds(0) && passes) next_urgent_pass_ = now + kUrgentPassEvery;
   return wait == Nanoseconds(0);
@@ -85,6 +100,41 @@ void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanosecon
   deliveries_.push_back({&pending.record, wire_key(pending.record.key), pending.record.former_site});
 }
 
+TransferControl::Grant Batch::admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) {
+  const DueRecord& record = record_at(place);
+  TargetLink* uplinks = link_.uplinks();
+  for (std::size_t bytes = most;; bytes = std::max(bytes / 2, least)) {
+    std::optional<Nanoseconds> wait = Nanoseconds(0);
+    if (uplinks != nullptr)
+      wait = link_.fits_part(bytes, left, is_urgent(record)) ? uplinks->admit(message_of(record, bytes), false)
+                                                             : std::nullopt;
+    if (wait == Nanoseconds(0)) {
+      ++open_parts_;
+      return {bytes};
+    }
+    if (wait && wait != kNever) return {};
+    // What is in flight was paid for in advance, and may cost less. With nothing there, waiting would not help.
+    const bool has_others = open_parts_ > 0 || backlog_.bytes_in_flight() > 0;
+    if (wait || has_others || bytes <= least) return {.must_pause = !has_others};
+  }
+}
+
+void Batch::end_part(std::size_t place, std::size_t granted, bool arrived) {
+  --open_parts_;
+  if (TargetLink* uplinks = link_.uplinks()) uplinks->reported(granted, arrived, false);
+  Entry& entry = entries_.at(place);
+  if (!arrived || entry.is_reported || std::exchange(entry.has_progressed, true)) return;
+  has_progressed_ = true;
+  blame_.record_progressed(entry.attempt);
+  scheduler_.reconsider();
+}
+
+bool Batch::should_pause(Nanoseconds now) const {
+  if (entries_.empty()) return false;
+  const bool lacks_places = deliveries_.size() + kUrgentPlaces >= deliveries_.capacity();
+  return target_hold_ || now - entries_.front().sent_at >= (lacks_places ? kShortestTransfer : kLongestTransfer);
+}
+
 void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;
@@ -93,13 +143,15 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   const bool is_partial = is_partly_delivered(outcome) && !backlog_.window().keep_order;
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
   const bool is_final = outcome.kind == OutcomeKind::rejected && pending.failures.has_proof(blame_.accepted());
+  // While parts arrive, a cut is the link's fault and no record's.
+  if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
   // The target may know better by now how well the record compresses.
   const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial);
   limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,
                   now - entry.sent_at, now);
-  if (TargetLink* uplinks = link_.uplinks())
+  if (TargetLink* uplinks = pending.in_parts ? nullptr : link_.uplinks())
     uplinks->reported(pending.record.bytes, is_accepted(outcome), was_not_tried);
   if (entry.in_retry_share) link_.note_waste(0, -entry.attempt.cost);
   if (entry.has_failed) {
@@ -155,7 +207,7 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
     is_cut = is_cut || !entries_[place].is_reported;
     report(place, silence, now);
   }
-  const bool any_accepted = blame_.accepted() > accepted_before_;
+  const bool any_accepted = std::exchange(has_progressed_, false) || blame_.accepted() > accepted_before_;
   const std::int64_t cost = account_for_waste(link_.uplinks() ? link_.uplinks()->landed() : 0);
   if (!any_accepted) blame_.batch_failed(cost, now);
   if (is_cut || named) {

@@ -29,6 +29,11 @@ class Batch {
 
   // Returns false if that was known already.
   bool note_unsent(std::size_t place) { return !std::exchange(entries_.at(place).is_unsent, true); }
+  // For transfers (D9), as in TransferControl.
+  TransferControl::Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left);
+  void end_part(std::size_t place, std::size_t granted, bool arrived);
+  bool should_pause(Nanoseconds now) const;
+  void note_paused(std::size_t place) { entries_.at(place).is_unsent = true; }
   // A second outcome for a place changes nothing.
   void report(std::size_t place, const Outcome& outcome, Nanoseconds now);
   // Records without an outcome count against the target, whatever `result` says.
@@ -46,10 +51,11 @@ class Batch {
     std::optional<std::int64_t> retried_in{};  // the budget period, for a retry on a budget
     bool in_retry_share = false, is_unsent = false, is_reported = false;
     bool has_failed = false, is_charged = false;  // after leaving the device
+    bool has_progressed = false;
   };
 
   bool takes(const TrackedRecord& pending, Nanoseconds now);
-  bool admit(const TrackedRecord& pending, Nanoseconds now);
+  bool admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
   std::int64_t account_for_waste(std::int64_t measured);
@@ -66,6 +72,8 @@ class Batch {
   std::vector<Delivery> deliveries_;
   std::size_t oldest_open_ = 0;  // every entry before it has its outcome
   std::uint64_t accepted_before_ = 0;
+  bool has_progressed_ = false;  // a part has arrived
+  std::size_t open_parts_ = 0;
   std::optional<Outcome> target_hold_;  // the one with the longest wait
   std::optional<Nanoseconds> rate_wait_;
   Nanoseconds next_urgent_pass_{0};

@@ -6,6 +6,7 @@
 
 #include "forwarder/enrolment_wait.h"
 #include "forwarder/partly_delivered.h"
+#include "forwarder/size_holds.h"
 
 namespace holdfast {
 namespace {
@@ -26,7 +27,7 @@ const char* code_for_status(const Outcome& outcome) {
 // The lane that a failure may be about. `is_cut`: there was no response.
 std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_cut) {
   std::string name;
-  if (is_cut) name = size_lane(record);
+  if (is_cut || is_size_hold(outcome.state)) name = size_lane(record);
   if (outcome.state == std::string_view(kSiteRefused)) name = site_lane(record);
   return name.empty() ? record.envelope.subject : name;
 }
@@ -95,9 +96,27 @@ void Blame::record_accepted(const SendAttempt& attempt) {
       if (!lane.partly_delivered.empty()) lane.pause.skip(false);
     }
   }
+  end_streak();
+}
+
+void Blame::end_streak() {
   if (*streak_.code == '\0') return;
   backlog_.note_recovery(holds_new_records());
   streak_ = {};
+}
+
+// It ends the attempt's role as a test, but is no proof against another record. A rejection must still be confirmed.
+void Blame::record_progressed(SendAttempt& attempt) {
+  end_attempt(attempt);
+  attempt.tests_target = attempt.tests_lane = false;
+  TrackedRecord& pending = *attempt.pending;
+  if (pending.failures.rejections == 0) pending.failures = {};
+  Lanes& lanes = backlog_.lanes();
+  for (auto lane = find_lane(lanes, pending.record); lane != lanes.end() && !lane->second.is_blocked;) {
+    backlog_.release_lane(lane);
+    lane = find_lane(lanes, pending.record);
+  }
+  end_streak();
 }
 
 void Blame::record_quarantined(const SendAttempt& attempt) {

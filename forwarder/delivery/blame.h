@@ -64,6 +64,9 @@ class Blame {
   bool record_unanswered(const SendAttempt& attempt, bool was_alone, const char* code, Nanoseconds now);
   void record_unsent(const SendAttempt& attempt);
 
+  // Before one of those five, and at most once: a part of the record has arrived (D9).
+  void record_progressed(SendAttempt& attempt);
+
   // A batch ended without an accepted record. `cost` is zero if no record left the device.
   void batch_failed(std::int64_t cost, Nanoseconds now);
   void target_down(const char* code, std::optional<Nanoseconds> asked, Nanoseconds now);
@@ -92,6 +95,7 @@ class Blame {
   };
 
   Lane* end_attempt(const SendAttempt& attempt);
+  void end_streak();
   TrackedRecord charge(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
   bool hold(const std::string& name, const Outcome& outcome, Nanoseconds now);
   void block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now);

@@ -43,6 +43,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
     const DueRecord& record = batch_.record_at(place);
     if (batch_.note_unsent(place) && options_.sent) options_.sent->withdraw({record.sequence, record.priority});
   });
+  if (ResumableTarget* resumable = link_.resumable()) resumable->set_control(this);
   status_.link = link_.status();
   if (options_.by_stick_only) status_.link.wait = LinkWait::stick;
   status_.target = options_.name;
@@ -232,6 +233,10 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   batch_.report(place, outcome, now);
   const bool is_due = batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
+}
+
+bool Forwarder::should_pause() {
+  return held_ || finishing_ || !spool_result_.ok() || batch_.should_pause(clock_.monotonic());
 }
 
 // What was reported is settled before anything is read, or it would be read again.

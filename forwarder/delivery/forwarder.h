@@ -38,11 +38,11 @@ struct ForwarderOptions {
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
 };
 
-class Forwarder {
+class Forwarder : private TransferControl {
  public:
   // `seed` is that of the jitter: another for every box and target.
   Forwarder(Spool& spool, Target& target, const Clock& clock, ForwarderOptions options, std::uint64_t seed);
-  ~Forwarder();
+  ~Forwarder() override;
 
   // One round. Returns how long nothing will be to do, at most a minute; the caller sleeps no longer, and not on when
   // the spool's on_due or on_wake calls: a call that comes while a step runs is for the next sleep. Only the spool
@@ -77,6 +77,12 @@ class Forwarder {
   Result<void> deliver();
   std::span<const Delivery> grow();
   void report(std::size_t place, const Outcome& outcome);
+  Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) override {
+    return batch_.admit_part(place, least, most, left);
+  }
+  void end_part(std::size_t place, std::size_t granted, bool arrived) override { batch_.end_part(place, granted, arrived); }
+  bool should_pause() override;
+  void note_paused(std::size_t place) override { batch_.note_paused(place); }
   Result<void> catch_up();
   void note_sent(std::size_t first_place);
   Result<void> note_stall();

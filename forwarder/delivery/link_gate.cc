@@ -8,6 +8,7 @@ namespace {
 constexpr Nanoseconds kIdleBeforeDisconnect = std::chrono::seconds(2);  // bridges the pauses within a burst
 // A link that flaps must not cause a paid connection attempt each time.
 constexpr Nanoseconds kStableAfter = std::chrono::seconds(30), kBackoffEndsEvery = std::chrono::minutes(10);
+constexpr std::int64_t kRetrySharesKeptFromTransfers = 2;
 
 }  // namespace
 
@@ -40,6 +41,26 @@ bool LinkGate::backoff_ends(bool returned, Nanoseconds now) {
   returned_at_.reset();
   if (stable) backoff_ended_at_ = now;
   return true;
+}
+
+// A transfer that cannot finish in this period leaves a fifth of the budget to the records that come later.
+std::size_t LinkGate::least_to_continue(std::size_t bytes, std::size_t left, bool urgent) const {
+  const auto share = urgent ? std::nullopt : retry_share();
+  const auto kept = static_cast<std::uint64_t>(share ? kRetrySharesKeptFromTransfers * share->bytes : 0);
+  return static_cast<std::size_t>(std::min<std::uint64_t>(left, bytes + kept));
+}
+
+BudgetFit LinkGate::fit(std::size_t bytes, bool urgent) const {
+  if (!is_metered()) return BudgetFit::fits;
+  return link_->fit(goes_in_parts(bytes) ? least_to_continue(kLargeRecordBytes, bytes, urgent) : bytes, urgent);
+}
+
+bool LinkGate::fits_part(std::size_t bytes, std::size_t left, bool urgent) const {
+  return !is_metered() || link_->fit(least_to_continue(bytes, left, urgent), urgent) == BudgetFit::fits;
+}
+
+std::int64_t LinkGate::needed(std::size_t bytes) const {
+  return whole_cost(goes_in_parts(bytes) ? least_to_continue(kLargeRecordBytes, bytes, false) : bytes);
 }
 
 void LinkGate::close_if_idle() {

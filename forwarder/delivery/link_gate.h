@@ -3,11 +3,13 @@
 // Threads: the forwarder's. The target and the clock outlive it.
 #pragma once
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 
 #include "forwarder/delivery/carried_records.h"
-#include "forwarder/target.h"
+#include "forwarder/resumable_target.h"
+#include "forwarder/send_queue.h"
 #include "forwarder/uplink/target_link.h"
 
 namespace holdfast {
@@ -34,11 +36,19 @@ class LinkGate {
   const UplinkAccess& access() const { return choice_.access; }
   const LinkStatus& status() const { return status_; }
 
-  BudgetFit fit(std::size_t bytes, bool urgent) const {
-    return is_metered() ? link_->fit(bytes, urgent) : BudgetFit::fits;
+  ResumableTarget* resumable() const { return resumable_; }  // null for other targets
+  bool goes_in_parts(std::size_t bytes) const { return resumable_ != nullptr && resumable_->goes_in_parts(bytes); }
+
+  // For a record of this stored size. One that goes in parts needs only enough to make progress (D9).
+  BudgetFit fit(std::size_t bytes, bool urgent) const;
+  // Whether a part may be sent, of a record that still needs `left` bytes.
+  bool fits_part(std::size_t bytes, std::size_t left, bool urgent) const;
+  // The least that the budget must have left for that record.
+  std::int64_t needed(std::size_t bytes) const;
+  // What a failed attempt would waste on the link. The parts that arrive are not wasted.
+  std::int64_t cost(std::size_t bytes) const {
+    return whole_cost(goes_in_parts(bytes) ? std::min(bytes, kLargeRecordBytes) : bytes);
   }
-  // What an attempt would cost on the link, for a record of this stored size.
-  std::int64_t cost(std::size_t bytes) const { return link_ ? link_->cost(bytes) : static_cast<std::int64_t>(bytes); }
   std::optional<RetryShare> retry_share() const { return is_metered() ? choice_.uplink->retry_share() : std::nullopt; }
   void note_waste(std::int64_t bytes, std::int64_t of_retry_share) const {
     if (is_metered()) choice_.uplink->note_waste(bytes, of_retry_share);
@@ -50,11 +60,16 @@ class LinkGate {
   std::uint64_t stick_releases() const { return carried_ && is_metered() ? carried_->releases() : 0; }
 
  private:
+  std::int64_t whole_cost(std::size_t bytes) const {
+    return link_ ? link_->cost(bytes) : static_cast<std::int64_t>(bytes);
+  }
+  std::size_t least_to_continue(std::size_t bytes, std::size_t left, bool urgent) const;
   bool backoff_ends(bool returned, Nanoseconds now);
   void disconnect();
 
   const std::shared_ptr<TargetLink> link_;
   Target& target_;
+  ResumableTarget* const resumable_ = dynamic_cast<ResumableTarget*>(&target_);
   const Clock& clock_;
   const std::shared_ptr<CarriedRecords> carried_;
   LinkChoice choice_;

@@ -129,8 +129,9 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
       continue;
     }
     const std::string& subject = pending.record.envelope.subject;
-    if (backlog_.is_in_flight(subject) && (!backlog_.may_join(pending) || waiting.contains(subject))) {
-      waiting.insert(subject);
+    if (waiting.contains(subject) || (backlog_.is_in_flight(subject) && !backlog_.may_join(pending)) ||
+        backlog_.waits_for_transfers(pending.record)) {
+      if (backlog_.window().keep_order) waiting.insert(subject);
       continue;
     }
     if (!backlog_.skip_if_over_budget(pending)) return &pending;
@@ -196,6 +197,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const bool urgent = is_urgent(record), is_new_urgent = urgent && pending.is_untried();
   if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
   if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
+  if (backlog_.waits_for_transfers(record)) return kNever;
   if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
   // A smaller test may be about to be read.
   if (link_.is_metered() && pending.is_large() && !urgent && backlog_.seeks_small()) return kNever;

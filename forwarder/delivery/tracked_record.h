@@ -45,6 +45,7 @@ struct TrackedRecord {
   bool is_newest = false;     // it was taken from the end of the backlog for a test
   bool was_skipped = false;   // it counts in Lane::skipped
   bool is_returning = false;  // it had failed, was no longer tracked singly, and has been read again
+  bool in_parts = false;      // while in flight: it is a transfer (D9)
 
   Mark mark() const { return {record.sequence, record.priority}; }
   bool is_large() const { return record.bytes >= kLargeRecordBytes; }
