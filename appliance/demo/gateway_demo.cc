@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <fstream>
+#include <random>
 #include <utility>
 
 #include "appliance/base/json.h"
@@ -18,6 +19,8 @@ namespace holdfast {
 namespace {
 
 constexpr Nanoseconds kGatewayDemoStepLimit = std::chrono::minutes(3);
+constexpr std::size_t kDemoPhotoBytes = 1'000'000;  // the edge server's default max_payload allows it
+constexpr std::uint64_t kAnswersBeforeDemoCut = 5;  // the offer's, and those of the first parts
 
 class GatewayDemo {
  public:
@@ -45,11 +48,14 @@ class GatewayDemo {
     HOLDFAST_TRY(deliver("direct", *direct_link_, *direct_stream_));
     announce("delivering the same readings in bundles");
     HOLDFAST_TRY(deliver("bundles", *bundle_link_, *bundle_stream_));
-    return await("the last receipt", [&] { return count("delivered") == options_.messages; });
+    HOLDFAST_TRY(await("the last receipt", [&] { return count("delivered") == options_.messages; }));
+    direct_bytes_ = bytes_over(*direct_link_);
+    bundled_bytes_ = bytes_over(*bundle_link_);
+    return send_photo();
   }
 
   void print_result() const {
-    const std::uint64_t direct = bytes_over(*direct_link_), bundled = bytes_over(*bundle_link_);
+    const std::uint64_t direct = direct_bytes_, bundled = bundled_bytes_;
     const std::uint64_t saved = direct - std::min(direct, bundled);
     std::FILE* table = options_.json ? stderr : stdout;
     fmt::print(table, "\n  {:<26}{:>14}{:>14}\n", "", "bytes", "per reading");
@@ -60,10 +66,18 @@ class GatewayDemo {
     }
     fmt::print(table, "\n  All {} readings arrived both ways. The gateway saved {} bytes ({}%).\n",
                count_text(options_.messages), count_text(saved), saved * 100 / direct);
+    fmt::print(table, "  A photo of {} bytes was cut after {}, resumed, and arrived for {} in all.\n",
+               count_text(kDemoPhotoBytes), count_text(photo_cut_at_), count_text(photo_uplink_bytes_));
     fmt::print(table, "  Uplink bytes are TCP payload in both directions, without TLS.\n");
-    const Json figures = Json::Fields{{"messages", options_.messages}, {"payload_bytes", payload_bytes_},
-                                      {"direct_bytes", direct},        {"gateway_bytes", bundled},
-                                      {"saved_bytes", saved},          {"ok", true}};
+    const Json figures = Json::Fields{{"messages", options_.messages},
+                                      {"payload_bytes", payload_bytes_},
+                                      {"direct_bytes", direct},
+                                      {"gateway_bytes", bundled},
+                                      {"saved_bytes", saved},
+                                      {"photo_bytes", std::uint64_t{kDemoPhotoBytes}},
+                                      {"photo_cut_at", photo_cut_at_},
+                                      {"photo_uplink_bytes", photo_uplink_bytes_},
+                                      {"ok", true}};
     if (options_.json) fmt::print("{}\n", json_text(figures));
   }
 
@@ -166,6 +180,26 @@ class GatewayDemo {
     });
   }
 
+  Result<void> send_photo() {
+    announce(fmt::format("sending a photo of {} bytes through the gateway", count_text(kDemoPhotoBytes)));
+    bundle_link_->set({FaultKind::cut, kAnswersBeforeDemoCut});
+    const auto photo = [](std::uint64_t) {
+      Reading made{"telemetry.photo", std::string(kDemoPhotoBytes, '\0')};
+      std::mt19937 random(std::random_device{}());
+      for (char& byte : made.payload) byte = static_cast<char>(random());
+      return made;
+    };
+    HOLDFAST_TRY(edge_->publish_each(1, photo, [](std::uint64_t) { return true; }));
+    HOLDFAST_TRY(await("the uplink to be cut", [&] { return bundle_link_->counts().cut > 0; }));
+    photo_cut_at_ = bytes_over(*bundle_link_) - bundled_bytes_;
+    announce(fmt::format("uplink cut after {} bytes", count_text(photo_cut_at_)));
+    announce("uplink up: the photo continues where it was cut");
+    bundle_link_->set({});
+    HOLDFAST_TRY(await("the photo", [&] { return count("delivered") > options_.messages; }));
+    photo_uplink_bytes_ = bytes_over(*bundle_link_) - bundled_bytes_;
+    return {};
+  }
+
   const DemoOptions& options_;
   const std::string nats_server_, directory_;
   const std::stop_token stop_;
@@ -173,7 +207,8 @@ class GatewayDemo {
   ChildProcess edge_server_, hub_server_, gateway_, device_;
   std::unique_ptr<DemoStream> edge_, direct_stream_, bundle_stream_;
   std::unique_ptr<FaultProxy> direct_link_, bundle_link_;
-  std::uint64_t payload_bytes_ = 0;
+  std::uint64_t payload_bytes_ = 0, direct_bytes_ = 0, bundled_bytes_ = 0;
+  std::uint64_t photo_cut_at_ = 0, photo_uplink_bytes_ = 0;
 };
 
 }  // namespace

@@ -33,6 +33,9 @@ TEST(Demo, Gateway_PrintsTheBytesSaved) {
   EXPECT_LT(bundled, (*figures)["payload_bytes"].count());
   EXPECT_LT(bundled * 10, direct);
   EXPECT_EQ((*figures)["saved_bytes"].count(), direct - bundled);
+  const std::uint64_t photo = (*figures)["photo_bytes"].count(), cut_at = (*figures)["photo_cut_at"].count();
+  EXPECT_TRUE(cut_at > photo / 10 && cut_at < photo) << cut_at;
+  EXPECT_LT((*figures)["photo_uplink_bytes"].count(), photo + cut_at / 2);
   EXPECT_NE(demo.err.find("The gateway saved"), std::string::npos) << demo.err;
 }
 
