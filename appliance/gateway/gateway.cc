@@ -43,6 +43,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
           config, sender_check(), readiness_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
       relay_(config, RelayMode::live, make),
+      parts_(config, authenticator, part_queue_, relay_, part_hooks()),
       opener_([this] { open_bundles(); }) {
   (void)::pthread_setname_np(opener_.native_handle(), "open bundles");
   readiness_.test_targets_with([this] { return !stopping_ && !relay_.has_failing_target(); });
@@ -86,7 +87,8 @@ void Gateway::receive(std::uint64_t request, ByteView message) {
   auto memory = std::make_shared<MemoryBudget::Lease>(memory_, device);
   if (!memory->resize(message.size() + kReceivedBookkeeping))
     return refuse(request, {Refusal::gateway_busy, false, clear_refusal(Refusal::gateway_busy), device, ""});
-  queue_.add({request, device, Bytes(message.begin(), message.end()), std::move(memory)});
+  BundleQueue& queue = is_offer_or_part(message) ? part_queue_ : queue_;
+  queue.add({request, device, Bytes(message.begin(), message.end()), std::move(memory)});
 }
 
 void Gateway::open_bundles() {
@@ -134,6 +136,24 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
   requests_.reply(request, bundle.receipt(std::move(outcomes)));
 }
 
+PartService::Hooks Gateway::part_hooks() {
+  PartService::Hooks hooks;
+  hooks.reply = [this](std::uint64_t request, Bytes reply) { requests_.reply(request, std::move(reply)); };
+  hooks.refuse = [this](std::uint64_t request, RefusedBundle refused) { refuse(request, std::move(refused)); };
+  hooks.opened = [this](const AuthenticBundle& sender, std::size_t bytes) {
+    bundle_bytes_ += bytes;
+    fleet_.note_bundle(sender.device.key, sender.device.site, std::nullopt);
+    key_sites_.note(sender, *authenticator_.devices(), Progress::now());
+  };
+  hooks.joined = [this] { ++records_; };
+  hooks.concluded = [this](const AuthenticBundle& sender, const Outcome& outcome) {
+    if (!is_verdict(outcome)) readiness_.note_failure(sender.channel.device());
+    if (is_refused_on_arrival(outcome.state))
+      refusals_.note(outcome.state, sender.channel.device(), sender.device.site, {}, outcome.detail);
+  };
+  return hooks;
+}
+
 bool Gateway::is_hung() const {
   return opening_.overdue(Progress::now()) || relay_.longest_silence() > kSyncBound;
 }
@@ -166,6 +186,7 @@ GatewayStatus Gateway::status() const {
                                   table->problems().front().line),
                       "`holdfast check` lists them"});
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
+  if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (std::string problem = fleet_.problem(); !problem.empty())
     alerts.push_back({kFleetBucketAlert, "", std::move(problem), kFleetBucketAction});

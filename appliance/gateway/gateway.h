@@ -17,6 +17,7 @@
 #include "appliance/gateway/bundle_queue.h"
 #include "appliance/gateway/claim_receiver.h"
 #include "appliance/gateway/gateway_readiness.h"
+#include "appliance/gateway/part_service.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay.h"
@@ -68,6 +69,7 @@ class Gateway {
   void open_bundles();
   void open(ReceivedBundle received);
   void refuse(std::uint64_t request, RefusedBundle refused);
+  PartService::Hooks part_hooks();
   void complete(std::uint64_t request, const AuthenticBundle& bundle, std::vector<Outcome> outcomes);
 
   const Authenticator& authenticator_;
@@ -81,11 +83,12 @@ class Gateway {
   SharedKeySites key_sites_;
   ProbeRefusals probes_;
   MemoryBudget memory_{kGatewayMemoryBytes};
-  BundleQueue queue_;
+  BundleQueue queue_, part_queue_;
   FleetService fleet_;
   GatewayReadiness readiness_{authenticator_};
   RequestServers requests_;
   Relay relay_;
+  PartService parts_;
   std::thread opener_;
 };
 

@@ -80,7 +80,9 @@ class Forwarder : private TransferControl {
   Grant admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) override {
     return batch_.admit_part(place, least, most, left);
   }
-  void end_part(std::size_t place, std::size_t granted, bool arrived) override { batch_.end_part(place, granted, arrived); }
+  void end_part(std::size_t place, std::size_t granted, bool arrived) override {
+    batch_.end_part(place, granted, arrived);
+  }
   bool should_pause() override;
   void note_paused(std::size_t place) override { batch_.note_paused(place); }
   Result<void> catch_up();

@@ -48,6 +48,8 @@ int main(int argc, char** argv) {
                               {"https_fleet", measure_https_fleet, false, false},
                               {"bundle_drain_thin", measure_bundle_drain_thin, false},
                               {"gateway_throughput", measure_gateway_throughput, false},
+                              {"photo_link", measure_photo_link, false},
+                              {"photo_memory", measure_photo_memory, false},
                               {"uplink", measure_uplink, false},
                               {"rate_error", measure_rate_error, false, false},
                               {"idle_bytes", measure_idle_bytes, false, false},

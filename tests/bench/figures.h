@@ -57,6 +57,8 @@ void measure_bundle_drain_thin(const Scale& scale);
 void measure_gateway_throughput(const Scale& scale);
 void measure_https_wire_bytes(const Scale& scale);
 void measure_https_fleet(const Scale& scale);
+void measure_photo_link(const Scale& scale);
+void measure_photo_memory(const Scale& scale);
 void measure_fleet(const Scale& scale);
 void measure_gateway_failover(const Scale& scale);
 

@@ -39,7 +39,11 @@ double BundlePlanner::estimate(std::size_t content) const {
 }
 
 std::size_t BundlePlanner::wire_bytes(const DueRecord& record) const {
-  return static_cast<std::size_t>(std::ceil(estimate(content_bytes(record))));
+  return wire_bytes(content_bytes(record));
+}
+
+std::size_t BundlePlanner::wire_bytes(std::size_t stored) const {
+  return static_cast<std::size_t>(std::ceil(estimate(stored)));
 }
 
 void BundlePlanner::add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group) {
@@ -134,6 +138,11 @@ bool BundlePlanner::learn(const Plan& plan, std::size_t sealed_bytes) {
     size_class.content = size_class.content / 2 + content;
   }
   return first_seen;
+}
+
+void BundlePlanner::learn_ratio(const DueRecord& record, double ratio) {
+  const std::size_t content = content_bytes(record);
+  (void)learn({{.content = content}}, kSealedOverhead + static_cast<std::size_t>(ratio * static_cast<double>(content)));
 }
 
 void BundlePlanner::shorten(Plan& plan, std::size_t kept) {

@@ -42,6 +42,7 @@ class BundlePlanner {
 
   // The record's share of a sealed bundle. Its size class counts as incompressible until a bundle has shown otherwise.
   std::size_t wire_bytes(const DueRecord& record) const;
+  std::size_t wire_bytes(std::size_t stored) const;
 
   // The record must be within kMaxBundledRecordBytes. Records of different groups never share a bundle.
   void add(std::size_t place, const DueRecord& record, Nanoseconds now, std::size_t group = 0);
@@ -54,6 +55,8 @@ class BundlePlanner {
   Plan next(Load in_flight, std::size_t max_bytes, Nanoseconds now);
   // Returns true if it has seen a size class for the first time. The plan was then based on a guess.
   bool learn(const Plan& plan, std::size_t sealed_bytes);
+  // The record was sent in parts, which took this share of their content's size.
+  void learn_ratio(const DueRecord& record, double ratio);
   // Takes back all but the first `kept` records of a plan, where urgent ones count as first.
   void shorten(Plan& plan, std::size_t kept);
 

@@ -147,7 +147,7 @@ CertifiedTarget GatewayTargetFactory::for_certification(const std::string& /*sub
         {"gateway_targets", "records are only as safe as the gateway's own targets; certify those at the hub"}};
   };
   target.provocations.push_back({"oversize",
-                                 [](DueRecord& record) { record.envelope.payload.assign(kMaxBundleBytes, '.'); },
+                                 [](DueRecord& record) { record.envelope.headers.resize(kMaxBundleBytes / 64); },
                                  OutcomeKind::rejected, "an oversized record is rejected before sending"});
   return target;
 }

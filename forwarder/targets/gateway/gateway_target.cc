@@ -12,6 +12,7 @@
 #include "forwarder/former_site.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/gateway/gateway_links.h"
+#include "forwarder/targets/gateway/part_sender.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -19,9 +20,8 @@ namespace {
 
 // A gateway would refuse the whole bundle because of such a record.
 std::optional<Outcome> refuse_unbundled(const DueRecord& record) {
-  if (const std::size_t bytes = bundled_size(record); bytes > kMaxBundledRecordBytes)
-    return rejected(Reason::oversize,
-                    fmt::format("{} bytes exceed a bundle's limit of {}", bytes, kMaxBundledRecordBytes));
+  if (bundled_size(record) > kMaxBundledRecordBytes && !SplitRecord::fits(record))
+    return rejected(Reason::oversize, "the record is too large, or has too many headers, even to be sent in parts");
   if (!valid_subject(record.envelope.subject) || !is_printable_word(record.key, kMaxBundleBytes, ""))
     return rejected(Reason::unencodable, "a bundle cannot carry the record's subject or key");
   return std::nullopt;
@@ -44,12 +44,22 @@ void attribute_to_gateway(Outcome& outcome) {
 class GatewayTarget::Exchange {
  public:
   Exchange(GatewayTarget& target, const Channel& channel)
-      : target_(target), link_(*target.link_), planner_(target.planner_), channel_(channel) {}
+      : target_(target),
+        link_(*target.link_),
+        planner_(target.planner_),
+        choice_(target.choice_),
+        channel_(channel),
+        parts_(link_, channel, target.pacing_, target.control(), target.options_.bundles.compress) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) {
     enqueue(window, report);
     Result<void> result = run(report);
     for (const BundlePlanner::Entry& entry : planner_.clear()) target_.note_unsent(entry.place);
+    if (!result.ok()) note_cut();
+    parts_.abandon();
+    for (const PartSender::End& end : parts_.take_ended()) {
+      if (end.unsent && end.ratio == 0) target_.note_unsent(end.place);
+    }
     return result;
   }
 
@@ -95,7 +105,7 @@ class GatewayTarget::Exchange {
   Result<void> run(const Report& report) {
     for (;; grow(report)) {
       Result<void> sent = send_due(report);
-      if (sent.ok() && in_flight_.empty()) return {};
+      if (sent.ok() && in_flight_.empty() && parts_.is_idle()) return {};
       // Receipts that arrived before a failure still count.
       const auto responses = link_.receive([&] {
         if (!sent.ok() || !is_time_to_grow()) return;
@@ -103,17 +113,19 @@ class GatewayTarget::Exchange {
         sent = send_due(report, false);
       });
       if (!responses.ok()) {
-        note_bundles_unsent();
+        note_requests_unsent(report);
         return sent.ok() ? responses.error() : sent.error();
       }
-      for (const GatewayLink::Response& response : *responses) report_bundle(response, report);
+      for (const GatewayLink::Response& response : *responses) take(response, report);
       if (!sent.ok()) return sent.error();
     }
   }
 
-  void note_bundles_unsent() {
+  void note_requests_unsent(const Report& report) {
     for (const GatewayLink::Response& response : link_.take_responses()) {
       if (!response.unsent) continue;
+      if (parts_.awaits(response.request)) (void)parts_.take(response);
+      report_transfers(report);
       for (const BundlePlanner::Entry& entry : conclude(response).records) target_.note_unsent(entry.place);
     }
   }
@@ -131,9 +143,27 @@ class GatewayTarget::Exchange {
         target_.note_unsent(place);
         report(place, *std::move(refusal));
       } else {
-        planner_.add(place, *window[place].record, now, group_of(window[place]));
+        route(place, now);
       }
     }
+  }
+
+  void route(std::size_t place, Nanoseconds now) {
+    const DueRecord& record = *window_[place].record;
+    if (bundled_size(record) > kMaxBundledRecordBytes) choice_.note_too_large_for_bundle(record);
+    if (target_.goes_in_parts(stored_size(record)) && SplitRecord::fits(record)) return begin_transfer(place);
+    planner_.add(place, record, now, group_of(window_[place]));
+  }
+
+  void begin_transfer(std::size_t place) {
+    const std::string& site = target_.options_.site;
+    parts_.add(place, *window_[place].record, {site, accepting_site(window_[place], site)});
+  }
+
+  // Only a cut that may have wasted much is a reason for smaller parts.
+  void note_cut() {
+    const bool wastes = parts_.has_parts_in_flight() || 2 * load_.sealed >= target_.pacing_.part_bytes();
+    if (wastes && !std::exchange(was_cut_, true)) target_.pacing_.note_cut();
   }
 
   std::size_t group_of(const Delivery& delivery) {
@@ -151,27 +181,42 @@ class GatewayTarget::Exchange {
     for (;;) {
       if (is_time_to_grow()) {
         if (takes_responses) {
-          for (const GatewayLink::Response& response : link_.take_responses()) report_bundle(response, report);
+          for (const GatewayLink::Response& response : link_.take_responses()) take(response, report);
         }
         grow(report);
       }
       BundlePlanner::Plan plan = planner_.next(load_, max_bytes(), system_clock().monotonic());
-      if (plan.empty()) return {};
-      const Sealed sealed = seal_within_limit(plan);
-      if (plan.empty()) continue;
-      if (sealed.message.size() <= max_bytes()) {
-        HOLDFAST_TRY(send(std::move(plan), sealed));
+      if (!plan.empty()) {
+        HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
       }
-      target_.note_unsent(plan.front().place);
-      if (!link_.max_payload_is_known()) {
-        report(plan.front().place, hold_lane(kRequestTooLarge));
-        continue;
-      }
-      report(plan.front().place,
-             rejected(Reason::oversize, fmt::format("its bundle of {} bytes exceeds the server's max_payload of {}",
-                                                    sealed.message.size(), max_bytes())));
+      const Result<bool> sent = parts_.send_next();
+      const bool any_ended = report_transfers(report);
+      if (!sent.ok()) return sent.error();
+      if (!*sent && !any_ended) return {};
     }
+  }
+
+  Result<void> send_plan(BundlePlanner::Plan plan, const Report& report) {
+    const Sealed sealed = seal_within_limit(plan);
+    if (plan.empty()) return {};
+    const std::size_t place = plan.front().place, bytes = sealed.message.size();
+    const DueRecord& record = *window_[place].record;
+    const bool fits = bytes <= max_bytes();
+    // It may have compressed worse than others of its size.
+    const bool prefers_parts = plan.size() == 1 && !without_parts_.contains(place) &&
+                               bytes > 2 * std::max(target_.pacing_.part_bytes(), kLargeRecordBytes) &&
+                               target_.goes_in_parts(stored_size(record));
+    if (fits && !(prefers_parts && SplitRecord::fits(record))) return send(std::move(plan), sealed);
+    if (!fits) choice_.note_too_large_for_bundle(record);
+    if (!without_parts_.contains(place) && SplitRecord::fits(record)) {
+      begin_transfer(place);
+      return {};
+    }
+    const auto known = without_parts_.find(place);
+    target_.note_unsent(place);
+    report(place, known != without_parts_.end() ? known->second : hold_lane(kRequestTooLarge));
+    return {};
   }
 
   // Shortens the plan until its bundle fits, or only one record is left. Empties a plan that should be made again,
@@ -256,11 +301,86 @@ class GatewayTarget::Exchange {
     return {std::move(records), nullptr, std::move(held)};
   }
 
+  void take(const GatewayLink::Response& response, const Report& report) {
+    const bool is_cut = response.failure != nullptr && !response.unsent && !response.too_large &&
+                        response.failure != std::string_view(kNoGateway);
+    if (is_cut) note_cut();
+    if (!parts_.awaits(response.request)) return report_bundle(response, report);
+    const PartSender::Verdict verdict = parts_.take(response);
+    if (verdict.is_answer) {
+      ++receipts_;
+      target_.site_accepted_ = true;
+      choice_.note_with_parts();
+    }
+    if (verdict.failed) {
+      const BundlePlanner::Plan plan{{.place = *verdict.failed, .group = group_of(window_[*verdict.failed])}};
+      const Conclusion conclusion =
+          verdict.refusal ? refused(plan, *verdict.refusal) : Conclusion{{}, response.failure, {}};
+      if (conclusion.failure != nullptr) return hold_waiting(hold_for(conclusion.failure, response), report);
+      parts_.end(*verdict.failed, PartSender::Cause::failed, conclusion.outcomes.front());
+    }
+    report_transfers(report);
+  }
+
+  // Returns whether any had ended.
+  bool report_transfers(const Report& report) {
+    std::vector<PartSender::End> ended = parts_.take_ended();
+    for (PartSender::End& end : ended) {
+      const DueRecord& record = *window_[end.place].record;
+      if (end.ratio > 0) planner_.learn_ratio(record, end.ratio);
+      if (end.cause == PartSender::Cause::without_parts && try_bundle(end)) continue;
+      if (end.cause == PartSender::Cause::paused) {
+        if (end.unsent) target_.note_unsent(end.place);
+        target_.control()->note_paused(end.place);
+        report(end.place, retry(""));
+        continue;
+      }
+      const bool held = end.outcome.kind == OutcomeKind::hold_target || end.outcome.kind == OutcomeKind::hold_lane;
+      const bool is_own = end.cause != PartSender::Cause::answered;
+      if (!is_own) attribute_to_gateway(end.outcome);
+      if (is_accepted(end.outcome)) choice_.note_large_outcome(true);
+      // A record whose parts break the link must count as attempted, or it would always be the next test.
+      if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
+      report(end.place, std::move(end.outcome));
+    }
+    return !ended.empty();
+  }
+
+  // Returns false if `end` must be reported. The forwarder has paid for none of a transfer's bytes, so the record
+  // pauses, and comes back as a whole.
+  bool try_bundle(PartSender::End& end) {
+    const DueRecord& record = *window_[end.place].record;
+    const Nanoseconds now = system_clock().monotonic();
+    if (is_size_hold(end.outcome.state)) choice_.note_without_parts(now);
+    if (choice_.is_too_large_for_bundle(record)) return false;
+    if (target_.control() != nullptr && !target_.goes_in_parts(stored_size(record))) {
+      end.cause = PartSender::Cause::paused;
+      return false;
+    }
+    without_parts_.emplace(end.place, std::move(end.outcome));
+    planner_.add(end.place, record, now, group_of(window_[end.place]));
+    return true;
+  }
+
+  static Outcome hold_for(const char* code, const GatewayLink::Response& response) {
+    Outcome hold = with_detail(hold_target(code), response.detail);
+    hold.retry_after = response.retry_after;
+    return hold;
+  }
+
+  void hold_waiting(const Outcome& hold, const Report& report) {
+    for (const BundlePlanner::Entry& entry : planner_.clear()) {
+      target_.note_unsent(entry.place);
+      report(entry.place, hold);
+    }
+    parts_.end_all(hold);
+    report_transfers(report);
+  }
+
   void report_bundle(const GatewayLink::Response& response, const Report& report) {
     Conclusion conclusion = conclude(response);
     if (response.too_large) return planner_.shorten(conclusion.records, 0);
-    Outcome hold = with_detail(hold_target(conclusion.failure != nullptr ? conclusion.failure : ""), response.detail);
-    hold.retry_after = response.retry_after;
+    const Outcome hold = hold_for(conclusion.failure != nullptr ? conclusion.failure : "", response);
     if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
       Outcome outcome = conclusion.failure != nullptr ? hold : std::move(conclusion.outcomes[at]);
@@ -270,19 +390,21 @@ class GatewayTarget::Exchange {
       const bool held = outcome.kind == OutcomeKind::hold_target || outcome.kind == OutcomeKind::hold_lane;
       if (held && (response.unsent || code == kNoGateway || is_refused_on_arrival(code)))
         target_.note_unsent(conclusion.records[at].place);
+      if (response.failure == nullptr && conclusion.records[at].content >= kLargeRecordBytes)
+        choice_.note_large_outcome(is_accepted(outcome));
       report(conclusion.records[at].place, std::move(outcome));
     }
-    if (conclusion.failure == nullptr) return;
-    for (const BundlePlanner::Entry& entry : planner_.clear()) {
-      target_.note_unsent(entry.place);
-      report(entry.place, hold);
-    }
+    if (conclusion.failure != nullptr) hold_waiting(hold, report);
   }
 
   GatewayTarget& target_;
   GatewayLink& link_;
   BundlePlanner& planner_;
+  PartChoice& choice_;
   const Channel& channel_;
+  PartSender parts_;
+  std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
+  bool was_cut_ = false;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request
@@ -303,12 +425,17 @@ Result<void> GatewayTarget::deliver(std::span<const Delivery> window, const Repo
   Result<void> result = exchange([&](Exchange& bundles) {
     connected = true;
     return bundles.deliver(window, [&](std::size_t place, Outcome outcome) {
-      call_failed_ = call_failed_ || !is_verdict(outcome);
+      const bool is_pause = outcome.kind == OutcomeKind::retry && *outcome.state == '\0';
+      call_failed_ = call_failed_ || !(is_verdict(outcome) || is_pause);
       report(place, claims_.explained(std::move(outcome)));
     });
   });
   if (!connected) note_unsent(0, window.size());
   return result;
+}
+
+bool GatewayTarget::goes_in_parts(std::size_t bytes) const {
+  return choice_.goes_in_parts(bytes, planner_.wire_bytes(bytes), pacing_, system_clock().monotonic());
 }
 
 Result<void> GatewayTarget::probe() {

@@ -1,4 +1,4 @@
-// Sends records to a gateway as bundles, over a GatewayLink (docs/targets/gateway.md).
+// Sends records to a gateway in bundles, and large ones in parts, over a GatewayLink (docs/targets/gateway.md).
 //
 // A record is reported as delivered, duplicate or rejected by the gateway only through an authentic receipt for its own
 // bundle. Any other reply holds the target. So does none, unless other bundles got receipts meanwhile. Connects when
@@ -19,12 +19,14 @@
 
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/net/bounded_call.h"
+#include "forwarder/resumable_target.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/gateway/bundle_planner.h"
 #include "forwarder/targets/gateway/channel_files.h"
 #include "forwarder/targets/gateway/claim_sender.h"
 #include "forwarder/targets/gateway/gateway_link.h"
 #include "forwarder/targets/gateway/http_gateway_options.h"
+#include "forwarder/targets/gateway/part_choice.h"
 
 namespace holdfast {
 
@@ -38,7 +40,7 @@ struct GatewayTargetOptions {
   Nanoseconds health_every = std::chrono::minutes(1);
 };
 
-class GatewayTarget final : public Target {
+class GatewayTarget final : public ResumableTarget {
  public:
   explicit GatewayTarget(GatewayTargetOptions options);
 
@@ -49,10 +51,12 @@ class GatewayTarget final : public Target {
   void interrupt() override;
   void disconnect() override;
   std::size_t wire_bytes(const DueRecord& record) const override { return planner_.wire_bytes(record); }
+  bool goes_in_parts(std::size_t bytes) const override;
+  std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
   void set_device(const DeviceContext& device) override { device_ = device; }
 
  private:
-  class Exchange;  // the bundles of one call
+  class Exchange;  // the bundles and parts of one call
 
   Result<void> exchange(const std::function<Result<void>(Exchange&)>& work);
   Result<void> connect();
@@ -62,6 +66,8 @@ class GatewayTarget final : public Target {
   ChannelFiles keys_;
   ClaimSender claims_;
   BundlePlanner planner_;
+  PartPacing pacing_;
+  PartChoice choice_;
   GatewayPatience patience_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds

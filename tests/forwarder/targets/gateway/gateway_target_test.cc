@@ -287,7 +287,7 @@ TEST(GatewayTarget, SlowLinkWithADeepBuffer_SendsNothingTwice) {
 
 // --- What is sent
 
-TEST(GatewayTarget, Oversize_IsRejectedAlone_AndOtherBundlesFitTheServer) {
+TEST(GatewayTarget, WithAnOldGateway_OversizeIsHeldAlone_AndOtherBundlesFitTheServer) {
   constexpr std::size_t kMaxPayload = 8192;
   GatewayWorld world({.jetstream = false, .max_payload = kMaxPayload});
   const auto target = world.target();
@@ -297,13 +297,15 @@ TEST(GatewayTarget, Oversize_IsRejectedAlone_AndOtherBundlesFitTheServer) {
   records[10] = random_records(1, kMaxPayload, 11).front();
   records[20].envelope.payload.assign(kMaxBundleBytes, 'x');
   records[30].envelope.subject = "no..subject";
+  records[40].key = "msg:" + to_hex(random_records(1, kMaxPayload).front().envelope.payload);  // not even a part fits
   const Delivered delivered = deliver(*target, records);
   ASSERT_TRUE(delivered.result.ok()) << delivered.result.error().text;
-  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 97U);
-  EXPECT_EQ(delivered.outcomes[10].value_or(Outcome()).reason, Reason::oversize);
-  EXPECT_EQ(delivered.outcomes[20].value_or(Outcome()).reason, Reason::oversize);
+  EXPECT_EQ(delivered.count(OutcomeKind::delivered), 96U);
+  for (const std::size_t place : {10, 20})
+    EXPECT_STREQ(delivered.outcomes[place].value_or(Outcome()).state, kGatewayOutdated) << place;
+  EXPECT_EQ(delivered.outcomes[40].value_or(Outcome()).reason, Reason::oversize);
   EXPECT_EQ(delivered.outcomes[30].value_or(Outcome()).reason, Reason::unencodable);
-  EXPECT_EQ(world.upstream().size(), 98U);
+  EXPECT_EQ(world.upstream().size(), 97U);
 }
 
 TEST(GatewayTarget, Request_HasNoHeadersAndAShortReplySubject_AndCompressionCanBeOff) {
