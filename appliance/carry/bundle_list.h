@@ -3,6 +3,10 @@
 //     "HFCL", u8 version (2), u32 length and the target's name, i64 loaded_wall_ns, u8 clock_trusted, u32 run,
 //     device key id (8), gateway key id (8), u32 count, then per record: u8 priority, u64 sequence, record id (32),
 //     content digest (16); u32 CRC32C of all that
+//
+// The list of a file of parts has version 3, one record, and before the checksum: transfer id (16), u64 size,
+// u32 number, u8 answered, u32 length and the hold's code, then the written and the received ranges, each as a
+// u32 count and a u64 first and end per range.
 #pragma once
 
 #include <optional>
@@ -10,6 +14,7 @@
 #include <vector>
 
 #include "crypto/key_pair.h"
+#include "forwarder/bundle/part.h"
 #include "spool/record/types.h"
 
 namespace holdfast {
@@ -35,11 +40,30 @@ struct BundleLoad {
   bool operator==(const BundleLoad&) const = default;
 };
 
+// Of one file with parts of a record.
+struct ListedParts {
+  static constexpr std::size_t kMostRanges = 128;
+
+  TransferId transfer{};
+  std::uint64_t size = 0;            // of the record's content
+  std::uint32_t number = 0;          // the record's files are numbered in the order of loading
+  std::vector<ByteRange> written{};  // in the file's order
+  // From the hub's answer to the file.
+  bool answered = false;
+  ByteRanges received{};  // all that the hub had, from any file or link; cleared once a later file is answered
+  std::string hold{};     // the code with which it did not take the record
+  bool operator==(const ListedParts&) const = default;
+};
+
 struct BundleList {
   BundleLoad load;
   std::vector<ListedRecord> records;  // as in the bundle: by priority, then by sequence; at least one
+  std::optional<ListedParts> parts{};
   bool operator==(const BundleList&) const = default;
 };
+
+// Whether a part may cover this range of a record's content.
+bool is_part_range(ByteRange range, std::uint64_t size);
 
 Bytes encode_bundle_list(const BundleList& list);
 // Empty if the bytes are damaged, incomplete or of another version.

@@ -9,15 +9,11 @@
 namespace holdfast {
 namespace {
 
-constexpr const char* kListDirectory = "carry";
-constexpr const char* kFinishedPath = "carry/finished";
+constexpr const char *kListDirectory = "carry", *kPartListDirectory = "carry/parts";
+constexpr const char* kFinishedName = "/finished";
 constexpr std::size_t kDigestBytes = std::tuple_size_v<ShortDigest>;
 // A load that lies further in the future means that the clock was set back.
 constexpr Nanoseconds kClockStepTolerance = std::chrono::minutes(1);
-
-std::string list_path(const ShortDigest& bundle, bool carried) {
-  return std::string(kListDirectory) + '/' + to_hex(bundle) + (carried ? ".carried" : ".listed");
-}
 
 std::uint32_t fingerprint_of(const ContentDigest& digest) {
   return load_le<std::uint32_t>(digest.bytes.data());
@@ -43,20 +39,28 @@ std::optional<ShortDigest> parse_short_digest(std::string_view hex) {
 }
 
 CarriedLists::CarriedLists(FileSystem& files, const Clock& clock, std::uint32_t run,
-                           std::map<std::string, Nanoseconds> resend_after)
-    : files_(files), clock_(clock), run_(run), resend_after_(std::move(resend_after)) {}
+                           std::map<std::string, Nanoseconds> resend_after, ListsOf kind)
+    : files_(files),
+      clock_(clock),
+      run_(run),
+      resend_after_(std::move(resend_after)),
+      directory_(kind == ListsOf::parts ? kPartListDirectory : kListDirectory) {}
+
+std::string CarriedLists::list_path(const ShortDigest& bundle, bool carried) const {
+  return directory_ + '/' + to_hex(bundle) + (carried ? ".carried" : ".listed");
+}
 
 std::unique_lock<std::mutex> CarriedLists::lock_and_load() {
   std::unique_lock lock(mutex_);
   if (std::exchange(loaded_, true)) return lock;
   std::vector<std::string> names;
-  (void)files_.list(kListDirectory, [&](std::string_view name, NameType) {
+  (void)files_.list(directory_, [&](std::string_view name, NameType) {
     names.emplace_back(name);
     return true;
   });
   for (const std::string& name : names) load_file(name);
   std::ranges::sort(marks_);
-  if (const auto bytes = read_file(files_, kFinishedPath, kFinishedKept * kDigestBytes)) {
+  if (const auto bytes = read_file(files_, directory_ + kFinishedName, kFinishedKept * kDigestBytes)) {
     for (ByteView rest = *bytes; rest.size() >= kDigestBytes; rest = rest.subspan(kDigestBytes))
       std::ranges::copy(rest.first(kDigestBytes), finished_.emplace_back().begin());
   }
@@ -82,7 +86,9 @@ void CarriedLists::load_file(const std::string& name) {
 
 CarriedLists::Entry& CarriedLists::insert(const ShortDigest& bundle, const BundleList& list) {
   const Sequence last = std::ranges::max(list.records, {}, &ListedRecord::sequence).sequence;
-  return entries_[bundle] = {{bundle, list.load, list.records.size(), last}, ++last_number_};
+  return entries_[bundle] = {
+             {bundle, list.load, list.records.size(), last, false, {}, list.records.front().id, list.parts},
+             ++last_number_};
 }
 
 std::optional<BundleList> CarriedLists::read_list(const std::string& path) {
@@ -96,22 +102,39 @@ Result<void> CarriedLists::write_file(const std::string& path, ByteView bytes) {
   HOLDFAST_TRY((*file)->write_at(0, bytes));
   HOLDFAST_TRY((*file)->truncate(bytes.size()));
   HOLDFAST_TRY((*file)->sync());
-  return files_.sync_directory(kListDirectory);
+  return files_.sync_directory(directory_);
+}
+
+Result<void> CarriedLists::make_directories() {
+  const auto make = [this](const std::string& path, const char* parent) {
+    const Result<void> made = files_.make_directory(path);
+    return made || made.error().kind == ErrorKind::exists ? files_.sync_directory(parent) : made;
+  };
+  HOLDFAST_TRY(make(kListDirectory, ""));
+  return directory_ == kListDirectory ? Result<void>() : make(directory_, kListDirectory);
 }
 
 Result<void> CarriedLists::add(const ShortDigest& bundle, const BundleList& list) {
   const auto lock = lock_and_load();
-  if (entries_.empty()) {
-    const Result<void> made = files_.make_directory(kListDirectory);
-    if (!made && made.error().kind != ErrorKind::exists) return as_list_result(made);
-    HOLDFAST_TRY(as_list_result(files_.sync_directory("")));
-  }
+  if (entries_.empty()) HOLDFAST_TRY(as_list_result(make_directories()));
   const std::string path = list_path(bundle, false);
   if (const Result<void> written = write_file(path, encode_bundle_list(list)); !written) {
     (void)files_.remove(path);
     return as_list_result(written);
   }
   insert(bundle, list);
+  return {};
+}
+
+Result<void> CarriedLists::update(const ShortDigest& bundle, const ListedParts& parts) {
+  const auto lock = lock_and_load();
+  const auto found = entries_.find(bundle);
+  const std::string path = list_path(bundle, false);
+  auto list = found == entries_.end() ? std::nullopt : read_list(path);
+  if (!list || list->parts == parts) return {};
+  list->parts = parts;
+  HOLDFAST_TRY(as_list_result(write_file(path, encode_bundle_list(*list))));
+  found->second.summary.parts = parts;
   return {};
 }
 
@@ -127,6 +150,7 @@ void CarriedLists::add_marks(Entry& entry, const BundleList& list) {
 
 Result<void> CarriedLists::mark(std::span<const ShortDigest> bundles) {
   const auto lock = lock_and_load();
+  if (entries_.empty()) return {};  // the directory may not exist
   Result<void> renamed;
   for (const ShortDigest& bundle : bundles) {
     const auto found = entries_.find(bundle);
@@ -138,7 +162,7 @@ Result<void> CarriedLists::mark(std::span<const ShortDigest> bundles) {
     add_marks(found->second, *list);
   }
   std::ranges::sort(marks_);
-  return as_list_result(renamed ? files_.sync_directory(kListDirectory) : renamed);
+  return as_list_result(renamed ? files_.sync_directory(directory_) : renamed);
 }
 
 void CarriedLists::end_marks(Entry& entry) {
@@ -154,7 +178,7 @@ Result<void> CarriedLists::unmark(const ShortDigest& bundle) {
   end_marks(found->second);
   HOLDFAST_TRY(as_list_result(files_.rename(list_path(bundle, true), list_path(bundle, false), Rename::replace)));
   found->second.summary.carried = false;
-  return as_list_result(files_.sync_directory(kListDirectory));
+  return as_list_result(files_.sync_directory(directory_));
 }
 
 std::vector<ShortDigest> CarriedLists::marked_before(const BundleLoad& load, std::span<const ListedRecord> records) {
@@ -267,7 +291,7 @@ void CarriedLists::prune(const std::function<bool(const ListSummary&)>& gone, st
   if (removed.empty()) return;
   Bytes digests;
   for (const ShortDigest& bundle : finished_) ByteWriter(digests).raw(bundle);
-  (void)write_file(kFinishedPath, digests);
+  (void)write_file(directory_ + kFinishedName, digests);
 }
 
 }  // namespace holdfast

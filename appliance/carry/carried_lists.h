@@ -3,6 +3,7 @@
 //     <digest>.listed    a receipt for this bundle can be applied
 //     <digest>.carried   the same, and the bundle was read back from a stick and has no receipt yet
 //     finished           the digests of the lists that were pruned most recently
+//     parts/             the same, for files of parts (carried_parts.h)
 //
 // Losing any of these files costs a resend, never a record. A file that cannot be read counts as lost. The directory is
 // read at the first call. Errors are never `io`, which would end the process.
@@ -34,7 +35,11 @@ struct ListSummary {
   Sequence last = 0;  // the highest
   bool carried = false;
   std::optional<Nanoseconds> resend_in{};  // set while its records are marked
+  RecordId first_id{};
+  std::optional<ListedParts> parts{};
 };
+
+enum class ListsOf : std::uint8_t { bundles, parts };
 
 class CarriedLists {
  public:
@@ -44,10 +49,13 @@ class CarriedLists {
 
   // `resend_after` is by target. `run` is SpoolStatus::boot.
   CarriedLists(FileSystem& files, const Clock& clock, std::uint32_t run,
-               std::map<std::string, Nanoseconds> resend_after);
+               std::map<std::string, Nanoseconds> resend_after, ListsOf kind = ListsOf::bundles);
 
   // Durable when it returns. The records are not marked yet.
   Result<void> add(const ShortDigest& bundle, const BundleList& list);
+  // Replaces what an unmarked list says about its parts. Durable when it returns; a crash before that can lose the
+  // list.
+  Result<void> update(const ShortDigest& bundle, const ListedParts& parts);
   // The bundles are on a stick: marks their records. Ignores bundles that have no list.
   Result<void> mark(std::span<const ShortDigest> bundles);
   // The bundle has a receipt. Its list stays, because another receipt may report more.
@@ -83,6 +91,8 @@ class CarriedLists {
   };
 
   std::unique_lock<std::mutex> lock_and_load();
+  std::string list_path(const ShortDigest& bundle, bool carried) const;
+  Result<void> make_directories();
   void load_file(const std::string& name);
   Entry& insert(const ShortDigest& bundle, const BundleList& list);
   std::optional<BundleList> read_list(const std::string& path);
@@ -96,6 +106,7 @@ class CarriedLists {
   const Clock& clock_;
   const std::uint32_t run_;
   const std::map<std::string, Nanoseconds> resend_after_;
+  const std::string directory_;
 
   std::mutex mutex_;  // guards the rest, and the files
   bool loaded_ = false;

@@ -24,6 +24,7 @@ class CarryReport {
   explicit CarryReport(std::initializer_list<const char*> counts);
 
   void count(const std::string& name, std::uint64_t more = 1) { fields_.set(name, fields_[name].count() + more); }
+  void set(std::string name, Json value) { fields_.set(std::move(name), std::move(value)); }
   // Findings with the same code and text are added up. `unit` is a singular noun, or empty.
   void add(CarrySeverity severity, std::string code, std::string text, std::uint64_t count = 1, std::string unit = "");
   void add(const Error& error);

@@ -1,6 +1,7 @@
 #include "appliance/carry/carry_service.h"
 
 #include <algorithm>
+#include <iterator>
 #include <limits>
 #include <set>
 #include <tuple>
@@ -9,8 +10,8 @@
 #include "appliance/status/device_report.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
+#include "forwarder/bundle/claim_files.h"
 #include "forwarder/bundle/key_files.h"
-#include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/uplink/target_link.h"
@@ -26,26 +27,8 @@ constexpr std::uint64_t kLeastSpaceToFill = 4096;     // for less, the backlog i
 constexpr std::size_t kLookupsTogether = 64;
 // The lists may name each pending record so many times, and some more for a backlog that has shrunk.
 constexpr std::uint64_t kListsPerRecord = 4, kSpareListedRecords = 65536;
-constexpr Nanoseconds kPruneEvery = std::chrono::hours(1);
-
-// Reads in order of priority, from just after this record. The spool never rewinds it.
-DueCursor cursor_after(Priority priority, Sequence sequence) {
-  DueCursor cursor;
-  cursor.generation = std::numeric_limits<std::uint64_t>::max();
-  std::fill_n(cursor.after.begin(), priority, kPastAllSequences);
-  cursor.after.at(priority) = sequence;
-  return cursor;
-}
-
-// The key files are read for each command, so that a replaced key needs no reload.
-Result<Channel> channel_to(const TargetConfig& target) {
-  const BundleSettings& settings = *target.factory->bundle_settings();
-  const auto own = read_key_pair_file(settings.key_file);
-  if (!own) return with_kind(ErrorKind::invalid, own.error());
-  const auto gateway = read_public_key_file(settings.gateway_key);
-  if (!gateway) return with_kind(ErrorKind::invalid, gateway.error());
-  return Channel(ChannelSide::device, *own, *gateway);
-}
+constexpr Nanoseconds kPruneEvery = std::chrono::hours(1), kRenewAlertsEvery = std::chrono::seconds(2);
+constexpr Nanoseconds kPartFileAbandonedAfter = std::chrono::minutes(5);  // its load was interrupted
 
 std::map<std::string, Nanoseconds> resend_times(const Config& config) {
   std::map<std::string, Nanoseconds> times;
@@ -71,8 +54,11 @@ const char* list_state_text(ListState state) {
   return state == ListState::finished ? "finished" : "unknown";
 }
 
-Json refused_receipt(Refusal refusal) {
-  return Json::Fields{{"refusal", refusal_code(refusal).code}};
+Json position_json(const DueRecord& record, std::size_t bytes) {
+  return Json::Fields{{"id", record.id.short_hex()},
+                      {"bytes", std::uint64_t{bytes}},
+                      {"priority", std::uint64_t{record.priority}},
+                      {"sequence", record.sequence}};
 }
 
 Bytes seal_records(const Channel& channel, const BundleOrigin& origin, std::span<const DueRecord> records,
@@ -92,7 +78,7 @@ class CarryService::TargetRecords : public CarriedRecords {
   std::uint64_t receipts() const override { return service_.receipts_; }
   bool may_have_loaded(Sequence sequence) const override { return sequence <= service_.highest_loaded_; }
   bool is_carried(const DueRecord& record) override { return service_.is_marked(target_, record); }
-  std::uint64_t releases() override { return service_.lists_.releases(); }
+  std::uint64_t releases() override { return service_.lists_.releases() + service_.parts_.lists().releases(); }
 
  private:
   CarryService& service_;
@@ -107,6 +93,7 @@ struct CarryService::Selection {
   std::uint64_t already_carried = 0, too_large = 0, of_other_sites = 0;
   std::set<std::string> other_sites{};
   bool done = false;
+  Json::List large{};  // those of `too_large`; the next call may repeat some
   std::vector<std::pair<std::uint64_t, std::uint64_t>> counts_at{};  // already_carried and too_large, at each record
 
   // Takes the position back, so that the next call begins after the first `count` records.
@@ -142,7 +129,9 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       namer_(spool_key.derive("holdfast/1 carry")),
       run_(spool.status().boot),
       lists_(state_files, clock, run_, resend_times(config)),
-      pruned_at_(clock.monotonic()) {}
+      parts_(state_files, clock, run_, resend_times(config)),
+      pruned_at_(clock.monotonic()),
+      maintained_at_(pruned_at_) {}
 
 Result<Json> CarryService::run(const Premises& premises, std::string_view command, const Json& arguments) {
   const std::lock_guard lock(command_mutex_);
@@ -150,15 +139,54 @@ Result<Json> CarryService::run(const Premises& premises, std::string_view comman
   if (command == "carry begin") return begin(arguments);
   if (command == "carry receipt") return receive_receipt(arguments);
   if (command == "carry bundle") return next_bundle(premises, arguments);
+  if (command == "carry parts") return run_parts_step(arguments);
+  if (command == "carry report") return make_report(premises, arguments);
   const auto bundles = digests_in(arguments);
   if (!bundles) return bundles.error();
-  if (command == "carry confirm") HOLDFAST_TRY(lists_.mark(*bundles));
-  const auto state_text = [this](const ShortDigest& bundle) { return list_state_text(lists_.state_of(bundle)); };
+  if (command == "carry confirm") {
+    HOLDFAST_TRY(lists_.mark(*bundles));
+    HOLDFAST_TRY(parts_.lists().mark(*bundles));
+  }
+  const auto state_text = [this](const ShortDigest& bundle) { return list_state_text(state_of(bundle)); };
   return Json(Json::Fields{{"states", json_list(*bundles, state_text)}});
 }
 
 std::shared_ptr<CarriedRecords> CarryService::records_of(const std::string& target) {
   return find_gateway(target) ? std::make_shared<TargetRecords>(*this, target) : nullptr;
+}
+
+// Reads in order of priority, from just after this record. The spool never rewinds it.
+DueCursor CarryService::cursor_after(Priority priority, Sequence sequence) {
+  DueCursor cursor;
+  cursor.generation = std::numeric_limits<std::uint64_t>::max();
+  std::fill_n(cursor.after.begin(), priority, kPastAllSequences);
+  cursor.after.at(priority) = sequence;
+  return cursor;
+}
+
+// The key files are read for each command, so that a replaced key needs no reload.
+Result<Channel> CarryService::channel_to(const TargetConfig& target) {
+  const BundleSettings& settings = *target.factory->bundle_settings();
+  const auto own = read_key_pair_file(settings.key_file);
+  if (!own) return with_kind(ErrorKind::invalid, own.error());
+  const auto gateway = read_public_key_file(settings.gateway_key);
+  if (!gateway) return with_kind(ErrorKind::invalid, gateway.error());
+  return Channel(ChannelSide::device, *own, *gateway);
+}
+
+Json CarryService::refused_receipt(Refusal refusal) {
+  return Json::Fields{{"refusal", refusal_code(refusal).code}};
+}
+
+BundleLoad CarryService::load_of(const Gateway& gateway, const Channel& channel, const Json& arguments) const {
+  return {gateway.config.name,   static_cast<std::int64_t>(arguments["began"].count()),
+          clock_.wall().trusted, run_,
+          channel.device(),      channel.gateway()};
+}
+
+ListState CarryService::state_of(const ShortDigest& bundle) {
+  const ListState state = lists_.state_of(bundle);
+  return state != ListState::unknown ? state : parts_.state_of(bundle);
 }
 
 Result<const CarryService::Gateway*> CarryService::find_gateway(const std::string& name) const {
@@ -188,7 +216,8 @@ std::string CarryService::site_of(const DueRecord& record) const {
 }
 
 bool CarryService::is_marked(const std::string& target, const DueRecord& record) {
-  return lists_.is_marked(target, record.sequence, [&] { return digest_of(record); });
+  const auto digest = [&] { return digest_of(record); };
+  return lists_.is_marked(target, record.sequence, digest) || parts_.is_carried(target, record.sequence, digest);
 }
 
 // Unless `thorough`, it recognizes only a list that is older than every pending record.
@@ -203,7 +232,7 @@ bool CarryService::is_gone(const ListSummary& list, bool thorough, OldestPending
   }
   if (oldest[target] > list.last) return true;
   if (!thorough) return false;
-  const auto content = lists_.read(list.bundle);
+  const auto content = (list.parts ? parts_.lists() : lists_).read(list.bundle);
   if (!content) return true;
   std::vector<Sequence> sequences;
   for (const ListedRecord& record : content->records) {
@@ -218,10 +247,17 @@ bool CarryService::is_gone(const ListSummary& list, bool thorough, OldestPending
 
 void CarryService::prune_lists(bool thorough, std::uint64_t most_records) {
   OldestPending oldest;
-  lists_.prune([&](const ListSummary& list) { return is_gone(list, thorough, oldest); }, most_records);
+  for (CarriedLists* lists : {&lists_, &parts_.lists()})
+    lists->prune([&](const ListSummary& list) { return is_gone(list, thorough, oldest); }, most_records);
 }
 
 void CarryService::maintain() {
+  if (clock_.monotonic() - maintained_at_ < kRenewAlertsEvery) return;
+  maintained_at_ = clock_.monotonic();
+  if (const std::unique_lock lock(command_mutex_, std::try_to_lock); lock) {
+    if (maintained_at_ - part_file_used_at_ > kPartFileAbandonedAfter) part_file_.reset();
+    renew_alerts();
+  }
   if (clock_.monotonic() - pruned_at_ < kPruneEvery) return;
   pruned_at_ = clock_.monotonic();
   prune_lists(false, UINT64_MAX);
@@ -239,14 +275,20 @@ Result<Json> CarryService::begin(const Json& arguments) {
     const auto channel = channel_to(gateway.config);
     if (!channel) return channel.error();
     // Receipts under other keys cannot be opened here, so it is of no use to wait for them.
-    for (const ListSummary& list : lists_.summaries()) {
-      const bool same_keys = list.load.device == channel->device() && list.load.gateway == channel->gateway();
-      if (list.load.target == gateway.config.name && !same_keys) HOLDFAST_TRY(lists_.unmark(list.bundle));
+    for (CarriedLists* lists : {&lists_, &parts_.lists()}) {
+      for (const ListSummary& list : lists->summaries()) {
+        const bool same_keys = list.load.device == channel->device() && list.load.gateway == channel->gateway();
+        if (list.load.target == gateway.config.name && !same_keys) HOLDFAST_TRY(lists->unmark(list.bundle));
+      }
     }
     devices.emplace_back(to_hex(channel->device()));
-    targets.emplace_back(Json::Fields{{"name", gateway.config.name}, {"waiting_records", waiting}});
+    targets.emplace_back(Json::Fields{{"name", gateway.config.name},
+                                      {"waiting_records", waiting},
+                                      {"device", to_hex(channel->device())},
+                                      {"gateway", to_hex(channel->gateway())}});
   }
   if (arguments["prune"].flag()) prune_lists(true, most_listed);
+  renew_alerts();
   return Json(Json::Fields{{"targets", std::move(targets)},
                            {"devices", std::move(devices)},
                            {"end", spool_.next_sequence()},
@@ -297,6 +339,7 @@ Result<CarryService::Selection> CarryService::select(const Gateway& gateway, con
       chosen.after = record.sequence;
       chosen.too_large += too_large ? 1U : 0U;
       chosen.already_carried += carried ? 1U : 0U;
+      if (too_large) chosen.large.push_back(position_json(record, size));
       if (too_large || carried) continue;
       bytes += size;
       chosen.records.push_back(std::move(record));
@@ -313,6 +356,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   const auto channel = channel_to(target);
   if (!channel) return channel.error();
   (void)lists_.releases();
+  (void)parts_.lists().releases();
   auto chosen = select(**gateway, arguments);
   if (!chosen) return chosen.error();
   BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front())};
@@ -331,8 +375,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
     }
     full = max_bytes < kLeastSpaceToFill;
     if (full) break;
-    skipped.emplace_back(
-        Json::Fields{{"id", records.front().id.short_hex()}, {"bytes", std::uint64_t{message.size()}}});
+    skipped.push_back(position_json(records.front(), message.size()));
     records = std::span(chosen->records).subspan(skipped.size(), skipped.size() < chosen->records.size() ? 1 : 0);
   }
   if (!full) chosen->end_after(skipped.size() + records.size());
@@ -340,14 +383,13 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
                              {"after", chosen->after},
                              {"already_carried", chosen->already_carried},
                              {"too_large", chosen->too_large},
+                             {"large", std::move(chosen->large)},
                              {"other_sites", json_list(chosen->other_sites)},
                              {"skipped", std::move(skipped)},
                              {"full", full},
                              {"done", chosen->done}};
   if (full || records.empty()) return answer;
-  BundleList list{{target.name, static_cast<std::int64_t>(arguments["began"].count()), clock_.wall().trusted, run_,
-                   channel->device(), channel->gateway()},
-                  {}};
+  BundleList list{load_of(**gateway, *channel, arguments), {}};
   std::vector<Mark> marks;
   marks.reserve(records.size());
   for (const DueRecord& record : records) {
@@ -360,6 +402,20 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   answer.set("records", std::uint64_t{records.size()});
   answer.set("data", to_base64(message));
   return answer;
+}
+
+Result<Json> CarryService::make_report(const Premises& premises, const Json& arguments) {
+  const auto gateway = find_gateway(arguments["target"].text());
+  if (!gateway) return gateway.error();
+  const TargetConfig& target = (*gateway)->config;
+  const BundleSettings& settings = *target.factory->bundle_settings();
+  const auto channel = channel_to(target);
+  if (!channel) return channel.error();
+  const auto claim = claim_of_device(settings.key_file, settings.gateway_key, site_);
+  if (!claim) return with_kind(ErrorKind::invalid, claim.error());
+  const BundleOrigin origin{site_, site_, device_report(premises.status(), target, uplinks_, ReportPath::stick)};
+  return Json(Json::Fields{{"report", to_base64(seal_records(*channel, origin, {}, settings.compress))},
+                           {"claim", to_base64(*claim)}});
 }
 
 // A receipt can be larger than a request may be.
@@ -379,28 +435,47 @@ Result<Json> CarryService::receive_receipt(const Json& arguments) {
 }
 
 Result<Json> CarryService::apply_receipt(ByteView message) {
+  const auto parsed = read_message_header(message);
+  const auto* header = std::get_if<MessageHeader>(&parsed);
+  const bool is_answer = header != nullptr && header->kind == MessageKind::part_answer;
   Refusal refusal = Refusal::receipt_foreign;
   for (const Gateway& gateway : gateways_) {
     const auto channel = channel_to(gateway.config);
     if (!channel) continue;  // `carry begin` has reported that, if the load is for this target
-    const auto opened = open_receipt(*channel, message);
-    if (const auto* why = std::get_if<Refusal>(&opened)) {
-      if (*why != Refusal::receipt_foreign) refusal = *why;
+    const auto as_receipt = open_receipt(*channel, message);
+    const auto as_answer = open_part_answer(*channel, message);
+    const auto* receipt = std::get_if<Receipt>(&as_receipt);
+    const auto* answer = std::get_if<PartAnswer>(&as_answer);
+    if (receipt == nullptr && answer == nullptr) {
+      const Refusal why = is_answer ? std::get<Refusal>(as_answer) : std::get<Refusal>(as_receipt);
+      if (why != Refusal::receipt_foreign) refusal = why;
       continue;
     }
-    const auto& receipt = std::get<Receipt>(opened);
-    if (lists_.state_of(receipt.bundle) == ListState::finished) return Json(Json::Fields{{"finished", true}});
-    const auto list = lists_.read(receipt.bundle);
+    const ShortDigest& request = receipt != nullptr ? receipt->bundle : answer->request;
+    if (state_of(request) == ListState::finished) return Json(Json::Fields{{"finished", true}});
+    auto list = lists_.read(request);
+    if (!list) list = parts_.lists().read(request);
     refusal = Refusal::receipt_stale;
     if (!list || list->load.target != gateway.config.name) continue;
-    std::vector<Outcome> outcomes = receipt.outcomes;
-    if (receipt.refusal) outcomes.assign(list->records.size(), hold_target(refusal_code(*receipt.refusal).code));
-    if (outcomes.size() != list->records.size()) return refused_receipt(Refusal::receipt_malformed);
-    auto settled = settle(gateway, *list, outcomes, lists_.state_of(receipt.bundle) == ListState::carried);
-    if (settled) HOLDFAST_TRY(lists_.unmark(receipt.bundle));
-    return settled;
+    if (answer != nullptr) return apply_answer(gateway, *list, *answer);
+    if (!list->parts) return apply_to_bundle(gateway, *list, *receipt);
+    // To an offer, a receipt can only be a refusal.
+    if (!receipt->refusal) return refused_receipt(Refusal::receipt_malformed);
+    return apply_answer(gateway, *list,
+                        {request, list->parts->transfer, {}, {}, hold_target(refusal_code(*receipt->refusal).code)});
   }
   return refused_receipt(refusal);
+}
+
+Result<Json> CarryService::apply_to_bundle(const Gateway& gateway, const BundleList& list, const Receipt& receipt) {
+  std::vector<Outcome> outcomes = receipt.outcomes;
+  if (receipt.refusal) outcomes.assign(list.records.size(), hold_target(refusal_code(*receipt.refusal).code));
+  if (outcomes.size() != list.records.size()) return refused_receipt(Refusal::receipt_malformed);
+  auto settled = settle(gateway, list, outcomes, lists_.state_of(receipt.bundle) == ListState::carried);
+  if (!settled) return settled;
+  HOLDFAST_TRY(lists_.unmark(receipt.bundle));
+  settled->set("began", static_cast<std::uint64_t>(list.load.wall_ns));
+  return settled;
 }
 
 // Whether each record is still pending with the same id and content. A cloned or restored spool reuses sequences.
@@ -483,10 +558,11 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
 
 Result<Json> CarryService::list_loads() {
   struct Load {
-    std::uint64_t bundles = 0, records = 0;
+    std::uint64_t bundles = 0, records = 0, part_bytes = 0;
     std::optional<Nanoseconds> resend_in;
   };
-  const std::vector<ListSummary> lists = lists_.summaries();
+  std::vector<ListSummary> lists = lists_.summaries();
+  std::ranges::move(parts_.lists().summaries(), std::back_inserter(lists));
   OldestPending oldest;
   Json::List targets;
   for (const Gateway& gateway : gateways_) {
@@ -494,13 +570,20 @@ Result<Json> CarryService::list_loads() {
     for (const ListSummary& list : lists) {
       if (list.load.target != gateway.config.name || !list.carried || is_gone(list, false, oldest)) continue;
       Load& load = by_time[list.load.wall_ns];
-      load = {load.bundles + 1, load.records + list.records, std::max(load.resend_in, list.resend_in)};
+      load.resend_in = std::max(load.resend_in, list.resend_in);
+      load.records += list.records;
+      if (list.parts) {
+        load.part_bytes += total_size(list.parts->written);
+      } else {
+        ++load.bundles;
+      }
     }
     Json::List loads;
     for (const auto& [wall_ns, load] : by_time) {
       Json& fields = loads.emplace_back(Json::Fields{{"loaded_at", wall_text(wall_ns)},
                                                      {"bundles", load.bundles},
                                                      {"records", load.records},
+                                                     {"part_bytes", load.part_bytes},
                                                      {"overdue", !load.resend_in}});
       if (load.resend_in)
         fields.set("resend_in_s", std::int64_t{std::chrono::ceil<std::chrono::seconds>(*load.resend_in).count()});

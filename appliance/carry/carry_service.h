@@ -6,8 +6,13 @@
 //     carry receipt   takes a receipt in parts, and settles the listed records that still match
 //     carry bundle    returns the next bundle after a position, once its list is durable. It has the records of one
 //                     site, `former_site` or else the configured one; `other_sites` names those that it passed over.
-//                     Urgent records have bundles of their own. `skipped` lists records that exceed `max_bytes`
-//     carry confirm   the bundles were read back from a stick: their records count as carried
+//                     Urgent records have bundles of their own. `skipped` lists records that exceed `max_bytes`, and
+//                     `large` those that exceed any bundle
+//     carry parts     makes one file of parts. Its `step` is `offer` for the first message, `part` for each further
+//                     one, then `end`. Of an older file, `withdraw` says that it was removed, and `ignored` that it is
+//                     back with receipts from the load at `began`, but without an answer
+//     carry report    returns a bundle with only the device's health, and the device's enrolment claim
+//     carry confirm   the bundles or files of parts were read back from a stick: their records count as carried
 //     carry list      the loads that have no receipt yet
 //
 // A crash can lose settlements, which costs a resend. Threads: any; commands run one at a time.
@@ -18,7 +23,10 @@
 #include <mutex>
 
 #include "appliance/carry/carried_lists.h"
+#include "appliance/carry/carried_parts.h"
+#include "appliance/carry/part_file.h"
 #include "appliance/control/commands.h"
+#include "forwarder/bundle/receipt.h"
 #include "forwarder/delivery/carried_records.h"
 #include "forwarder/delivery/sent_records.h"
 
@@ -40,8 +48,10 @@ class CarryService {
   Result<Json> run(const Premises& premises, std::string_view command, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
   std::shared_ptr<CarriedRecords> records_of(const std::string& target);
-  // Prunes the lists, at most once an hour. Call from one thread.
+  // Prunes the lists, at most once an hour, and renews the alerts. Call from one thread.
   void maintain();
+  // About large records that sticks do not deliver. Only the first call waits for the disk.
+  std::vector<Alert> alerts();
 
  private:
   class TargetRecords;
@@ -59,6 +69,20 @@ class CarryService {
   Result<Json> receive_receipt(const Json& arguments);
   Result<Json> next_bundle(const Premises& premises, const Json& arguments);
   Result<Json> list_loads();
+  Result<Json> make_report(const Premises& premises, const Json& arguments);
+
+  // In carry_service_parts.cc.
+  Result<Json> run_parts_step(const Json& arguments);
+  Result<Json> offer_record(const Json& arguments);
+  Result<Json> note_ignored_parts(const ShortDigest& file, const Json& arguments);
+  Result<Json> apply_answer(const Gateway& gateway, const BundleList& list, const PartAnswer& answer);
+  std::vector<Alert> renew_alerts();
+
+  static DueCursor cursor_after(Priority priority, Sequence sequence);
+  static Result<Channel> channel_to(const TargetConfig& target);
+  static Json refused_receipt(Refusal refusal);
+  BundleLoad load_of(const Gateway& gateway, const Channel& channel, const Json& arguments) const;
+  ListState state_of(const ShortDigest& bundle);
 
   Result<const Gateway*> find_gateway(const std::string& name) const;
   std::uint64_t waiting_for(const Gateway& gateway) const;
@@ -66,6 +90,7 @@ class CarryService {
   bool is_marked(const std::string& target, const DueRecord& record);
   Result<Selection> select(const Gateway& gateway, const Json& arguments);
   Result<Json> apply_receipt(ByteView message);
+  Result<Json> apply_to_bundle(const Gateway& gateway, const BundleList& list, const Receipt& receipt);
   Result<Json> settle(const Gateway& gateway, const BundleList& list, std::span<const Outcome> outcomes,
                       bool is_first_receipt);
   std::string site_of(const DueRecord& record) const;
@@ -81,13 +106,19 @@ class CarryService {
   const Namer namer_;
   const std::uint32_t run_;
   CarriedLists lists_;
+  CarriedParts parts_;
   std::atomic<std::uint64_t> receipts_ = 0;
   std::atomic<Sequence> highest_loaded_ = 0;
-  Nanoseconds pruned_at_;
+  Nanoseconds pruned_at_, maintained_at_;
+
+  std::mutex alerts_mutex_;
+  std::optional<std::vector<Alert>> alerts_;
 
   std::mutex command_mutex_;  // guards the rest
   std::string upload_id_;
   Bytes upload_;
+  std::unique_ptr<PartFile> part_file_;  // holds a large record in memory
+  Nanoseconds part_file_used_at_{0};
 };
 
 }  // namespace holdfast

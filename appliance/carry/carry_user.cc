@@ -9,6 +9,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstring>
 #include <filesystem>
 #include <vector>
 
@@ -126,6 +127,25 @@ std::optional<FileUser> writer_of_directory(const std::string& path) {
   struct stat directory {};
   const auto account = ::stat(path.c_str(), &directory) == 0 ? writer_of(directory) : std::nullopt;
   return account ? std::optional(account->ids) : std::nullopt;
+}
+
+Result<void> make_gateway_directory(const std::string& path, const std::string& named,
+                                    const std::optional<FileUser>& found) {
+  if (::geteuid() != 0) return {};
+  std::vector<std::filesystem::path> missing;
+  std::filesystem::path parent = path;
+  struct stat existing {};
+  for (; ::stat(parent.c_str(), &existing) != 0 && parent.has_relative_path(); parent = parent.parent_path()) {
+    if (parent.has_filename()) missing.insert(missing.begin(), parent);
+  }
+  const auto account = named.empty() ? writer_of(existing) : account_by_name(named, existing.st_gid);
+  const FileUser user = found.value_or(account ? account->ids : FileUser());
+  for (const std::filesystem::path& directory : missing) {
+    if (::mkdir(directory.c_str(), S_IRWXU) != 0 || ::lchown(directory.c_str(), user.user, user.group) != 0)
+      return Error{ErrorKind::unavailable, fmt::format("cannot create {} for the gateway's user: {}; create it by hand",
+                                                       directory.string(), std::strerror(errno))};
+  }
+  return {};
 }
 
 void access_files_as(const FileUser& user) {

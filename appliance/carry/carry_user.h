@@ -24,6 +24,12 @@ Result<std::optional<FileUser>> prepare_file_user(const Config& config, const st
 // The user whom prepare_file_user() would infer from this directory alone. Empty if it is missing or ambiguous.
 std::optional<FileUser> writer_of_directory(const std::string& path);
 
+// Under root, creates a missing directory of the gateway's state for the gateway's user, who is `named`, or else
+// `found` by prepare_file_user(), or else the user of the nearest existing parent. What is stored there goes to its
+// owner.
+Result<void> make_gateway_directory(const std::string& path, const std::string& named,
+                                    const std::optional<FileUser>& found);
+
 // From now on the calling thread, and no other, accesses files as this user. The stick still needs the caller's rights.
 void access_files_as(const FileUser& user);
 

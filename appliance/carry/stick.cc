@@ -166,11 +166,8 @@ Result<void> Stick::prepare(const std::string& directory) {
   auto stick = open(directory);
   if (!stick) return stick.error();
   if (is_new) give_to_owner_of(root->get(), stick->directory_.get());
-  HOLDFAST_TRY(stick->remove(kStickReadmeName));
-  auto readme = stick->create(kStickReadmeName);
+  const auto readme = stick->replace(kStickReadmeName, as_bytes(kStickReadme));
   if (!readme) return readme.error();
-  HOLDFAST_TRY(readme->append(as_bytes(kStickReadme)));
-  HOLDFAST_TRY(readme->finish());
   HOLDFAST_TRY(stick->sync());
   HOLDFAST_TRY(sync_stick_directory(root->get()));
   if (stick->reads_back(*readme)) return {};
@@ -255,12 +252,56 @@ Result<ScanResult> Stick::scan(const StickFile& file, const VisitMessage& visit)
   return result;
 }
 
+Result<Bytes> Stick::read(const StickFile& file, std::size_t most) const {
+  const Descriptor opened(::openat(directory_.get(), file.name.c_str(), kStickReadFlags));
+  if (!opened) return stick_error("open", file.name);
+  Bytes bytes(static_cast<std::size_t>(std::min<std::uint64_t>(file.size, most)));
+  read_or_zero(opened.get(), 0, bytes);
+  return bytes;
+}
+
+Result<StickWriter> Stick::replace(const std::string& name, ByteView message) {
+  HOLDFAST_TRY(remove(name));
+  auto file = create(name);
+  if (!file) return file;
+  Result<void> written = file->append(message);
+  if (written) written = file->finish();
+  if (written) return file;
+  (void)remove(name);
+  return written.error();
+}
+
 Result<StickWriter> Stick::create(const std::string& name) {
   // The content is encrypted, and the user who unloads it is usually another one.
   Descriptor file(::openat(directory_.get(), name.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
   if (!file) return stick_error("create", name);
   give_to_owner_of(directory_.get(), file.get());
   return StickWriter(std::move(file), name);
+}
+
+Result<StickWriter> Stick::create_reply(const ShortDigest& first, std::string_view suffix) {
+  const Nonce random = fresh_nonce();
+  auto file = create(fmt::format("{}-{}{}", to_hex(first), to_hex(ByteView(random).first(4)), suffix));
+  if (file) HOLDFAST_TRY(sync());
+  return file;
+}
+
+Result<void> Stick::finish_reply(StickWriter& reply) {
+  HOLDFAST_TRY(reply.finish());
+  HOLDFAST_TRY(sync());
+  if (reads_back(reply)) return {};
+  return coded_error(ErrorKind::corrupt, "stick_unreliable",
+                     "the stick did not keep the receipts; the device will send those records again, so "
+                     "give it another stick");
+}
+
+Result<void> Stick::append_leaving_space(StickWriter& file, ByteView message) const {
+  Result<void> appended = file.append(message);
+  if (appended) return {};
+  // The free space was unknown or wrong.
+  const std::uint64_t spare = appended.error().kind == ErrorKind::full ? space_for_receipts() : 0;
+  HOLDFAST_TRY(file.shorten(file.size() - std::min(file.size(), spare)));
+  return appended;
 }
 
 bool Stick::reads_back(const StickWriter& written, const std::function<void(std::uint64_t)>& progress) const {

@@ -4,7 +4,12 @@
 //     holdfast-carry/<digest>.bundles            bundles, one after another; named after the first
 //     holdfast-carry/<digest>-<random>.receipts  the receipts for one such file
 //     holdfast-carry/<digest>.unsent             empty; the hub has so far held every record of that file
+//     holdfast-carry/<digest>.parts              an offer and parts of one large record; named after the offer
+//     holdfast-carry/<digest>-<random>.answers   the hub's answer to one such file
+//     holdfast-carry/<device>-<gateway>.report   a bundle without records, for the device's health; by key ids
+//     holdfast-carry/<device>-<gateway>.claim    the device's enrolment claim
 //
+// Releases without parts, reports and claims ignore those files.
 // The digests are of encrypted bundles, so the names are random. FAT and exFAT have no journal: a file is written once
 // under its final name and never renamed. Symbolic links are not followed. What root creates belongs to the owner of
 // the directory, where the file system has owners.
@@ -24,6 +29,8 @@ namespace holdfast {
 
 inline constexpr const char* kStickDirectory = "holdfast-carry";
 inline constexpr std::string_view kBundlesSuffix = ".bundles", kReceiptsSuffix = ".receipts", kUnsentSuffix = ".unsent";
+inline constexpr std::string_view kPartsSuffix = ".parts", kAnswersSuffix = ".answers";
+inline constexpr std::string_view kReportSuffix = ".report", kClaimSuffix = ".claim";
 inline constexpr std::uint64_t kMaxStickFileBytes = std::uint64_t{256} << 20;
 
 struct StickFile {
@@ -31,7 +38,7 @@ struct StickFile {
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;
 
-  // The digest in its name, in lower case.
+  // The digest or device key id that begins its name, in lower case.
   std::string bundle() const;
 };
 
@@ -77,7 +84,17 @@ class Stick {
 
   // What lies beyond kMaxStickFileBytes counts as damaged, unread: a damaged directory entry can claim any size.
   Result<ScanResult> scan(const StickFile& file, const VisitMessage& visit) const;
+  // At most the first `most` bytes.
+  Result<Bytes> read(const StickFile& file, std::size_t most) const;
   Result<StickWriter> create(const std::string& name);
+  // Writes and syncs a file of one message, in place of any of that name. After a failure there is none.
+  Result<StickWriter> replace(const std::string& name, ByteView message);
+  // A file for the hub's receipts or answer to the file that is named after `first`. Its name is durable at once.
+  Result<StickWriter> create_reply(const ShortDigest& first, std::string_view suffix);
+  // Syncs it and reads it back. Fails with stick_unreliable (`corrupt`) if that differs.
+  Result<void> finish_reply(StickWriter& reply);
+  // For bundles and parts. After a failure the file has only whole messages, and leaves space for receipts.
+  Result<void> append_leaving_space(StickWriter& file, ByteView message) const;
   // Whether the medium, read past the page cache, has exactly what was written. `progress` receives byte counts.
   bool reads_back(const StickWriter& written, const std::function<void(std::uint64_t)>& progress = {}) const;
   Result<void> remove(const std::string& name);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "appliance/carry/carry_service.h"
+#include "appliance/carry/part_loader.h"
 #include "appliance/carry/receipt_tally.h"
 #include "crypto/text.h"
 #include "forwarder/code.h"
@@ -27,21 +28,33 @@ class StickLoader {
  public:
   StickLoader(Stick& stick, const AskDevice& ask, const LoadOptions& options, const CarryProgress& progress,
               CarryReport& report)
-      : stick_(stick), ask_(ask), options_(options), progress_(progress), report_(report) {}
+      : stick_(stick),
+        ask_(ask),
+        options_(options),
+        progress_(progress),
+        report_(report),
+        parts_(stick, ask, options, progress, report) {}
 
   Result<void> run() {
     const Result<void> applied = apply_receipts();
     report_settlements();
     if (!applied) return applied.error();
+    HOLDFAST_TRY(check_old_parts());
     const auto plan = ask_("carry begin", Json::Fields{{"target", options_.target}, {"prune", true}});
     if (!plan) return plan.error();
     HOLDFAST_TRY(remove_superseded_bundles());
+    HOLDFAST_TRY(remove_superseded_parts());
     HOLDFAST_TRY(remove_used_receipts());
+    HOLDFAST_TRY(remove_old_reports(*plan));
+    for (const Json& target : (*plan)["targets"].list()) HOLDFAST_TRY(write_report(target));
     // What was written before a failure is still worth carrying.
-    const Result<void> wrote = write_bundles(*plan);
-    report_oversized();
-    if (!wrote) report_.add(wrote.error());
+    Result<void> wrote = write_bundles(*plan);
     HOLDFAST_TRY(close_file());
+    if (wrote || wrote.error().kind == ErrorKind::full) {
+      if (!wrote) report_.add(wrote.error());
+      wrote = parts_.write(*plan, options_.max_bytes - bytes_);
+    }
+    if (!wrote) report_.add(wrote.error());
     HOLDFAST_TRY(stick_.sync());
     if (!verify()) return {};
     report_.set_safe_to_remove();
@@ -74,8 +87,11 @@ class StickLoader {
     const auto plan = ask_("carry begin", Json::Fields{{"target", options_.target}});
     if (!plan) return plan.error();
     for (const Json& device : (*plan)["devices"].list()) devices_.insert(device.text());
-    const auto files = stick_.files(kReceiptsSuffix);
+    auto files = stick_.files(kReceiptsSuffix);
     if (!files) return files.error();
+    const auto answers = stick_.files(kAnswersSuffix);
+    if (!answers) return answers.error();
+    files->insert(files->end(), answers->begin(), answers->end());
     std::uint64_t total = 0, done = 0;
     for (const StickFile& file : *files) total += file.size;
     for (const StickFile& file : *files) {
@@ -91,7 +107,7 @@ class StickLoader {
     Result<void> failure;
     bool used_up = true, is_own = *state != "unknown", is_foreign = false;
     const auto scan = stick_.scan(file, [&](const MessageHeader& header, ByteView message, std::uint64_t end) {
-      if (header.kind != MessageKind::receipt) return MessageCheck::damaged;
+      if (header.kind != MessageKind::receipt && header.kind != MessageKind::part_answer) return MessageCheck::damaged;
       const bool for_this_device = devices_.contains(to_hex(header.device));
       (for_this_device ? is_own : is_foreign) = true;
       const auto answer = for_this_device ? send_receipt(message) : Json(Json::Fields{{"refusal", "receipt_foreign"}});
@@ -149,6 +165,7 @@ class StickLoader {
 
   void note_settlements(const Json& answer) {
     report_.count("receipts");
+    if (!answer["began"].is_null()) unloaded_[answer["target"].text()].insert(answer["began"].count());
     report_.add(CarrySeverity::failure, "duplicate_unexpected",
                 "discarded at the hub as already received, but never sent before, so data may be lost; check whether "
                 "another device uses the same site name or message ids",
@@ -213,6 +230,81 @@ class StickLoader {
     return {};
   }
 
+  // If a load's bundles have receipts, but its report and its parts are still here, the hub cannot read those.
+  Result<void> check_old_parts() {
+    const auto reports = stick_.files(kReportSuffix);
+    if (!reports) return reports.error();
+    const auto is_own = [this](const StickFile& report) { return devices_.contains(report.bundle()); };
+    if (unloaded_.empty() || std::ranges::none_of(*reports, is_own)) return {};
+    const auto files = stick_.files(kPartsSuffix);
+    if (!files) return files.error();
+    Json began = Json::Fields();
+    for (const auto& [target, loads] : unloaded_) began.set(target, json_list(loads));
+    for (const StickFile& file : *files) {
+      const auto state = state_of(file);
+      if (!state) return state.error();
+      if (*state != "carried") continue;
+      const auto answer =
+          ask_("carry parts", Json::Fields{{"step", "ignored"}, {"file", file.bundle()}, {"began", began}});
+      if (!answer) return answer.error();
+      report_.add(CarrySeverity::note, kGatewayOutdated,
+                  "of parts left unread at the hub: " + std::string(code_text(kGatewayOutdated)),
+                  (*answer)["ignored"].flag() ? 1 : 0, "file");
+    }
+    return {};
+  }
+
+  Result<void> remove_superseded_parts() {
+    const auto files = stick_.files(kPartsSuffix);
+    if (!files) return files.error();
+    for (const StickFile& file : *files) {
+      const auto state = state_of(file);
+      if (!state) return state.error();
+      if (*state == "carried") {
+        parts_.add_old_file(file);
+      } else if (*state != "unknown") {
+        HOLDFAST_TRY(stick_.remove_if_unchanged(file));
+      }
+    }
+    return {};
+  }
+
+  // A load for all targets also removes those for former keys of the gateway.
+  Result<void> remove_old_reports(const Json& plan) {
+    for (const std::string_view suffix : {kReportSuffix, kClaimSuffix}) {
+      const auto files = stick_.files(suffix);
+      if (!files) return files.error();
+      for (const StickFile& file : *files) {
+        const auto is_replaced = [&](const Json& target) {
+          return options_.target.empty() ? file.bundle() == target["device"].text()
+                                         : file.name == report_name(target, suffix);
+        };
+        if (std::ranges::any_of(plan["targets"].list(), is_replaced)) HOLDFAST_TRY(stick_.remove(file.name));
+      }
+    }
+    return {};
+  }
+
+  static std::string report_name(const Json& target, std::string_view suffix) {
+    return fmt::format("{}-{}{}", target["device"].text(), target["gateway"].text(), suffix);
+  }
+
+  // With the claim, because a device cannot tell whether the hub knows it. A full stick goes without them.
+  Result<void> write_report(const Json& target) {
+    const bool is_older_service = target["device"].is_null();
+    if (is_older_service || stick_.space_for_bundles() == 0U) return {};
+    const auto answer = ask_("carry report", Json::Fields{{"target", target["name"]}});
+    if (!answer) return answer.error();
+    for (const std::string_view suffix : {kReportSuffix, kClaimSuffix}) {
+      auto file = stick_.replace(report_name(target, suffix),
+                                 from_base64((*answer)[suffix.substr(1)].text()).value_or(Bytes()));
+      if (!file) return file.error().kind == ErrorKind::full ? Result<void>() : file.error();
+      std::erase_if(reports_, [&](const StickWriter& replaced) { return replaced.name() == file->name(); });
+      reports_.push_back(*std::move(file));
+    }
+    return {};
+  }
+
   // While their bundles are on the stick, receipts show the hub that it has unloaded those before.
   Result<void> remove_used_receipts() {
     const auto files = stick_.files(kBundlesSuffix);
@@ -241,7 +333,8 @@ class StickLoader {
   }
 
   std::uint64_t space_left() const {
-    return std::min(options_.max_bytes - bytes_, stick_.space_for_bundles().value_or(UINT64_MAX));
+    const auto free = stick_.space_for_bundles();
+    return std::min(options_.max_bytes - bytes_, free ? *free + parts_.old_bytes() : UINT64_MAX);
   }
 
   // Continues with the site's records down to the priority `lowest`. With several targets, the one whose next record
@@ -276,7 +369,7 @@ class StickLoader {
       // Each site has its own files, because the hub delivers a file that it has kept again in full.
       if (bundle["records"].count() > 0 && std::exchange(site_of_file_, former_site) != former_site)
         HOLDFAST_TRY(close_file());
-      HOLDFAST_TRY(take_bundle(bundle));
+      HOLDFAST_TRY(take_bundle(std::as_const(*request)["target"].text(), bundle));
       request->set("priority", bundle["priority"]);
       request->set("after", bundle["after"]);
       if (bundle["records"].count() > 0) request->set("health", false);
@@ -285,22 +378,14 @@ class StickLoader {
     return {};
   }
 
-  void note_skipped(const Json& record) {
+  // A record that an empty stick would take waits for one, because every hub can read a bundle.
+  void note_skipped(const std::string& target, const Json& record) {
     ++examined_;
-    if (record["bytes"].count() <= capacity_ || options_.limited_by_spool) {
+    if (record["bytes"].count() <= capacity_ || options_.limited_by_spool || record["sequence"].is_null()) {
       ++left_for_next_stick_;
-    } else if (oversized_++ == 0) {
-      first_oversized_ = record;
+    } else {
+      parts_.add_record(target, record);
     }
-  }
-
-  void report_oversized() {
-    report_.add(CarrySeverity::temporary, "stick_full",
-                fmt::format("larger than the {} that this load could take, such as record {} with {}; use a stick with "
-                            "more free space, or a higher --max-size",
-                            bytes_text(capacity_), first_oversized_["id"].text(),
-                            bytes_text(first_oversized_["bytes"].count())),
-                oversized_, "record");
   }
 
   Error stick_full() const {
@@ -311,36 +396,33 @@ class StickLoader {
                            : "more records are queued than fit; load another stick with the rest");
   }
 
-  Result<void> take_bundle(const Json& bundle) {
+  Result<void> take_bundle(const std::string& target, const Json& bundle) {
     report_.count("already_carried_records", bundle["already_carried"].count());
+    for (const Json& record : bundle["large"].list()) parts_.add_record(target, record);
     report_.add(CarrySeverity::failure, "record_too_large",
-                "larger than a bundle's 32 MiB, and still queued; see `holdfast spool list`",
-                bundle["too_large"].count(), "record");
+                "larger than a bundle's 32 MiB, and still queued; restart the service, which runs an older version",
+                bundle["large"].is_null() ? bundle["too_large"].count() : 0, "record");
     const Bytes message = from_base64(bundle["data"].text()).value_or(Bytes());
     if (!message.empty()) {
       const Result<void> wrote = write(message);
       if (!wrote) return wrote.error().kind == ErrorKind::full ? stick_full() : wrote.error();
       records_[short_digest(message)] = bundle["records"].count();
     }
-    for (const Json& record : bundle["skipped"].list()) note_skipped(record);
+    for (const Json& record : bundle["skipped"].list()) note_skipped(target, record);
     const bool full = bundle["full"].flag() || left_for_next_stick_ > kMostLeftForNextStick;
     return full ? Result<void>(stick_full()) : Result<void>();
   }
 
   Result<void> write(ByteView message) {
+    HOLDFAST_TRY(parts_.make_space(message.size()));
     if (file_ && file_->size() + message.size() > options_.max_file_bytes) HOLDFAST_TRY(close_file());
     if (!file_) {
       auto created = stick_.create(to_hex(short_digest(message)) + std::string(kBundlesSuffix));
       if (!created) return created.error();
       file_ = std::make_unique<StickWriter>(*std::move(created));
     }
-    Result<void> appended = file_->append(message);
     bytes_ += message.size();
-    if (appended) return {};
-    // The free space was unknown or wrong. The hub needs some for its receipts.
-    const std::uint64_t spare = appended.error().kind == ErrorKind::full ? stick_.space_for_receipts() : 0;
-    HOLDFAST_TRY(file_->shorten(file_->size() - std::min(file_->size(), spare)));
-    return appended;
+    return stick_.append_leaving_space(*file_, message);
   }
 
   Result<void> close_file() {
@@ -354,12 +436,17 @@ class StickLoader {
 
   // Only after the last write, because a counterfeit stick stores later data over earlier data.
   bool verify() {
+    std::vector<const StickWriter*> files;
+    files.reserve(reports_.size() + written_.size() + parts_.written().size());
+    for (const StickWriter& file : reports_) files.push_back(&file);
+    for (const StickWriter& file : written_) files.push_back(&file);
+    for (const PartLoader::Written& parts : parts_.written()) files.push_back(&parts.file);
     std::uint64_t total = 0, done = 0;
-    for (const StickWriter& file : written_) total += file.size();
-    const auto intact = [&](const StickWriter& file) {
-      return stick_.reads_back(file, [&](std::uint64_t bytes) { progress_("Verifying", done += bytes, total); });
+    for (const StickWriter* file : files) total += file->size();
+    const auto intact = [&](const StickWriter* file) {
+      return stick_.reads_back(*file, [&](std::uint64_t bytes) { progress_("Verifying", done += bytes, total); });
     };
-    if (std::ranges::all_of(written_, intact)) return true;
+    if (std::ranges::all_of(files, intact)) return true;
     report_.add(CarrySeverity::failure, "stick_unreliable",
                 "the stick did not keep what was written, so no record counts as carried; use another stick");
     return false;
@@ -375,6 +462,12 @@ class StickLoader {
         report_.count("loaded_records", records_[message.digest]);
       }
     }
+    for (const PartLoader::Written& parts : parts_.written()) {
+      bundles.push_back(parts.file.messages().front().digest);
+      report_.count("loaded_bytes", parts.file.size());
+      report_.count("loaded_part_bytes", parts.content_bytes);
+      report_.count("loaded_records", parts.completes ? 1 : 0);
+    }
     HOLDFAST_TRY(ask_states("carry confirm", bundles));
     return {};
   }
@@ -384,15 +477,16 @@ class StickLoader {
   const LoadOptions& options_;
   const CarryProgress& progress_;
   CarryReport& report_;
+  PartLoader parts_;
   ReceiptTally tally_;
-  std::set<std::string> devices_;  // this device's key ids, in hexadecimal
+  std::map<std::string, std::set<std::uint64_t>> unloaded_;  // by target: when the loads with receipts began
+  std::set<std::string> devices_;                            // this device's key ids, in hexadecimal
   std::unique_ptr<StickWriter> file_;
-  std::vector<StickWriter> written_;
+  std::vector<StickWriter> written_, reports_;
   std::map<ShortDigest, std::uint64_t> records_;  // by bundle
   std::uint64_t bytes_ = 0, examined_ = 0;
-  std::uint64_t capacity_ = 0;                             // the space before the first bundle
-  std::uint64_t left_for_next_stick_ = 0, oversized_ = 0;  // skipped records: within the capacity, and beyond it
-  Json first_oversized_;
+  std::uint64_t capacity_ = 0;                         // the space before the first bundle
+  std::uint64_t left_for_next_stick_ = 0;              // skipped records within the capacity
   std::map<std::string, std::vector<Json>> requests_;  // by former site: the next one for each unfinished target
   std::string site_of_file_;
   std::vector<StickFile> used_receipts_;
@@ -405,7 +499,7 @@ class StickLoader {
 CarryReport load_stick(const std::string& directory, const AskDevice& ask, const LoadOptions& options,
                        const CarryProgress& progress) {
   CarryReport report({"receipts", "delivered_records", "rejected_records", "returned_records", "loaded_records",
-                      "loaded_bundles", "loaded_bytes", "already_carried_records"});
+                      "loaded_bundles", "loaded_bytes", "loaded_part_bytes", "already_carried_records"});
   auto stick = Stick::open(directory);
   const Result<void> loaded = stick ? StickLoader(*stick, ask, options, progress, report).run() : stick.error();
   if (!loaded) report.add(loaded.error());

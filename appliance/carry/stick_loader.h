@@ -1,5 +1,6 @@
-// The work of `holdfast carry load`: applies the stick's receipts, writes bundles, and reads them back. Records count
-// as carried only after that. It removes from the stick only this device's files that have served their purpose.
+// The work of `holdfast carry load`: applies the stick's receipts, writes bundles and parts, and reads them back.
+// Records count as carried only after that. It removes from the stick only this device's files that have served their
+// purpose.
 #pragma once
 
 #include <functional>

@@ -1,12 +1,15 @@
-// `holdfast carry prepare`, `load`, `unload` and `list`.
+// `holdfast carry prepare`, `load`, `unload`, `list` and `remove`.
 
 #include <fcntl.h>
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
+#include <cstdlib>
 #include <memory>
 
+#include "appliance/carry/stick_inventory.h"
 #include "appliance/carry/stick_loader.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
@@ -17,15 +20,19 @@
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/disk_guard.h"
+#include "appliance/gateway/device_table.h"
 #include "appliance/gateway/stick_unloader.h"
+#include "appliance/setup/init_plan.h"
+#include "forwarder/bundle/key_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
 
 struct CarryArguments {
-  std::string directory, max_size, user;
+  std::string directory, max_size, user, older_than;
   LoadOptions load;
+  StickRemoval removal;
 };
 
 // Without the service, Respondent turns root into the spool's owner, who may not write to a stick that root mounted.
@@ -81,8 +88,10 @@ std::string load_summary(const Json& report) {
   if (report["receipts"].count() > 0)
     text += fmt::format("Applied {}: {} delivered.\n", counted_field(report, "receipts", "receipt"),
                         counted_field(report, "delivered_records", "record"));
-  if (report["loaded_records"].count() > 0) {
-    text += fmt::format("Loaded {} ({}).\n", counted_field(report, "loaded_records", "record"),
+  if (report["loaded_bytes"].count() > 0) {
+    const std::uint64_t part_bytes = report["loaded_part_bytes"].count();
+    text += fmt::format("Loaded {}{} ({}).\n", counted_field(report, "loaded_records", "record"),
+                        part_bytes > 0 ? ", with " + bytes_text(part_bytes) + " of large records in parts" : "",
                         bytes_text(report["loaded_bytes"].count()));
   } else if (report["safe_to_remove"].flag()) {
     text += "Loaded nothing.\n";
@@ -95,17 +104,27 @@ std::string load_summary(const Json& report) {
 
 std::string unload_summary(const Json& report) {
   std::string text;
-  if (report["bundles"].count() > 0) {
-    const bool any_duplicate = report["duplicate_records"].count() > 0;
-    text +=
-        fmt::format("Delivered {} from {}{}. Take the stick back to the device for the receipts to count.\n",
-                    counted_field(report, "delivered_records", "record"), counted_field(report, "bundles", "bundle"),
-                    any_duplicate ? ", including " + counted_field(report, "duplicate_records", "duplicate") : "");
+  const std::uint64_t part_bytes = report["part_bytes"].count();
+  if (part_bytes > 0) text += fmt::format("Received {} of large records in parts.\n", bytes_text(part_bytes));
+  if (report["bundles"].count() + report["part_files"].count() > 0) {
+    const bool any_bundle = report["bundles"].count() > 0, any_duplicate = report["duplicate_records"].count() > 0;
+    text += fmt::format("Delivered {}{}{}. Take the stick back to the device for the receipts to count.\n",
+                        counted_field(report, "delivered_records", "record"),
+                        any_bundle ? " from " + counted_field(report, "bundles", "bundle") : "",
+                        any_duplicate ? ", including " + counted_field(report, "duplicate_records", "duplicate") : "");
   } else if (report["safe_to_remove"].flag()) {
     text += "Delivered nothing.\n";
   }
+  if (report["already_unloaded_records"].count() > 0)
+    text += fmt::format("Skipped {} that an earlier unload has finished.\n",
+                        counted_field(report, "already_unloaded_records", "record"));
   if (report["files_left"].count() > 0)
-    text += fmt::format("Kept {} of bundles on the stick.\n", counted_field(report, "files_left", "file"));
+    text += fmt::format("Kept {} of records on the stick.\n", counted_field(report, "files_left", "file"));
+  if (report["claims"].count() > 0)
+    text += fmt::format(
+        "Found {} to be enrolled. See `holdfast gateway pending`, run `holdfast gateway accept`, and "
+        "unload again.\n",
+        counted_field(report, "claims", "request"));
   return text;
 }
 
@@ -194,7 +213,8 @@ std::string carried_loads_text(const Json& answer) {
     for (const Json& load : target["loads"].list()) {
       const std::chrono::seconds left(static_cast<std::int64_t>(load["resend_in_s"].count()));
       text += fmt::format(
-          "  {}  {} without a receipt; {}\n", load["loaded_at"].text(), counted_field(load, "records", "record"),
+          "  {}  {}{} without a receipt; {}\n", load["loaded_at"].text(), counted_field(load, "records", "record"),
+          load["part_bytes"].count() > 0 ? " (" + bytes_text(load["part_bytes"].count()) + " in parts)" : "",
           load["overdue"].flag() ? "overdue, so the next load repeats them" : "repeated in " + duration_text(left));
     }
   }
@@ -210,6 +230,85 @@ int carry_list(const CommonOptions& options) {
   });
 }
 
+// From a gateway's devices file or a device's own keys, as far as this user can read them.
+void add_sites_of_config(const std::string& file, SitesByKey& sites) {
+  std::optional<GatewayConfig> gateway;
+  const LoadedConfig loaded = load_any_config(file, gateway);
+  if (!loaded.ok()) return;
+  if (gateway) {
+    const auto table = DeviceTable::read(gateway->devices);
+    if (!table) return;
+    for (const EnrolledDevice& device : table->devices()) sites[to_hex(device.key.id())] = device.site;
+    return;
+  }
+  for (const TargetConfig& target : loaded.config.targets) {
+    const BundleSettings* settings = target.factory->bundle_settings();
+    if (settings == nullptr) continue;
+    if (const auto own = read_key_pair_file(settings->key_file))
+      sites[to_hex(own->public_key().id())] = loaded.config.appliance.site;
+  }
+}
+
+// Unless a configuration is named, the host may be a device, the hub or neither.
+SitesByKey sites_known_here(CommandTree& tree, const CLI::App& command) {
+  SitesByKey sites;
+  add_sites_of_config(tree.common().config, sites);
+  const char* variable = std::getenv("HOLDFAST_CONFIG");
+  const bool is_named =
+      command.count("--config") + tree.root().count("--config") > 0 || (variable != nullptr && *variable != '\0');
+  if (!is_named) add_sites_of_config(std::string(kServiceConfigDirectory) + '/' + kGatewayConfigFile, sites);
+  return sites;
+}
+
+std::string stick_files_table(const Json& report) {
+  const Json::List& files = report["files"].list();
+  if (files.empty()) return "";
+  std::size_t width = std::string_view("site").size();
+  for (const Json& file : files) width = std::max(width, escape_line(file["site"].text()).size());
+  const auto line = [width](const std::string& site, const std::string& device, const std::string& size,
+                            const std::string& modified, const std::string& name) {
+    return fmt::format("{:{}}  {:16}  {:>8}  {:20}  {}\n", site, width, device, size, modified, name);
+  };
+  const auto or_dash = [](const Json& text) { return text.is_null() ? "-" : escape_line(text.text()); };
+  std::string text = line("site", "device key id", "size", "written", "file");
+  for (const Json& file : files)
+    text += line(or_dash(file["site"]), or_dash(file["device"]), bytes_text(file["bytes"].count()),
+                 file["modified_at"].text(), escape_line(file["name"].text()));
+  return text;
+}
+
+std::string stick_files_total(const Json& report) {
+  return fmt::format("{} ({})", carry_count_text(report["files"].list().size(), "file"),
+                     bytes_text(report["bytes"].count()));
+}
+
+int carry_list_stick(CommandTree& tree, const CLI::App& command, const std::string& directory) {
+  if (!guard_secrets()) return kExitTemporary;
+  return print_carry_report(tree.common(), list_stick(directory, sites_known_here(tree, command)),
+                            [](const Json& report) {
+                              if (!report["findings"].list().empty()) return std::string();
+                              return stick_files_table(report) + stick_files_total(report) + " on the stick.\n";
+                            });
+}
+
+int carry_remove(CommandTree& tree, const CLI::App& command, const CarryArguments& arguments) {
+  StickRemoval removal = arguments.removal;
+  if (command.count("--older-than") > 0) {
+    removal.older_than = parse_duration(arguments.older_than);
+    if (!removal.older_than)
+      return fail({ErrorKind::invalid, "--older-than " + duration_problem(arguments.older_than)}, kExitUsage);
+  }
+  if (command.count("--device") > 0 && removal.device.empty())
+    return fail({ErrorKind::invalid, "--device is empty; give a key id or a site"}, kExitUsage);
+  if (!guard_secrets()) return kExitTemporary;
+  const CarryReport removed =
+      remove_from_stick(arguments.directory, sites_known_here(tree, command), removal, system_clock());
+  return print_carry_report(tree.common(), removed, [](const Json& report) {
+    return fmt::format("{}{} {}.\n", stick_files_table(report), report["dry_run"].flag() ? "Would remove" : "Removed",
+                       stick_files_total(report));
+  });
+}
+
 }  // namespace
 
 void add_carry_commands(CommandTree& tree) {
@@ -218,10 +317,9 @@ void add_carry_commands(CommandTree& tree) {
   const auto add = [&](const std::string& name, const std::string& what, const std::string& examples) {
     CLI::App* command = tree.add_configured(group, name, what, examples);
     tree.add_json(command);
-    if (name != "list")
-      command->add_option("directory", arguments->directory, "Directory where the stick is mounted")
-          ->type_name("DIR")
-          ->required();
+    command->add_option("directory", arguments->directory, "Directory where the stick is mounted")
+        ->type_name("DIR")
+        ->required(name != "list");
     return command;
   };
   tree.on_run(add("prepare", "Mark a stick for carrying; formats nothing", "  holdfast carry prepare /media/stick"),
@@ -244,9 +342,24 @@ void add_carry_commands(CommandTree& tree) {
   unload->add_option("--user", arguments->user, "User that the gateway runs as, for file targets")->type_name("USER");
   default_to_gateway_config(*unload);
   tree.on_run(unload, [&tree, arguments, unload] { return carry_unload(gateway_options(tree, *unload), *arguments); });
-  CLI::App* list = add("list", "On a device: list the loads that await receipts", "  holdfast carry list");
+  CLI::App* list = add("list", "List a stick's files, or a device's loads that await receipts",
+                       "  holdfast carry list /media/stick\n  holdfast carry list");
   tree.add_key_file(list);
-  tree.on_run(list, [&tree] { return carry_list(tree.common()); });
+  tree.on_run(list, [&tree, arguments, list] {
+    return list->count("directory") > 0 ? carry_list_stick(tree, *list, arguments->directory)
+                                        : carry_list(tree.common());
+  });
+  CLI::App* remove = add("remove", "Remove old files from a stick",
+                         "  holdfast carry remove /media/stick --older-than 90d --dry-run\n"
+                         "  holdfast carry remove /media/stick --device truck-07 --force\n\n"
+                         "A file must match everything that is given. Devices keep their records until\n"
+                         "the receipts arrive, and load them again after resend_after.");
+  remove->add_option("files", arguments->removal.names, "Names that `carry list DIR` shows")->type_name("FILE");
+  remove->add_option("--device", arguments->removal.device, "Only files of this key id or site")->type_name("DEVICE");
+  remove->add_option("--older-than", arguments->older_than, "Only files written this long ago")->type_name("TIME");
+  remove->add_flag("--force", arguments->removal.force, "Also remove files that hold records");
+  remove->add_flag("--dry-run", arguments->removal.dry_run, "List the files without removing them");
+  tree.on_run(remove, [&tree, arguments, remove] { return carry_remove(tree, *remove, *arguments); });
 }
 
 }  // namespace holdfast

@@ -205,6 +205,8 @@ constexpr std::array kCommands{
     Command{"carry lookup", Right::change, nullptr},
     Command{"carry receipt", Right::change, nullptr},
     Command{"carry bundle", Right::change, nullptr},
+    Command{"carry parts", Right::change, nullptr},
+    Command{"carry report", Right::change, nullptr},
     Command{"carry confirm", Right::change, nullptr},
 };
 

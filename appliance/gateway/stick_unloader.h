@@ -1,5 +1,6 @@
 // The work of `holdfast carry unload`: delivers a stick's bundles through the gateway's targets and writes receipts.
 // A file is removed only when every record in it has a final outcome and its receipts were read back from the stick.
+// It also takes the stick's parts (stick_parts.h), health reports and enrolment claims.
 #pragma once
 
 #include <string>

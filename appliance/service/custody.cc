@@ -226,6 +226,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.spool = spool.status();
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);
+  if (custody.carry) status.carry_alerts = custody.carry->alerts();
   return status;
 }
 

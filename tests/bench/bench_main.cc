@@ -42,6 +42,7 @@ int main(int argc, char** argv) {
                               {"capacity_4g", measure_capacity, false, false},
                               {"fleet_10k", measure_fleet, false, false},
                               {"gateway_failover", measure_gateway_failover, false, false},
+                              {"stick_parts", measure_stick_parts, false, false},
                               {"web", measure_web, false},
                               {"wire_bytes", measure_wire_bytes, false},
                               {"https_wire_bytes", measure_https_wire_bytes, false},

@@ -61,6 +61,7 @@ void measure_photo_link(const Scale& scale);
 void measure_photo_memory(const Scale& scale);
 void measure_fleet(const Scale& scale);
 void measure_gateway_failover(const Scale& scale);
+void measure_stick_parts(const Scale& scale);
 
 // Between network namespaces; skipped without root. The first is the next two in parallel.
 void measure_uplink(const Scale& scale);

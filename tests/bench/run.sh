@@ -22,6 +22,8 @@
 #
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
 #
+# stick_parts (a record of 60 MB on sticks of 25 MB) runs only when named.
+#
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
 # million pending records) run only when named. All of these use network namespaces and need root.
 #
@@ -46,6 +48,7 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
+    stick_parts) names+=("$1") ;;
     coherence | fleet_10k) names+=("$1") ;;
     gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;

@@ -11,6 +11,8 @@
 #include <regex>
 #include <set>
 
+#include "appliance/gateway/pending_claims.h"
+#include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
 #include "tests/integration/pseudo_terminal.h"
 #include "tests/integration/scene.h"
@@ -98,6 +100,13 @@ class Hub {
     }
     return names;
   }
+  std::string body_of(const std::string& name) {
+    const std::lock_guard lock(mutex_);
+    return bodies_[name];
+  }
+  void add_gateway_keys(const std::string& lines) const {
+    write_file(config(), "[gateway]\n" + lines + file_text(config()).substr(std::strlen("[gateway]\n")));
+  }
 
   TemporaryDirectory directory;
   const KeyPair key = make_key_pair(directory / "office.key");
@@ -105,6 +114,7 @@ class Hub {
  private:
   std::mutex mutex_;
   std::map<std::string, std::set<std::string>> keys_;
+  std::map<std::string, std::string> bodies_;
 
  public:
   HttpStub endpoint{[this](const StubRequest& request) {
@@ -114,6 +124,7 @@ class Hub {
     const std::lock_guard lock(mutex_);
     const std::string name = request.header("holdfast-site") + ' ' + request.body.substr(0, request.body.find(' '));
     keys_[name].insert(request.header("idempotency-key"));
+    bodies_[name] = request.body;
     return answer;
   }};
 };
@@ -127,6 +138,7 @@ struct Device {
 
   ApplianceSetup setup(const std::string& site, const std::string& more = "") const {
     return {.tables = fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
+                                  "max_body_bytes = \"40MiB\"\n"
                                   "split = \"lines\"\n\n[[target]]\nname = \"office\"\ntype = \"gateway\"\n"
                                   "gateway_key = \"{}\"\nkey_file = \"{}\"\n{}\n\n",
                                   port, keys / "office.pub", keys / "device.key", more),
@@ -147,6 +159,7 @@ struct Device {
       lines += fmt::format("r{} confidential ", ++posted);
       for (std::size_t at = 0; at < size; ++at) lines += static_cast<char>(32 + random() % 224);
       lines += '\n';
+      last_posted = lines.substr(0, lines.size() - 1);
       if (size > 0 || made + 1 == count) post(std::exchange(lines, {}));
     }
   }
@@ -168,6 +181,7 @@ struct Device {
   const int port = free_port();
   Appliance box;
   int posted = 0;
+  std::string last_posted;  // by post_records() with a size
   std::minstd_rand random{7};
 };
 
@@ -195,7 +209,8 @@ class Carry : public testing::Test {
     EXPECT_TRUE(device.queues(0));
     EXPECT_EQ(hub.received().size(), device.posted);
     EXPECT_EQ(device.lists(), 0U);
-    EXPECT_EQ(files_on(path, ".bundles").size() + files_on(path, ".receipts").size(), 0U);
+    for (const char* suffix : {".bundles", ".receipts", ".parts", ".answers"})
+      EXPECT_EQ(files_on(path, suffix).size(), 0U) << suffix;
   }
 
   Hub hub;
@@ -225,7 +240,8 @@ TEST_F(Carry, RoundTrip_DeliversEverythingAndShowsNothingOnTheStick) {
   const std::string loaded_copy = copy_of(stick), lists = copy_of(device.box.state() + "/carry");
   EXPECT_EQ(hub.unload(stick)["delivered_records"], 50U);
   EXPECT_TRUE(hub.received().contains("lighthouse r50"));
-  const std::regex random_name(R"(README\.txt|[0-9a-f]{32}(\.bundles|\.carried|-[0-9a-f]{8}\.receipts))");
+  const std::regex random_name(R"(README\.txt|[0-9a-f]{32}(\.bundles|\.carried|-[0-9a-f]{8}\.receipts))"
+                               R"(|[0-9a-f]{16}-[0-9a-f]{16}\.(report|claim))");
   for (const std::string& directory : {stick, loaded_copy, lists}) {
     for (const auto& entry : fs::recursive_directory_iterator(directory)) {
       if (!entry.is_regular_file()) continue;
@@ -375,6 +391,7 @@ TEST_F(Carry, StickUnloadedTwice_RepeatsTheSameKeys) {
   const std::string copy = copy_of(stick);
   EXPECT_EQ(hub.unload(stick)["delivered_records"], 5U);
   EXPECT_EQ(hub.unload(stick)["delivered_records"], 0U);
+  EXPECT_EQ(hub.unload(copy_of(copy))["delivered_records"], 5U) << "a copy without the receipts";
   fs::copy(copy, stick, fs::copy_options::recursive | fs::copy_options::skip_existing);
   expect_all_delivered_by(stick);
   EXPECT_EQ(hub.endpoint.requests(), 10);
@@ -866,7 +883,7 @@ TEST_F(Carry, RestoredOrClonedSpool_SettlesOnlyRecordsThatStillMatch) {
 TEST_F(Carry, UplinkWithABudget_SendsOnlyWhatIsOnNoStick_AndTheFleetSeesTheStick) {
   const NatsServer server;
   const std::string url = fmt::format("url = \"{}\"\n", server.url());
-  write_file(hub.config(), "[gateway]\n" + url + file_text(hub.config()).substr(std::strlen("[gateway]\n")));
+  hub.add_gateway_keys(url);
   Device buoy(hub, "buoy", url + "uplinks = [\"sat\"]\n[[uplink]]\nname = \"sat\"\nbudget = \"300MB/month\"");
   hub.enrol(buoy.key, "buoy");
   buoy.post_records(3);
@@ -936,6 +953,344 @@ TEST_F(Carry, HugeFilesWithOddNames_AreRefusedQuicklyAndPrintedAsText) {
   EXPECT_EQ(unloaded["delivered_records"], 2U);
 }
 
+TEST_F(Carry, HeldRecord_DoesNotMakeLaterUnloadsRepeatTheOthers) {
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "lighthouse", "turbine.>");
+  device.post("bad");
+  device.post_records(100);
+  EXPECT_EQ(HttpConnection(device.port).exchange(post_request("/pump/flow", "held", "")).status / 100, 2);
+  ++device.posted;
+  EXPECT_EQ(device.load(stick)["loaded_records"], 102U);
+  EXPECT_EQ(hub.unload(stick)["delivered_records"], 100U);
+  const auto requests = hub.endpoint.requests();
+  for (int again = 0; again < 2; ++again) {
+    const Printed unloaded = hub.unload(stick);
+    EXPECT_EQ(unloaded.findings, Codes{"subject_forbidden"}) << unloaded.text;
+    EXPECT_EQ(unloaded["already_unloaded_records"], 101U);
+  }
+  EXPECT_EQ(hub.endpoint.requests(), requests);
+
+  // Only an authentic receipt can excuse a record.
+  const std::string altered = copy_of(stick);
+  for (const std::string& file : files_on(altered, ".receipts")) flip_byte(file, fs::file_size(file) - 1);
+  EXPECT_EQ(hub.unload(altered)["delivered_records"], 100U);
+
+  const auto before = hub.endpoint.requests();
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "lighthouse");
+  expect_all_delivered_by(stick);
+  EXPECT_EQ(hub.endpoint.requests(), before + 1);
+  EXPECT_EQ(quarantine_reasons(device.box), std::vector<std::string>{"rejected"});
+}
+
+TEST_F(Carry, RejectionAtALaterUnload_IsProvenWithARecordOfTheFirst) {
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "lighthouse", "turbine.>");
+  device.post_records(3);
+  EXPECT_EQ(HttpConnection(device.port).exchange(post_request("/pump/flow", "bad", "")).status / 100, 2);
+  EXPECT_EQ(device.load(stick).code + hub.unload(stick).code, 75);
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "lighthouse");
+  EXPECT_EQ(hub.unload(stick).findings, Codes{"rejected"});
+  EXPECT_EQ(hub.endpoint.requests(), 3 + 3) << "the rejected record twice, and r3 in between";
+}
+
+TEST_F(Carry, DeviceWithoutABacklog_ReachesTheFleetView) {
+  const NatsServer server;
+  hub.add_gateway_keys(fmt::format("url = \"{}\"\n", server.url()));
+  const auto state = [&] {
+    const Printed fleet(run_program({holdfast_binary(), "fleet", "--json", "--config", hub.config()}));
+    return fleet.json["devices"].list().at(0)["state"].text();
+  };
+  for (int load = 0; load < 2; ++load) EXPECT_EQ(device.load(stick).code, 0);
+  EXPECT_EQ(files_on(stick, ".report").size(), 1U);
+  const Printed unloaded = hub.unload(stick);
+  EXPECT_EQ(unloaded.code, 0) << unloaded.text;
+  EXPECT_EQ(unloaded["reports"], 1U);
+  EXPECT_EQ(state(), "ok");
+  EXPECT_EQ(files_on(stick, ".report").size() + files_on(stick, ".claim").size(), 0U);
+  EXPECT_EQ(device.load(stick).findings, Codes{});
+
+  write_file(hub.directory / "devices", "");
+  hub.enrol(device.key, "lighthose");
+  EXPECT_EQ(hub.unload(stick).findings, Codes{"site_refused"});
+}
+
+TEST_F(Carry, UnknownDevice_BecomesPending_AndDeliversOnceEnrolled) {
+  write_file(hub.directory / "devices", "");
+  device.post_records(2);
+  EXPECT_EQ(device.load(stick).code, 0);
+  write_file(stick + "/holdfast-carry/junk.claim", "HFCL");
+  const Printed unloaded = hub.unload(stick);
+  EXPECT_EQ(unloaded.findings, Codes{"device_unknown"});
+  EXPECT_EQ(unloaded["claims"], 1U) << unloaded.text;
+  const auto pending = PendingClaims(hub.directory / "gateway-state").read(DeviceTable());
+  ASSERT_TRUE(pending.ok() && pending->size() == 1);
+  EXPECT_EQ(pending->front().key, device.key.public_key());
+  hub.enrol(device.key, pending->front().site);
+  expect_all_delivered_by(stick);
+  EXPECT_TRUE(hub.received().contains("lighthouse r2"));
+}
+
+TEST_F(Carry, RevokedDevicesFile_IsNamedListedAndRemovedOnlyByForce) {
+  const auto carry = [&](std::vector<std::string> words) {
+    words.insert(words.begin(), {holdfast_binary(), "carry"});
+    words.insert(words.end(), {"--json", "-c", hub.config()});
+    return Printed(run_program(words));
+  };
+  Device revoked(hub, "buoy");
+  revoked.post_records(1);
+  device.post_records(1);
+  EXPECT_EQ(revoked.load(stick).code, 0);
+  const std::string name = fs::path(files_on(stick, ".bundles").at(0)).filename();
+  const std::string key_id = to_hex(revoked.key.public_key().id());
+  EXPECT_EQ(device.load(stick).code, 0);
+  const Printed unloaded = hub.unload(stick);
+  EXPECT_EQ(unloaded.code, 1);
+  for (const std::string& text : {name, "carry remove DIR --device " + key_id})
+    EXPECT_NE(unloaded.text.find(text), std::string::npos) << unloaded.text;
+
+  const std::string other = stick + "/holdfast-carry/notes.txt";
+  write_file(other, "not holdfast's");
+  const Printed listed = carry({"list", stick});
+  Codes files;
+  for (const Json& file : listed.json["files"].list())
+    files.insert(file["kind"].text() + ' ' + (file["site"].is_null() ? file["device"] : file["site"]).text());
+  EXPECT_EQ(files, (Codes{"bundles " + key_id, "claim " + key_id, "report " + key_id, "receipts lighthouse"}));
+  EXPECT_NE(revoked.box.command({"carry", "list", stick}).out.find("\nbuoy  " + key_id), std::string::npos);
+  EXPECT_EQ(carry({"list", sticks / "missing"}).findings, Codes{"stick_not_prepared"});
+
+  for (const char* bad : {"notes.txt", "../holdfast-carry/README.txt", "--force", "--older-than=soon"})
+    EXPECT_EQ(carry({"remove", stick, bad}).code, 2) << bad;
+  EXPECT_EQ(carry({"remove", stick, name}).findings, Codes{"file_has_records"});
+  EXPECT_EQ(carry({"remove", stick, "--older-than", "1d", "--force"}).json["files"].list().size(), 0U);
+  EXPECT_EQ(carry({"remove", stick, "--device", key_id, "--force", "--dry-run"}).json["files"].list().size(), 3U);
+  EXPECT_EQ(carry({"list", stick}).json["files"].list().size(), 4U);
+  EXPECT_EQ(carry({"remove", stick, "--device", key_id, "--force"}).code, 0);
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  const std::string receipts = files_on(stick, ".receipts").at(0);
+  fs::last_write_time(receipts, fs::last_write_time(receipts) - std::chrono::days(2));
+  EXPECT_EQ(carry({"remove", stick, "--older-than", "1d", "--device", "lighthouse"}).code, 0);
+  EXPECT_FALSE(fs::exists(receipts));
+  EXPECT_TRUE(fs::exists(other) && revoked.queues(1));
+}
+
+TEST_F(Carry, Remove_KeepsReceiptsWhoseBundlesStay) {
+  device.post("bad");
+  EXPECT_EQ(device.load(stick).code + hub.unload(stick).code, 75);
+  const Printed removed(device.box.command({"carry", "remove", stick, "--device", "lighthouse", "--json"}));
+  EXPECT_EQ(removed.findings, (Codes{"file_has_records", "file_needed"})) << removed.text;
+  EXPECT_EQ(files_on(stick, ".receipts").size(), 1U);
+}
+
+// A record of 600 kB, on sticks of 250 kB.
+class CarryInParts : public Carry {
+ protected:
+  CarryInParts() {
+    device.post_records(1, 600'000);
+    photo = device.last_posted;
+  }
+  Printed load(const std::string& path) const {
+    Printed loaded = device.load(path, {"--max-size", "250kB"});
+    EXPECT_LE(loaded["loaded_bytes"], 250'000U);
+    return loaded;
+  }
+  bool has_arrived() { return hub.body_of("lighthouse r1") == photo; }
+  int trips_until_it_arrives() {
+    int trips = 0;
+    for (; !has_arrived() && trips < 8; ++trips) {
+      load(stick);
+      EXPECT_EQ(hub.unload(stick).code, 0);
+    }
+    return trips;
+  }
+  std::vector<std::string> load_three_sticks() {
+    std::vector<std::string> three{stick, new_stick(), new_stick()};
+    for (const std::string& path : three) EXPECT_GT(load(path)["loaded_part_bytes"], 0U);
+    return three;
+  }
+  std::string cache() const { return hub.directory / "gateway-state/parts"; }
+
+  std::string photo;
+};
+
+TEST_F(CarryInParts, Record_ArrivesAfterThreeTrips_BehindTheSmallOnes) {
+  for (int trip = 1; trip <= 2; ++trip) {
+    device.post_records(50);
+    const Printed loaded = load(stick);
+    EXPECT_EQ(loaded.findings, Codes{"stick_full"});
+    EXPECT_NE(loaded.text.find("such as record"), std::string::npos) << loaded.text;
+    EXPECT_EQ(loaded["loaded_records"], 50U);
+    const Printed unloaded = hub.unload(stick);
+    EXPECT_EQ(unloaded.findings, Codes{"record_incomplete"}) << unloaded.text;
+    EXPECT_EQ(unloaded["delivered_records"], 50U);
+    EXPECT_EQ(unloaded.code + unloaded["files_left"], 0U);
+  }
+  const Printed last = load(stick);
+  EXPECT_EQ(last.code, 0) << last.text;
+  EXPECT_EQ(last["loaded_records"], 1U);
+  EXPECT_TRUE(device.queues(1));
+  expect_all_delivered_by(stick);
+  EXPECT_TRUE(has_arrived());
+  EXPECT_EQ(hub.endpoint.requests(), 101);
+  EXPECT_EQ(run_program({"find", device.box.state() + "/carry/parts", "-name", "*.*"}).out, "");
+}
+
+TEST_F(CarryInParts, SticksWhoseAnswersDoNotReturn_MayArriveInAnyOrder) {
+  const std::vector<std::string> three = load_three_sticks();
+  device.box.kill9();
+  device.box.start();
+  EXPECT_EQ(device.load(new_stick())["already_carried_records"], 1U);
+  EXPECT_EQ(hub.unload(three[2]).code + hub.unload(three[0]).code, 0);
+  EXPECT_EQ(hub.endpoint.requests(), 0);
+  expect_all_delivered_by(three[1]);
+  EXPECT_TRUE(has_arrived());
+  EXPECT_EQ(device.load(three[0]).code, 0);
+  EXPECT_TRUE(files_on(three[0], ".answers").empty());
+}
+
+TEST_F(CarryInParts, LostStick_CostsOneMoreTrip) {
+  const std::vector<std::string> three = load_three_sticks();
+  EXPECT_EQ(hub.unload(three[1]).code + hub.unload(three[2]).code, 0);
+  EXPECT_EQ(device.load(three[2], {"--max-size", "260kB"})["loaded_records"], 1U);
+  expect_all_delivered_by(three[2]);
+  EXPECT_TRUE(has_arrived());
+}
+
+TEST_F(CarryInParts, SticksThatAreAllLost_AreRepeatedWithAgain) {
+  load_three_sticks();
+  const std::string next = new_stick();
+  EXPECT_GT(device.load(next, {"--again", "--max-size", "250kB"})["loaded_part_bytes"], 200'000U);
+  EXPECT_EQ(load(next).code + load(next).code, 75);
+  expect_all_delivered_by(next);
+  EXPECT_TRUE(has_arrived());
+}
+
+TEST_F(CarryInParts, LostCache_CostsAResend) {
+  load(stick);
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  ASSERT_GT(fs::remove_all(cache()), 0U);
+  EXPECT_EQ(trips_until_it_arrives(), 3);
+  expect_all_delivered_by(stick);
+}
+
+TEST_F(CarryInParts, DamagedOffer_CostsNoPart_AndADamagedPartIsLoadedAgain) {
+  load(stick);
+  flip_byte(files_on(stick, ".parts").at(0), 60);
+  EXPECT_TRUE(hub.unload(stick).findings.contains("bundle_altered"));
+  EXPECT_EQ(load(stick)["receipts"], 1U);
+  ASSERT_EQ(files_on(stick, ".parts").size(), 1U);
+  flip_byte(files_on(stick, ".parts").at(0), 100'000);
+  EXPECT_EQ(hub.unload(stick).code, 1);
+  EXPECT_EQ(trips_until_it_arrives(), 2);
+}
+
+TEST_F(CarryInParts, TargetThatIsDown_CostsNoSecondCopy) {
+  const std::vector<std::string> three = load_three_sticks();
+  hub.endpoint.stop();
+  EXPECT_EQ(hub.unload(three[0]).code + hub.unload(three[1]).code, 0);
+  const Printed unloaded = hub.unload(three[2]);
+  EXPECT_TRUE(unloaded.findings.contains("unreachable")) << unloaded.text;
+  EXPECT_EQ(unloaded["files_left"], 1U);
+  const Printed loaded = load(three[2]);
+  EXPECT_EQ(loaded["returned_records"], 1U);
+  EXPECT_LT(loaded["loaded_bytes"], 1000U) << "only the offer";
+  hub.endpoint.start();
+  expect_all_delivered_by(three[2]);
+  EXPECT_TRUE(has_arrived());
+}
+
+TEST_F(CarryInParts, StickThatTakesTheWholeRecord_GetsABundle) {
+  load(new_stick());
+  const Printed loaded = device.load(stick);
+  EXPECT_EQ(loaded["loaded_bundles"], 1U);
+  EXPECT_TRUE(files_on(stick, ".parts").empty());
+  expect_all_delivered_by(stick);
+}
+
+TEST_F(CarryInParts, OnlyAnAuthenticOutcomeForTheRecord_SettlesIt) {
+  load(stick);
+  const Channel channel(ChannelSide::gateway, hub.key, device.key.public_key());
+  const std::string content = file_text(files_on(stick, ".parts").at(0));
+  const ByteView offer = as_bytes(content).first(std::get<MessageHeader>(read_message_header(as_bytes(content))).size);
+  const TransferId transfer = transfer_id(channel.device(), std::get<Part>(open_offer_or_part(channel, offer)).offer);
+  const PartAnswer answer{short_digest(offer), transfer, {1}, {}, accepted()};
+  const auto apply = [&](ByteView message) {
+    write_file(stick + "/holdfast-carry/a.answers", as_text(message));
+    return load(stick);
+  };
+  Bytes altered = seal_part_answer(channel, answer);
+  altered.back() ^= 1;
+  EXPECT_TRUE(apply(altered).findings.contains("receipt_forged"));
+  EXPECT_TRUE(apply(seal_part_answer(channel.peer_side(), answer)).findings.contains("receipt_forged"));
+  EXPECT_TRUE(
+      apply(seal_part_answer(channel, {answer.request, {7}, {1}, {}, accepted()})).findings.contains("receipt_stale"));
+  EXPECT_TRUE(apply(seal_receipt(channel, {answer.request, {}, {accepted()}})).findings.contains("receipt_malformed"));
+  EXPECT_EQ(apply(seal_part_answer(channel, {answer.request, transfer, {1}}))["receipts"], 1U) << "nothing is missing";
+  EXPECT_TRUE(device.queues(1));
+  EXPECT_EQ(apply(seal_part_answer(channel, answer))["delivered_records"], 1U);
+}
+
+TEST_F(CarryInParts, HubThatCannotReadParts_RaisesAnAlert_UntilItIsUpgraded) {
+  device.post_records(5);
+  load(stick);
+  // Such a hub sees only the bundles.
+  const std::string seen = new_stick(), bundles = files_on(stick, ".bundles").at(0);
+  fs::rename(bundles, seen + "/holdfast-carry/" + fs::path(bundles).filename().string());
+  EXPECT_EQ(hub.unload(seen)["delivered_records"], 5U);
+  fs::copy(seen, stick, fs::copy_options::recursive | fs::copy_options::skip_existing);
+  EXPECT_TRUE(load(stick).findings.contains("gateway_outdated"));
+  EXPECT_EQ(files_on(stick, ".parts").size(), 1U) << "the old file was replaced";
+  EXPECT_TRUE(needs_attention(device.box, "record_not_carried"));
+  ASSERT_EQ(device.box.terminate(), 0);
+  EXPECT_NE(device.box.command({"status"}).out.find("upgrade the gateway"), std::string::npos);
+  device.box.start();
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  load(stick);
+  EXPECT_FALSE(needs_attention(device.box, "record_not_carried"));
+}
+
+TEST_F(Carry, RecordThatTheHubsCacheCannotTake_RaisesAnAlert_AndKeepsBackNoOther) {
+  hub.add_gateway_keys("parts_device_bytes = \"1MiB\"\n");
+  device.post_records(1, 1'200'000);
+  device.post_records(1, 600'000);
+  const auto trip = [&] {
+    EXPECT_EQ(device.load(stick, {"--max-size", "400kB"}).code, 75);
+    return hub.unload(stick);
+  };
+  EXPECT_EQ(trip().findings, Codes{"parts_cache_full"});
+  trip();
+  trip();
+  EXPECT_EQ(hub.received(), Codes{"lighthouse r2"});
+  EXPECT_TRUE(needs_attention(device.box, "record_not_carried"));
+  EXPECT_EQ(device.box.command({"status"}).code, 1);
+  EXPECT_EQ(device.box.command({"spool", "discard", "all", "--reason", "test", "--yes"}).code, 0);
+  EXPECT_TRUE(eventually([&] { return !needs_attention(device.box, "record_not_carried"); }));
+}
+
+TEST_F(Carry, RecordLargerThanABundle_TravelsInParts) {
+  const std::string archive = "r1 " + std::string(kMaxBundleBytes, 'x');
+  device.post(archive);
+  ++device.posted;
+  const Printed loaded = device.load(stick);
+  EXPECT_EQ(loaded.code, 0) << loaded.text;
+  EXPECT_EQ(loaded["loaded_records"], 1U);
+  expect_all_delivered_by(stick);
+  EXPECT_TRUE(hub.body_of("lighthouse r1") == archive);
+}
+
+TEST_F(CarryInParts, UnloadByRoot_LeavesTheCacheAndTheClaimsToTheGatewaysUser) {
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can act as another user";
+  fs::permissions(hub.directory.path(), fs::perms::group_exec | fs::perms::others_exec, fs::perm_options::add);
+  const Device unknown(hub, "buoy");
+  EXPECT_EQ(load(stick).code + unknown.load(stick).code, 75);
+  const Printed unloaded(
+      run_program({holdfast_binary(), "carry", "unload", stick, "--user", "4321", "--json", "-c", hub.config()}));
+  EXPECT_EQ(unloaded["claims"], 1U) << unloaded.text;
+  EXPECT_GT(unloaded["part_bytes"], 0U) << unloaded.text;
+  EXPECT_EQ(run_program({"find", hub.directory / "gateway-state", "!", "-uid", "4321"}).out, "");
+}
+
 class CarryOnFat : public Carry, public testing::WithParamInterface<bool> {};
 
 TEST_P(CarryOnFat, RoundTrip_ShowsProgressAndSurvivesAFullStick) {
@@ -964,6 +1319,27 @@ TEST_P(CarryOnFat, RoundTrip_ShowsProgressAndSurvivesAFullStick) {
   EXPECT_EQ(hub.unload(fat.path())["delivered_records"], loaded["loaded_records"]);
   EXPECT_EQ(device.load(fat.path())["loaded_records"], 6 - loaded["loaded_records"]);
   expect_all_delivered_by(fat.path());
+}
+
+// On exFAT, because fusefat does not report the free space.
+TEST_F(Carry, Parts_FillAStick_ButMakeWayForBundles) {
+  FatStick fat(true);
+  if (!fat.trouble.empty()) GTEST_SKIP() << fat.trouble;
+  EXPECT_EQ(run_program({holdfast_binary(), "carry", "prepare", fat.path()}).code, 0);
+  device.post_records(1, 3'000'000);
+  const std::string photo = device.last_posted;
+  const Printed first = device.load(fat.path());
+  EXPECT_GT(first["loaded_part_bytes"], 0U) << first.text;
+  device.post_records(1, kLarge);
+  const Printed second = device.load(fat.path());
+  EXPECT_EQ(second["loaded_records"], 1U) << second.text;
+  for (int trip = 0; trip < 5 && hub.body_of("lighthouse r1").empty(); ++trip) {
+    ASSERT_TRUE(fat.travel());
+    EXPECT_EQ(hub.unload(fat.path()).code, 0);
+    device.load(fat.path());
+  }
+  EXPECT_TRUE(hub.body_of("lighthouse r1") == photo);
+  EXPECT_TRUE(device.queues(0));
 }
 
 INSTANTIATE_TEST_SUITE_P(Images, CarryOnFat, testing::Bool(),

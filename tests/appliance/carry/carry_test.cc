@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "appliance/carry/carried_lists.h"
+#include "appliance/carry/carried_parts.h"
 #include "appliance/carry/receipt_tally.h"
 #include "appliance/carry/stick_loader.h"
 #include "crypto/text.h"
@@ -224,6 +224,111 @@ TEST_F(Lists, FaultAtAnyStep_LeavesNoMarkWithoutItsList) {
       EXPECT_TRUE(lists->read(digest) == list_of(1) || (!added.ok() && !marked(10))) << step;
       EXPECT_TRUE(marked(10) || !confirmed) << step;
       lists.reset();
+      if (!struck) break;
+    }
+  }
+}
+
+// Files of parts of one record, which has ten units.
+class PartLists : public Lists {
+ protected:
+  static constexpr std::uint64_t kSize = 10 * kPartUnit;
+  using Ranges = std::vector<ByteRange>;
+
+  PartLists() { open(files); }
+
+  void open(FileSystem& disk) {
+    parts = std::make_unique<CarriedParts>(disk, clock, ++run, std::map<std::string, Nanoseconds>{{"office", 24h}});
+  }
+  static ByteRange units(std::uint64_t first, std::uint64_t end) { return {first * kPartUnit, end * kPartUnit}; }
+  CarriedParts::Plan plan() { return parts->plan(list_of(1).load, 10, {9}, kSize); }
+  BundleList part_list(ByteRange written) {
+    BundleList list = list_of(1);
+    list.records.resize(1);
+    list.parts = ListedParts{{9}, kSize, plan().number, {written}};
+    return list;
+  }
+  // As a load does it.
+  bool carry_part(std::uint8_t number, ByteRange written) {
+    const ShortDigest digest = bundle(number);
+    BundleList list = part_list(written);
+    const ListedParts ended = list.parts.value_or(ListedParts());
+    list.parts = ListedParts{ended.transfer, ended.size, ended.number};
+    CarriedLists& all = parts->lists();
+    return all.add(digest, list).ok() && all.update(digest, ended).ok() && all.mark({&digest, 1}).ok();
+  }
+  bool is_carried() {
+    return parts->is_carried("office", 10, [] { return content(10); });
+  }
+
+  std::unique_ptr<CarriedParts> parts;
+};
+
+TEST_F(PartLists, DamagedFileOrRangeBeyondTheRecord_IsRefused) {
+  const Bytes bytes = encode_bundle_list(part_list(units(2, 4)));
+  EXPECT_EQ(decode_bundle_list(bytes), part_list(units(2, 4)));
+  for (std::size_t at = 0; at < bytes.size(); ++at) {
+    Bytes damaged = bytes;
+    damaged[at] ^= 0x10;
+    EXPECT_FALSE(decode_bundle_list(damaged)) << at;
+  }
+  for (const ByteRange bad : {units(2, 11), units(4, 2), ByteRange{1, kPartUnit}})
+    EXPECT_FALSE(decode_bundle_list(encode_bundle_list(part_list(bad))));
+}
+
+TEST_F(PartLists, OverdueParts_GoAfterThoseThatWereNeverLoaded_AndRaiseAnAlert) {
+  EXPECT_TRUE(plan().is_new_copy);
+  ASSERT_TRUE(carry_part(1, units(0, 4)));
+  clock.advance(20h);
+  ASSERT_TRUE(carry_part(2, units(4, 8)));
+  EXPECT_TRUE(parts->stuck().empty());
+  clock.advance(20h);
+  open(files);
+  EXPECT_EQ(plan().to_load, (Ranges{units(8, 10), units(0, 4)}));
+  EXPECT_FALSE(plan().is_new_copy || is_carried());
+  EXPECT_EQ(parts->state_of(bundle(1)), ListState::listed);
+  EXPECT_EQ(parts->stuck().size(), 1U);
+  ASSERT_TRUE(parts->note_answer(bundle(2), Ranges{units(0, 8)}, "").ok());
+  EXPECT_EQ(plan().to_load, Ranges{units(8, 10)});
+  EXPECT_TRUE(parts->stuck().empty());
+  ASSERT_TRUE(carry_part(3, units(8, 10)));
+  EXPECT_TRUE(is_carried() && plan().is_new_copy);
+}
+
+TEST_F(PartLists, Answer_OverrulesEarlierFilesOnly) {
+  for (const std::uint8_t number : {0, 1, 2}) ASSERT_TRUE(carry_part(number, units(number, number + 1U)));
+  ASSERT_TRUE(parts->note_answer(bundle(1), Ranges{units(1, 2)}, "").ok());
+  EXPECT_EQ(plan().to_load, (Ranges{units(3, 10), units(0, 1)}));
+  ASSERT_TRUE(parts->note_answer(bundle(0), Ranges{units(0, 2)}, "").ok());
+  EXPECT_EQ(plan().to_load, Ranges{units(3, 10)}) << "the first stick was late, not lost";
+  ASSERT_TRUE(parts->note_answer(bundle(2), std::nullopt, "site_refused").ok());
+  EXPECT_EQ(plan().to_load, (Ranges{units(3, 10), units(2, 3)})) << "a refusal says nothing about the cache";
+  ASSERT_TRUE(parts->note_answer(bundle(2), Ranges{units(2, 3)}, "").ok());
+  EXPECT_EQ(plan().to_load, (Ranges{units(3, 10), units(0, 2)})) << "the cache was lost";
+  EXPECT_EQ(parts->plan(list_of(1).load, 10, {8}, kSize).to_load, Ranges{units(0, 10)}) << "other content";
+}
+
+// What a finished step has stored survives. No crash makes the device count on a part that it has not loaded.
+TEST_F(PartLists, FaultAtAnyStep_CostsAtMostAResend) {
+  for (const FaultKind kind : {FaultKind::power_cut, FaultKind::full, FaultKind::io}) {
+    for (std::uint64_t step = 1;; ++step) {
+      SimulatedFileSystem disk(step);
+      open(disk);
+      disk.fail_at(step, {kind});
+      const bool loaded = carry_part(1, units(0, 4)) && carry_part(2, units(4, 8));
+      const bool answered = loaded && parts->note_answer(bundle(1), Ranges{units(0, 2)}, "").ok();
+      const bool struck = disk.counts().struck > 0;
+      disk.clear_faults();
+      disk.lose_power(step);
+      open(disk);
+      ByteRanges assumed = gaps_between(plan().to_load, kSize);
+      EXPECT_TRUE(!answered || assumed == (Ranges{units(0, 2), units(4, 8)})) << step;
+      remove_range(assumed, units(0, 8));
+      EXPECT_TRUE(assumed.empty()) << step;
+      const auto second = parts->lists().read(bundle(2));
+      EXPECT_TRUE(second || !loaded) << "its answer could not settle the record; step " << step;
+      EXPECT_TRUE(!second || second->records == part_list(units(4, 8)).records) << step;
+      parts.reset();
       if (!struck) break;
     }
   }
