@@ -1,5 +1,6 @@
 // A gateway over HTTPS: bytes on the wire through real proxies, and 1,000 devices of which 50 upload slowly.
 #include <fmt/format.h>
+#include <openssl/ssl.h>
 #include <sys/resource.h>
 
 #include <deque>
@@ -10,6 +11,7 @@
 #include "appliance/demo/readings.h"
 #include "tests/bench/figures.h"
 #include "tests/integration/gateway_scene.h"
+#include "tests/support/net/http_connection.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/servers/web_proxies.h"
 
@@ -85,8 +87,11 @@ class HttpsDevice {
     const Nanoseconds began = system_clock().monotonic();
     const auto response = client_.exchange({0, "POST", url, {}, bundle});
     const double seconds = seconds_since(began);
-    CHECK(response.ok() && identity.verdict(office_.key, bundle, as_bytes(response->body), records) ==
-                               words_of(std::vector<Outcome>(records)));
+    CHECK(response.ok());
+    const std::string verdict = identity.verdict(office_.key, bundle, as_bytes(response->body), records);
+    const bool confirmed = verdict == words_of(std::vector<Outcome>(records));
+    if (!confirmed) fmt::print(stderr, "{}: {}; {}\n", identity.site, verdict, http_fault_text(response->fault));
+    CHECK(confirmed);
     return seconds;
   }
 
@@ -95,6 +100,35 @@ class HttpsDevice {
  private:
   const Office& office_;
   HttpClient client_;
+};
+
+// One request over TLS, of which the caller decides when each piece leaves.
+class PacedUpload {
+ public:
+  PacedUpload(int port, std::string request) : socket_(port), rest_(std::move(request)) {
+    CHECK(SSL_set_fd(session_.get(), socket_.descriptor()) == 1 && SSL_connect(session_.get()) == 1);
+  }
+
+  void send(std::size_t most) {
+    std::size_t sent = 0;
+    CHECK(rest_.empty() || SSL_write_ex(session_.get(), rest_.data(), std::min(most, rest_.size()), &sent) == 1);
+    rest_.erase(0, sent);
+  }
+  // Returns the response's body. The gateway writes a short response as one TLS record.
+  std::string finish() {
+    send(rest_.size());
+    std::string response(4096, '\0');
+    std::size_t size = 0;
+    CHECK(SSL_read_ex(session_.get(), response.data(), response.size(), &size) == 1);
+    response.resize(size);
+    return response.substr(response.find("\r\n\r\n") + 4);
+  }
+
+ private:
+  HttpConnection socket_;
+  std::string rest_;
+  std::unique_ptr<SSL_CTX, decltype(&SSL_CTX_free)> context_{SSL_CTX_new(TLS_client_method()), &SSL_CTX_free};
+  std::unique_ptr<SSL, decltype(&SSL_free)> session_{SSL_new(context_.get()), &SSL_free};
 };
 
 }  // namespace
@@ -110,7 +144,7 @@ void measure_https_wire_bytes(const Scale& scale) {
 }
 
 void measure_https_fleet(const Scale& /*scale*/) {
-  constexpr std::size_t kDevices = 1000, kSlow = 50, kUploadBytes = 950U << 10, kSlowRate = 32U << 10;
+  constexpr std::size_t kDevices = 1000, kSlow = 50, kUploadBytes = 950U << 10;
   rlimit files{};
   CHECK(::getrlimit(RLIMIT_NOFILE, &files) == 0);
   files.rlim_cur = files.rlim_max;
@@ -119,6 +153,7 @@ void measure_https_fleet(const Scale& /*scale*/) {
   const Office office;
   HttpClientOptions options;
   options.tls_ca = authority.ca();
+  options.connect_limit = kPatience;
   std::deque<HttpsDevice> devices;
   std::string lines;
   while (devices.size() < kDevices) lines += devices.emplace_back(devices.size(), office, options).identity.line();
@@ -142,20 +177,22 @@ void measure_https_fleet(const Scale& /*scale*/) {
   round();  // opens the connections
   const std::vector<double> alone = round();
 
-  std::deque<TcpRelay> links;
-  std::vector<std::future<double>> uploads;
-  uploads.reserve(kSlow);
+  // The gateway holds most of each upload during the round, and more arrives at 1 KiB/s.
+  std::deque<PacedUpload> uploads;
+  std::vector<Bytes> bundles(kSlow);
   for (std::size_t at = 0; at < kSlow; ++at) {
-    TcpRelay& link = links.emplace_back(port);
-    link.buffer_deeply(kSlowRate);
-    uploads.push_back(
-        std::async(std::launch::async, [&, at, to = link.port()] { return devices[at].send(to, 1, photo); }));
+    TestDevice& device = devices[at].identity;
+    bundles[at] = device.seal(office.key, device.records({kSubject}, photo));
+    uploads.emplace_back(port, post_request(bundle_path(device.key.public_key().id()), as_text(bundles[at])))
+        .send(kUploadBytes * 3 / 4);
   }
-  // The round runs when the gateway holds more than half of each upload.
-  CHECK(uploads.front().wait_for(std::chrono::seconds(kUploadBytes / kSlowRate / 2 + 2)) ==
-        std::future_status::timeout);
-  const std::vector<double> beside = round();
-  for (auto& upload : uploads) upload.get();
+  auto running = std::async(std::launch::async, round);
+  while (running.wait_for(1s) == std::future_status::timeout) {
+    for (PacedUpload& upload : uploads) upload.send(1024);
+  }
+  const std::vector<double> beside = running.get();
+  for (std::size_t at = 0; at < kSlow; ++at)
+    CHECK(devices[at].identity.verdict(office.key, bundles[at], as_bytes(uploads[at].finish()), 1) == "delivered");
 
   report("https_fleet_median", median(beside), median(alone), "ms");
   report("https_fleet_slowest", beside.back(), alone.back(), "ms");
