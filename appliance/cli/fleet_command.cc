@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
 #include <memory>
 
 #include "appliance/cli/command_tree.h"
@@ -12,34 +13,73 @@
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_reader.h"
 #include "appliance/fleet/fleet_text.h"
-#include "appliance/gateway/device_table.h"
+#include "appliance/gateway/fleet_notes.h"
+#include "crypto/text.h"
+#include "forwarder/bundle/key_files.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
 
-using FleetCells = std::array<std::string, 9>;
+using FleetCells = std::array<std::string, 11>;
+constexpr std::size_t kGatewayKeyColumn = 8;
+using GatewayKeyFiles = std::map<std::string, std::string>;  // by key id
 
 FleetCells fleet_cells(const FleetRow& row, Nanoseconds now) {
-  FleetCells cells{escape_line(row.site), fleet_state_text(row, now), "-", "-", "-", "-", "-", "-", ""};
+  FleetCells cells;
+  cells.fill("-");
+  cells[0] = escape_line(row.site);
+  cells[1] = fleet_state_text(row, now);
   if (row.last_contact) cells[2] = duration_text(now - *row.last_contact) + " ago";
+  if (!row.gateway_key.empty()) cells[kGatewayKeyColumn] = row.gateway_key;
+  cells[10] = escape_line(fmt::format("{}", fmt::join(row.codes(), ", ")));
   if (!row.health) return cells;
   const DeviceHealth& health = *row.health;
-  cells[3] = count_text(health.backlog_records);
-  if (health.oldest_age) cells[4] = duration_text(*health.oldest_age);
-  cells[5] = bytes_text(health.disk_free_bytes);
-  if (health.budget_left) cells[6] = bytes_text(*health.budget_left);
-  cells[7] = escape_line(health.version);
-  cells[8] = escape_line(fmt::format("{}", fmt::join(health.holds, ", ")));
+  const std::uint64_t queued = health.backlog_records - row.unloaded;
+  if (row.knows_backlog())
+    cells[3] = count_text(queued) + (row.unloaded > 0 ? " (" + count_text(row.unloaded) + " unloaded)" : "");
+  if (health.oldest_age && queued > 0) cells[4] = duration_text(*health.oldest_age);
+  cells[5] = quarantine_text(health);
+  cells[6] = bytes_text(health.disk_free_bytes);
+  if (health.budget_left) cells[7] = bytes_text(*health.budget_left);
+  cells[9] = escape_line(health.version);
   return cells;
 }
 
-std::string fleet_table(const FleetView& view) {
+// The caller may lack the right to read a private key.
+GatewayKeyFiles gateway_key_files(const std::vector<std::string>& paths) {
+  GatewayKeyFiles files;
+  for (const std::string& path : paths) {
+    if (const auto pair = read_key_pair_file(path)) {
+      files.emplace(to_hex(pair->public_key().id()), path);
+    } else if (const auto key = read_public_key_file(path + ".pub")) {
+      files.emplace(to_hex(key->id()), path);
+    }
+  }
+  return files;
+}
+
+// Empty unless a rotation is under way.
+std::string gateway_keys_text(const FleetTotals& totals, const std::vector<std::string>& paths) {
+  const GatewayKeyFiles files = gateway_key_files(paths);
+  std::map<std::string, std::uint64_t> keys = totals.gateway_keys;
+  for (const auto& [key, path] : files) keys.try_emplace(key, 0);
+  if (keys.size() - keys.count("") < 2) return "";
+  std::string text = "\nDevices by gateway key:\n";
+  for (const auto& [key, devices] : keys) {
+    const auto file = files.find(key);
+    const char* otherwise = key.empty() ? "keep all keys until these have made contact" : "no readable file has it";
+    text += fmt::format("  {:<16}  {:>6}  {}\n", key.empty() ? "unknown" : key, count_text(devices),
+                        file == files.end() ? otherwise : escape_line(file->second));
+  }
+  return text;
+}
+
+std::string fleet_table(const FleetView& view, bool shows_keys) {
   if (view.rows.empty()) return "";
-  std::vector<FleetCells> lines{
-      {"site", "state", "last contact", "queued", "oldest", "disk free", "budget left", "version", "alerts"}};
+  std::vector<FleetCells> lines{{"site", "state", "last contact", "queued", "oldest", "quarantine", "disk free",
+                                 "budget left", "gateway key", "version", "alerts"}};
   for (const FleetRow& row : view.rows) lines.push_back(fleet_cells(row, view.now));
   std::array<std::size_t, std::tuple_size_v<FleetCells>> widths{};
   for (const FleetCells& cells : lines) {
@@ -48,31 +88,30 @@ std::string fleet_table(const FleetView& view) {
   }
   std::string text = "\n";
   for (const FleetCells& cells : lines) {
-    for (std::size_t column = 0; column < cells.size(); ++column)
-      text.append(cells[column]).append(widths[column] + 2 - cells[column].size(), ' ');
+    for (std::size_t column = 0; column < cells.size(); ++column) {
+      if (shows_keys || column != kGatewayKeyColumn)
+        text.append(cells[column]).append(widths[column] + 2 - cells[column].size(), ' ');
+    }
     text.erase(text.find_last_not_of(' ') + 1);
     text += '\n';
   }
   return text;
 }
 
-Result<std::vector<FleetMember>> read_fleet_members(const std::string& file) {
-  const Result<DeviceTable> table = DeviceTable::read(file);
+Result<std::vector<FleetMember>> read_fleet_members(const GatewayConfig& config) {
+  const Result<DeviceTable> table = DeviceTable::read(config.devices);
   if (!table) return table.error();
-  for (const Finding& problem : table->problems()) say(finding_text(file, problem) + " (warning)");
-  std::vector<FleetMember> members;
-  for (const EnrolledDevice& device : table->devices()) members.push_back({device.key, device.site});
-  return members;
+  for (const Finding& problem : table->problems()) say(finding_text(config.devices, problem) + " (warning)");
+  if (table->devices().empty())
+    say(fmt::format("holdfast: {} lists no device, so the gateway refuses all bundles", config.devices));
+  return fleet_members(*table, config.fleet);
 }
 
-Result<FleetView> read_fleet(const NatsOptions& server, const std::string& bucket,
-                             std::span<const FleetMember> members) {
-  const auto reader = FleetReader::open(server, bucket);
-  const Nanoseconds now = system_clock().wall().since_1970;
-  if (reader) return (*reader)->view(members, now);
-  if (reader.error().kind != ErrorKind::not_found) return reader.error();
-  say(fmt::format("holdfast: the fleet bucket {} does not exist yet; `holdfast gateway` creates it", bucket));
-  return make_fleet_view(members, {}, now);
+Result<FleetView> read_fleet(const FleetPlace& place, std::span<const FleetMember> members) {
+  Result<FleetView> view = read_fleet_store(place, members);
+  if (view || view.error().kind != ErrorKind::not_found) return view;
+  say("holdfast: " + view.error().text);
+  return make_fleet_view(members, {}, system_clock().wall().since_1970);
 }
 
 int show_fleet(const CommonOptions& options, bool only_late) {
@@ -82,22 +121,15 @@ int show_fleet(const CommonOptions& options, bool only_late) {
   for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
   if (!loaded.ok()) return kExitUsage;
   const GatewayConfig& config = loaded.config;
-  if (!config.nats)
-    return fail({ErrorKind::invalid, "the fleet view is kept on a NATS server; set `url` under [gateway]"}, kExitUsage);
-  const auto members = read_fleet_members(config.devices);
+  const auto members = read_fleet_members(config);
   if (!members) return fail(members.error(), kExitUsage);
 
-  Result<FleetView> view = read_fleet(*config.nats, config.fleet_bucket, *members);
-  if (!view) {
-    const std::string text = fmt::format(
-        "cannot read the fleet bucket {} ({}); check gateway.url, and that the user has the permissions in "
-        "docs/fleet.md",
-        config.fleet_bucket, view.error().text);
-    return fail({ErrorKind::unavailable, text}, kExitTemporary);
-  }
+  Result<FleetView> view = read_fleet(fleet_options(config).place, *members);
+  if (!view) return fail(view.error(), kExitTemporary);
   if (only_late) std::erase_if(view->rows, [](const FleetRow& row) { return row.state != FleetState::late; });
+  const std::string keys = gateway_keys_text(view->totals, config.key_files);
   put(options.json ? escape_json(pretty_json_text(fleet_answer(*view))) + '\n'
-                   : fleet_summary(view->totals) + '\n' + fleet_table(*view));
+                   : fleet_summary(view->totals) + '\n' + fleet_table(*view, !keys.empty()) + keys);
   return view->totals.late > 0 ? kExitFailed : kExitGood;
 }
 
@@ -108,7 +140,7 @@ void add_fleet_command(CommandTree& tree) {
       tree.add_configured(tree.root(), "fleet", "List a gateway's devices, the worst first",
                           "  holdfast fleet\n  holdfast fleet -c gateway.toml --late --json\n\n"
                           "Exit codes: 0 no device is late, 1 a device is late, 2 configuration error,\n"
-                          "75 the fleet bucket cannot be read.");
+                          "75 the fleet's bucket or file cannot be read.");
   default_to_gateway_config(*command);
   const auto only_late = std::make_shared<bool>(false);
   command->add_flag("--late", *only_late, "List only devices that missed a contact");

@@ -8,6 +8,7 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/writer_name.h"
 #include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
@@ -86,6 +87,28 @@ void check_gateway_listener(const GatewayListener& listener, const GatewayConfig
     findings.error(config.lines, "listen", "is also used by [web]; choose another port");
 }
 
+constexpr Nanoseconds kLeastLateAfter = std::chrono::seconds(1), kMostLateAfter = std::chrono::days(3650);
+
+const char* late_after_rule(std::string_view value) {
+  const auto silence = parse_duration(value);
+  const bool right = silence && *silence >= kLeastLateAfter && *silence <= kMostLateAfter;
+  return right ? nullptr : "must be a time from 1s to 3650d, like \"10m\"";
+}
+
+void read_fleet_keys(ConfigTable& in, FleetConfig& fleet) {
+  if (in.text("fleet_file", fleet.file, path_rule))
+    refuse_keys(in, {"fleet_bucket"}, "cannot be combined with fleet_file; remove one of them");
+  if (in.has("late_after")) in.duration("late_after", fleet.late_after.emplace(), kLeastLateAfter, kMostLateAfter);
+  fleet.stick_late_after = fleet.late_after;
+  if (in.has("stick_late_after"))
+    in.duration("stick_late_after", fleet.stick_late_after.emplace(), kLeastLateAfter, kMostLateAfter);
+  ConfigTable::Pairs by_site;
+  in.pairs("late_after_by_site", by_site, any_text_rule, late_after_rule);
+  for (const auto& [pattern, text] : by_site) {
+    if (const auto silence = parse_duration(text)) fleet.late_after_by_site.emplace_back(pattern, *silence);
+  }
+}
+
 void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   config.lines = in.lines();
   if (in.has("url")) {
@@ -105,6 +128,7 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
   in.text("devices", config.devices, path_rule);
   in.text("subject", config.subject, subject_rule);
   in.text("fleet_bucket", config.fleet_bucket, fleet_bucket_rule);
+  read_fleet_keys(in, config.fleet);
   read_parts_keys(in, config.parts);
 }
 
@@ -143,6 +167,7 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   refuse_device_keys(top, {"spool", "source", "uplink"}, "which only passes on what devices send");
   top.section("gateway", true, [&](ConfigTable& in) { read_gateway_section(in, config); });
   top.section("appliance", false, [&](ConfigTable& in) { read_gateway_appliance(in, config); });
+  if (config.fleet.file.empty() && !config.nats) config.fleet.file = config.state_dir + "/fleet.db";
   if (config.parts.directory.empty()) config.parts.directory = config.state_dir + "/parts";
   config.control.socket.clear();
   top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "appliance/config/config_file.h"
@@ -31,6 +32,14 @@ struct PartsConfig {
   Nanoseconds keep = std::chrono::days(60);  // since the last part or offer; long enough for a stick's next trip
 };
 
+// The fleet view (docs/fleet.md).
+struct FleetConfig {
+  std::string file;  // empty: the view is in the NATS bucket
+  // The silence after which a device is late. Without the first, each device announces its own.
+  std::optional<Nanoseconds> late_after, stick_late_after;
+  std::vector<std::pair<std::string, Nanoseconds>> late_after_by_site;  // by shell pattern
+};
+
 // Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web`, the log settings and
 // `control`, whose socket is empty unless the file names one.
 struct GatewayConfig : Config {
@@ -40,6 +49,7 @@ struct GatewayConfig : Config {
   std::string devices;  // the file
   std::string subject = "holdfast.gateway";
   std::string fleet_bucket = "holdfast_fleet";
+  FleetConfig fleet;
   // For the gateway's own files. It may not exist yet. The default depends only on where the configuration file is, so
   // that every command and every user finds the same one.
   std::string state_dir;

@@ -5,14 +5,8 @@
 namespace holdfast {
 
 void ContactQueue::add(const std::string& fingerprint, FleetContact contact) {
-  const auto previous = added_at_.find(fingerprint);
-  // The clock may have been set back.
-  const bool recent = previous != added_at_.end() && std::chrono::abs(contact.at - previous->second) < kContactEvery;
-  if (recent && !contact.health) return;
   std::string key = fleet_key(fingerprint, contact);
-  if (pending_.size() >= 2 * kMostDevices && !pending_.contains(key)) return;
-  if (added_at_.size() >= kMostDevices) added_at_.clear();
-  added_at_[fingerprint] = contact.at;
+  if (pending_.size() >= 3 * kMostDevices && !pending_.contains(key)) return;
   if (pending_.insert_or_assign(key, std::move(contact)).second) order_.push_back(std::move(key));
 }
 

@@ -1,4 +1,4 @@
-// The values that wait to be written to the fleet bucket: at most one report and one contact for each device. Pure.
+// The values that wait to be written to the fleet's store: the latest for each key. Pure.
 #pragma once
 
 #include <cstddef>
@@ -18,8 +18,6 @@ struct BucketWrite {
 
 class ContactQueue {
  public:
-  // A bundle without a report is recorded only if nothing was for so long.
-  static constexpr Nanoseconds kContactEvery = std::chrono::minutes(1);
   // More than a devices file can hold. It bounds the memory while keys come and go during an outage.
   static constexpr std::size_t kMostDevices = 100'000;
 
@@ -33,7 +31,6 @@ class ContactQueue {
  private:
   std::unordered_map<std::string, FleetContact> pending_;  // by key
   std::deque<std::string> order_;
-  std::unordered_map<std::string, Nanoseconds> added_at_;  // by fingerprint
 };
 
 }  // namespace holdfast

@@ -8,7 +8,8 @@
 namespace holdfast {
 namespace {
 
-constexpr std::string_view kReportPrefix = "report.", kContactPrefix = "contact.";
+constexpr std::string_view kReportPrefix = "report.", kContactPrefix = "contact.", kRefusalPrefix = "refusal.";
+constexpr std::size_t kLongestFleetCode = 64, kKeyIdDigits = 16;
 constexpr std::size_t kFingerprintDigits = 32;
 constexpr std::size_t kLongestFleetValue = 4096;
 
@@ -29,6 +30,53 @@ std::optional<std::chrono::seconds> optional_duration(const Json& value) {
   return std::chrono::seconds(static_cast<std::int64_t>(std::min<std::uint64_t>(value.count(), INT32_MAX)));
 }
 
+// Codes and key ids reach terminals and metric labels.
+std::string fleet_word(const Json& value, std::size_t longest) {
+  std::string word = value.text().substr(0, longest);
+  std::ranges::replace_if(
+      word, [](char c) { return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_'; }, '?');
+  return word;
+}
+
+std::optional<Nanoseconds> fleet_time(const Json& value) {
+  const auto at = parse_time(value.text());
+  // Below this bound, adding an announced interval cannot overflow.
+  return at && *at >= 0 && *at <= INT64_MAX / 2 ? std::optional(Nanoseconds(*at)) : std::nullopt;
+}
+
+Json stamp_json(const ReportStamp& stamp) {
+  return Json::Fields{{"spool", std::uint64_t{stamp.spool}},
+                      {"run", stamp.run},
+                      {"monotonic_ms", stamp.monotonic_ms},
+                      {"next_sequence", stamp.next_sequence},
+                      {"wall", seconds_or_null(stamp.wall)}};
+}
+
+ReportStamp stamp_from_json(const Json& fields) {
+  ReportStamp stamp{static_cast<std::uint32_t>(fields["spool"].count()), fields["run"].count(),
+                    fields["monotonic_ms"].count(), fields["next_sequence"].count()};
+  if (!fields["wall"].is_null()) stamp.wall = std::chrono::seconds(static_cast<std::uint32_t>(fields["wall"].count()));
+  return stamp;
+}
+
+Json hold_json(const FleetHold& hold) {
+  return Json::Fields{{"code", hold.code},
+                      {"subject", std::uint64_t{hold.subject}},
+                      {"records", hold.records},
+                      {"at", format_time(hold.at.count())}};
+}
+
+void read_contact_fields(const Json& fields, FleetContact& contact) {
+  for (const Json& hold : fields["held"].list()) {
+    if (contact.holds.size() == kMostFleetHolds || hold["code"].text().empty()) break;
+    contact.holds.push_back(
+        {fleet_word(hold["code"], kLongestFleetCode), static_cast<std::uint16_t>(hold["subject"].count()),
+         std::min<std::uint64_t>(hold["records"].count(), UINT32_MAX), fleet_time(hold["at"]).value_or(contact.at)});
+  }
+  contact.progress = {fleet_time(fields["report_at"]).value_or(Nanoseconds(0)), fields["settled"].count(),
+                      fields["released"].flag()};
+}
+
 std::optional<DeviceHealth> health_from_json(const Json& fields) {
   DeviceHealth health;
   health.version = fields["version"].text();
@@ -43,20 +91,70 @@ std::optional<DeviceHealth> health_from_json(const Json& fields) {
   health.next_contact_in = optional_duration(fields["next_contact_seconds"]);
   for (const Json& code : fields["holds"].list()) health.holds.push_back(code.text());
   health.waiting = fields["health"].text() == health_name(Health::waiting);
+  if (fields["stamp"].is_fields()) health.stamp = stamp_from_json(fields["stamp"]);
+  for (const auto& [name, count] : fields["quarantine_reasons"].fields())
+    health.quarantine_reasons[reason_from_text(name).value_or(Reason::none)] += count.count();
   // Other clients can write to the bucket, so the limits of a bundle are applied again.
   return decode_health(encode_health(health));
 }
 
-std::optional<FleetContact> parse_fleet_value(std::string_view value, bool is_report) {
-  const auto fields = value.size() <= kLongestFleetValue ? parse_json(value) : std::nullopt;
-  if (!fields) return std::nullopt;
-  const auto at = parse_time((*fields)["at"].text());
-  // Below this bound, adding an announced interval cannot overflow.
-  if (!at || *at < 0 || *at > INT64_MAX / 2) return std::nullopt;
-  return FleetContact{(*fields)["site"].text(), Nanoseconds(*at), is_report ? health_from_json(*fields) : std::nullopt};
+std::optional<FleetContact> parse_fleet_value(std::string_view value, std::string_view prefix) {
+  const auto parsed = value.size() <= kLongestFleetValue ? parse_json(value) : std::nullopt;
+  if (!parsed) return std::nullopt;
+  const Json& fields = *parsed;
+  const auto at = fleet_time(fields["at"]);
+  if (!at) return std::nullopt;
+  FleetContact contact{fields["site"].text(), *at, std::nullopt, fields["by_stick"].flag(),
+                       fleet_word(fields["gateway_key"], kKeyIdDigits)};
+  if (prefix == kReportPrefix) {
+    contact.health = health_from_json(fields);
+    contact.former_spool = static_cast<std::uint32_t>(fields["former_spool"].count());
+  } else if (prefix == kContactPrefix) {
+    read_contact_fields(fields, contact);
+  } else {
+    contact.refused = fleet_word(fields["code"], kLongestFleetCode);
+    contact.authentic = fields["authentic"].flag();
+    if (contact.refused.empty()) return std::nullopt;
+  }
+  return contact;
+}
+
+std::string_view fleet_key_prefix(const FleetContact& value) {
+  if (value.health) return kReportPrefix;
+  return value.refused.empty() ? kContactPrefix : kRefusalPrefix;
+}
+
+std::optional<FleetContact>& fleet_slot(FleetEntry& entry, std::string_view prefix) {
+  if (prefix == kReportPrefix) return entry.report;
+  return prefix == kContactPrefix ? entry.contact : entry.refusal;
 }
 
 }  // namespace
+
+std::optional<FleetContact>& FleetEntry::slot_of(const FleetContact& value) {
+  return fleet_slot(*this, fleet_key_prefix(value));
+}
+
+std::optional<Nanoseconds> FleetEntry::last_contact() const {
+  return std::max(report ? std::optional(report->at) : std::nullopt,
+                  contact ? std::optional(contact->at) : std::nullopt);
+}
+
+std::optional<FleetContact> FleetEntry::open_refusal(Nanoseconds now) const {
+  // No contact could follow a time that a wrong clock has put into the future.
+  const bool is_open = refusal && refusal->at > last_contact() && refusal->at < now + kGatewayClockSkew;
+  return is_open ? refusal : std::nullopt;
+}
+
+std::string FleetEntry::gateway_key() const {
+  if (contact && (!report || contact->at > report->at) && !contact->gateway_key.empty()) return contact->gateway_key;
+  return report ? report->gateway_key : "";
+}
+
+FleetProgress FleetEntry::progress() const {
+  const Nanoseconds report_at = report ? report->at : Nanoseconds(0);
+  return contact && contact->progress.report_at == report_at ? contact->progress : FleetProgress{report_at};
+}
 
 Health reported_health(const DeviceHealth& health) {
   if (health.waiting) return Health::waiting;
@@ -74,6 +172,10 @@ void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth
   add("health", health_name(reported_health(values)));
   add("holds", json_list(values.holds));
   add("quarantined", values.quarantined);
+  Json::Fields reasons;
+  reasons.reserve(values.quarantine_reasons.size());
+  for (const auto& [reason, count] : values.quarantine_reasons) reasons.emplace_back(reason_text(reason), count);
+  add("quarantine_reasons", std::move(reasons));
   add("disk_bytes", values.disk_bytes);
   add("disk_free_bytes", values.disk_free_bytes);
   add("budget_bytes", count_or_null(values.budget_bytes));
@@ -82,24 +184,43 @@ void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth
 }
 
 std::string fleet_key(const std::string& fingerprint, const FleetContact& contact) {
-  return std::string(contact.health ? kReportPrefix : kContactPrefix) + fingerprint;
+  return std::string(fleet_key_prefix(contact)) + fingerprint;
 }
 
 std::string fleet_value(const FleetContact& contact) {
   Json::Fields fields{{"site", contact.site}, {"at", format_time(contact.at.count())}};
-  if (contact.health) append_health_fields(fields, contact.health);
+  if (contact.by_stick) fields.emplace_back("by_stick", true);
+  if (!contact.gateway_key.empty()) fields.emplace_back("gateway_key", contact.gateway_key);
+  if (contact.health) {
+    append_health_fields(fields, contact.health);
+    if (contact.health->stamp) fields.emplace_back("stamp", stamp_json(*contact.health->stamp));
+    if (contact.former_spool != kUnknownSpool) fields.emplace_back("former_spool", std::uint64_t{contact.former_spool});
+  }
+  if (!contact.holds.empty()) fields.emplace_back("held", json_list(contact.holds, hold_json));
+  if (contact.progress.settled > 0 || contact.progress.released) {
+    fields.emplace_back("report_at", format_time(contact.progress.report_at.count()));
+    fields.emplace_back("settled", contact.progress.settled);
+    fields.emplace_back("released", contact.progress.released);
+  }
+  if (!contact.refused.empty()) {
+    fields.emplace_back("code", contact.refused);
+    fields.emplace_back("authentic", contact.authentic);
+  }
   return json_text(std::move(fields));
 }
 
-void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value) {
-  const bool is_report = key.starts_with(kReportPrefix);
-  if (!is_report && !key.starts_with(kContactPrefix)) return;
-  key.remove_prefix((is_report ? kReportPrefix : kContactPrefix).size());
+void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value,
+                       UnreadableValue unreadable) {
+  const std::string_view prefix = key.substr(0, key.find('.') + 1);
+  if (prefix != kReportPrefix && prefix != kContactPrefix && prefix != kRefusalPrefix) return;
+  key.remove_prefix(prefix.size());
   if (key.size() != kFingerprintDigits) return;
+  std::optional<FleetContact> parsed = parse_fleet_value(value, prefix);
+  if (!parsed && unreadable == UnreadableValue::is_skipped) return;
   const auto place = entries.try_emplace(std::string(key)).first;
   FleetEntry& entry = place->second;
-  (is_report ? entry.report : entry.contact) = parse_fleet_value(value, is_report);
-  if (!entry.report && !entry.contact) entries.erase(place);
+  fleet_slot(entry, prefix) = std::move(parsed);
+  if (!entry.report && !entry.contact && !entry.refusal) entries.erase(place);
 }
 
 }  // namespace holdfast

@@ -1,12 +1,13 @@
-// What the fleet bucket holds about a device, and its keys and JSON values (docs/fleet.md, "The bucket"). Pure.
+// What the fleet's store holds about a device, and its keys and JSON values (docs/fleet.md, "The bucket"). Pure.
 //
-// A report and a contact have separate keys, so a gateway can record a contact without reading or erasing the report.
+// A report, a contact and a refusal have separate keys, so a gateway can record one without erasing the others.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "appliance/base/alert.h"
 #include "appliance/base/json.h"
@@ -15,16 +16,58 @@
 
 namespace holdfast {
 
-// One authentic bundle.
+// In the stamp that a gateway derives from a stick's records if the report has none.
+inline constexpr std::uint32_t kUnknownSpool = 0;
+inline constexpr std::size_t kMostFleetHolds = 8;
+// By how much the clocks of gateways may differ.
+inline constexpr Nanoseconds kGatewayClockSkew = std::chrono::minutes(1);
+
+// Records of one subject that a gateway has left on the device.
+struct FleetHold {
+  std::string code;
+  std::uint16_t subject = 0;  // from a digest
+  std::uint64_t records = 0;
+  Nanoseconds at{0};
+};
+
+// What has happened at the gateways since a report.
+struct FleetProgress {
+  Nanoseconds report_at{0};
+  std::uint64_t settled = 0;  // records of its backlog
+  bool released = false;      // the last hold has ended
+};
+
+// One message of a device: a report if it has `health`, a refusal if it has `refused`, or else a contact.
 struct FleetContact {
   std::string site;
   Nanoseconds at{0};  // since 1970, by the gateway's clock
   std::optional<DeviceHealth> health{};
+  bool by_stick = false;
+  std::string gateway_key{};  // its id in hexadecimal; empty if unknown
+  // Of a report.
+  std::uint32_t former_spool = kUnknownSpool;
+  // Of a contact.
+  std::vector<FleetHold> holds{};
+  FleetProgress progress{};
+  // Of a refusal.
+  std::string refused{};  // the code
+  bool authentic = false;
+
+  std::uint32_t spool() const { return health && health->stamp ? health->stamp->spool : kUnknownSpool; }
 };
 
 struct FleetEntry {
-  std::optional<FleetContact> report;   // the latest bundle with a health report
-  std::optional<FleetContact> contact;  // a recent one without
+  std::optional<FleetContact> report;   // the newest
+  std::optional<FleetContact> contact;  // a recent one
+  std::optional<FleetContact> refusal;  // the latest, even if it has ended
+
+  std::optional<FleetContact>& slot_of(const FleetContact& value);
+  std::optional<Nanoseconds> last_contact() const;
+  // The refusal, unless a contact has followed it.
+  std::optional<FleetContact> open_refusal(Nanoseconds now) const;
+  std::string gateway_key() const;
+  // Since the current report.
+  FleetProgress progress() const;
 };
 
 // By the fingerprint of the device's key.
@@ -32,8 +75,11 @@ using FleetEntries = std::map<std::string, FleetEntry, std::less<>>;
 
 std::string fleet_key(const std::string& fingerprint, const FleetContact& contact);
 std::string fleet_value(const FleetContact& contact);
-// Ignores foreign keys. A value that is empty or unreadable, as after `nats kv del`, removes the key's previous one.
-void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value);
+// An empty value, as after `nats kv del`, is unreadable.
+enum class UnreadableValue : std::uint8_t { removes_previous, is_skipped };
+// Ignores foreign keys.
+void apply_fleet_value(FleetEntries& entries, std::string_view key, std::string_view value,
+                       UnreadableValue unreadable = UnreadableValue::removes_previous);
 
 // What the device's own `status` showed. One of an earlier release does not tell an outage from a fault.
 Health reported_health(const DeviceHealth& health);

@@ -16,10 +16,11 @@ constexpr unsigned kQuietFailures = 3;
 
 }  // namespace
 
-FleetMonitor::FleetMonitor(NatsOptions server, std::string bucket, Log& log)
+FleetMonitor::FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log& log)
     : server_(std::move(server)),
       bucket_(std::move(bucket)),
-      problem_(log),
+      alerts_(alerts),
+      problem_(kFleetBucketAlert, kFleetBucketAction, log),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
 void FleetMonitor::run(const std::stop_token& stop) {
@@ -36,7 +37,7 @@ void FleetMonitor::run(const std::stop_token& stop) {
       problem_.set("");
       failures = 0;
       while (reader->check()) pause(stop, kReaderCheckEvery);
-    } else if (++failures > kQuietFailures && !stop.stop_requested()) {
+    } else if (++failures > kQuietFailures && alerts_ && !stop.stop_requested()) {
       problem_.set(
           fmt::format("cannot read the fleet bucket {} ({}), so the fleet view is out of date, but deliveries continue",
                       bucket_, opened.error().text));
@@ -47,15 +48,26 @@ void FleetMonitor::run(const std::stop_token& stop) {
 
 void FleetMonitor::pause(const std::stop_token& stop, Nanoseconds time) {
   std::unique_lock lock(mutex_);
-  stopped_.wait_for(lock, stop, time, [] { return false; });
+  if (!std::exchange(attempted_, true)) changed_.notify_all();
+  changed_.wait_for(lock, stop, time, [] { return false; });
 }
 
-FleetView FleetMonitor::view(std::span<const FleetMember> members, Nanoseconds now, std::size_t most_rows) const {
+void FleetMonitor::wait_for_attempt(Nanoseconds limit) {
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, limit, [this] { return attempted_; });
+}
+
+FleetEntry FleetMonitor::find(const std::string& fingerprint) const {
+  const std::lock_guard lock(mutex_);
+  return reader_ ? reader_->find(fingerprint) : FleetEntry();
+}
+
+FleetView FleetMonitor::view(std::span<const FleetMember> members, Nanoseconds now) const {
   std::unique_lock lock(mutex_);
   const std::shared_ptr<const FleetReader> reader = reader_;
   lock.unlock();
   if (!reader) return unknown_fleet_view(members.size(), now);
-  FleetView view = reader->view(members, now, most_rows);
+  FleetView view = reader->view(members, now);
   view.current = reader->check().ok();
   return view;
 }

@@ -1,4 +1,4 @@
-// Keeps a copy of the fleet bucket up to date, on a thread of its own. Threads: any. No call waits for the network.
+// Keeps a copy of the fleet bucket up to date, on a thread of its own. Threads: any.
 #pragma once
 
 #include <condition_variable>
@@ -6,17 +6,22 @@
 #include <mutex>
 #include <thread>
 
-#include "appliance/fleet/bucket_problem.h"
 #include "appliance/fleet/fleet_reader.h"
+#include "appliance/fleet/store_problem.h"
 
 namespace holdfast {
 
 class FleetMonitor {
  public:
-  FleetMonitor(NatsOptions server, std::string bucket, Log& log);
+  // Unless `alerts` is set, it fails silently.
+  FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log& log);
 
-  FleetView view(std::span<const FleetMember> members, Nanoseconds now, std::size_t most_rows) const;
-  std::string problem() const { return problem_.text(); }
+  FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
+  // Empty until the bucket has been read.
+  FleetEntry find(const std::string& fingerprint) const;
+  // Returns when the first attempt to read is over, or after `limit`. No other call waits for the network.
+  void wait_for_attempt(Nanoseconds limit);
+  std::optional<Alert> alert() const { return problem_.alert(); }
 
  private:
   void run(const std::stop_token& stop);
@@ -24,11 +29,13 @@ class FleetMonitor {
 
   const NatsOptions server_;
   const std::string bucket_;
-  BucketProblem problem_;
+  const bool alerts_;
+  StoreProblem problem_;
 
-  mutable std::mutex mutex_;                   // guards reader_
+  mutable std::mutex mutex_;                   // guards the next two members
   std::shared_ptr<const FleetReader> reader_;  // the latest that read the whole bucket, even if it has failed since
-  std::condition_variable_any stopped_;
+  bool attempted_ = false;
+  std::condition_variable_any changed_;
   std::jthread thread_;
 };
 

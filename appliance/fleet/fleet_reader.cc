@@ -104,6 +104,12 @@ Result<void> FleetReader::check() const {
   return {};
 }
 
+FleetEntry FleetReader::find(const std::string& fingerprint) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = entries_.find(fingerprint);
+  return found == entries_.end() ? FleetEntry() : found->second;
+}
+
 FleetView FleetReader::view(std::span<const FleetMember> members, Nanoseconds now, std::size_t most_rows) const {
   const std::lock_guard lock(mutex_);
   return make_fleet_view(members, entries_, now, most_rows);

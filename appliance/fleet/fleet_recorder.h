@@ -7,8 +7,8 @@
 #include <mutex>
 #include <thread>
 
-#include "appliance/fleet/bucket_problem.h"
 #include "appliance/fleet/bucket_writer.h"
+#include "appliance/fleet/store_problem.h"
 
 namespace holdfast {
 
@@ -21,7 +21,7 @@ class FleetRecorder {
   FleetRecorder& operator=(const FleetRecorder&) = delete;
 
   void add(const std::string& fingerprint, FleetContact contact);
-  std::string problem() const { return problem_.text(); }
+  std::optional<Alert> alert() const { return problem_.alert(); }
 
  private:
   void run(const std::stop_token& stop);
@@ -29,7 +29,7 @@ class FleetRecorder {
 
   const NatsOptions server_;
   const std::string bucket_;
-  BucketProblem problem_;
+  StoreProblem problem_;
 
   std::mutex mutex_;  // guards the next three members
   ContactQueue queue_;

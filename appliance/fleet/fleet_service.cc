@@ -1,31 +1,61 @@
 #include "appliance/fleet/fleet_service.h"
 
-#include "appliance/fleet/fleet_monitor.h"
-#include "appliance/fleet/fleet_recorder.h"
+#include <utility>
+
+#include "crypto/text.h"
 
 namespace holdfast {
+namespace {
 
-FleetService::FleetService(const FleetOptions& options, Log& log) {
-  if (!options.server) return;
-  recorder_ = std::make_unique<FleetRecorder>(*options.server, options.bucket, log);
-  if (options.follow) monitor_ = std::make_unique<FleetMonitor>(*options.server, options.bucket, log);
+constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10);
+
+}  // namespace
+
+FleetService::FleetService(const FleetOptions& options, Log& log)
+    : store_(open_fleet_store(options.place, options.shown, log)), updater_(options.by_stick, options.contact_every) {
+  // A stick's reports may be older than the stored ones.
+  if (options.by_stick) store_->wait_until_read(kFirstReadLimit);
 }
 
-FleetService::~FleetService() = default;
+template <typename Update>
+void FleetService::record(const PublicKey& device, const std::string& site, const Update& update) {
+  FleetEvent event{device.fingerprint(), site};
+  const std::lock_guard lock(mutex_);
+  event.stored = store_->find(event.fingerprint);
+  event.at = system_clock().wall().since_1970;
+  for (FleetContact& value : update(event)) store_->put(event.fingerprint, std::move(value));
+}
 
 void FleetService::note_bundle(const PublicKey& device, const std::string& site,
-                               const std::optional<DeviceHealth>& health) {
-  if (recorder_) recorder_->add(device.fingerprint(), {site, system_clock().wall().since_1970, health});
+                               const std::optional<DeviceHealth>& health, const std::optional<KeyId>& gateway_key) {
+  const std::string key = gateway_key ? to_hex(*gateway_key) : "";
+  record(device, site, [&](const FleetEvent& event) { return updater_.contact(event, health, key); });
 }
 
-std::string FleetService::problem() const {
-  std::string text = recorder_ ? recorder_->problem() : "";
-  return text.empty() && monitor_ ? monitor_->problem() : text;
+void FleetService::note_outcomes(const PublicKey& device, const std::string& site,
+                                 std::span<const FleetOutcome> outcomes) {
+  if (!outcomes.empty())
+    record(device, site, [&](const FleetEvent& event) { return updater_.outcomes(event, outcomes); });
+}
+
+void FleetService::note_held(const PublicKey& device, const std::string& site, std::string_view subject,
+                             std::string_view code) {
+  const FleetOutcome outcome{subject, 0, code};
+  note_bundle(device, site, std::nullopt);
+  note_outcomes(device, site, {&outcome, 1});
+}
+
+void FleetService::note_accepted(const PublicKey& device, const std::string& site, std::string_view subject) {
+  note_held(device, site, subject, "");
+}
+
+void FleetService::note_refusal(const PublicKey& device, const std::string& site, std::string_view code,
+                                bool authentic) {
+  record(device, site, [&](const FleetEvent& event) { return updater_.refusal(event, code, authentic); });
 }
 
 FleetView FleetService::view(std::span<const FleetMember> members) const {
-  const Nanoseconds now = system_clock().wall().since_1970;
-  return monitor_ ? monitor_->view(members, now, kWorstDevices) : unknown_fleet_view(members.size(), now);
+  return store_->view(members, system_clock().wall().since_1970);
 }
 
 }  // namespace holdfast

@@ -1,52 +1,58 @@
-// A gateway's part in the fleet view: it records contacts in the bucket, and follows what all gateways record there.
+// A gateway's part in the fleet view: it records what it sees of each device, and follows what others record.
 //
-// It has its own threads and connections. No call but the destructor waits for the network. Threads: any.
+// It has its own threads. Only the constructor for a stick and the destructor wait. Threads: any.
 #pragma once
 
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 
-#include "appliance/base/log.h"
-#include "appliance/fleet/fleet_view.h"
-#include "forwarder/clients/nats/nats_connection.h"
+#include "appliance/fleet/fleet_store.h"
+#include "appliance/fleet/fleet_updater.h"
 
 namespace holdfast {
 
-class FleetRecorder;
-class FleetMonitor;
-
-// The code of the alert that FleetService::problem() describes.
-inline constexpr const char* kFleetBucketAlert = "fleet_bucket";
-// The page and the metrics show so many devices.
-inline constexpr std::size_t kWorstDevices = 40;
-
 struct FleetOptions {
-  std::optional<NatsOptions> server;  // empty: there is no bucket
-  std::string bucket;
-  bool follow = true;  // false if nothing calls view(), as without [web]
+  FleetPlace place;
+  bool shown = true;      // false if nothing calls view(), as without [web]
+  bool by_stick = false;  // for `unload`
+  Nanoseconds contact_every = std::chrono::minutes(1);
 };
 
+// Every `device` and `site` is from a line of the devices file.
 class FleetService {
  public:
-  // Logs when a problem begins and ends. `log` outlives it.
+  // Logs when a problem begins and ends. `log` outlives it. It takes up to two seconds to write what is pending.
   FleetService(const FleetOptions& options, Log& log);
-  // Takes up to two seconds to write what is pending.
-  ~FleetService();
-  FleetService(const FleetService&) = delete;
-  FleetService& operator=(const FleetService&) = delete;
 
-  // Call for each authentic bundle whose site is the enrolled one, whether or not its records can be delivered.
-  void note_bundle(const PublicKey& device, const std::string& site, const std::optional<DeviceHealth>& health);
-  // Why the bucket cannot be written or read, and what to do. Empty if all is well.
-  std::string problem() const;
-  // The totals and the worst devices. It ranks all members on each call.
+  // Call for each authentic message that is not refused, whether or not its records can be delivered. It ends a
+  // refusal. `gateway_key` is the id of the key for which it was encrypted.
+  void note_bundle(const PublicKey& device, const std::string& site, const std::optional<DeviceHealth>& health,
+                   const std::optional<KeyId>& gateway_key = {});
+  // Then call this with what became of its records. A hold lasts until its subject is settled.
+  void note_outcomes(const PublicKey& device, const std::string& site, std::span<const FleetOutcome> outcomes);
+  // Both of those, for an authentic message about one record.
+  void note_held(const PublicKey& device, const std::string& site, std::string_view subject, std::string_view code);
+  void note_accepted(const PublicKey& device, const std::string& site, std::string_view subject);
+  // For a message that was refused as a whole, and names this device.
+  void note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic);
+
+  // Why the store cannot be written or read, and what to do.
+  std::optional<Alert> alert() const { return store_->alert(); }
+  std::string problem() const { return alert().value_or(Alert()).problem; }
+  // It ranks all members on each call.
   FleetView view(std::span<const FleetMember> members) const;
 
  private:
-  std::unique_ptr<FleetRecorder> recorder_;  // null without a server
-  std::unique_ptr<FleetMonitor> monitor_;    // null unless it follows
+  template <typename Update>
+  void record(const PublicKey& device, const std::string& site, const Update& update);
+
+  const std::unique_ptr<FleetStore> store_;
+  std::mutex mutex_;  // guards updater_, and keeps its values in order
+  FleetUpdater updater_;
 };
 
 }  // namespace holdfast

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <vector>
 
 #include "appliance/fleet/fleet_view.h"
 
@@ -14,5 +15,11 @@ Json fleet_answer(const FleetView& view);
 std::string fleet_summary(const FleetTotals& totals);
 // "late by 2 h 5 min", "alert", "never seen" or "ok".
 std::string fleet_state_text(const FleetRow& row, Nanoseconds now);
+// "3 (2 oversize, 1 rejected)".
+std::string quarantine_text(const DeviceHealth& health);
+
+inline constexpr std::string_view kDevicesHeld = "devices_held";
+// Alerts that name the devices that are refused, held, late or in need of attention. `view` has all rows.
+std::vector<Alert> fleet_alerts(const FleetView& view);
 
 }  // namespace holdfast

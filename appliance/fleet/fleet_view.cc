@@ -7,6 +7,34 @@
 namespace holdfast {
 namespace {
 
+// A device reports at most once a minute, and not at all once it is idle, so its last report may be long obsolete.
+void apply_progress(FleetRow& row, DeviceHealth& health, const FleetEntry& entry) {
+  const FleetProgress progress = entry.progress();
+  std::uint64_t held = 0;
+  if (entry.contact) {
+    for (const FleetHold& hold : entry.contact->holds) held += hold.records;
+  }
+  const std::uint64_t reported = health.backlog_records;
+  const std::uint64_t settled = std::min(progress.settled, reported - std::min(held, reported));
+  if (entry.report && entry.report->by_stick && entry.contact && entry.contact->by_stick) {
+    row.unloaded = settled;
+  } else if (settled > 0) {
+    health.backlog_records -= settled;
+    health.backlog_bytes = health.backlog_bytes / reported * health.backlog_records;
+    if (health.backlog_records == 0) health.oldest_age.reset();
+  }
+  health.backlog_records = std::max(health.backlog_records, held);
+  if (!progress.released) return;
+  const auto has_ended = [](const std::string& code) { return code == "lane_on_hold" || code == "target_on_hold"; };
+  if (std::erase_if(health.holds, has_ended) > 0 && health.holds.empty()) health.waiting = false;
+}
+
+std::optional<Nanoseconds> longest_silence(const FleetMember& member, const std::optional<DeviceHealth>& health) {
+  if (!health) return member.late_after;
+  if (!health->next_contact_in) return member.stick_late_after;
+  return member.late_after.value_or(*health->next_contact_in);
+}
+
 FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, Nanoseconds now) {
   FleetRow row;
   row.site = member.site;
@@ -14,15 +42,23 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
   const auto found = entries.find(row.fingerprint);
   if (found == entries.end()) return row;
   const FleetEntry& entry = found->second;
-  Nanoseconds last = entry.contact ? entry.contact->at : Nanoseconds(0);
   if (entry.report) {
-    last = std::max(last, entry.report->at);
     row.reported_at = entry.report->at;
     row.health = entry.report->health;
   }
-  row.last_contact = last;
-  if (row.health && row.health->next_contact_in) row.expected_by = last + *row.health->next_contact_in;
-  row.state = row.health && !row.health->holds.empty() ? FleetState::alert : FleetState::ok;
+  if (row.health) apply_progress(row, *row.health, entry);
+  if (const auto refusal = entry.open_refusal(now)) row.refused.push_back(refusal->refused);
+  if (entry.contact) {
+    for (const FleetHold& hold : entry.contact->holds) {
+      if (std::ranges::count(row.refused, hold.code) == 0) row.refused.push_back(hold.code);
+    }
+  }
+  row.gateway_key = entry.gateway_key();
+  row.last_contact = entry.last_contact();
+  const std::optional<Nanoseconds> silence = longest_silence(member, row.health);
+  if (row.last_contact && silence) row.expected_by = *row.last_contact + *silence;
+  if (row.last_contact) row.state = FleetState::ok;
+  if (!row.refused.empty() || (row.health && !row.health->holds.empty())) row.state = FleetState::alert;
   if (row.expected_by && now > *row.expected_by) row.state = FleetState::late;
   return row;
 }
@@ -49,15 +85,29 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
   if (row.state == FleetState::alert) ++totals.alert;
   if (row.state == FleetState::never_seen) ++totals.never_seen;
   if (row.state == FleetState::ok) ++totals.ok;
-  if (!row.health) return;
+  if (!row.refused.empty()) ++totals.refused;
+  ++totals.gateway_keys[row.gateway_key];
   if (row.state != FleetState::late && row.reported() == Health::attention) ++totals.attention;
   if (row.state != FleetState::late && row.reported() == Health::waiting) ++totals.waiting;
+  if (!row.health) return;
   add_saturating(totals.backlog_records, row.health->backlog_records);
   add_saturating(totals.backlog_bytes, row.health->backlog_bytes);
   add_saturating(totals.quarantined, row.health->quarantined);
 }
 
 }  // namespace
+
+Health FleetRow::reported() const {
+  Health worst = health ? reported_health(*health) : Health::ok;
+  for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
+  return worst;
+}
+
+std::vector<std::string> FleetRow::codes() const {
+  std::vector<std::string> all = refused;
+  if (health) all.insert(all.end(), health->holds.begin(), health->holds.end());
+  return all;
+}
 
 const char* fleet_state_name(FleetState state) {
   if (state == FleetState::late) return "late";
@@ -77,8 +127,10 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   std::vector<std::size_t> order(rows.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
   const auto end = order.begin() + static_cast<std::ptrdiff_t>(std::min(most_rows, rows.size()));
-  std::partial_sort(order.begin(), end, order.end(),
-                    [&](std::size_t a, std::size_t b) { return fleet_rank(rows[a]) < fleet_rank(rows[b]); });
+  std::vector<decltype(fleet_rank(rows[0]))> ranks;
+  ranks.reserve(rows.size());
+  for (const FleetRow& row : rows) ranks.push_back(fleet_rank(row));
+  std::partial_sort(order.begin(), end, order.end(), [&](std::size_t a, std::size_t b) { return ranks[a] < ranks[b]; });
   order.erase(end, order.end());
   view.rows.reserve(order.size());
   for (const std::size_t index : order) view.rows.push_back(std::move(rows[index]));

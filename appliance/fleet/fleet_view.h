@@ -1,4 +1,4 @@
-// The enrolled devices with what the bucket knows about them, the worst first. Pure.
+// The enrolled devices with what the store knows about them, the worst first. Pure.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +15,8 @@ namespace holdfast {
 struct FleetMember {
   PublicKey key;
   std::string site;
+  // The silence after which it is late, in place of its own announcement; and if it announces no contact.
+  std::optional<Nanoseconds> late_after{}, stick_late_after{};
 };
 
 // From worst to best.
@@ -27,27 +29,37 @@ struct FleetRow {
   std::string fingerprint;
   FleetState state = FleetState::never_seen;
   std::optional<Nanoseconds> last_contact, reported_at, expected_by;
-  std::optional<DeviceHealth> health;
+  std::optional<DeviceHealth> health;  // its last report, less what has been delivered or has ended since
+  std::vector<std::string> refused;    // the codes with which gateways refuse or hold its records
+  std::uint64_t unloaded = 0;          // of the backlog: delivered from a stick, so only the receipt is missing
+  std::string gateway_key;
 
-  Health reported() const { return health ? reported_health(*health) : Health::ok; }
+  // The worst of the report and of `refused`.
+  Health reported() const;
+  // A refused bundle brings no report, so an empty backlog from before it means nothing.
+  bool knows_backlog() const { return health && (health->backlog_records > 0 || refused.empty()); }
+  // `refused`, then the codes of the report.
+  std::vector<std::string> codes() const;
 };
 
 struct FleetTotals {
   std::uint64_t devices = 0;
   std::uint64_t late = 0, alert = 0, never_seen = 0, ok = 0;  // each device is in one of these
-  std::uint64_t attention = 0, waiting = 0;                   // of those that are not late, by their last report
+  std::uint64_t attention = 0, waiting = 0;                   // of those that are not late
   std::uint64_t backlog_records = 0, backlog_bytes = 0, quarantined = 0;
+  std::uint64_t refused = 0;                            // devices, late or not
+  std::map<std::string, std::uint64_t> gateway_keys{};  // devices by the key that they use; "" if it is unknown
 };
 
 struct FleetView {
   Nanoseconds now{0};
   FleetTotals totals;          // of all devices
   std::vector<FleetRow> rows;  // of the worst
-  bool known = true;           // false: the bucket has not been read yet, and only `totals.devices` is set
-  bool current = true;         // false: the bucket cannot be read now, so this may be out of date
+  bool known = true;           // false: the store has not been read yet, and only `totals.devices` is set
+  bool current = true;         // false: the store cannot be used now, so this may be out of date
 };
 
-// Before the bucket has been read.
+// Before the store has been read.
 FleetView unknown_fleet_view(std::size_t devices, Nanoseconds now);
 // Entries of devices that are not members are left out.
 FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntries& entries, Nanoseconds now,

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/web/metric_set.h"
 #include "forwarder/settings/quantity.h"
@@ -13,42 +14,80 @@
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostRowsBytes = std::size_t{30} << 10;
+constexpr std::size_t kMostRowsBytes = std::size_t{26} << 10;
+constexpr std::size_t kShownKeyDigits = 8;
 
 const char* fleet_tone(const FleetRow& row) {
   if (row.state == FleetState::late) return health_name(Health::attention);
   return health_name(row.state == FleetState::never_seen ? Health::waiting : row.reported());
 }
 
-std::string reported_details(const DeviceHealth& health) {
-  std::string text = count_text(health.backlog_records) + " queued";
-  if (health.oldest_age) text += ", oldest " + duration_text(*health.oldest_age);
-  if (health.quarantined > 0) text += fmt::format(" · {} in quarantine", count_text(health.quarantined));
+std::string reported_details(const FleetRow& row, const DeviceHealth& health) {
+  const std::uint64_t queued = health.backlog_records - row.unloaded;
+  std::string text = queued == 0 ? "Nothing queued" : count_text(queued) + " queued";
+  if (!row.knows_backlog()) text = "Backlog unknown";
+  if (health.oldest_age && queued > 0) text += ", oldest " + duration_text(*health.oldest_age);
+  if (row.unloaded > 0) text += fmt::format(" · {} unloaded from a stick", count_text(row.unloaded));
   text += fmt::format(" · {} of disk free", bytes_text(health.disk_free_bytes));
   if (health.budget_left) text += fmt::format(" · {} of budget left", bytes_text(*health.budget_left));
   return text + " · version " + health.version;
 }
 
-Html fleet_item(const FleetRow& row, Nanoseconds now) {
+Html fleet_problems(const FleetRow& row) {
   Html lines;
-  const auto add = [&](const std::string& line) { lines += Html::markup("<small>{}</small>", {line}); };
-  if (row.health && !row.health->holds.empty()) add(fmt::format("Alerts: {}", fmt::join(row.health->holds, ", ")));
-  if (row.last_contact) {
-    const bool expected = row.expected_by && row.state != FleetState::late;
-    add(fmt::format("Last contact {} ago{}", duration_text(now - *row.last_contact),
-                    expected ? " · next within " + duration_text(row.expected_by.value_or(now) - now) : ""));
+  const auto add = [&](const std::string& text) { lines += Html::markup("<p>{}</p>", {html_sentence(text)}); };
+  for (const std::string& code : row.refused)
+    add((is_gateway_code(code) ? "refused: " : "a target does not take its records: ") + explain_refusal(code).problem);
+  if (!row.health) return lines;
+  std::vector<std::string> phrases;
+  for (const std::string& code : row.health->holds) {
+    if (code != "quarantine" || row.health->quarantined == 0) phrases.push_back(device_alert_phrase(code));
   }
-  if (row.health) add(reported_details(*row.health));
+  if (!phrases.empty()) add(fmt::format("the device reports: {}", fmt::join(phrases, "; ")));
+  if (row.health->quarantined > 0) add("in quarantine: " + code_in_words(quarantine_text(*row.health)));
+  return lines;
+}
+
+Html fleet_item(const FleetRow& row, Nanoseconds now, bool shows_key) {
+  Html lines = fleet_problems(row);
+  const auto add = [&](const std::string& line) { lines += Html::markup("<small>{}</small>", {line}); };
+  if (row.last_contact) {
+    std::string text = fmt::format("Last contact {} ago", duration_text(now - *row.last_contact));
+    if (row.expected_by && row.state != FleetState::late)
+      text += " · next within " + duration_text(*row.expected_by - now);
+    if (shows_key && !row.gateway_key.empty()) text += " · key " + row.gateway_key.substr(0, kShownKeyDigits);
+    add(text);
+  }
+  if (!row.last_contact) add("No bundle has been accepted yet");
+  if (row.health) add(reported_details(row, *row.health));
   return Html::markup(R"(<li><div class="head"><b>{}</b><span class="badge {}">{}</span></div>{}</li>)",
                       {row.site, fleet_tone(row), fleet_state_text(row, now), lines});
+}
+
+// Only during a rotation.
+bool uses_several_keys(const FleetTotals& totals) {
+  return totals.gateway_keys.size() - totals.gateway_keys.count("") > 1;
+}
+
+Html gateway_keys_line(const FleetTotals& totals) {
+  constexpr std::size_t kMostShownKeys = 8;
+  if (!uses_several_keys(totals)) return {};
+  std::vector<std::string> parts;
+  for (const auto& [key, devices] : totals.gateway_keys) {
+    if (parts.size() < kMostShownKeys)
+      parts.push_back(fmt::format("{} {}", count_text(devices),
+                                  key.empty() ? "unknown" : "with " + key.substr(0, kShownKeyDigits)));
+  }
+  return Html::markup("<small>Devices by gateway key: {}. Keep each key until no device uses it.</small>",
+                      {fmt::format("{}", fmt::join(parts, ", "))});
 }
 
 Html fleet_list(const FleetView& view) {
   Html items;
   std::uint64_t shown = 0;
   for (const FleetRow& row : view.rows) {
-    const Html item = fleet_item(row, view.now);
-    if (items.source().size() + item.source().size() > kMostRowsBytes) break;
+    const Html item = fleet_item(row, view.now, uses_several_keys(view.totals));
+    if (shown == kWorstDevices || items.source().size() + item.source().size() > kMostRowsBytes) break;
     items += item;
     ++shown;
   }
@@ -58,10 +97,36 @@ Html fleet_list(const FleetView& view) {
   return Html::markup("<ul>{}</ul>", {items});
 }
 
+void add_problem_metric(MetricSet& out, const FleetRow& row) {
+  if (row.state == FleetState::ok && row.reported() == Health::ok) return;
+  const bool has_state = row.state == FleetState::late || row.state == FleetState::never_seen;
+  const std::vector<std::string> codes = row.codes();
+  const char* refused = row.refused.empty() ? "false" : "true";
+  out.add("fleet_device_problem", "A device that is not ok, with its first code; always 1.", true,
+          {{"code", codes.empty() ? "" : codes.front()},
+           {"fingerprint", row.fingerprint},
+           {"refused", refused},
+           {"site", row.site},
+           {"state", has_state ? fleet_state_name(row.state) : health_name(row.reported())}});
+}
+
+// They let an alert cover the devices that have no series of their own.
+void add_fleet_extremes(MetricSet& out, const FleetView& view) {
+  std::optional<Nanoseconds> oldest;
+  std::optional<std::uint64_t> least_free;
+  for (const FleetRow& row : view.rows) {
+    if (!row.health) continue;
+    oldest = std::max(oldest, std::optional<Nanoseconds>(row.health->oldest_age));
+    least_free = std::min(least_free.value_or(UINT64_MAX), row.health->disk_free_bytes);
+  }
+  out.add("fleet_oldest_age_seconds", "Age of the oldest record in any device's report.", oldest);
+  if (least_free) out.add("fleet_least_disk_free_bytes", "The least free space of any device.", *least_free);
+}
+
 void add_fleet_row_metrics(MetricSet& out, const FleetRow& row, Nanoseconds now) {
   const MetricLabels labels{{"fingerprint", row.fingerprint}, {"site", row.site}};
-  out.add("fleet_device_late", "Whether the device has missed the contact that it announced.",
-          row.state == FleetState::late, labels);
+  out.add("fleet_device_late", "Whether the device has been silent for too long.", row.state == FleetState::late,
+          labels);
   if (row.last_contact)
     out.add("fleet_device_contact_age_seconds", "Time since the device's last contact.",
             std::optional(std::max(now - *row.last_contact, Nanoseconds(0))), labels);
@@ -71,6 +136,8 @@ void add_fleet_row_metrics(MetricSet& out, const FleetRow& row, Nanoseconds now)
   out.add("fleet_device_backlog_records", "Records waiting at the device.", health.backlog_records, labels);
   out.add("fleet_device_oldest_age_seconds", "Age of the device's oldest record when it reported.",
           std::optional<Nanoseconds>(health.oldest_age), labels);
+  if (health.quarantined > 0)
+    out.add("fleet_device_quarantine_records", "Records in the device's quarantine.", health.quarantined, labels);
   out.add("fleet_device_disk_free_bytes", "Free space on the device.", health.disk_free_bytes, labels);
   if (health.budget_left)
     out.add("fleet_device_budget_left_bytes", "What is left of the device's budgets.", *health.budget_left, labels);
@@ -81,13 +148,16 @@ void add_fleet_row_metrics(MetricSet& out, const FleetRow& row, Nanoseconds now)
 Html fleet_section(const FleetView& view) {
   Html body = Html::markup("<p>{}</p>", {fleet_summary(view.totals)});
   if (!view.known) {
-    body += Html::markup("<small>The fleet bucket has not been read yet.</small>");
-  } else {
-    const bool is_one = view.totals.backlog_records == 1;
-    const char* caveat = view.current ? "" : " The fleet bucket cannot be read now, so this may be out of date.";
-    body += Html::markup("<small>{} {} ({}) {} queued at the last reports.{}</small>{}",
-                         {count_text(view.totals.backlog_records), is_one ? "record" : "records",
-                          bytes_text(view.totals.backlog_bytes), is_one ? "was" : "were", caveat, fleet_list(view)});
+    body += Html::markup("<small>The state of the devices has not been read yet.</small>");
+  } else if (view.totals.devices > 0) {
+    const std::uint64_t records = view.totals.backlog_records;
+    const std::string size = view.totals.backlog_bytes == 0 ? "" : " (" + bytes_text(view.totals.backlog_bytes) + ')';
+    const std::string queued = records == 0 ? "Nothing was queued"
+                                            : fmt::format("{} record{}{} {} queued", count_text(records),
+                                                          records == 1 ? "" : "s", size, records == 1 ? "was" : "were");
+    body += Html::markup(
+        "<small>{} at the last contacts.{}</small>{}{}",
+        {queued, view.current ? "" : " This may be out of date.", gateway_keys_line(view.totals), fleet_list(view)});
   }
   return Html::markup(R"(<section id="fleet" class="rows" style="grid-column:1/-1"><h2>Fleet</h2>{}</section>)",
                       {body});
@@ -96,7 +166,7 @@ Html fleet_section(const FleetView& view) {
 std::string fleet_metrics(const FleetView& view) {
   MetricSet out;
   const FleetTotals& totals = view.totals;
-  out.add("fleet_up", "Whether this gateway follows the fleet bucket.", view.current);
+  out.add("fleet_up", "Whether this gateway follows the fleet's bucket or file.", view.current);
   out.add("fleet_enrolled_devices", "Devices in the devices file.", totals.devices);
   if (!view.known) return out.text();
   for (const auto& [state, count] :
@@ -105,12 +175,20 @@ std::string fleet_metrics(const FleetView& view) {
     out.add("fleet_devices", "Enrolled devices, by state.", count, {{"state", fleet_state_name(state)}});
   for (const auto& [health, count] :
        {std::pair{Health::attention, totals.attention}, std::pair{Health::waiting, totals.waiting}})
-    out.add("fleet_unhealthy_devices", "Devices that are not late, by the state in their last report.", count,
+    out.add("fleet_unhealthy_devices", "Devices that are not late, by their state.", count,
             {{"state", health_name(health)}});
   out.add("fleet_backlog_records", "Records waiting at all devices.", totals.backlog_records);
   out.add("fleet_backlog_bytes", "Size of the records waiting at all devices.", totals.backlog_bytes);
   out.add("fleet_quarantine_records", "Records in quarantine at all devices.", totals.quarantined);
-  for (const FleetRow& row : view.rows) add_fleet_row_metrics(out, row, view.now);
+  out.add("fleet_refused_devices", "Devices whose records a gateway refuses or holds.", totals.refused);
+  for (const auto& [key, devices] : totals.gateway_keys)
+    out.add("fleet_gateway_key_devices", "Devices by the gateway key that they use.", devices,
+            {{"key", key.empty() ? "unknown" : key}});
+  add_fleet_extremes(out, view);
+  for (std::size_t index = 0; index < view.rows.size(); ++index) {
+    add_problem_metric(out, view.rows[index]);
+    if (index < kMostDevicesWithMetrics) add_fleet_row_metrics(out, view.rows[index], view.now);
+  }
   return out.text();
 }
 

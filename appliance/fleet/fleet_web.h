@@ -8,6 +8,11 @@
 
 namespace holdfast {
 
+// The page shows so many devices.
+inline constexpr std::size_t kWorstDevices = 40;
+// So many have all metrics. Beyond them, a device has only its problem, so that a scrape stays within a few MiB.
+inline constexpr std::size_t kMostDevicesWithMetrics = 2000;
+
 // A <section> for the <main> of a page with kPageStyle. At most 32 KiB, whatever the devices report.
 Html fleet_section(const FleetView& view);
 // Whole metric families, named holdfast_fleet_*, in the Prometheus text format.

@@ -4,9 +4,10 @@
 #include <pthread.h>
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
-#include "appliance/fleet/bucket_problem.h"
+#include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
 
 namespace holdfast {
@@ -36,9 +37,10 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
 Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
                  const Relay::MakeTarget& make)
     : authenticator_(authenticator),
+      fleet_config_(config.fleet),
       refusals_(log),
       claims_(config.state_dir, authenticator, log),
-      fleet_({config.nats, config.fleet_bucket, config.web.listen.has_value()}, log),
+      fleet_(fleet_options(config), log),
       requests_(
           config, sender_check(), readiness_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
@@ -70,6 +72,7 @@ void Gateway::reconfigure(const Config& config, const std::set<std::string>& unc
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
   refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
   if (refused.device) readiness_.note_failure(*refused.device);
+  note_refused(fleet_, authenticator_, refused);
   requests_.reply(request, std::move(refused.reply));
 }
 
@@ -104,7 +107,7 @@ void Gateway::open(ReceivedBundle received) {
   OpenedBundle opened = authenticator_.open(received.message, received.memory->limit());
   if (auto* refused = std::get_if<RefusedBundle>(&opened)) return refuse(request, std::move(*refused));
   const std::shared_ptr<const AuthenticBundle> bundle = std::get<std::shared_ptr<AuthenticBundle>>(opened);
-  fleet_.note_bundle(bundle->device.key, bundle->device.site, bundle->content.origin.health);
+  note_arrived(fleet_, *bundle);
   key_sites_.note(*bundle, *authenticator_.devices(), Progress::now());
   if (!received.memory->resize(bundle->bytes))
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
@@ -133,6 +136,13 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
   }
   probes_.note(bundle, outcomes);
   if (!std::ranges::all_of(outcomes, is_verdict)) readiness_.note_failure(bundle.channel.device());
+  std::map<Reason, std::uint64_t> rejected;
+  for (const Outcome& outcome : outcomes) {
+    if (outcome.kind == OutcomeKind::rejected) ++rejected[outcome.reason];
+  }
+  for (const auto& [reason, records] : rejected)
+    refusals_.note_rejected(reason, bundle.channel.device(), bundle.device.site, records);
+  note_concluded(fleet_, bundle, outcomes);
   requests_.reply(request, bundle.receipt(std::move(outcomes)));
 }
 
@@ -142,7 +152,7 @@ PartService::Hooks Gateway::part_hooks() {
   hooks.refuse = [this](std::uint64_t request, RefusedBundle refused) { refuse(request, std::move(refused)); };
   hooks.opened = [this](const AuthenticBundle& sender, std::size_t bytes) {
     bundle_bytes_ += bytes;
-    fleet_.note_bundle(sender.device.key, sender.device.site, std::nullopt);
+    note_arrived(fleet_, sender);
     key_sites_.note(sender, *authenticator_.devices(), Progress::now());
   };
   hooks.joined = [this] { ++records_; };
@@ -150,6 +160,9 @@ PartService::Hooks Gateway::part_hooks() {
     if (!is_verdict(outcome)) readiness_.note_failure(sender.channel.device());
     if (is_refused_on_arrival(outcome.state))
       refusals_.note(outcome.state, sender.channel.device(), sender.device.site, {}, outcome.detail);
+    if (outcome.kind == OutcomeKind::rejected)
+      refusals_.note_rejected(outcome.reason, sender.channel.device(), sender.device.site, 1);
+    note_concluded(fleet_, sender, {&outcome, 1});
   };
   return hooks;
 }
@@ -188,18 +201,16 @@ GatewayStatus Gateway::status() const {
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
-  if (std::string problem = fleet_.problem(); !problem.empty())
-    alerts.push_back({kFleetBucketAlert, "", std::move(problem), kFleetBucketAction});
+  if (status.devices == 0)
+    alerts.push_back({"no_devices", "", "the devices file lists no device, so all bundles are refused",
+                      "restore the file, or enrol a device with `holdfast gateway add`"});
+  if (std::optional<Alert> alert = fleet_.alert()) alerts.push_back(*std::move(alert));
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   return status;
 }
 
 FleetView Gateway::fleet_view() const {
-  const auto table = authenticator_.devices();
-  std::vector<FleetMember> members;
-  members.reserve(table->devices().size());
-  for (const EnrolledDevice& device : table->devices()) members.push_back({device.key, device.site});
-  return fleet_.view(members);
+  return fleet_.view(fleet_members(*authenticator_.devices(), fleet_config_));
 }
 
 }  // namespace holdfast

@@ -41,6 +41,17 @@ struct GatewayStatus {
   RefusalCounts refusals;
   std::vector<RelayTargetStatus> targets;
   std::vector<Alert> alerts;  // `about` is a target, or empty
+
+  bool is_ready() const { return requests.receiving && !stopping; }
+};
+
+// What only the page shows.
+struct GatewayDetails {
+  std::string subject, listener;
+  bool listener_has_tls = false;
+  std::uint64_t pending_claims = 0;
+  std::uint64_t records_in_parts = 0, bytes_in_parts = 0;
+  std::vector<RecentRefusal> refusals{};
 };
 
 class Gateway {
@@ -62,6 +73,7 @@ class Gateway {
   bool is_hung() const;
   GatewayStatus status() const;
   FleetView fleet_view() const;
+  std::vector<RecentRefusal> recent_refusals() const { return refusals_.recent(); }
 
  private:
   SenderCheck sender_check();
@@ -73,6 +85,7 @@ class Gateway {
   void complete(std::uint64_t request, const AuthenticBundle& bundle, std::vector<Outcome> outcomes);
 
   const Authenticator& authenticator_;
+  const FleetConfig fleet_config_;
   const Nanoseconds started_at_ = Progress::now();
   std::atomic<bool> stopping_{false};
   std::atomic<std::uint64_t> bundles_{0}, bundle_bytes_{0}, records_{0};

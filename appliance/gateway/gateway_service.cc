@@ -101,7 +101,7 @@ class GatewayProcess {
 
  private:
   Json status() {
-    std::vector<Alert> alerts;
+    std::vector<Alert> alerts = fleet_alerts(gateway_.fleet_view());
     const ConfigValues in_file = read_config_values(file_);
     {
       const std::lock_guard lock(values_mutex_);
@@ -171,7 +171,8 @@ class GatewayProcess {
   void log_alerts(std::vector<Alert> alerts) {
     // These are logged where they arise.
     std::erase_if(alerts, [](const Alert& alert) {
-      return alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite;
+      return alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite &&
+             alert.code != "no_devices";
     });
     const Watch::Changes changes = watch_.look(Progress::now(), alerts);
     for (const Alert& alert : changes.began)
@@ -238,7 +239,7 @@ int run_gateway(const std::string& config_file) {
   GatewayControl control(
       config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,
       [&process](const CommandCall& call, const Peer& peer) { return process.answer(call, peer); }, log);
-  const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config.appliance.site), log);
+  const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config, **authenticator), log);
   // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
   if (!process.supervise(signals)) {
     log.error("a thread hangs; exiting, to be restarted");

@@ -1,23 +1,17 @@
 #include "appliance/gateway/gateway_web.h"
 
-#include <fmt/format.h>
-
-#include <algorithm>
 #include <set>
 #include <utility>
 
+#include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/gateway_page.h"
+#include "appliance/gateway/part_cache.h"
+#include "appliance/gateway/pending_claims.h"
 #include "appliance/web/metric_set.h"
-#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
-
-constexpr std::chrono::seconds kGatewayPageRefresh{30};
-
-bool is_ready(const GatewayStatus& status) {
-  return status.requests.receiving && !status.stopping;
-}
 
 void add_relay_metrics(MetricSet& out, const RelayTargetStatus& target) {
   const MetricLabels labels{{"target", target.name}};
@@ -35,7 +29,10 @@ void add_relay_metrics(MetricSet& out, const RelayTargetStatus& target) {
 std::string gateway_metrics(const std::string& name, const GatewayStatus& status) {
   MetricSet out;
   out.add("gateway_info", "Name and version; always 1.", true, {{"name", name}, {"version", HOLDFAST_VERSION}});
-  out.add("gateway_ready", "Whether the gateway receives bundles.", is_ready(status));
+  out.add("gateway_ready", "Whether the gateway receives bundles.", status.is_ready());
+  for (const RequestServer::State& transport : status.transports)
+    out.add("gateway_transport_up", "Whether it receives them over this transport.", transport.receiving,
+            {{"transport", transport.transport}});
   out.add("gateway_uptime_seconds", "Time since the gateway started.", std::optional(status.uptime));
   std::set<std::pair<std::string_view, std::string_view>> listed;
   for (const Alert& alert : status.alerts) {
@@ -58,77 +55,42 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
   return out.text();
 }
 
-Html gateway_summary(const GatewayStatus& status) {
-  Html items;
-  Health health = is_ready(status) ? Health::ok : Health::attention;
-  for (const Alert& alert : status.alerts) {
-    const std::string about = alert.about.empty() ? "" : "target " + alert.about + ": ";
-    items += Html::markup("<li>{}</li>", {html_sentence(about + alert.text())});
-    health = std::max(health, alert.severity);
+GatewayDetails configured_details(const GatewayConfig& config) {
+  GatewayDetails details{config.subject, ""};
+  if (config.listener) {
+    details.listener = config.listener->address.text();
+    details.listener_has_tls = !config.listener->tls_cert.empty();
   }
-  const char* headline = health == Health::ok        ? "Receiving bundles"
-                         : health == Health::waiting ? "Waiting for a target"
-                                                     : "Needs attention";
-  return Html::markup("<section id=\"summary\" class=\"{}\"><h1>{}</h1><ul>{}</ul></section>",
-                      {health_name(health), is_ready(status) ? headline : "Not receiving bundles", items});
-}
-
-Html gateway_figures(const GatewayStatus& status) {
-  const auto figure = [](const char* label, std::uint64_t count) {
-    return Html::markup("<div><dt>{}</dt><dd><b>{}</b></dd></div>", {label, count_text(count)});
-  };
-  return Html::markup(
-      "<section id=\"figures\"><dl>{}{}{}{}</dl></section>",
-      {figure("Enrolled keys", status.devices), figure("Bundles since start", status.bundles),
-       figure("Records since start", status.records), figure("Bundles in progress", status.requests.in_progress)});
-}
-
-Html gateway_row(std::string_view name, const char* tone, std::string_view badge, std::string_view note) {
-  return Html::markup("<li><div class=\"head\"><b>{}</b><span class=\"badge {}\">{}</span></div><small>{}</small></li>",
-                      {name, tone, badge, note});
-}
-
-Html gateway_rows(const GatewayStatus& status) {
-  Html targets, refusals;
-  for (const RelayTargetStatus& target : status.targets) {
-    const char* code = *target.code != '\0' || target.holds.empty() ? target.code : target.holds.front().code;
-    const bool is_ok = *code == '\0';
-    const std::string dropped = target.required ? "" : ", " + count_text(target.dropped) + " dropped";
-    targets += gateway_row(
-        target.name, health_name(is_ok ? Health::ok : severity_of(code)), is_ok ? "ok" : code,
-        fmt::format("{} delivered, {} duplicate, {} rejected, {} held{}", count_text(target.delivered),
-                    count_text(target.duplicates), count_text(target.rejected), count_text(target.held), dropped));
-  }
-  for (const auto& [code, count] : status.refusals) {
-    if (count > 0) refusals += gateway_row(code, "waiting", count_text(count), code_text(code));
-  }
-  if (refusals.source().empty()) refusals = Html::markup("<li>None.</li>");
-  return Html::markup(
-      "<section id=\"targets\" class=\"rows\"><h2>Targets</h2><ul>{}</ul></section>"
-      "<section id=\"refusals\" class=\"rows\"><h2>Refusals since start</h2><ul>{}</ul></section>",
-      {targets, refusals});
-}
-
-std::string gateway_page(const std::string& name, const GatewayStatus& status, const FleetView& fleet) {
-  const Html sections = Html::markup(
-      "{}{}{}{}", {gateway_summary(status), gateway_figures(status), gateway_rows(status), fleet_section(fleet)});
-  return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});
+  return details;
 }
 
 }  // namespace
 
-WebContent gateway_web_content(const Gateway& gateway, const std::string& name) {
+WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config,
+                               const Authenticator& authenticator) {
+  const std::string& name = config.appliance.site;
   WebContent content;
-  content.page = [&gateway, name](std::string_view) {
-    return gateway_page(name, gateway.status(), gateway.fleet_view());
+  content.page = [&gateway, &authenticator, name, configured = configured_details(config),
+                  claims = PendingClaims(config.state_dir), parts = PartCache(config.parts)](std::string_view) {
+    GatewayDetails details = configured;
+    details.refusals = gateway.recent_refusals();
+    if (const auto pending = claims.read(*authenticator.devices())) details.pending_claims = pending->size();
+    for (const std::uint64_t size : parts.in_progress()) {
+      ++details.records_in_parts;
+      details.bytes_in_parts += size;
+    }
+    return gateway_page(name, gateway.status(), gateway.fleet_view(), details);
   };
   content.metrics = [&gateway, name] {
-    return gateway_metrics(name, gateway.status()) + fleet_metrics(gateway.fleet_view());
+    GatewayStatus status = gateway.status();
+    const FleetView fleet = gateway.fleet_view();
+    for (Alert& alert : fleet_alerts(fleet)) status.alerts.push_back(std::move(alert));
+    return gateway_metrics(name, status) + fleet_metrics(fleet);
   };
   content.live = [&gateway] { return !gateway.status().stopping && !gateway.is_hung(); };
   content.not_ready = [&gateway]() -> std::vector<std::string> {
     const GatewayStatus status = gateway.status();
-    if (is_ready(status)) return {};
+    if (status.is_ready()) return {};
     return {status.requests.attempted ? status.requests.error : "connecting"};
   };
   return content;

@@ -6,7 +6,7 @@
 
 namespace holdfast {
 
-// Its functions never wait for the network or a target. `name` is the gateway's. `gateway` outlives the result.
-WebContent gateway_web_content(const Gateway& gateway, const std::string& name);
+// Its functions never wait for the network or a target. `gateway` and `authenticator` outlive the result.
+WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator);
 
 }  // namespace holdfast

@@ -165,6 +165,14 @@ class CacheDirectory {
     }
   }
 
+  std::vector<std::uint64_t> undelivered_sizes() {
+    std::vector<std::uint64_t> sizes;
+    for (const std::string& entry : names_in("", NameType::directory)) {
+      if (const auto size = reserved_by_name(entry); size && !has_mark(entry, kDeliveredMark)) sizes.push_back(*size);
+    }
+    return sizes;
+  }
+
   Result<void> reserve(const std::string& entry, PartsBy by) {
     if (!files_->inspect(entry).ok()) {
       HOLDFAST_TRY(make_space(entry, by));
@@ -358,6 +366,11 @@ void PartCache::remove(const Channel& channel, const Offer& offer) const {
 void PartCache::remove_old() const {
   CacheDirectory directory(config_);
   if (directory.open(false)) directory.remove_old();
+}
+
+std::vector<std::uint64_t> PartCache::in_progress() const {
+  CacheDirectory directory(config_);
+  return directory.open(false) ? directory.undelivered_sizes() : std::vector<std::uint64_t>();
 }
 
 }  // namespace holdfast

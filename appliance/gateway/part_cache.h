@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "appliance/config/gateway_config.h"
 #include "forwarder/bundle/part.h"
@@ -46,6 +47,8 @@ class PartCache {
   void remove(const Channel& channel, const Offer& offer) const;
   // Removes the records that have had no offer or part for too long.
   void remove_old() const;
+  // The whole size of each record that has not been delivered.
+  std::vector<std::uint64_t> in_progress() const;
 
  private:
   const PartsConfig config_;

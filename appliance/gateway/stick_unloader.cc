@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <map>
 #include <memory>
 #include <set>
@@ -11,8 +12,8 @@
 #include "appliance/carry/carry_user.h"
 #include "appliance/carry/stick.h"
 #include "appliance/config/gateway_config.h"
-#include "appliance/fleet/fleet_service.h"
 #include "appliance/gateway/earlier_outcomes.h"
+#include "appliance/gateway/fleet_notes.h"
 #include "appliance/gateway/pending_claims.h"
 #include "appliance/gateway/shared_key_sites.h"
 #include "appliance/gateway/stick_delivery.h"
@@ -34,7 +35,7 @@ class StickUnloader {
   using MakeDirectory = std::function<Result<void>(const std::string& path)>;
 
   StickUnloader(Stick& stick, const GatewayConfig& config, const Authenticator& authenticator, Relay& relay,
-                FleetService* fleet, CarryReport& report, MakeDirectory make_directory)
+                FleetService& fleet, CarryReport& report, MakeDirectory make_directory)
       : stick_(stick),
         config_(config),
         authenticator_(authenticator),
@@ -68,7 +69,10 @@ class StickUnloader {
     PartUnloader parts(
         stick_, config_.parts, authenticator_, delivery_, report_,
         [this](const StickFile& file, const RefusedBundle& refused) { return refuse(file, refused); },
-        [](const AuthenticBundle&, const Outcome&) {});
+        [this](const AuthenticBundle& sender, const Outcome& outcome) {
+          note_unloaded(fleet_, sender);
+          note_concluded(fleet_, sender, {&outcome, 1});
+        });
     for (const StickFile& file : *part_files) {
       HOLDFAST_TRY(parts.unload(file, reached));
       done += file.size;
@@ -148,7 +152,7 @@ class StickUnloader {
       }
       const AuthenticBundle& bundle = *std::get<std::shared_ptr<AuthenticBundle>>(opened);
       if (!bundle.content.records.empty()) continue;  // a file of bundles that somebody has renamed
-      if (fleet_ != nullptr) fleet_->note_bundle(bundle.device.key, bundle.device.site, bundle.content.origin.health);
+      note_unloaded(fleet_, bundle);
       report_.count("reports");
       HOLDFAST_TRY(stick_.remove(file.name));
     }
@@ -194,7 +198,7 @@ class StickUnloader {
     // First, so that a read-only stick causes no duplicates.
     HOLDFAST_TRY(open_receipts(bundle->digest, bundle->refusal(Refusal::site_refused).size()));
     if (!earlier_) earlier_.emplace(stick_, earlier_receipts_[first_bundle_], bundle->channel);
-    if (fleet_ != nullptr) fleet_->note_bundle(bundle->device.key, bundle->device.site, bundle->content.origin.health);
+    note_unloaded(fleet_, *bundle);
     key_sites_.note(*bundle, *authenticator_.devices(), Nanoseconds(0));
     HOLDFAST_TRY(write_receipts(delivery_.deliver(bundle, earlier_->of(*bundle))));
     return MessageCheck::authentic;
@@ -205,6 +209,7 @@ class StickUnloader {
     const bool for_other_keys =
         refused.refusal == Refusal::device_unknown || refused.refusal == Refusal::gateway_key_unknown;
     if (!refused.authentic && !for_other_keys) return MessageCheck::damaged;
+    note_refused(fleet_, authenticator_, refused);
     const Code& code = refusal_code(refused.refusal);
     const std::string key_id = to_hex(refused.device.value_or(KeyId{}));
     std::string device = !refused.site.empty() ? refused.site : key_id;
@@ -228,6 +233,7 @@ class StickUnloader {
         (held ? any_held_ : any_sent_) = true;
         finished_ = finished_ && is_final(outcome);
       }
+      note_concluded(fleet_, *bundle, outcomes);
       report_.count("bundles");
       HOLDFAST_TRY(receipts_->append(bundle->receipt(std::move(outcomes))));
     }
@@ -283,7 +289,7 @@ class StickUnloader {
   const GatewayConfig& config_;
   const Authenticator& authenticator_;
   Relay& relay_;
-  FleetService* const fleet_;  // may be null
+  FleetService& fleet_;
   CarryReport& report_;
   const MakeDirectory make_directory_;
   StickDelivery delivery_;
@@ -311,12 +317,14 @@ Result<void> unload_into(const std::string& directory, const GatewayConfig& conf
     if (writer && !target.factory->local_directory().empty()) access_files_as(*writer);
   };
   Log log(LogLevel::warning, config.appliance.log_format);
-  std::unique_ptr<FleetService> fleet;
-  if (config.nats) fleet = std::make_unique<FleetService>(FleetOptions{*config.nats, config.fleet_bucket, false}, log);
+  // The fleet's store reports a failure itself.
+  if (!config.fleet.file.empty())
+    (void)make_gateway_directory(std::filesystem::path(config.fleet.file).parent_path(), user, *file_user);
+  FleetService fleet(unload_fleet_options(config), log);
   auto relay = std::make_unique<Relay>(config, RelayMode::plain, make_target, prepare_thread);
   const auto make_directory = [&](const std::string& path) { return make_gateway_directory(path, user, *file_user); };
   Result<void> unloaded =
-      StickUnloader(*stick, config, **authenticator, *relay, fleet.get(), report, make_directory).run(progress);
+      StickUnloader(*stick, config, **authenticator, *relay, fleet, report, make_directory).run(progress);
   (void)relay->drain(kOptionalTargetWait);
   for (const RelayTargetStatus& target : relay->status()) {
     const bool missed = target.held + target.dropped + target.queued > 0;

@@ -1,10 +1,14 @@
 #include "appliance/status/device_report.h"
 
+#include <fcntl.h>
+#include <sys/stat.h>
+
 #include <algorithm>
 
 #include "appliance/status/assessment.h"
 #include "appliance/status/record_age.h"
 #include "appliance/status/target_alerts.h"
+#include "crypto/key_pair.h"
 
 namespace holdfast {
 namespace {
@@ -82,6 +86,26 @@ void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const s
   health.waiting = worst == Health::waiting;
 }
 
+// A spool that was made anew, or copied, counts its runs anew. Its directory tells it from the former one.
+std::optional<ReportStamp> report_stamp(const ApplianceStatus& status) {
+  struct statx directory {};
+  if (::statx(AT_FDCWD, status.spool_directory.c_str(), 0, STATX_INO | STATX_BTIME, &directory) != 0)
+    return std::nullopt;
+  const statx_timestamp born = directory.stx_btime;
+  // Some file systems number their inodes anew at each mount.
+  const std::string identity = (directory.stx_mask & STATX_BTIME) != 0
+                                   ? std::to_string(born.tv_sec) + '.' + std::to_string(born.tv_nsec)
+                                   : std::to_string(directory.stx_ino);
+  const ShortDigest digest = short_digest(as_bytes(identity));
+  std::uint32_t spool = 0;
+  for (std::size_t byte = 0; byte < sizeof spool; ++byte) spool = spool << 8 | digest.at(byte);
+  const auto monotonic = std::chrono::floor<std::chrono::milliseconds>(status.monotonic);
+  ReportStamp stamp{std::max(spool, 1U), status.spool.boot, static_cast<std::uint64_t>(monotonic.count()),
+                    status.spool.next_sequence};
+  if (status.wall.trusted) stamp.wall = std::chrono::floor<std::chrono::seconds>(status.wall.since_1970);
+  return stamp;
+}
+
 }  // namespace
 
 DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& target,
@@ -96,6 +120,8 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
     if (age && queue->waiting_records > 0) health.oldest_age = std::chrono::floor<std::chrono::seconds>(*age);
   }
   health.quarantined = status.spool.quarantined;
+  health.quarantine_reasons = status.spool.quarantined_by_reason;
+  health.stamp = report_stamp(status);
   health.disk_bytes = status.spool.disk_bytes;
   health.disk_free_bytes = status.spool.free_bytes;
   for (const UplinkStatus& uplink : status.uplinks) {

@@ -1,4 +1,5 @@
-// The health report that a device puts into its bundles (docs/fleet.md). Pure, except that it reads the time zone.
+// The health report that a device puts into its bundles (docs/fleet.md). It reads the time zone, and the age
+// of the spool's directory.
 #pragma once
 
 #include <span>

@@ -13,6 +13,7 @@
 #include "appliance/status/uplink_text.h"
 #include "appliance/web/backlog_chart.h"
 #include "appliance/web/html.h"
+#include "appliance/web/page_summary.h"
 #include "appliance/web/read_only_server.h"
 #include "forwarder/settings/quantity.h"
 
@@ -113,13 +114,6 @@ std::string page_headline(const HealthReport& report) {
   return fmt::format("Waiting for {}{}", name.empty() ? "the disk" : name, several ? " and others" : "");
 }
 
-// The three states differ in shape as well as in colour.
-Html health_icon(Health health) {
-  if (health == Health::ok) return Html::markup(R"(<circle cx="12" cy="12" r="12"/><path d="M7 12.5l3.5 3.5 6.5-7"/>)");
-  if (health == Health::waiting) return Html::markup(R"(<circle cx="12" cy="12" r="12"/><path d="M12 6v6.5l4 2.5"/>)");
-  return Html::markup(R"(<rect width="24" height="24" rx="5"/><path d="M12 6v7M12 17.5v.1"/>)");
-}
-
 std::string safety_text(const PageInput& page) {
   const auto any_of = [&](const auto& codes) {
     return std::ranges::any_of(page.report.issues,
@@ -137,13 +131,6 @@ std::string safety_text(const PageInput& page) {
   return status.evicts ? text + ", unless the spool fills" : text;
 }
 
-Html summary_entry(const Alert& alert) {
-  Html entry = Html::markup("<p>{}</p>", {html_sentence(alert.problem)});
-  if (!alert.action.empty())
-    entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});
-  return entry;
-}
-
 Html summary_section(const PageInput& page) {
   std::vector<Html> entries;
   entries.reserve(page.report.issues.size());
@@ -156,11 +143,8 @@ Html summary_section(const PageInput& page) {
   const Html safety = page.report.issues.empty()
                           ? Html()
                           : Html::markup("<p class=\"safety\">{}</p>", {html_sentence(safety_text(page))});
-  return Html::markup(
-      "<section id=\"summary\" class=\"{}\"><h1><svg viewBox=\"0 0 24 24\" aria-hidden=\"true\">{}</svg>{}</h1>{}{}"
-      "</section>",
-      {health_name(page.report.health), health_icon(page.report.health), page_headline(page.report),
-       bounded_list(entries), safety});
+  return summary_card(page.report.health, page_headline(page.report),
+                      Html::markup("{}{}", {bounded_list(entries), safety}));
 }
 
 Html key_figure(const char* label, const std::string& value, const std::string& note, const Html& bar = {}) {

@@ -1,13 +1,16 @@
 #include "forwarder/bundle/health_report.h"
 
 #include <algorithm>
+#include <functional>
+#include <utility>
+#include <vector>
 
 #include "forwarder/bundle/varint.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kMostHolds = 8, kLongestHealthText = 40;
+constexpr std::size_t kMostHolds = 8, kMostReasons = 8, kLongestHealthText = 40;
 constexpr std::uint64_t kLongestSeconds = std::uint64_t{1} << 32;  // fits into nanoseconds
 
 // An optional number is stored plus one, and as 0 if it is absent.
@@ -36,6 +39,43 @@ std::string read_health_text(VarintReader& in) {
   return text;
 }
 
+void write_stamp(VarintWriter& out, const std::optional<ReportStamp>& stamp) {
+  out.number(stamp ? 1 : 0);
+  if (!stamp) return;
+  for (const std::uint64_t number : {std::uint64_t{stamp->spool}, stamp->run, stamp->monotonic_ms, stamp->next_sequence,
+                                     optional_seconds(stamp->wall)})
+    out.number(number);
+}
+
+std::optional<ReportStamp> read_stamp(VarintReader& in) {
+  if (in.number(1) == 0) return std::nullopt;
+  const ReportStamp stamp{static_cast<std::uint32_t>(in.number(UINT32_MAX)), in.number(), in.number(), in.number(),
+                          read_optional_seconds(in)};
+  return in.good() ? std::optional(stamp) : std::nullopt;
+}
+
+void write_reasons(VarintWriter& out, const std::map<Reason, std::uint64_t>& reasons) {
+  using Count = std::pair<Reason, std::uint64_t>;
+  std::vector<Count> counts(reasons.begin(), reasons.end());
+  std::ranges::stable_sort(counts, std::greater(), &Count::second);
+  counts.resize(std::min(counts.size(), kMostReasons));
+  out.number(counts.size());
+  for (const auto& [reason, count] : counts) {
+    out.number(static_cast<std::uint64_t>(reason));
+    out.number(count);
+  }
+}
+
+std::map<Reason, std::uint64_t> read_reasons(VarintReader& in) {
+  std::map<Reason, std::uint64_t> reasons;
+  for (std::size_t left = in.size(kMostReasons); left > 0; --left) {
+    const auto reason = static_cast<Reason>(in.number(UINT16_MAX));
+    reasons[reason] = in.number();
+  }
+  if (!in.good()) reasons.clear();
+  return reasons;
+}
+
 }  // namespace
 
 Bytes encode_health(const DeviceHealth& health) {
@@ -49,7 +89,12 @@ Bytes encode_health(const DeviceHealth& health) {
   const std::size_t holds = std::min(health.holds.size(), kMostHolds);
   out.number(holds);
   for (std::size_t i = 0; i < holds; ++i) out.text(std::string_view(health.holds[i]).substr(0, kLongestHealthText));
-  if (health.waiting) out.number(1);
+  const bool has_more = health.stamp || !health.quarantine_reasons.empty();
+  if (health.waiting || has_more) out.number(health.waiting ? 1 : 0);
+  if (has_more) {
+    write_stamp(out, health.stamp);
+    write_reasons(out, health.quarantine_reasons);
+  }
   return out.bytes();
 }
 
@@ -69,6 +114,8 @@ std::optional<DeviceHealth> decode_health(ByteView bytes) {
   for (std::size_t left = in.size(kMostHolds); left > 0; --left) health.holds.push_back(read_health_text(in));
   if (!in.good()) return std::nullopt;
   health.waiting = in.number() == 1;  // 0 if the field is absent
+  health.stamp = read_stamp(in);
+  health.quarantine_reasons = read_reasons(in);
   return health;
 }
 

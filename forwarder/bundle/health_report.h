@@ -8,7 +8,7 @@
 
 namespace holdfast {
 
-// Keeps the first eight holds, and 40 bytes of each text.
+// Keeps the first eight holds, the eight most frequent quarantine reasons, and 40 bytes of each text.
 Bytes encode_health(const DeviceHealth& health);
 // Ignores what follows the known fields. The texts are printable ASCII.
 std::optional<DeviceHealth> decode_health(ByteView bytes);

@@ -81,7 +81,7 @@ Bytes make_bundle(const SimulatedDevice& device, std::size_t round) {
   }
   BundleOrigin origin{device.site, device.site};
   if (round == 0)
-    origin.health = DeviceHealth{"1.0.0", 10, 2000, 60s, 0, 1 << 20, 1 << 30, 300 << 20, 1 << 20, 26h, {}};
+    origin.health = DeviceHealth{"1.0.0", 10, 2000, 60s, 1, 1 << 20, 1 << 30, 300 << 20, 1 << 20, 26h, {}};
   return seal_bundle(device.channel, origin, deliveries, true);
 }
 
@@ -118,7 +118,7 @@ std::size_t distinct_records(JetStreamClient& hub) {
 
 double devices_shown_by(const GatewayProcess& gateway) {
   const std::string metrics = web_request(gateway.web_port, "/metrics").body;
-  return metric_value(metrics, "holdfast_fleet_backlog_records").value_or(0) / 10;
+  return metric_value(metrics, "holdfast_fleet_quarantine_records").value_or(0);
 }
 
 double peak_mib(pid_t pid) {
@@ -137,7 +137,7 @@ void measure_fleet_command(const std::string& config, std::size_t devices) {
     const Json fleet = parse_json(answer.out).value_or(Json());
     std::set<std::string> reported;
     for (const Json& device : fleet["devices"].list()) {
-      if (device["backlog_records"].count() == 10) reported.insert(device["site"].text());
+      if (device["quarantined"].count() == 1) reported.insert(device["site"].text());
     }
     fewest = std::min(fewest, reported.size());
   }

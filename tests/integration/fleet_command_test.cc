@@ -2,7 +2,9 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <fstream>
+#include <regex>
 
 #include "appliance/fleet/fleet_entry.h"
 #include "forwarder/bundle/key_files.h"
@@ -25,14 +27,14 @@ class FleetCommand : public testing::Test {
     enrol({"truck", "pump"});
   }
   PublicKey key_of(const std::string& site) { return *read_public_key_file(directory / (site + ".pub")); }
-  void enrol(const std::vector<std::string>& sites) {
+  void enrol(const std::vector<std::string>& sites, const char* subjects = "edge.>") {
     std::ofstream out(directory / "devices");
-    for (const std::string& site : sites) out << key_of(site).text() << ' ' << site << " edge.>\n";
+    for (const std::string& site : sites) out << key_of(site).text() << ' ' << site << ' ' << subjects << '\n';
   }
-  void configure(const std::string& url) {
+  void configure(const std::string& url, const std::string& more = "", const std::string& keys = "'office'") {
     std::ofstream(directory / "gateway.toml") << fmt::format(
-        "[gateway]\nurl = \"{}\"\nkey_files = [\"{}\"]\ndevices = \"{}\"\n\n[web]\nlisten = \"127.0.0.1:{}\"\n\n{}",
-        url, directory / "office", directory / "devices", web_port, nats_target("hub", url));
+        "[gateway]\nurl = \"{}\"\nkey_files = [{}]\ndevices = \"devices\"\n{}\n[web]\nlisten = \"127.0.0.1:{}\"\n\n{}",
+        url, keys, more, web_port, nats_target("hub", url));
   }
   void start_gateway() {
     gateway.start({holdfast_binary(), "gateway", "-c", directory / "gateway.toml"},
@@ -56,6 +58,16 @@ class FleetCommand : public testing::Test {
     return run_program(arguments);
   }
   Json listed() { return parse_json(fleet({"--json"}).out).value_or(Json()); }
+  Json row_of(const std::string& site) {
+    const Json answer = listed();
+    for (const Json& row : answer["devices"].list()) {
+      if (row["site"].text() == site) return row;
+    }
+    return {};
+  }
+  bool serves(const std::string& path, const std::string& text) const {
+    return eventually([&] { return web_request(web_port, path).body.find(text) != std::string::npos; }, 20s, 50ms);
+  }
 
   TemporaryDirectory directory;
   NatsServer edge;
@@ -127,6 +139,151 @@ TEST_F(FleetCommand, ForbiddenBucket_RaisesAnAlert_AndRecordsAreDelivered) {
   const ProgramAnswer answer = fleet();
   EXPECT_EQ(answer.code, 75);
   EXPECT_NE(answer.err.find("may not publish to $JS.API.CONSUMER.CREATE"), std::string::npos) << answer.err;
+}
+
+// The parameter is a further line of [gateway].
+class FleetStores : public FleetCommand, public testing::WithParamInterface<const char*> {
+ protected:
+  FleetStores() {
+    hub.make_stream("HUB", {"edge.>"});
+    configure(server.url(), GetParam());
+  }
+  // Whether the truck gets this state and exactly this code from the gateway.
+  bool becomes(Appliance& truck, const std::string& state, const std::string& code = "") {
+    const auto matches = [&] {
+      const Json row = row_of("truck");
+      const Json::List& codes = row["refused"].list();
+      if (row["state"].text() == state && (codes.empty() ? "" : codes[0].text()) == code) return true;
+      (void)truck.ask("target kick", Json::Fields{{"target", "office"}});
+      return false;
+    };
+    return eventually(matches, 30s, 200ms);
+  }
+  void stop_gateway() {
+    gateway.signal(SIGTERM);
+    EXPECT_EQ(gateway.wait(30s), 0);
+  }
+
+  NatsServer server;
+  JetStreamClient hub{server.url()};
+};
+
+INSTANTIATE_TEST_SUITE_P(Both, FleetStores, testing::Values("", "fleet_file = 'state/fleet.db'"),
+                         [](const auto& store) { return store.index == 0 ? "Bucket" : "File"; });
+
+TEST_P(FleetStores, RefusedOrHeldDevice_IsNotOk_UntilThatEnds) {
+  start_gateway();
+  ApplianceSetup setup = truck_setup(server.url());
+  Appliance truck(holdfast_binary(), setup);
+  truck.start();
+  ASSERT_TRUE(eventually([&] { return hub.stream("HUB").messages == 10; })) << truck.log();
+  EXPECT_TRUE(becomes(truck, "ok"));
+  EXPECT_TRUE(serves("/", "Nothing queued") && serves("/", "All is well"));
+
+  enrol({"truck"}, "other.>");
+  ASSERT_TRUE(serves("/metrics", "holdfast_gateway_enrolled_keys 1"));
+  JetStreamClient(edge.url()).publish_many("edge.reading", 11, 3);
+  EXPECT_TRUE(becomes(truck, "alert", "subject_forbidden")) << fleet().out;
+  EXPECT_TRUE(serves("/", "Records of device truck are refused") && serves("/metrics", "\"devices_refused\""));
+  stop_gateway();
+  EXPECT_NE(fleet().out.find("subject_forbidden\n"), std::string::npos) << fleet().out;
+  enrol({"truck"});
+  start_gateway();
+  EXPECT_TRUE(becomes(truck, "ok")) << fleet().out;
+  EXPECT_EQ(row_of("truck")["backlog_records"].count(), 0U);
+
+  // A rotation that is finished too early.
+  const std::string old_key = key_of("office").fingerprint().substr(0, 16);
+  configure(server.url(), GetParam(), "'office', 'pump'");
+  const std::string both = fleet().out;
+  EXPECT_TRUE(std::regex_search(both, std::regex(old_key + " +1  /.*office\n"))) << both;
+  EXPECT_TRUE(std::regex_search(both, std::regex(" +0  /.*pump\n"))) << both;
+  stop_gateway();
+  configure(server.url(), GetParam(), "'pump'");
+  start_gateway();
+  JetStreamClient(edge.url()).publish_many("edge.reading", 14, 1);
+  EXPECT_TRUE(becomes(truck, "alert", "gateway_key_unknown")) << fleet().out;
+  std::filesystem::copy_file(directory / "pump.pub", directory / "office.pub",
+                             std::filesystem::copy_options::overwrite_existing);
+  EXPECT_EQ(truck.command({"reload"}).code, 0);
+  EXPECT_TRUE(becomes(truck, "ok")) << fleet().out;
+  EXPECT_EQ(row_of("truck")["gateway_key"].text(), key_of("pump").fingerprint().substr(0, 16));
+
+  std::ofstream(directory / "devices") << key_of("truck").text() << " truck-mistyped >\n";
+  ASSERT_TRUE(serves("/", "truck-mistyped"));
+  JetStreamClient(edge.url()).publish_many("edge.reading", 15, 1);
+  EXPECT_TRUE(serves("/metrics", "holdfast_fleet_device_problem{code=\"site_refused\""));
+  enrol({});
+  EXPECT_TRUE(serves("/metrics", "code=\"no_devices\"") && serves("/", "lists no device"));
+  EXPECT_TRUE(eventually([&] { return file_text(directory / "log").find("no_devices") != std::string::npos; }));
+}
+
+TEST_P(FleetStores, OlderStick_DoesNotReplaceTheNewerReport) {
+  ApplianceSetup setup = truck_setup(server.url());
+  setup.tables = std::regex_replace(setup.tables, std::regex("url = .*\n(gateway_key)"), "$1");
+  Appliance truck(holdfast_binary(), setup);
+  const auto load = [&](const char* stick, std::uint64_t queued) {
+    truck.start();
+    ASSERT_TRUE(eventually([&] { return truck.status()["accounting"]["in_custody"].count() == queued; }));
+    std::filesystem::create_directory(directory / stick);
+    EXPECT_EQ(run_program({holdfast_binary(), "carry", "prepare", directory / stick}).code, 0);
+    EXPECT_EQ(truck.command({"carry", "load", directory / stick}).code, 0);
+    EXPECT_EQ(truck.terminate(), 0);
+  };
+  load("older", 10);
+  JetStreamClient(edge.url()).publish_many("edge.reading", 11, 5);
+  load("newer", 15);
+  for (const char* stick : {"newer", "older"}) {
+    const ProgramAnswer unloaded =
+        run_program({holdfast_binary(), "carry", "unload", directory / stick, "-c", directory / "gateway.toml"});
+    EXPECT_EQ(unloaded.code, 0) << unloaded.out << unloaded.err;
+    EXPECT_EQ(row_of("truck")["backlog_records"].count(), 15U) << stick;
+  }
+  EXPECT_EQ(fleet().code, 0);
+  configure(server.url(), std::string(GetParam()) + "\nstick_late_after = '1s'");
+  EXPECT_TRUE(eventually([&] { return fleet().code == 1; }, 20s, 200ms));
+}
+
+TEST_F(FleetCommand, RejectedRecords_AreLoggedWithTheirDevice_AndTheRulesUseServedMetrics) {
+  NatsServer server;
+  JetStreamClient hub(server.url());
+  ASSERT_TRUE(hub.connection().request("$JS.API.STREAM.CREATE.HUB",
+                                       R"({"name":"HUB","subjects":["edge.>"],"max_msg_size":2000})", 20s));
+  configure(server.url());
+  start_gateway();
+  Appliance truck(holdfast_binary(), truck_setup(server.url()));
+  JetStreamClient(edge.url()).publish("edge.reading", std::string(4000, 'x'));
+  truck.start();
+  const auto quarantines = [&, next = std::uint64_t{100}]() mutable {
+    JetStreamClient(edge.url()).publish_many("edge.reading", next++, 1);
+    return truck.status()["accounting"]["quarantined"].count() == 1;
+  };
+  ASSERT_TRUE(eventually(quarantines, 30s, 200ms)) << truck.log();
+  const std::string log = file_text(directory / "log");
+  EXPECT_TRUE(std::regex_search(log, std::regex("rejected a device's records.*oversize.*site=truck"))) << log;
+  EXPECT_EQ(truck.command({"reload"}).code, 0);  // for a new report
+  EXPECT_TRUE(serves("/", "In quarantine: 1 (oversize)."));
+  EXPECT_EQ(row_of("truck")["quarantine_reasons"]["oversize"].count(), 1U);
+  EXPECT_NE(fleet().out.find("  1 (oversize)  "), std::string::npos) << fleet().out;
+
+  // The age exists only while a device has a backlog.
+  FleetContact waiting{"pump", system_clock().wall().since_1970,
+                       DeviceHealth{"1", 5, 500, 60s, 0, 0, 0, {}, {}, 25h, {}}};
+  hub.publish("$KV.holdfast_fleet." + fleet_key(key_of("pump").fingerprint(), waiting), fleet_value(waiting));
+  const std::string rules = source_dir() + "/packaging/prometheus/holdfast-gateway.rules";
+  const std::string text = file_text(rules + ".yml");
+  const std::regex metric("holdfast_[a-z_]+");
+  for (std::sregex_iterator name(text.begin(), text.end(), metric); name != std::sregex_iterator(); ++name)
+    EXPECT_TRUE(serves("/metrics", "# TYPE " + name->str() + ' ')) << name->str();
+  if (run_program({"sh", "-c", "command -v promtool"}).code != 0) GTEST_SKIP() << "promtool is not installed";
+  std::ofstream(directory / "metrics") << web_request(web_port, "/metrics").body;
+  for (const auto& command :
+       std::vector<std::vector<std::string>>{{"sh", "-c", "promtool check metrics < \"$0\"", directory / "metrics"},
+                                             {"promtool", "check", "rules", rules + ".yml"},
+                                             {"promtool", "test", "rules", rules + ".test.yml"}}) {
+    const ProgramAnswer answer = run_program(command);
+    EXPECT_EQ(answer.code, 0) << answer.out << answer.err;
+  }
 }
 
 }  // namespace

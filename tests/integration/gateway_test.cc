@@ -378,8 +378,7 @@ TEST_P(GatewayTest, Service_Notifies_SurvivesItsServerAndItsFiles_AndStopsCleanl
   over_nats() ? hub.start() : rival.program.kill();
   ASSERT_TRUE(gateway.reaches("ready", 1));
   EXPECT_EQ(send(device, device.seal(office.key, {}), 0), "");
-  EXPECT_TRUE(eventually([&] { return !over_nats() || has(gateway.get("/").body, "&lt;b&gt;truck"); }))
-      << gateway.get("/").body;
+  EXPECT_TRUE(eventually([&] { return has(gateway.get("/").body, "&lt;b&gt;truck"); })) << gateway.get("/").body;
   gateway.program.signal(SIGTERM);
   EXPECT_TRUE(manager.hears("STOPPING=1", kPatience));
   EXPECT_EQ(gateway.program.wait(kPatience), 0) << gateway.log();
@@ -420,7 +419,7 @@ TEST_P(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) 
   truck.box.start();
   const std::string alert = R"(alert{about="hub",code="no_stream"})";
   ASSERT_TRUE(moved.reaches(alert, 1)) << moved.log();
-  EXPECT_TRUE(has(moved.get("/").body, "badge attention\">no_stream"));
+  EXPECT_TRUE(has(moved.get("/").body, "hub</b><span class=\"badge attention\">needs attention"));
   EXPECT_TRUE(eventually([&] { return has(moved.log(), "records are held (no_stream)"); })) << moved.log();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
   EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: no stream"); })) << status();

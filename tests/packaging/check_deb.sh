@@ -52,6 +52,7 @@ complete() {
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/changelog.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/docs/images/status-page.png
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/packaging/prometheus/holdfast.rules.yml
+-rw-r--r-- root/root .* ./usr/share/doc/holdfast/packaging/prometheus/holdfast-gateway.rules.yml
 -rw-r--r-- root/root .* ./usr/share/bash-completion/completions/holdfast
 -rw-r--r-- root/root .* ./usr/share/zsh/vendor-completions/_holdfast
 LINES

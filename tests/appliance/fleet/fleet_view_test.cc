@@ -4,15 +4,23 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <cstdlib>
+#include <filesystem>
+#include <fstream>
 #include <regex>
 #include <set>
 
 #include "appliance/fleet/contact_queue.h"
+#include "appliance/fleet/fleet_file.h"
 #include "appliance/fleet/fleet_reader.h"
 #include "appliance/fleet/fleet_service.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/fleet_notes.h"
+#include "appliance/gateway/gateway_page.h"
 #include "appliance/status/device_report.h"
 #include "forwarder/bundle/health_report.h"
 #include "forwarder/encoding/utc_time.h"
@@ -93,6 +101,29 @@ TEST_F(DeviceReport, HasTheTargetsBacklog_AndOnlyAlertsThatCanBeTrue) {
   EXPECT_EQ(report().holds, (Texts{"slow_disk", "quarantine"}));
   status.spool.targets[0].oldest_accepted_wall_ns = 1;
   EXPECT_EQ(report().oldest_age, std::nullopt) << "the clock was not set then";
+}
+
+TEST_F(DeviceReport, HasAStampAndQuarantineReasons_AfterTheFieldsOfEarlierReleases) {
+  const Bytes earlier = encode_health(report());
+  const TemporaryDirectory directory;
+  std::filesystem::create_directory(directory / "spool");
+  status.spool_directory = directory / "spool";
+  status.spool.boot = 3;
+  status.spool.next_sequence = 77;
+  status.monotonic = 5s;
+  status.wall.trusted = false;
+  status.spool.quarantined_by_reason = {{Reason::oversize, 2}, {Reason::rejected, 1}};
+  const DeviceHealth health = report();
+  const ReportStamp stamp = health.stamp.value_or(ReportStamp());
+  EXPECT_NE(stamp.spool, kUnknownSpool);
+  EXPECT_EQ(stamp, (ReportStamp{stamp.spool, 3, 5000, 77}));
+  const Bytes encoded = encode_health(health);
+  EXPECT_EQ(decode_health(encoded), health);
+  ASSERT_TRUE(as_text(encoded).starts_with(as_text(earlier)));
+  for (std::size_t size = earlier.size(); size < encoded.size(); ++size) {
+    const DeviceHealth cut = decode_health(ByteView(encoded).first(size)).value_or(DeviceHealth());
+    EXPECT_TRUE(cut.version == "1.2.3" && cut.quarantine_reasons.empty()) << size;
+  }
 }
 
 TEST_F(DeviceReport, TellsAnOutageFromAFault) {
@@ -250,7 +281,7 @@ TEST_F(FleetViews, ExtremeReports_StayTextAndBounded) {
   EXPECT_NE(page.find(" more."), std::string::npos);
   const std::string metrics = fleet_metrics(view);
   EXPECT_NE(metrics.find(R"(site="<i>\"\\&)"), std::string::npos);
-  EXPECT_LT(std::ranges::count(metrics, '\n'), 8 * kWorstDevices + 20);
+  EXPECT_LT(std::ranges::count(metrics, '\n'), 9 * kWorstDevices + 60);
 
   const std::string key = "report." + members[0].key.fingerprint();
   for (const char* value : {"", "[]", "{", R"({"at":"2261-01-01T00:00:00Z"})"}) {
@@ -260,11 +291,372 @@ TEST_F(FleetViews, ExtremeReports_StayTextAndBounded) {
   }
 }
 
+TEST_F(FleetViews, ValuesOfAnEarlierRelease_AreRead) {
+  const std::string fingerprint = enrol("old").key.fingerprint();
+  apply_fleet_value(entries, "report." + fingerprint,
+                    R"({"site":"old","at":"2026-03-02T11:00:00.000000000Z","version":"0.1.0","backlog_records":4,)"
+                    R"("backlog_bytes":40,"oldest_age_seconds":null,"health":"ok","holds":[],"quarantined":2,)"
+                    R"("disk_bytes":1,"disk_free_bytes":2,"budget_bytes":null,"budget_left_bytes":null,)"
+                    R"("next_contact_seconds":90300})");
+  apply_fleet_value(entries, "contact." + fingerprint, R"({"site":"old","at":"2026-03-02T11:30:00.000000000Z"})");
+  const Json answer = fleet_answer(make_fleet_view(members, entries, kNoon));
+  const Json& row = answer["devices"].list().at(0);
+  EXPECT_EQ(row["state"].text(), "ok");
+  EXPECT_EQ(row["backlog_records"].count(), 4U);
+  EXPECT_EQ(parse_time(row["last_contact"].text()), (kNoon - 30min).count());
+  EXPECT_EQ(answer["gateway_keys"]["unknown"].count(), 1U);
+}
+
+TEST_F(FleetViews, LateAfter_AppliesByKindAndBySite) {
+  ASSERT_TRUE(init_crypto());
+  const auto config_with = [](const std::string& keys) {
+    return parse_gateway_config("[gateway]\nkey_files = [\"k\"]\ndevices = \"d\"\n" + keys +
+                                    "\n[[target]]\nname = \"out\"\ntype = \"file\"\ndirectory = \"/srv/out\"\n",
+                                "/srv/hub");
+  };
+  std::string lines;
+  for (const char* site : {"truck", "stick", "ship-1", "ship-slow-2"})
+    lines += fmt::format("{} {} >\n", KeyPair::random().public_key().text(), site);
+  const DeviceTable table = DeviceTable::parse(lines);
+  for (const FleetMember& device : fleet_members(table, {}))
+    store(device, 2h, device.site == "stick" ? health_of(0, std::nullopt) : health_of(0));
+  const auto late_with = [&](const std::string& keys) {
+    const LoadedGatewayConfig loaded = config_with(keys);
+    EXPECT_TRUE(loaded.ok()) << keys;
+    FleetView view = make_fleet_view(fleet_members(table, loaded.config.fleet), entries, kNoon);
+    view.rows.resize(view.totals.late);
+    return sites_of(view);
+  };
+  EXPECT_EQ(late_with(""), Texts());
+  EXPECT_EQ(late_with("late_after = '1h'"), (Texts{"ship-1", "ship-slow-2", "stick", "truck"}));
+  EXPECT_EQ(late_with("stick_late_after = '1h'"), Texts{"stick"});
+  EXPECT_EQ(late_with("late_after = '1h'\nstick_late_after = '7d'\nlate_after_by_site = {'ship-*' = '1d'}"),
+            Texts{"truck"});
+  EXPECT_EQ(late_with("late_after_by_site = {'ship-*' = '5m', 'ship-slow-*' = '1d'}"), Texts{"ship-1"});
+  for (const char* wrong :
+       {"late_after = '0'", "late_after_by_site = {a = 'soon'}", "fleet_file = 'f'\nfleet_bucket = 'b'"})
+    EXPECT_FALSE(config_with(wrong).ok()) << wrong;
+
+  EXPECT_EQ(fleet_options(config_with("late_after = '20s'").config).contact_every, 5s);
+  const GatewayConfig plain = config_with("").config;
+  EXPECT_EQ(fleet_options(plain).place.file, plain.state_dir + "/fleet.db");
+  EXPECT_TRUE(fleet_options(config_with("url = 'hub:4222'").config).place.server);
+  EXPECT_FALSE(fleet_options(config_with("url = 'hub:4222'\nfleet_file = 'f'").config).place.server);
+}
+
+TEST_F(FleetViews, Metrics_NameEveryDeviceThatIsNotOk) {
+  for (std::size_t count = 0; count < kMostDevicesWithMetrics + 5; ++count) store(enrol(), 26h, health_of(0));
+  store(enrol("fine"), 1h, health_of(7));
+  const std::string metrics = fleet_metrics(make_fleet_view(members, entries, kNoon));
+  const auto series = [&](const std::string& name) {
+    std::size_t count = 0;
+    for (std::size_t at = 0; (at = metrics.find('\n' + name + '{', at)) != std::string::npos; ++at) ++count;
+    return count;
+  };
+  EXPECT_EQ(series("holdfast_fleet_device_problem"), kMostDevicesWithMetrics + 5);
+  EXPECT_EQ(series("holdfast_fleet_device_late"), kMostDevicesWithMetrics);
+  EXPECT_EQ(metric_value(metrics, "holdfast_fleet_oldest_age_seconds"), 7);
+}
+
+TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirst) {
+  GatewayStatus status;
+  status.requests.receiving = true;
+  const FleetMember truck = enrol("truck-07");
+  store(truck, 1h, health_of(0));
+  GatewayDetails details;
+  details.refusals.push_back({"site_refused", false, truck.key.id(), truck.site, "correct `site`", 3});
+  const auto page = [&] {
+    const std::string html = gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details);
+    return html.substr(html.find("<main"));
+  };
+  const auto has = [&](const char* text) { return page().find(text) != std::string::npos; };
+  EXPECT_TRUE(has("</svg>All is well</h1>") && has("truck-07</b><span class=\"badge ok\">ended<")) << page();
+  EXPECT_LT(page().find("id=\"fleet\""), page().find("id=\"figures\""));
+  EXPECT_LT(page().find("id=\"fleet\""), page().find("id=\"refusals\""));
+
+  FleetContact refusal{truck.site, kNoon - 1s};
+  refusal.refused = "site_refused";
+  apply_fleet_value(entries, fleet_key(truck.key.fingerprint(), refusal), fleet_value(refusal));
+  EXPECT_TRUE(has("Needs attention</h1>") && has("Records of device truck-07 are refused") && has("What to do:"));
+  DeviceHealth faulty = health_of(3, 25h, {"lane_on_hold", "quarantine", "a_new_code"});
+  faulty.quarantine_reasons = {{Reason::no_route, 1}};
+  store(enrol("pump"), 1h, faulty);
+  status.alerts.push_back(
+      {"no_stream", "out", fmt::format("records are held (no_stream): {}", code_text("no_stream"))});
+  const std::string_view login = code_text("credentials_refused");
+  status.alerts.push_back({"credentials_refused", "out", fmt::format("{0} (HTTP 401, {0})", login)});
+  EXPECT_TRUE(has("<p>Target out: authentication failed (HTTP 401).</p>") && has("Backlog unknown")) << page();
+  details.pending_claims = 2;
+  EXPECT_TRUE(has("In quarantine: 1 (no route).") && has("2 devices ask to be enrolled")) << page();
+  EXPECT_EQ(page().find_first_of("_`"), std::string::npos) << page();
+
+  for (int count = 0; count < 100; ++count) {
+    store(enrol(std::string(64, '&')), 30h, faulty);
+    status.alerts.push_back(status.alerts.front());
+    details.refusals.push_back(details.refusals.front());
+    status.targets.push_back({std::string(64, 'x')});
+  }
+  EXPECT_LT(gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details).size(), 50U << 10);
+}
+
+TEST(RefusalLog, UnknownKeys_DoNotDisplaceEnrolledDevices) {
+  Log log{LogLevel::error, LogFormat::text};
+  RefusalLog refusals(log);
+  refusals.note_rejected(Reason::oversize, KeyId{1}, "truck", 2);
+  refusals.note_rejected(Reason::oversize, KeyId{1}, "truck", 3);
+  for (std::uint8_t key = 2; key < 200; ++key) refusals.note("device_unknown", KeyId{key}, "");
+  const std::vector<RecentRefusal> recent = refusals.recent();
+  ASSERT_EQ(recent.size(), 6U);
+  EXPECT_TRUE(recent[0].site == "truck" && recent[0].code == "oversize" && recent[0].count == 5);
+}
+
+// One device, with a store that shows each value at once.
+class FleetUpdates : public testing::Test {
+ protected:
+  static DeviceHealth stamped(std::uint64_t backlog, std::uint64_t run, std::uint64_t at_ms, std::uint32_t spool = 1) {
+    DeviceHealth health = health_of(backlog);
+    health.stamp = ReportStamp{spool, run, at_ms, 1000};
+    return health;
+  }
+  FleetEvent event() {
+    now += 1ms;
+    const auto found = entries.find(fingerprint);
+    return {fingerprint, device.site, now, found == entries.end() ? FleetEntry() : found->second};
+  }
+  void keep(const FleetUpdater::Values& values) {
+    writes += values.size();
+    for (const FleetContact& value : values)
+      apply_fleet_value(entries, fleet_key(fingerprint, value), fleet_value(value));
+  }
+  void restart(bool by_stick = false) { updater = std::make_unique<FleetUpdater>(by_stick, 1min); }
+  void contact(const std::optional<DeviceHealth>& health = {}, const std::string& key = "") {
+    keep(updater->contact(event(), health, key));
+  }
+  void unload(const DeviceHealth& health, const std::string& key = "") {
+    now += 1h;
+    restart(true);
+    contact(health, key);
+  }
+  void conclude(std::string_view subject, std::size_t count, std::string_view code = "", std::uint64_t sequence = 1) {
+    keep(updater->outcomes(event(), std::vector(count, FleetOutcome{subject, sequence, code})));
+  }
+  void refuse(const char* code, bool authentic) { keep(updater->refusal(event(), code, authentic)); }
+  FleetRow row() const { return make_fleet_view({&device, 1}, entries, now).rows.at(0); }
+  std::uint64_t backlog() const { return row().health.value_or(DeviceHealth()).backlog_records; }
+
+  const FleetMember device = member(0);
+  const std::string fingerprint = device.key.fingerprint();
+  FleetEntries entries;
+  Nanoseconds now = kNoon;
+  std::size_t writes = 0;
+  std::unique_ptr<FleetUpdater> updater = std::make_unique<FleetUpdater>(false, 1min);
+};
+
+TEST_F(FleetUpdates, Contacts_AreStoredOnceAMinute_OrWhenTheKeyChanges) {
+  contact(health_of(0), "aa");
+  for (int second = 1; second < 60; ++second, now += 1s) contact({}, "aa");
+  EXPECT_EQ(writes, 1U);
+  now += 2s;
+  contact();
+  EXPECT_EQ(row().gateway_key, "aa");
+  contact({}, "bb");
+  EXPECT_EQ(writes, 3U);
+  EXPECT_EQ(row().gateway_key, "bb");
+}
+
+TEST_F(FleetUpdates, Refusal_IsNoContact_AndEndsWithTheNextOne_EvenAfterARestart) {
+  refuse("site_refused", true);
+  EXPECT_EQ(row().state, FleetState::alert);
+  contact(health_of(0));
+  EXPECT_EQ(row().state, FleetState::ok);
+  refuse("site_refused", true);
+  refuse("bundle_altered", false);
+  EXPECT_EQ(row().refused, Texts{"site_refused"});
+  EXPECT_EQ(fleet_state_text(row(), now), "needs attention");
+  now += 26h;
+  refuse("site_refused", true);
+  EXPECT_EQ(row().state, FleetState::late);
+  restart();
+  now -= 5s;  // another gateway's clock
+  contact();
+  EXPECT_EQ(row().state, FleetState::ok);
+}
+
+TEST_F(FleetUpdates, ForgedRefusals_CostFewWrites_AndDoNotHideContacts) {
+  contact(health_of(0));
+  for (int round = 0; round < 1000; ++round) {
+    refuse(round % 2 == 0 ? "bundle_altered" : "gateway_key_unknown", false);
+    if (round == 0) {
+      EXPECT_EQ(row().refused, Texts{"bundle_altered"});
+    }
+    if (round % 10 != 0) continue;
+    contact();
+    ASSERT_EQ(row().state, FleetState::ok);
+  }
+  EXPECT_LE(writes, 7U);
+}
+
+TEST_F(FleetUpdates, Hold_LastsUntilItsSubjectIsSettled) {
+  contact(health_of(10, 25h, {"lane_on_hold"}));
+  conclude("photo", 4, "subject_forbidden");
+  conclude("log", 1, "unreachable");
+  conclude("reading", 5);
+  now += 2min;
+  contact();
+  EXPECT_EQ(row().refused, (Texts{"subject_forbidden", "unreachable"}));
+  EXPECT_EQ(backlog(), 5U);
+  restart();
+  conclude("photo", 4);
+  EXPECT_EQ(row().refused, Texts{"unreachable"});
+  conclude("log", 1);
+  EXPECT_EQ(row().state, FleetState::ok) << "the report's lane_on_hold has ended too";
+  EXPECT_EQ(backlog(), 0U);
+
+  for (int subject = 0; subject < 50; ++subject) conclude(std::to_string(subject), 1, "unreachable");
+  EXPECT_EQ(fleet_state_text(row(), now), "waiting");
+  conclude("another", 1, "no_stream");
+  EXPECT_EQ(row().refused, (Texts{"unreachable", "no_stream"}));
+}
+
+TEST_F(FleetUpdates, Hold_EndsWhenAReportShowsThatItsRecordsAreGone) {
+  conclude("photo", 1, "no_stream");
+  now += 1h;
+  contact(health_of(4000));
+  EXPECT_EQ(row().refused, Texts{"no_stream"});
+  contact(health_of(30));
+  EXPECT_EQ(row().refused, Texts());
+}
+
+TEST_F(FleetUpdates, Backlog_FallsWithItsOwnRecords_AndAStickOnlyMarksThem) {
+  contact(stamped(10, 1, 1));
+  conclude("a", 6);
+  conclude("a", 20, "", 1000);
+  EXPECT_EQ(backlog(), 4U);
+  conclude("a", 9);
+  EXPECT_EQ(backlog(), 0U);
+  EXPECT_EQ(row().health.value_or(health_of(1)).oldest_age, std::nullopt);
+
+  unload(stamped(7, 1, 2));
+  conclude("a", 2, "no_answer");
+  conclude("a", 5);
+  EXPECT_EQ(row().refused, Texts{"no_answer"});
+  EXPECT_EQ(std::pair(backlog(), row().unloaded), (std::pair<std::uint64_t, std::uint64_t>(7, 5)));
+  const auto seen = row().last_contact.value_or(now);
+  unload(stamped(7, 1, 2));
+  conclude("a", 7);
+  EXPECT_EQ(row().state, FleetState::ok);
+  EXPECT_EQ(row().unloaded, 7U);
+  EXPECT_LT(row().last_contact, seen + 1s) << "the same stick is no new contact";
+}
+
+TEST_F(FleetUpdates, OlderReport_DoesNotReplaceANewerOne_WhateverTheDevicesClock) {
+  DeviceHealth newer = stamped(2, 5, 100), older = stamped(1, 4, 900);
+  newer.holds = {"slow_disk"};
+  older.stamp = ReportStamp{1, 4, 900, 1000, std::chrono::floor<std::chrono::seconds>(kNoon + 9000h)};
+  unload(newer, "bb");
+  const auto seen = row().last_contact;
+  for (const DeviceHealth& stale : {older, stamped(1, 5, 99), health_of(1)}) {
+    unload(stale, "aa");
+    contact({}, "aa");
+    EXPECT_TRUE(row().health == newer && row().last_contact == seen && row().gateway_key == "bb");
+  }
+  restart();
+  contact(stamped(3, 5, 101));
+  contact(newer);
+  EXPECT_EQ(backlog(), 3U);
+}
+
+TEST_F(FleetUpdates, ReplacedOrRestoredCard_IsHeard) {
+  unload(stamped(1, 50, 1));
+  unload(stamped(2, 1, 1, 2));
+  EXPECT_EQ(backlog(), 2U);
+  unload(stamped(9, 50, 2));
+  EXPECT_EQ(backlog(), 2U) << "a stick from the former card";
+  unload(stamped(3, 9, 1, 2));
+  DeviceHealth restored = health_of(4);
+  restored.stamp = ReportStamp{2, 2, 1, 1000, std::chrono::floor<std::chrono::seconds>(now + 30min)};
+  unload(restored);
+  EXPECT_EQ(backlog(), 4U);
+  restart();
+  now += 11min;
+  contact(stamped(5, 1, 1, 2));
+  EXPECT_EQ(backlog(), 5U);
+}
+
+class FleetFiles : public testing::Test {
+ protected:
+  Result<void> write(FleetFile& file, std::size_t device, std::uint64_t backlog) const {
+    const FleetContact report{"site", kNoon, health_of(backlog)};
+    const BucketWrite one{fleet_key(members.at(device).key.fingerprint(), report), report};
+    return file.append({&one, 1});
+  }
+  std::uint64_t stored_backlog() const {
+    const auto view = read_fleet_store({{}, "", path}, members);
+    return view ? view->totals.backlog_records : UINT64_MAX;
+  }
+
+  TemporaryDirectory directory;
+  const std::string path = directory / "state/fleet.db";
+  const std::vector<FleetMember> members{member(0), member(1)};
+};
+
+TEST_F(FleetFiles, TwoWriters_LoseNothing_AndTheFileStaysSmall) {
+  EXPECT_EQ(FleetFile(path).read().error().kind, ErrorKind::not_found);
+  const auto writer = [this](std::size_t device) {
+    FleetFile file(path);
+    for (std::uint64_t backlog = 1; backlog <= 600; ++backlog) {
+      ASSERT_TRUE(eventually([&] { return write(file, device, backlog).ok(); }));
+    }
+  };
+  std::jthread other(writer, std::size_t{1});
+  writer(0);
+  other.join();
+  EXPECT_EQ(stored_backlog(), 1200U);
+  EXPECT_LT(std::ranges::count(file_text(path), '\n'), 300);
+}
+
+TEST_F(FleetFiles, FileThatIsCutAnywhere_KeepsItsWholeLines_AndIsRepaired) {
+  FleetFile first(path);
+  ASSERT_TRUE(write(first, 0, 1));
+  const std::size_t one_line = file_text(path).size();
+  ASSERT_TRUE(write(first, 0, 2));
+  const std::string whole = file_text(path);
+  for (std::size_t size = 0; size < whole.size(); size += 7) {
+    std::ofstream(path) << whole.substr(0, size) << std::string(size < one_line ? 0 : size % 3, '\0');
+    FleetFile next(path);
+    ASSERT_TRUE(write(next, 1, 10)) << size;
+    EXPECT_EQ(stored_backlog(), size < one_line ? 10U : 11U) << size;
+  }
+}
+
+TEST_F(FleetFiles, OtherFile_IsNotChanged_AndRaisesAnAlert_WhileTheViewGoesOn) {
+  std::filesystem::create_directory(directory / "state");
+  std::ofstream(path) << "precious\n";
+  Log log{LogLevel::error, LogFormat::text};
+  FleetService gateway({{{}, "", path}}, log);
+  gateway.note_bundle(members[0].key, "site", health_of(5));
+  ASSERT_TRUE(eventually([&] { return gateway.view(members).totals.backlog_records == 5; }));
+  ASSERT_TRUE(eventually([&] { return gateway.problem().find("not a fleet file") != std::string::npos; }));
+  EXPECT_EQ(file_text(path), "precious\n");
+  std::filesystem::remove(path);
+  EXPECT_TRUE(eventually([&] { return stored_backlog() == 5 && gateway.problem().empty(); }));
+}
+
+TEST_F(FleetFiles, WhatRootCreates_BelongsToTheOwnerOfTheDirectory) {
+  if (::geteuid() != 0) GTEST_SKIP() << "needs root";
+  ASSERT_EQ(::chown((directory / ".").c_str(), 4321, 4321), 0);
+  FleetFile file(path);
+  ASSERT_TRUE(write(file, 0, 1));
+  for (const std::string& made : {directory / "state", path}) {
+    struct stat facts {};
+    EXPECT_TRUE(::stat(made.c_str(), &facts) == 0 && facts.st_uid == 4321) << made;
+  }
+}
+
 TEST(ContactQueue, CoalescesWrites_AndKeepsTheNewestValue) {
   ContactQueue queue;
   queue.add("a", {"site", kNoon, health_of(1)});
   queue.add("a", {"site", kNoon + 1s, health_of(2)});
-  for (int second = 2; second <= 60; ++second) queue.add("a", {"site", kNoon + std::chrono::seconds(second)});
   std::vector<BucketWrite> writes = queue.take(10);
   ASSERT_EQ(writes.size(), 1U);
   EXPECT_EQ(writes[0].contact.health, health_of(2));
@@ -280,10 +672,13 @@ TEST(ContactQueue, CoalescesWrites_AndKeepsTheNewestValue) {
 
 class FleetBucket : public testing::Test {
  protected:
-  static FleetOptions options_for(const std::string& url, bool follow = true) {
+  static NatsOptions server_at(const std::string& url) {
     NatsOptions server;
     server.url = url;
-    return {server, "fleet", follow};
+    return server;
+  }
+  static FleetOptions options_for(const std::string& url, bool follow = true) {
+    return {{server_at(url), "fleet"}, follow};
   }
   static void report(FleetService& gateway, const FleetMember& device, const std::optional<DeviceHealth>& health) {
     gateway.note_bundle(device.key, device.site, health);
@@ -302,7 +697,7 @@ class FleetBucket : public testing::Test {
 
 TEST_F(FleetBucket, EveryGateway_SeesTheWholeFleet_AcrossARestartOfTheServer) {
   NatsServer server;
-  EXPECT_EQ(FleetReader::open(options_for(server.url()).server, "fleet").error().kind, ErrorKind::not_found);
+  EXPECT_EQ(FleetReader::open(server_at(server.url()), "fleet").error().kind, ErrorKind::not_found);
   FleetService first(options_for(server.url()), log), second(options_for(server.url()), log);
   ASSERT_TRUE(eventually([&] { return first.view(members).current; }));
   EXPECT_EQ(first.view(members).totals.never_seen, 2U);
@@ -329,7 +724,7 @@ TEST_F(FleetBucket, EveryGateway_SeesTheWholeFleet_AcrossARestartOfTheServer) {
   JetStreamClient(server.url()).delete_stream("KV_fleet");
   report(first, members[0], health_of(3));
   EXPECT_TRUE(eventually([&] {
-    const auto reader = FleetReader::open(options_for(server.url()).server, "fleet");
+    const auto reader = FleetReader::open(server_at(server.url()), "fleet");
     return reader && (*reader)->view(members, kNoon).totals.backlog_records == 3;
   }));
 }
@@ -343,7 +738,7 @@ TEST_F(FleetBucket, LargeFleet_IsReadCompletely) {
   ASSERT_TRUE(eventually([&] { return !stream_config(server.url()).is_null(); }));
   JetStreamClient client(server.url());
   ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == members.size(); }, 60s, 50ms));
-  const auto reader = FleetReader::open(options_for(server.url()).server, "fleet");
+  const auto reader = FleetReader::open(server_at(server.url()), "fleet");
   ASSERT_TRUE(reader) << reader.error().text;
   EXPECT_EQ((*reader)->view(members, kNoon, 1).totals.alert, members.size());
 }

@@ -1,0 +1,204 @@
+#include "appliance/fleet/fleet_file.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <system_error>
+#include <thread>
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kFleetFileHeader = "holdfast-fleet 1\n";
+constexpr std::size_t kFleetFileChunk = std::size_t{64} << 10;  // far more than any valid line
+// A device has up to three keys, so at least half of the lines are obsolete beyond this.
+constexpr std::uint64_t kLinesPerDevice = 6, kSpareLines = 1000;
+// Another writer holds the lock for milliseconds, unless it was suspended.
+constexpr int kLockAttempts = 100;
+constexpr std::chrono::milliseconds kLockPause{10};
+
+Error fleet_file_errno() {
+  const int code = errno;
+  return {code == ENOENT ? ErrorKind::not_found : ErrorKind::unavailable, std::generic_category().message(code)};
+}
+
+bool is_same_file(const struct stat& one, const struct stat& other) {
+  return one.st_dev == other.st_dev && one.st_ino == other.st_ino;
+}
+
+Result<void> write_fleet_text(int file, std::string_view text) {
+  while (!text.empty()) {
+    const ssize_t written = uninterrupted([&] { return ::write(file, text.data(), text.size()); });
+    if (written < 0) return fleet_file_errno();
+    text.remove_prefix(static_cast<std::size_t>(written));
+  }
+  return {};
+}
+
+std::string fleet_line(const std::string& key, const FleetContact& value) {
+  return key + ' ' + fleet_value(value) + '\n';
+}
+
+// `unload` often runs under sudo, and the gateway must be able to use what it has created.
+void give_to_owner_of(const std::filesystem::path& directory, int created) {
+  struct stat above {};
+  if (::geteuid() != 0 || ::stat(directory.empty() ? "." : directory.c_str(), &above) != 0) return;
+  [[maybe_unused]] const int ignored = ::fchown(created, above.st_uid, above.st_gid);
+}
+
+Result<void> make_fleet_directory(const std::filesystem::path& directory) {
+  std::filesystem::path made;
+  for (const std::filesystem::path& part : directory) {
+    made /= part;
+    if (::access(made.c_str(), F_OK) == 0) continue;
+    if (::mkdir(made.c_str(), 0700) == 0) {
+      const Descriptor created(::open(made.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+      give_to_owner_of(made.parent_path(), created.get());
+    } else if (errno != EEXIST) {
+      return fleet_file_errno();
+    }
+  }
+  return {};
+}
+
+// No link is followed, because root may open a file in a directory that the gateway's user controls.
+Descriptor open_fleet_file(const std::string& path, int flags) {
+  return Descriptor(::open(path.c_str(), flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600));
+}
+
+}  // namespace
+
+std::size_t apply_fleet_lines(FleetEntries& entries, std::string_view text) {
+  std::size_t begin = 0;
+  for (std::size_t end = 0; (end = text.find('\n', begin)) != std::string_view::npos; begin = end + 1) {
+    const std::string_view line = text.substr(begin, end - begin);
+    if (const std::size_t space = line.find(' '); space != std::string_view::npos)
+      apply_fleet_value(entries, line.substr(0, space), line.substr(space + 1), UnreadableValue::is_skipped);
+  }
+  return begin;
+}
+
+Result<void> FleetFile::read() {
+  const Descriptor file = open_fleet_file(path_, O_RDONLY);
+  return file ? read_from(file.get()) : fleet_file_errno();
+}
+
+Result<void> FleetFile::read_from(int file) {
+  struct stat current {};
+  struct stat followed {};
+  if (::fstat(file, &current) != 0) return fleet_file_errno();
+  if (!S_ISREG(current.st_mode)) return Error{ErrorKind::invalid, "it is not a regular file"};
+  const auto size = static_cast<std::uint64_t>(current.st_size);
+  if (::fstat(followed_.get(), &followed) != 0 || !is_same_file(current, followed) || size < offset_) {
+    // Not a duplicate of `file`, which would keep its lock.
+    followed_ = open_fleet_file(path_, O_RDONLY);
+    offset_ = lines_ = 0;
+  }
+  for (std::string chunk; offset_ < size;) {
+    chunk.resize(kFleetFileChunk);
+    const ssize_t got =
+        uninterrupted([&] { return ::pread(file, chunk.data(), chunk.size(), static_cast<off_t>(offset_)); });
+    if (got < 0) return fleet_file_errno();
+    const std::string_view text(chunk.data(), static_cast<std::size_t>(got));
+    std::size_t used = kFleetFileHeader.size();
+    if (offset_ > 0) {
+      const std::lock_guard lock(mutex_);
+      used = apply_fleet_lines(entries_, text);
+      lines_ += static_cast<std::uint64_t>(std::ranges::count(text, '\n'));
+    } else if (!text.starts_with(kFleetFileHeader)) {
+      // A crash can cut the first line short, or leave zeros in place of the first write.
+      if (kFleetFileHeader.starts_with(text) || text.find_first_not_of('\0') == std::string_view::npos) break;
+      return Error{ErrorKind::invalid, "it is not a fleet file"};
+    }
+    if (used == 0 && text.size() < kFleetFileChunk) break;  // the last line is incomplete
+    offset_ += used > 0 ? used : text.size();
+  }
+  return {};
+}
+
+Result<Descriptor> FleetFile::open_locked() const {
+  const std::filesystem::path directory = std::filesystem::path(path_).parent_path();
+  for (int attempt = 0; attempt < kLockAttempts; ++attempt) {
+    Descriptor file = open_fleet_file(path_, O_RDWR | O_APPEND);
+    if (!file && errno == ENOENT) {
+      HOLDFAST_TRY(make_fleet_directory(directory));
+      const Descriptor created = open_fleet_file(path_, O_WRONLY | O_CREAT | O_EXCL);
+      if (!created && errno != EEXIST) return fleet_file_errno();
+      if (created) give_to_owner_of(directory, created.get());
+      continue;
+    }
+    if (!file) return fleet_file_errno();
+    if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
+      if (errno != EWOULDBLOCK) return fleet_file_errno();
+      std::this_thread::sleep_for(kLockPause);
+      continue;
+    }
+    struct stat locked {};
+    struct stat named {};
+    // The writer that had the lock may have replaced the file.
+    if (::fstat(file.get(), &locked) == 0 && ::lstat(path_.c_str(), &named) == 0 && is_same_file(locked, named))
+      return file;
+  }
+  return Error{ErrorKind::unavailable, "another process keeps it locked"};
+}
+
+Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
+  std::string text;
+  for (const BucketWrite& write : writes) text += fleet_line(write.key, write.contact);
+  Result<void> appended = append_text(text);
+  if (!appended) {
+    const std::lock_guard lock(mutex_);
+    apply_fleet_lines(entries_, text);
+  }
+  return appended;
+}
+
+Result<void> FleetFile::append_text(std::string text) {
+  const auto locked = open_locked();
+  if (!locked) return locked.error();
+  const int file = locked->get();
+  HOLDFAST_TRY(read_from(file));
+  // What follows the last complete line is left from a writer that crashed.
+  if (::ftruncate(file, static_cast<off_t>(offset_)) != 0) return fleet_file_errno();
+  if (offset_ == 0) text.insert(0, kFleetFileHeader);
+  HOLDFAST_TRY(write_fleet_text(file, text));
+  HOLDFAST_TRY(read_from(file));
+  return lines_ > kLinesPerDevice * entries_.size() + kSpareLines ? compact(file) : Result<void>();
+}
+
+Result<void> FleetFile::compact(int old_file) {
+  const std::string temporary = path_ + ".new";
+  (void)::unlink(temporary.c_str());
+  const Descriptor file = open_fleet_file(temporary, O_WRONLY | O_CREAT | O_EXCL);
+  struct stat old {};
+  if (!file || ::fstat(old_file, &old) != 0) return fleet_file_errno();
+  [[maybe_unused]] const int ignored = ::fchown(file.get(), old.st_uid, old.st_gid);
+  (void)::fchmod(file.get(), old.st_mode & 0666);
+  std::string text(kFleetFileHeader);
+  for (const auto& [fingerprint, entry] : entries_) {
+    for (const std::optional<FleetContact>* value : {&entry.report, &entry.contact, &entry.refusal}) {
+      if (value->has_value()) text += fleet_line(fleet_key(fingerprint, **value), **value);
+    }
+    if (text.size() >= kFleetFileChunk) HOLDFAST_TRY(write_fleet_text(file.get(), std::exchange(text, {})));
+  }
+  HOLDFAST_TRY(write_fleet_text(file.get(), text));
+  if (::fsync(file.get()) != 0 || ::rename(temporary.c_str(), path_.c_str()) != 0) return fleet_file_errno();
+  return {};
+}
+
+FleetEntry FleetFile::find(const std::string& fingerprint) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = entries_.find(fingerprint);
+  return found == entries_.end() ? FleetEntry() : found->second;
+}
+
+FleetView FleetFile::view(std::span<const FleetMember> members, Nanoseconds now) const {
+  const std::lock_guard lock(mutex_);
+  return make_fleet_view(members, entries_, now);
+}
+
+}  // namespace holdfast

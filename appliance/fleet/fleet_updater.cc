@@ -1,0 +1,194 @@
+#include "appliance/fleet/fleet_updater.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "appliance/fleet/contact_queue.h"
+#include "crypto/key_pair.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kRefusalPeriod = std::chrono::minutes(1);
+// For each device and period. It bounds what forged messages cost, even between authentic ones.
+constexpr unsigned kMostUnprovenRefusals = 3;
+// Held records are noted at most once in `contact_every`, and a report takes time to arrive.
+constexpr Nanoseconds kHoldAgeMargin = std::chrono::minutes(5);
+constexpr Nanoseconds kJustAfter{1};
+
+// Short enough to reveal next to nothing about the subject.
+std::uint16_t subject_tag(const std::string& fingerprint, std::string_view subject) {
+  const ShortDigest digest = short_digest(as_bytes(fingerprint + std::string(subject)));
+  return static_cast<std::uint16_t>(digest[0] << 8 | digest[1]);
+}
+
+// Whether the report shows that the held records have left the device in another way, such as expiry.
+bool is_gone(const FleetHold& hold, const FleetContact& report) {
+  if (!report.health) return false;
+  if (report.health->backlog_records == 0) return true;
+  const auto& oldest = report.health->oldest_age;
+  return !report.by_stick && oldest && *oldest + kHoldAgeMargin < report.at - hold.at;
+}
+
+// Returns whether that changes more than the hold's time and count.
+bool add_hold(std::vector<FleetHold>& holds, const FleetHold& hold) {
+  auto place = std::ranges::find(holds, hold.subject, &FleetHold::subject);
+  if (place == holds.end() && holds.size() < kMostFleetHolds) {
+    holds.push_back(hold);
+    return true;
+  }
+  if (place == holds.end()) {
+    if (std::ranges::count(holds, hold.code, &FleetHold::code) > 0) return false;
+    --place;
+  }
+  return std::exchange(*place, hold).code != hold.code;
+}
+
+}  // namespace
+
+FleetUpdater::Device& FleetUpdater::device_of(const FleetEvent& event) {
+  if (devices_.size() >= ContactQueue::kMostDevices) devices_.clear();
+  return devices_[event.fingerprint];
+}
+
+FleetEntry FleetUpdater::known_entry(const Device& device, const FleetEvent& event) {
+  FleetEntry entry = event.stored;
+  for (const auto slot : {&FleetEntry::report, &FleetEntry::contact, &FleetEntry::refusal}) {
+    const std::optional<FleetContact>& own = device.written.*slot;
+    std::optional<FleetContact>& stored = entry.*slot;
+    // A time in the future comes from a wrong clock.
+    if (own && (!stored || stored->at <= own->at || stored->at > event.at + kGatewayClockSkew)) stored = own;
+  }
+  return entry;
+}
+
+FleetUpdater::Values FleetUpdater::remember(Device& device, Values values) {
+  for (const FleetContact& value : values) device.written.slot_of(value) = value;
+  return values;
+}
+
+FleetContact FleetUpdater::next_contact(const Device& device, const FleetEntry& entry, const FleetEvent& event) const {
+  FleetContact contact{event.site, event.at};
+  // A stick that was seen before, or is older than the stored report, does not show that the device is alive now.
+  if (device.stick_age != ReportAge::newer) contact.at = entry.last_contact().value_or(event.at) + kJustAfter;
+  contact.by_stick = by_stick_;
+  contact.gateway_key = entry.gateway_key();
+  if (entry.contact) contact.holds = entry.contact->holds;
+  contact.progress = entry.progress();
+  return contact;
+}
+
+FleetUpdater::Values FleetUpdater::contact(const FleetEvent& event, const std::optional<DeviceHealth>& health,
+                                           const std::string& gateway_key) {
+  Device& device = device_of(event);
+  FleetEntry entry = known_entry(device, event);
+  const std::optional<Nanoseconds> written_at = device.written.last_contact();
+  const std::optional<FleetContact> refusal = entry.open_refusal(event.at);
+  const std::string former_key = entry.gateway_key();
+  const std::string& key = gateway_key.empty() ? former_key : gateway_key;
+
+  Values values;
+  if (health) {
+    FleetContact report{event.site, event.at, health, by_stick_, key};
+    const ReportAge age = entry.report ? compare_reports(report, *entry.report) : ReportAge::newer;
+    if (by_stick_) device.stick_age = age;
+    if (age == ReportAge::newer) {
+      if (entry.report)
+        report.former_spool =
+            entry.report->spool() == report.spool() ? entry.report->former_spool : entry.report->spool();
+      entry.report = values.emplace_back(std::move(report));
+    }
+  }
+  if (device.stick_age != ReportAge::newer) return {};
+
+  FleetContact contact = next_contact(device, entry, event);
+  contact.gateway_key = key;
+  bool must_write = refusal.has_value();
+  if (values.empty()) {
+    // The clock may have been set back.
+    must_write |= key != former_key || !written_at || std::chrono::abs(event.at - *written_at) >= contact_every_;
+  } else {
+    must_write |= std::erase_if(contact.holds, [&](const FleetHold& hold) { return is_gone(hold, values[0]); }) > 0;
+  }
+  if (refusal) contact.at = std::max(contact.at, refusal->at + kJustAfter);
+  const Nanoseconds contact_at = contact.at;
+  if (must_write) values.push_back(std::move(contact));
+  // Another file on the same stick does not undo an authentic refusal.
+  if (refusal && refusal->authentic && by_stick_ && device.written.refusal)
+    values.emplace_back(*refusal).at = contact_at + kJustAfter;
+  return remember(device, std::move(values));
+}
+
+FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes) {
+  Device& device = device_of(event);
+  const FleetEntry entry = known_entry(device, event);
+  FleetContact contact = next_contact(device, entry, event);
+  // The outcomes of an earlier message do not end a refusal.
+  if (const auto refusal = entry.open_refusal(event.at))
+    contact.at =
+        std::min(contact.at, std::max(entry.last_contact().value_or(Nanoseconds(0)), refusal->at - kJustAfter));
+
+  const DeviceHealth* reported = entry.report && entry.report->health ? &*entry.report->health : nullptr;
+  const bool counts = reported != nullptr && device.stick_age != ReportAge::older;
+  const std::uint64_t backlog = counts ? reported->backlog_records : 0;
+  const ReportStamp stamp = counts ? reported->stamp.value_or(ReportStamp()) : ReportStamp();
+  const bool had_holds = !contact.holds.empty();
+  bool changed = false;
+  std::map<std::string_view, FleetHold> subjects;  // without a code: all of its records were settled
+  for (const FleetOutcome& outcome : outcomes) {
+    if (!outcome.code.empty()) {
+      FleetHold& hold = subjects[outcome.subject];
+      if (hold.records++ == 0) hold.code = outcome.code;
+      continue;
+    }
+    if (had_holds) subjects.try_emplace(outcome.subject);
+    const bool is_in_report = stamp.spool == kUnknownSpool || outcome.sequence < stamp.next_sequence;
+    if (!is_in_report || contact.progress.settled >= backlog) continue;
+    ++contact.progress.settled;
+    changed = true;
+  }
+  for (auto& [subject, hold] : subjects) {
+    hold.subject = subject_tag(event.fingerprint, subject);
+    hold.at = event.at;
+    const bool held_here = std::ranges::count(device.held_here, hold.subject) > 0;
+    if (hold.code.empty()) {
+      const auto is_same = [tag = hold.subject](const FleetHold& other) { return other.subject == tag; };
+      // A stick's records are attempted only once, so these cannot be the ones that were held.
+      if (!held_here) changed |= std::erase_if(contact.holds, is_same) > 0;
+      continue;
+    }
+    changed |= add_hold(contact.holds, hold) || !entry.contact || event.at - entry.contact->at >= contact_every_;
+    if (by_stick_ && !held_here && device.held_here.size() < kMostFleetHolds) device.held_here.push_back(hold.subject);
+  }
+  contact.progress.released |= had_holds && contact.holds.empty();
+  return changed ? remember(device, {std::move(contact)}) : Values();
+}
+
+FleetUpdater::Values FleetUpdater::refusal(const FleetEvent& event, std::string_view code, bool authentic) {
+  Device& device = device_of(event);
+  const FleetEntry entry = known_entry(device, event);
+  if (const auto open = entry.open_refusal(event.at)) {
+    const bool is_recent = event.at - open->at < (open->authentic && !authentic ? 5 : 1) * kRefusalPeriod;
+    const bool is_news =
+        authentic ? !open->authentic || open->refused != code : !open->authentic && open->refused != code;
+    if (is_recent && !is_news) return {};
+  }
+  if (!authentic) {
+    // The same stick has an authentic bundle, and the order of its files says nothing.
+    if (by_stick_ && device.written.last_contact()) return {};
+    if (std::chrono::abs(event.at - device.refusals_since) >= kRefusalPeriod) {
+      device.refusals_since = event.at;
+      device.refusals = 0;
+    }
+    if (device.refusals == kMostUnprovenRefusals) return {};
+    ++device.refusals;
+  }
+  FleetContact value{event.site, event.at};
+  value.by_stick = by_stick_;
+  value.refused = code;
+  value.authentic = authentic;
+  return remember(device, {std::move(value)});
+}
+
+}  // namespace holdfast

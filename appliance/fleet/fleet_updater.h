@@ -1,0 +1,66 @@
+// Turns what a gateway sees of its devices into the values to store (docs/fleet.md). Pure; times are since 1970.
+//
+// Each call takes the device's stored entry, which is empty if the store has not been read. That entry may lag behind,
+// so the updater also remembers the values that it has returned.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "appliance/fleet/report_order.h"
+
+namespace holdfast {
+
+// What became of one record.
+struct FleetOutcome {
+  std::string_view subject;
+  std::uint64_t sequence = 0;
+  std::string_view code{};  // why it stays on the device; empty if it was delivered or rejected
+};
+
+struct FleetEvent {
+  std::string fingerprint, site;
+  Nanoseconds at{0};
+  FleetEntry stored{};
+};
+
+class FleetUpdater {
+ public:
+  using Values = std::vector<FleetContact>;
+
+  // `by_stick`: everything comes from one run of `unload`, in no particular order. A contact that changes nothing else
+  // is stored only once in `contact_every`.
+  FleetUpdater(bool by_stick, Nanoseconds contact_every) : by_stick_(by_stick), contact_every_(contact_every) {}
+
+  // An authentic message. `gateway_key` may be empty.
+  Values contact(const FleetEvent& event, const std::optional<DeviceHealth>& health, const std::string& gateway_key);
+  // The outcomes of an authentic message.
+  Values outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes);
+  // A message that was refused as a whole. That is no contact. Unless it is `authentic`, anybody may have sent it.
+  Values refusal(const FleetEvent& event, std::string_view code, bool authentic);
+
+ private:
+  struct Device {
+    FleetEntry written;
+    ReportAge stick_age = ReportAge::newer;  // of the last report from this stick; later bundles belong to it
+    std::vector<std::uint16_t> held_here{};  // the subjects that were held during this `unload`
+    Nanoseconds refusals_since{0};
+    unsigned refusals = 0;  // values written since then for messages that were not authentic
+  };
+
+  Device& device_of(const FleetEvent& event);
+  static FleetEntry known_entry(const Device& device, const FleetEvent& event);
+  static Values remember(Device& device, Values values);
+  FleetContact next_contact(const Device& device, const FleetEntry& entry, const FleetEvent& event) const;
+
+  const bool by_stick_;
+  const Nanoseconds contact_every_;
+  std::unordered_map<std::string, Device> devices_;  // by fingerprint
+};
+
+}  // namespace holdfast

@@ -1,0 +1,95 @@
+#include "appliance/gateway/fleet_notes.h"
+
+#include <fnmatch.h>
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+// The last contact must be known more precisely than the silence that makes a device late.
+constexpr int kContactsPerSilence = 4;
+
+// The site's own name wins, and then the longest pattern.
+std::optional<Nanoseconds> late_after_of(const FleetConfig& config, const std::string& site) {
+  std::optional<Nanoseconds> found;
+  std::size_t longest = 0;
+  for (const auto& [pattern, silence] : config.late_after_by_site) {
+    if (pattern == site) return silence;
+    if (pattern.size() <= longest || ::fnmatch(pattern.c_str(), site.c_str(), 0) != 0) continue;
+    longest = pattern.size();
+    found = silence;
+  }
+  return found;
+}
+
+// A device of an earlier release does not stamp its reports. It loads each priority in order, so the first record that
+// is not urgent dates a stick.
+std::optional<ReportStamp> stamp_from_records(std::span<const DueRecord> records) {
+  const auto first = std::ranges::find_if_not(records, [](const DueRecord& record) { return is_urgent(record); });
+  if (first == records.end()) return std::nullopt;
+  const auto accepted = std::chrono::floor<std::chrono::seconds>(Nanoseconds(first->accepted_wall_ns));
+  return ReportStamp{kUnknownSpool, 0, 0, first->sequence, accepted};
+}
+
+}  // namespace
+
+FleetOptions fleet_options(const GatewayConfig& config) {
+  FleetOptions options;
+  options.place = {config.fleet.file.empty() ? config.nats : std::nullopt, config.fleet_bucket, config.fleet.file};
+  options.shown = config.web.listen.has_value();
+  const auto allow_for = [&](Nanoseconds silence) {
+    options.contact_every = std::min(options.contact_every, silence / kContactsPerSilence);
+  };
+  if (config.fleet.late_after) allow_for(*config.fleet.late_after);
+  for (const auto& [pattern, silence] : config.fleet.late_after_by_site) allow_for(silence);
+  return options;
+}
+
+FleetOptions unload_fleet_options(const GatewayConfig& config) {
+  FleetOptions options = fleet_options(config);
+  options.shown = false;
+  options.by_stick = true;
+  return options;
+}
+
+std::vector<FleetMember> fleet_members(const DeviceTable& table, const FleetConfig& config) {
+  std::vector<FleetMember> members;
+  members.reserve(table.devices().size());
+  for (const EnrolledDevice& device : table.devices()) {
+    const std::optional<Nanoseconds> own = late_after_of(config, device.site);
+    members.push_back({device.key, device.site, own ? own : config.late_after, own ? own : config.stick_late_after});
+  }
+  return members;
+}
+
+void note_arrived(FleetService& fleet, const AuthenticBundle& bundle) {
+  fleet.note_bundle(bundle.device.key, bundle.device.site, bundle.content.origin.health, bundle.channel.gateway());
+}
+
+void note_unloaded(FleetService& fleet, const AuthenticBundle& bundle) {
+  std::optional<DeviceHealth> health = bundle.content.origin.health;
+  if (health && !health->stamp) health->stamp = stamp_from_records(bundle.content.records);
+  fleet.note_bundle(bundle.device.key, bundle.device.site, health, bundle.channel.gateway());
+}
+
+void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::span<const Outcome> outcomes) {
+  std::vector<FleetOutcome> noted;
+  noted.reserve(outcomes.size());
+  for (std::size_t place = 0; place < outcomes.size(); ++place) {
+    const DueRecord& record = bundle.content.records.at(place);
+    const Outcome& outcome = outcomes[place];
+    const bool is_settled = is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
+    noted.push_back({record.envelope.subject, record.sequence, is_settled ? "" : outcome.state});
+    if (!is_settled && noted.back().code.empty()) noted.back().code = "unknown_error";
+  }
+  fleet.note_outcomes(bundle.device.key, bundle.device.site, noted);
+}
+
+void note_refused(FleetService& fleet, const Authenticator& authenticator, const RefusedBundle& refused) {
+  const auto table = authenticator.devices();
+  if (const EnrolledDevice* device = refused.device ? table->find(*refused.device) : nullptr)
+    fleet.note_refusal(device->key, device->site, refusal_code(refused.refusal).code, refused.authentic);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,14 @@
+// A gateway's page: what is wrong and what to do, then the fleet, then the gateway itself. Pure.
+#pragma once
+
+#include <string>
+
+#include "appliance/gateway/gateway.h"
+
+namespace holdfast {
+
+// `fleet` has all rows. The page is under 50 KiB, and has no status codes.
+std::string gateway_page(const std::string& name, const GatewayStatus& status, const FleetView& fleet,
+                         const GatewayDetails& details);
+
+}  // namespace holdfast

@@ -1,0 +1,16 @@
+// The card at the top of a device's or a gateway's page. Pure.
+#pragma once
+
+#include <string_view>
+
+#include "appliance/base/alert.h"
+#include "appliance/web/html.h"
+
+namespace holdfast {
+
+// An icon, the headline, and `body` below them.
+Html summary_card(Health health, std::string_view headline, const Html& body);
+// What is wrong, and what to do.
+Html summary_entry(const Alert& alert);
+
+}  // namespace holdfast

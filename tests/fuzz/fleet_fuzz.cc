@@ -1,0 +1,35 @@
+// Any bytes as the lines of a fleet file, and as a health report. What is read can be shown, and survives being written
+// again.
+#include "appliance/fleet/fleet_file.h"
+#include "appliance/fleet/fleet_text.h"
+#include "appliance/fleet/fleet_web.h"
+#include "forwarder/bundle/health_report.h"
+#include "spool/base/check.h"
+#include "tests/fuzz/fuzz_case.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  static const bool ready = init_crypto();
+  CHECK(ready);
+  const ByteView bytes(data, size);
+  if (const auto health = decode_health(bytes)) CHECK(decode_health(encode_health(*health)) == health);
+
+  FleetEntries entries;
+  CHECK(apply_fleet_lines(entries, as_text(bytes)) <= size);
+  const FleetMember member{{}, "site"};
+  for (const auto& [fingerprint, entry] : entries) {
+    for (const std::optional<FleetContact>& value : {entry.report, entry.contact, entry.refusal}) {
+      if (!value) continue;
+      FleetEntries again;
+      const std::string text = fleet_value(*value);
+      apply_fleet_value(again, fleet_key(fingerprint, *value), text);
+      if (again.empty()) continue;  // escapes have made it too long
+      const std::optional<FleetContact>& read = again.begin()->second.slot_of(*value);
+      CHECK(read && read->at == value->at && read->refused == value->refused);
+    }
+    const FleetView view = make_fleet_view({&member, 1}, {{member.key.fingerprint(), entry}},
+                                           entry.last_contact().value_or(Nanoseconds(INT64_MAX / 2)));
+    CHECK(fleet_section(view).source().size() <= std::size_t{32} << 10 && fleet_alerts(view).size() <= 12);
+  }
+  return 0;
+}
