@@ -107,6 +107,9 @@ void Blame::end_streak() {
 
 // It ends the attempt's role as a test, but is no proof against another record. A rejection must still be confirmed.
 void Blame::record_progressed(SendAttempt& attempt) {
+  // Parts that reach a gateway say nothing about the targets for which partly delivered records wait.
+  const Lane* own = backlog_.lane_of(attempt.pending->record);
+  if (own != nullptr && !own->partly_delivered.empty()) return;
   end_attempt(attempt);
   attempt.tests_target = attempt.tests_lane = false;
   TrackedRecord& pending = *attempt.pending;
