@@ -64,6 +64,8 @@ void RequestLoop::ended(std::size_t tag, const HttpResponse& response) {
   }
   if (answered) {
     ++answers_;
+    const Time now = std::chrono::steady_clock::now();
+    next_answer_by_ = now + 2 * std::min<Time::duration>(now - open.began, kSlowRequest);
     no_contact_.reset();
     judge(open.places, response);
   } else {
@@ -160,6 +162,9 @@ RequestLoop::Slot RequestLoop::slot_for(bool urgent, const HttpCapacity& capacit
     urgent_requests += request.urgent ? 1 : 0;
     small_bytes += request.is_large() ? 0 : request.bytes;
   }
+  // A spare slot may need a new connection. On a full link, its handshake takes longer than several requests.
+  const bool has_small = std::ranges::any_of(open_, [](const auto& entry) { return !entry.second.is_large(); });
+  if (!below_limit && has_small && now < next_answer_by_) return Slot::none;
   if (urgent && urgent_requests == 0) return Slot::any;
   if (urgent && urgent_requests == 1 && urgent_are_slow) return Slot::small;
   // Large bodies fill the link for other large ones only.

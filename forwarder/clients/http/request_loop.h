@@ -2,7 +2,7 @@
 // the next request and when the call stops sending. A type derives from it, builds requests and judges responses.
 //
 // - Urgent records start first. A slow request is no barrier: a few spare slots, within `in_flight`, let urgent and
-//   small records pass it.
+//   small records pass it. They stay unused while small requests are being answered.
 // - After several temporary refusals in a row, the waiting records are reported with the same outcome, as unsent.
 // - On a metered uplink, requests go one at a time until one has been answered, and again after a refusal.
 // - A record that no request has carried is noted as unsent, before its report if it gets one.
@@ -165,6 +165,7 @@ class RequestLoop {
   std::map<std::size_t, Request> open_;    // by first place, which is the request's tag
   std::deque<Entry> entries_;              // by place
   Time grown_at_ = std::chrono::steady_clock::now();
+  Time next_answer_by_;  // if small requests go on as before
   std::size_t reported_ = 0, answers_ = 0;
   std::size_t refusals_ = 0;  // since a record was last accepted
   bool paused_ = false;

@@ -471,6 +471,20 @@ TEST(HttpTarget, Alarm_GetsASlotBesideALargeAndASmallRequest_WithinInFlight) {
   }
 }
 
+TEST(HttpTarget, Alarm_TakesTheNextFreeConnection_WhileSmallRequestsAreAnswered) {
+  HttpStub stub([](const StubRequest&) { return StubAnswer{204, {}, "", 700ms}; });
+  const ConnectScope scope(std::make_shared<MeteredUplink>());
+  HttpTarget target(http_options(stub.url()));
+  GrowingCall call;
+  call.add_readings(6);
+  const auto add_alarm = [&] {
+    if (call.size() == 6 && stub.requests() >= 3) call.add(urgent_record(7));
+  };
+  ASSERT_TRUE(call.run(target, add_alarm).ok());
+  EXPECT_TRUE(call.accepted(6));
+  EXPECT_EQ(stub.connections(), 2);
+}
+
 TEST(HttpTarget, Batch_HoldsNeitherUrgentWithOrdinaryNorLargeWithSmall) {
   std::vector<std::ptrdiff_t> lines;
   HttpStub stub([&](const StubRequest& request) {
