@@ -45,12 +45,21 @@ bool give_file_to(const Descriptor& file, const struct stat& owner) {
          ::fchown(file.get(), owner.st_uid, owner.st_gid) == 0;
 }
 
+// Does nothing for other users than root.
+bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
+  struct stat parent {};
+  return ::geteuid() != 0 || (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file, parent));
+}
+
 Result<void> make_state_directory_for(const std::string& path) {
   const std::string directory = directory_of_file(path);
   std::error_code ignored;
   if (std::filesystem::is_directory(directory, ignored)) return {};
   std::filesystem::create_directories(directory_of_file(directory), ignored);
-  if (::mkdir(directory.c_str(), 0700) != 0 && errno != EEXIST) return locked_file_error("create", directory);
+  if (::mkdir(directory.c_str(), 0700) != 0)
+    return errno == EEXIST ? Result<void>() : locked_file_error("create", directory);
+  const Descriptor made(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | kLockedFileFlags));
+  if (!give_to_owner_of_parent(made, directory)) return locked_file_error("set the owner of", directory);
   return sync_directory_of_file(directory);
 }
 
@@ -59,11 +68,7 @@ Result<void> create_file_if_missing(const std::string& path, FileKind kind) {
   if (kind == FileKind::state) HOLDFAST_TRY(make_state_directory_for(path));
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | kLockedFileFlags, 0600));
   if (!file) return errno == EEXIST ? Result<void>() : locked_file_error("create", path);
-  struct stat directory {};
-  const bool ready = kind == FileKind::configuration
-                         ? ::fchmod(file.get(), 0644) == 0
-                         : ::geteuid() != 0 || (::stat(directory_of_file(path).c_str(), &directory) == 0 &&
-                                                give_file_to(file, directory));
+  const bool ready = kind == FileKind::state ? give_to_owner_of_parent(file, path) : ::fchmod(file.get(), 0644) == 0;
   if (!ready) return locked_file_error("set the owner and mode of", path);
   return {};
 }

@@ -17,7 +17,7 @@ namespace holdfast {
 enum class FileKind : std::uint8_t {
   // Symbolic links are followed. A missing file is created readable for all.
   configuration,
-  // No link is followed. A missing file or directory is created private, and root gives the file to the directory's
+  // No link is followed. A missing file or directory is created private, and root gives it to its parent's
   // owner, so that a command under sudo does not lock the service out.
   state,
 };

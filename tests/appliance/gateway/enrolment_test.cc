@@ -170,9 +170,8 @@ TEST_F(Enrolment, Change_KeepsOwnerModeAndSymbolicLink) {
   EXPECT_EQ(facts.st_mode & 0777, 0640U);
   EXPECT_TRUE(std::filesystem::is_symlink(devices));
 
-  // What root creates in the state directory belongs to the gateway's user.
-  ASSERT_EQ(::mkdir(state.c_str(), 0700), 0);
-  ASSERT_EQ(::chown(state.c_str(), owner, static_cast<gid_t>(-1)), 0);
+  // The state that root creates belongs to the user who owns the gateway's directory.
+  ASSERT_EQ(::chown((directory / ".").c_str(), owner, static_cast<gid_t>(-1)), 0);
   new_token("trucks");
   ASSERT_EQ(::stat(EnrolmentTokens::path(state).c_str(), &facts), 0);
   EXPECT_EQ(facts.st_uid, owner);
