@@ -333,7 +333,7 @@ TEST(GatewayStateDir, DependsOnlyOnWhereTheConfigurationIs) {
   EXPECT_EQ(parts_dir("", "/etc/holdfast"), "/var/lib/holdfast-gateway/parts");
   EXPECT_EQ(parts_dir("", "/srv/hub"), "/srv/hub/gateway-state/parts");
   EXPECT_EQ(parts_dir("[appliance]\nstate_dir = \"state\"", "/srv/hub"), "/srv/hub/state/parts");
-  EXPECT_EQ(parts_dir("parts_dir = \"/mnt/parts\"", "/etc"), "/mnt/parts");
+  EXPECT_EQ(parts_dir("parts_dir = \"/srv/parts\"", "/etc"), "/srv/parts");
 }
 
 // Sends parts one after the other.
