@@ -43,11 +43,11 @@ std::optional<ForeignSite> foreign_site(const Bundle& bundle, const EnrolledDevi
                                                 "`site` on the device, or its line in the gateway's devices file",
                                                 device.site, origin.site)};
   const std::string own = escape_component(device.site), key_site = escape_component(origin.key_site);
-  if (key_site != own && table.has_key_site(key_site) && !device.was_named(origin.key_site))
+  if (table.is_key_site_of_another(key_site, device) && !device.was_named(origin.key_site))
     return ForeignSite{origin.key_site, former_site_refusal(device.site, origin.key_site)};
   for (const DueRecord& record : bundle.records) {
     const std::string_view escaped = site_component(record.key).value_or("");
-    if (escaped == own || escaped == key_site || !table.has_key_site(escaped)) continue;
+    if (escaped == own || escaped == key_site || !table.is_key_site_of_another(escaped, device)) continue;
     if (const std::string site = site_named_by_key(record.key); !device.was_named(site))
       return ForeignSite{std::string(escaped), former_site_refusal(device.site, site)};
   }

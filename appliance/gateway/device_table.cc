@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 #include "forwarder/bundle/claim.h"
@@ -206,6 +207,25 @@ Result<DeviceTable> DeviceTable::read(const std::string& path) {
 const EnrolledDevice* DeviceTable::find(const KeyId& id) const {
   const auto entry = by_id_.find(id);
   return entry == by_id_.end() ? nullptr : &devices_[entry->second];
+}
+
+bool DeviceTable::is_key_site_of_another(std::string_view escaped_site, const EnrolledDevice& device) const {
+  if (has_key_site(escaped_site)) return escaped_site != escape_component(device.site);
+  const std::size_t dash = escaped_site.rfind('-');
+  if (dash == std::string_view::npos) return false;
+  // A generated site ends in the start of its key's id, so the keys that it fits are neighbours in by_id_.
+  const std::string_view digits = escaped_site.substr(dash + 1);
+  KeyId first{};
+  for (std::size_t at = 0; at < std::min(first.size(), digits.size() / 2); ++at)
+    std::from_chars(digits.data() + 2 * at, digits.data() + 2 * at + 2, first[at], 16);
+  bool has_owner = false;
+  for (auto entry = by_id_.lower_bound(first); entry != by_id_.end(); ++entry) {
+    const EnrolledDevice& owner = devices_[entry->second];
+    if (!is_provisional_site(escaped_site, owner.key)) break;
+    if (owner.site == device.site) return false;
+    has_owner = true;
+  }
+  return has_owner;
 }
 
 }  // namespace holdfast

@@ -60,6 +60,8 @@ class DeviceTable {
   const EnrolledDevice* find(const KeyId& id) const;
   // `escaped_site` is spelled as in an idempotency key.
   bool has_key_site(std::string_view escaped_site) const { return key_sites_.contains(escaped_site); }
+  // Whether the keys of a device at another site than `device` may have it, as its enrolled or its generated site.
+  bool is_key_site_of_another(std::string_view escaped_site, const EnrolledDevice& device) const;
 
   std::size_t bad_lines() const { return bad_lines_; }
   // Of the first kMaxProblems bad lines. They do not quote the file.

@@ -350,6 +350,25 @@ TEST_F(Enrolment, OnlyAGeneratedSite_MayDifferFromTheEnrolledOne) {
   EXPECT_EQ(site_at_hub(provisional_site("host", office.public_key())), "site_refused");
 }
 
+TEST_F(Enrolment, AGeneratedSite_IsRefusedInTheKeysOfAnotherDevice) {
+  const TestDevice truck{"truck-07"}, rotated{"truck-07"}, other{"truck-08"}, granted{"truck-09"};
+  const std::string generated = provisional_site("host", truck.key.public_key());
+  replace_file(devices,
+               truck.line() + rotated.line() + other.line() + granted.line() + "truck-09 formerly " + generated + '\n');
+  const auto authenticator = value_of(Authenticator::create({directory / "office.key"}, devices));
+  const auto is_refused = [&](const TestDevice& sender, const std::string& site_in_key, const std::string& key_site) {
+    const auto records = TestDevice{site_in_key}.records({"a"});
+    return std::holds_alternative<RefusedBundle>(
+        authenticator->open(sender.seal(office, records, {sender.site, key_site})));
+  };
+  for (const TestDevice* sender : {&truck, &rotated, &other, &granted}) {
+    EXPECT_EQ(is_refused(*sender, generated, generated), sender == &other) << sender->site;
+    EXPECT_EQ(is_refused(*sender, generated, sender->site), sender == &other) << sender->site;
+  }
+  const std::string unowned = provisional_site("host", office.public_key());
+  EXPECT_FALSE(is_refused(other, unowned, unowned));
+}
+
 TEST(EnrolmentWait, UnknownDevice_AsksOftenAtFirst_ButNotOnABudget) {
   const auto longest_wait = [](const char* code, bool metered, int failures) {
     Heartbeat heartbeat(true, std::nullopt, 0s);
