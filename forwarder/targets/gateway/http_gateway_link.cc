@@ -84,19 +84,25 @@ Result<std::uint64_t> HttpGatewayLink::send(ByteView message, bool urgent) {
   const auto place = urgent ? std::ranges::find(waiting_, false, &Message::urgent) : waiting_.end();
   waiting_.insert(place, {++last_number_, Bytes(message.begin(), message.end()), options_.url + bundle_path(device),
                           urgent, message.size() <= max_payload()});
+  if (hold_) end_waiting(*hold_);
   advance(Nanoseconds(0));
   return last_number_;
 }
 
 Result<std::vector<GatewayLink::Response>> HttpGatewayLink::receive(const std::function<void()>& /*meanwhile*/) {
   advance(responses_.empty() ? kHttpPoll : Nanoseconds(0));
-  if (!responses_.empty() || !failure_) return std::exchange(responses_, {});
+  if (!responses_.empty() || !failure_) return hand_over();
   end_waiting({.failure = code_of(*failure_), .reply = {}});
   return *failure_;
 }
 
 std::vector<GatewayLink::Response> HttpGatewayLink::take_responses() {
   advance(Nanoseconds(0));
+  return hand_over();
+}
+
+std::vector<GatewayLink::Response> HttpGatewayLink::hand_over() {
+  hold_.reset();
   return std::exchange(responses_, {});
 }
 
@@ -216,6 +222,7 @@ void HttpGatewayLink::on_too_large(const Message& message) {
 
 void HttpGatewayLink::hold(const Message& message, const Outcome& outcome) {
   responses_.push_back({message.number, outcome.state, {}, outcome.detail, outcome.retry_after});
+  hold_ = responses_.back();
   end_waiting(responses_.back());
 }
 

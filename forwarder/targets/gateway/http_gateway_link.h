@@ -49,6 +49,7 @@ class HttpGatewayLink final : public GatewayLink {
   void on_too_large(const Message& message);
   // Ends this request and those that wait, which would fail likewise.
   void hold(const Message& message, const Outcome& outcome);
+  std::vector<Response> hand_over();
   void end_waiting(Response response);
 
   const HttpGatewayOptions options_;
@@ -59,6 +60,7 @@ class HttpGatewayLink final : public GatewayLink {
   std::deque<Message> waiting_;
   std::map<std::size_t, Message> open_;  // by the client's tag
   std::vector<Response> responses_;
+  std::optional<Response> hold_;  // among them. Until the caller has seen it, new messages end likewise
   std::uint64_t last_number_ = 0, replies_ = 0;
   std::size_t most_open_;         // falls when a further connection fails, until all requests have ended
   std::optional<Error> failure_;  // of a connection

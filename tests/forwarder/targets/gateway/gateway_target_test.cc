@@ -543,6 +543,11 @@ TEST(GatewayOverHttp, OnABudget_OneConnectionCarriesEverything_UntilAnUrgentReco
 
 TEST(GatewayOverHttp, OnAFreeLink_BundlesTravelInParallel) {
   GatewayWorld world(Transport::http);
+  world.http().answer_with([&](const StubRequest& request) {
+    StubAnswer answer = world.answer_post(request);
+    answer.delay = 300ms;  // otherwise each reply may arrive before the next bundle is sealed
+    return answer;
+  });
   const auto uplink = std::make_shared<CountingUplink>(false);
   const ConnectScope scope(uplink);
   expect_delivered(*world.target(), random_records(100, 1000));
