@@ -190,6 +190,9 @@ class GatewayTarget::Exchange {
         HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
       }
+      // Parts carry no health report, and each delivery postpones the heartbeat.
+      if (std::exchange(delivered_in_parts_, false) && is_health_due(std::chrono::steady_clock::now()))
+        HOLDFAST_TRY(send({}, seal({}, true)));
       const Result<bool> sent = parts_.send_next();
       const bool any_ended = report_transfers(report);
       if (!sent.ok()) return sent.error();
@@ -338,7 +341,10 @@ class GatewayTarget::Exchange {
       const bool held = end.outcome.kind == OutcomeKind::hold_target || end.outcome.kind == OutcomeKind::hold_lane;
       const bool is_own = end.cause != PartSender::Cause::answered;
       if (!is_own) attribute_to_gateway(end.outcome);
-      if (is_accepted(end.outcome)) choice_.note_large_outcome(true);
+      if (is_accepted(end.outcome)) {
+        choice_.note_large_outcome(true);
+        delivered_in_parts_ = true;
+      }
       // A record whose parts break the link must count as attempted, or it would always be the next test.
       if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
       report(end.place, std::move(end.outcome));
@@ -404,7 +410,7 @@ class GatewayTarget::Exchange {
   const Channel& channel_;
   PartSender parts_;
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
-  bool was_cut_ = false;
+  bool was_cut_ = false, delivered_in_parts_ = false;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request

@@ -10,6 +10,7 @@
 #include <random>
 
 #include "forwarder/bundle/bundle_path.h"
+#include "forwarder/bundle/part.h"
 #include "forwarder/certify/certification.h"
 #include "forwarder/targets/gateway/gateway_factory.h"
 #include "forwarder/uplink/target_link.h"
@@ -353,6 +354,26 @@ TEST_P(GatewayTransport, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   frequent.set_device(device);
   EXPECT_TRUE(frequent.contact().ok() && frequent.contact().ok());
   EXPECT_EQ(reports(), 4);
+}
+
+TEST(GatewayHealth, IsReported_ByADeviceThatSendsOnlyRecordsInParts) {
+  GatewayWorld world(Transport::http);
+  world.http().answer_with([&](const StubRequest& post) -> StubAnswer {
+    const ByteView message = as_bytes(post.body);
+    if (!is_offer_or_part(message)) return world.answer_post(post);
+    const Channel& channel = world.channel();
+    const Part part = std::get<Part>(open_offer_or_part(channel, message));
+    const PartAnswer answer{short_digest(message), transfer_id(channel.device(), part.offer), {}, {}, accepted()};
+    return {200, {}, std::string(as_text(seal_part_answer(channel, answer)))};
+  });
+  const auto target = world.target();
+  target->set_device({[] { return DeviceHealth(); }});
+  expect_delivered(*target, random_records(1, 300'000));
+  expect_delivered(*target, random_records(1, 300'000, 2));
+  const std::vector<Request> requests = world.requests();
+  ASSERT_EQ(requests.size(), 1U);
+  EXPECT_TRUE(requests[0].bundle.records.empty());
+  EXPECT_TRUE(requests[0].bundle.origin.health.has_value());
 }
 
 TEST_P(GatewayTransport, KeyFiles_AreReadAgainWhenTheyChange) {
