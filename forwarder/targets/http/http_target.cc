@@ -97,10 +97,12 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   conclude(places, builder_.narrow_hold(outcome, response.status, delivery(places.front()).record->envelope));
 }
 
-// An endpoint may refuse a known key with another body, and earlier releases sent envelopes without a site.
+// An endpoint may refuse a known key with another body, and earlier releases sent envelopes without a site. A gateway
+// marks every record as unsent, because only the device knows.
 bool HttpTarget::Round::may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const {
+  const Delivery& first = delivery(places.front());
   return options_.body == HttpBody::envelope && (response.status == 409 || response.status == 422) &&
-         !delivery(places.front()).record->surely_unsent && !without_site_.contains(places.front());
+         (!first.record->surely_unsent || first.from_other_device()) && !without_site_.contains(places.front());
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.

@@ -115,6 +115,15 @@ TEST(HttpTarget, EnvelopeThatAnEarlierReleaseSent_IsADuplicate_AtAnEndpointThatC
   EXPECT_EQ(deliver(target, {made_record(1, "hi")}).kinds(), Kinds{OutcomeKind::duplicate});
   EXPECT_EQ(deliver(target, {made_record(2, "hi")}).kinds(), Kinds{OutcomeKind::rejected});
   EXPECT_EQ(stub.requests(), 4);
+
+  // As a gateway passes it on.
+  DueRecord relayed = made_record(1, "hi");
+  relayed.surely_unsent = true;
+  const std::string site = "truck-08";
+  const std::vector<Delivery> window{{&relayed, "msg:1", &site}};
+  Kinds kinds;
+  EXPECT_TRUE(target.deliver(window, [&](std::size_t, const Outcome& outcome) { kinds.push_back(outcome.kind); }).ok());
+  EXPECT_EQ(kinds, Kinds{OutcomeKind::duplicate});
 }
 
 TEST(HttpTarget, APayloadThatWasLeftOut_IsToldFromAnEmptyOne) {
