@@ -1,6 +1,8 @@
 // The JSON is written by hand: a library's next release may escape differently, and bytes under a key never change.
 #include "forwarder/encoding/file_content.h"
 
+#include <algorithm>
+
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -69,12 +71,25 @@ FileContent::FileContent(const DueRecord& record, std::string_view wire_key, Fil
   append_text(json, "key", wire_key);
   json.push_back(',');
   append_text(json, "subject", envelope.subject);
-  json.append(",\"payload\":\"").append(to_base64(envelope.payload)).append("\",");
-  telling_ = json.size();
+  json.append(",\"payload\":\"");
+  std::string rest;
+  append_rest(rest, envelope, site);
+  // In pieces, so that a large payload is in memory only once as base64.
+  constexpr std::size_t kPieceBytes = std::size_t{3} << 14;  // a multiple of 3 needs no padding
+  constexpr std::string_view kPayloadEnd = "\",";
+  const ByteView payload = envelope.payload;
+  const auto append = [this](std::string_view text) {
+    const ByteView bytes = as_bytes(text);
+    bytes_.insert(bytes_.end(), bytes.begin(), bytes.end());
+  };
+  bytes_.reserve(json.size() + (payload.size() + 2) / 3 * 4 + kPayloadEnd.size() + rest.size());
+  append(json);
+  for (std::size_t at = 0; at < payload.size(); at += kPieceBytes)
+    append(to_base64(payload.subspan(at, std::min(kPieceBytes, payload.size() - at))));
+  append(kPayloadEnd);
+  telling_ = bytes_.size();
   exactly_ = false;
-  append_rest(json, envelope, site);
-  const ByteView bytes = as_bytes(json);
-  bytes_.assign(bytes.begin(), bytes.end());
+  append(rest);
 }
 
 bool FileContent::is_same_record(ByteView existing) const {

@@ -126,8 +126,10 @@ Result<void> Round::write_one(std::size_t place) {
   }
   const bool replaces = *there == There::same_record;
   const std::string temporary = temporary_file_name(options_.writer, place);
-  const Result<void> written =
-      write_temporary(temporary, replaces && !replacing ? existing : compress(content.bytes(), options_.compression));
+  const bool keeps = replaces && !replacing, compresses = !keeps && options_.compression != Compression::none;
+  const Bytes compressed = compresses ? compress(content.bytes(), options_.compression) : Bytes();
+  const Bytes& uncompressed = keeps ? existing : content.bytes();
+  const Result<void> written = write_temporary(temporary, compresses ? compressed : uncompressed);
   if (written.ok()) {
     written_.push_back({place, temporary, replaces, false, other});
   } else {

@@ -10,6 +10,7 @@
 #include <fstream>
 #include <set>
 
+#include "crypto/text.h"
 #include "forwarder/targets/file/file_name.h"
 #include "tests/forwarder/targets/file/simulated_directory.h"
 #include "tests/support/loop_disk.h"
@@ -95,6 +96,17 @@ TEST(FileContent, JsonEndsWithTheSite_WhichDoesNotMakeItAnotherRecord) {
   EXPECT_TRUE(as_text(sited.bytes()).ends_with(",\"site\":\"a\\\"b\"}\n"));
   EXPECT_TRUE(sited.is_same_record(earlier.bytes()));
   EXPECT_TRUE(earlier.is_same_record(sited.bytes()));
+}
+
+TEST(FileContent, JsonOfALargePayload_HasOneBase64Text_AndNoSpareMemory) {
+  for (const std::size_t size : {49'151U, 49'152U, 49'153U, 200'000U}) {
+    DueRecord record = made_record(1, "");
+    for (std::size_t at = 0; at < size; ++at) record.envelope.payload.push_back(static_cast<std::uint8_t>(at % 251));
+    const FileContent content(record, "msg:1", FileFormat::json);
+    const std::string field = "\"payload\":\"" + to_base64(record.envelope.payload) + "\",\"headers\":[";
+    EXPECT_NE(as_text(content.bytes()).find(field), std::string_view::npos) << size;
+    EXPECT_EQ(content.bytes().capacity(), content.bytes().size()) << size;
+  }
 }
 
 TEST(FileContent, JsonSaysWhenThePayloadWasLeftOut) {
