@@ -12,6 +12,7 @@
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/paths.h"
+#include "tests/support/patience.h"
 #include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
