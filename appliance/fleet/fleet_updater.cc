@@ -130,7 +130,8 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
         std::min(contact.at, std::max(entry.last_contact().value_or(Nanoseconds(0)), refusal->at - kJustAfter));
 
   const DeviceHealth* reported = entry.report && entry.report->health ? &*entry.report->health : nullptr;
-  const bool counts = reported != nullptr && device.stick_age != ReportAge::older;
+  // A stick's report also counts the records that are on earlier sticks.
+  const bool counts = reported != nullptr && (device.stick_age != ReportAge::older || entry.report->by_stick);
   const std::uint64_t backlog = counts ? reported->backlog_records : 0;
   const ReportStamp stamp = counts ? reported->stamp.value_or(ReportStamp()) : ReportStamp();
   const bool had_holds = !contact.holds.empty();

@@ -239,6 +239,7 @@ TEST_P(FleetStores, OlderStick_DoesNotReplaceTheNewerReport) {
     EXPECT_EQ(unloaded.code, 0) << unloaded.out << unloaded.err;
     EXPECT_EQ(row_of("truck")["backlog_records"].count(), 15U) << stick;
   }
+  EXPECT_EQ(row_of("truck")["unloaded_records"].count(), 15U);
   EXPECT_EQ(fleet().code, 0);
   configure(server.url(), std::string(GetParam()) + "\nstick_late_after = '1s'");
   EXPECT_TRUE(eventually([&] { return fleet().code == 1; }, 20s, 200ms));
