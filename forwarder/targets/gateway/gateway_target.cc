@@ -60,7 +60,7 @@ class GatewayTarget::Exchange {
     for (const PartSender::End& end : parts_.take_ended()) {
       if (end.unsent && end.ratio == 0) target_.note_unsent(end.place);
     }
-    return result;
+    return result.ok() && report_is_inexact_ ? send_final_report() : result;
   }
 
   Result<void> send_empty_bundle() {
@@ -255,17 +255,30 @@ class GatewayTarget::Exchange {
   }
 
   // A report that was lost or refused does not count: the next bundle may be a day away.
+  // One that follows other bundles counts records that the gateway has delivered already, so it waits for the next
+  // call unless this one lasts too long.
   bool is_health_due(Moment now) const {
     const auto is_recent = [&](const std::optional<Moment>& at) {
       return at && now - *at < target_.options_.health_every;
     };
-    return target_.device_.health && !is_recent(target_.health_received_) &&
+    return target_.device_.health && !is_recent(target_.health_received_) && !is_recent(first_sent_at_) &&
            std::ranges::none_of(in_flight_, [&](const auto& entry) { return is_recent(entry.second.health_at); });
+  }
+
+  // Otherwise the fleet view would show a rest of the backlog for as long as the device is idle. Only a broken link is
+  // a failure.
+  Result<void> send_final_report() {
+    target_.health_received_.reset();
+    first_sent_at_.reset();
+    const Result<void> sent = send_empty_bundle();
+    return in_flight_.empty() ? Result<void>() : sent;
   }
 
   Result<void> send(BundlePlanner::Plan plan, const Sealed& sealed) {
     const auto request = link_.send(sealed.message, std::ranges::any_of(plan, &BundlePlanner::Entry::urgent));
     if (!request.ok()) return request.error();
+    if (sealed.health_at) report_is_inexact_ = first_sent_at_.has_value();
+    if (!first_sent_at_) first_sent_at_ = std::chrono::steady_clock::now();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;
     in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at, receipts_};
@@ -410,7 +423,8 @@ class GatewayTarget::Exchange {
   const Channel& channel_;
   PartSender parts_;
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
-  bool was_cut_ = false, delivered_in_parts_ = false;
+  bool was_cut_ = false, delivered_in_parts_ = false, report_is_inexact_ = false;
+  std::optional<Moment> first_sent_at_;  // of the bundles
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request

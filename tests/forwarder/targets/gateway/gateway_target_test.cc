@@ -376,6 +376,24 @@ TEST(GatewayHealth, IsReported_ByADeviceThatSendsOnlyRecordsInParts) {
   EXPECT_TRUE(requests[0].bundle.origin.health.has_value());
 }
 
+TEST_P(GatewayTransport, ReportInTheMiddleOfADelivery_IsFollowedByAFinalOne) {
+  GatewayWorld world(GetParam());
+  const DeviceContext device{[] { return DeviceHealth(); }};
+  const auto usual = world.target();
+  usual->set_device(device);
+  expect_delivered(*usual, random_records(300, 1000));
+  ASSERT_GT(world.requests().size(), 1U);
+  EXPECT_FALSE(world.requests().back().bundle.records.empty());
+
+  GatewayTargetOptions options = world.options();
+  options.health_every = 0s;
+  GatewayTarget frequent(options);
+  frequent.set_device(device);
+  expect_delivered(frequent, random_records(300, 1000, 301));
+  const Bundle last = world.requests().back().bundle;
+  EXPECT_TRUE(last.records.empty() && last.origin.health);
+}
+
 TEST_P(GatewayTransport, KeyFiles_AreReadAgainWhenTheyChange) {
   GatewayWorld world(GetParam());
   const auto target = world.target();
