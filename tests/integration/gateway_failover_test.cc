@@ -101,7 +101,7 @@ class Failover : public testing::TestWithParam<Balancer> {
 
 INSTANTIATE_TEST_SUITE_P(Balancers, Failover,
                          testing::Values(Balancer::nats, Balancer::nginx_round_robin, Balancer::nginx_hash),
-                         [](const auto& info) { return balancer_name(info.param); });
+                         [](const auto& each) { return balancer_name(each.param); });
 
 TEST_P(Failover, GatewayWithoutItsTarget_WithAnOldDevicesFile_OrFrozen_CostsNoAttempt) {
   GatewayPair pair(GetParam(), kDevices);
@@ -120,7 +120,7 @@ TEST_P(Failover, GatewayWithoutItsTarget_WithAnOldDevicesFile_OrFrozen_CostsNoAt
 }
 
 TEST_P(Failover, FaultThatOnlyARecordShows_CostsEachDeviceOneAttempt) {
-  const HttpStub failing([](const StubRequest&) { return StubAnswer{.status = 500}; });
+  const HttpStub failing([](const StubRequest&) { return StubAnswer{500, {}, ""}; });
   GatewayPair pair(GetParam(), kDevices);
   pair[0].write_devices(pair.device_lines("other.>"));
   pair.start(0);
@@ -179,7 +179,7 @@ TEST(FailoverOverNats, Device_KeepsToOneGateway_AlsoAfterItsRestart_AndLeavesItW
 }
 
 TEST(FailoverOverNats, GatewayThatFreezesAfterDelivering_IsLeftSoon_AndTheDuplicatesAreExpected) {
-  const HttpStub hanging([](const StubRequest&) { return StubAnswer{.manner = Manner::hang}; });
+  const HttpStub hanging([](const StubRequest&) { return StubAnswer{200, {}, "", {}, Manner::hang}; });
   GatewayPair pair(Balancer::nats, 1);
   pair.start(0, pair.stream_target() + http_target(hanging));
   const int port = free_port();
@@ -247,7 +247,7 @@ TEST(FailoverOverNats, OldGatewayBesideANewOne_DeliversNothingTwice_AndStandsInF
 TEST(GatewayAccounts, SlowReceipt_Arrives_AndKeepAlivesStayEmpty) {
   // Each part waits, so they run together.
   const auto sends = [](const std::string& accounts, Nanoseconds delay) {
-    const HttpStub slow([delay](const StubRequest&) { return StubAnswer{.delay = delay}; });
+    const HttpStub slow([delay](const StubRequest&) { return StubAnswer{StubAnswer().status, {}, "", delay}; });
     GatewayPair pair(Balancer::nats, 2, accounts);
     pair.start(0, http_target(slow));
     std::atomic<int> keep_alives = 0, receipts = 0;
