@@ -83,9 +83,9 @@ add_custom_target(default_tests)
 add_dependencies(default_tests room_tests holdfast)
 
 # These start first, as do programs that run in shards: a fresh build tree has no timing history.
-string(JOIN | slow_programs sql_fault sql_target sql target_contract certification full_disk unsettled nats_source
-       nats_upstream memory fleet index_crash uplink_link gateway gateway_parity carry urgent_delivery delivery_rules spool_retention small_disk
-       tidy)
+string(JOIN | slow_programs sql_fault sql_target sql certification full_disk unsettled nats_source
+       nats_upstream memory fleet index_crash uplink_link gateway_parity gateway_failover large_records
+       urgent_delivery delivery_rules spool_retention small_disk tidy)
 
 # One program per test file: <room>/.../<name>_test.cc becomes <room>_<name>_test, labelled with its room.
 file(GLOB_RECURSE cases CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *_test.cc)
@@ -126,6 +126,8 @@ foreach(case ${cases})
     set(shards 6)
   elseif(name STREQUAL streams_back_test OR program MATCHES "^integration_(certify_|nats_source)|sql_deployment")
     set(shards 3)
+  elseif(program MATCHES "^(forwarder_target_contract|integration_(gateway|carry))_test$")
+    set(shards 2)
   endif()
   math(EXPR last "${shards} - 1")
   foreach(shard RANGE ${last})

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <numeric>
 #include <sstream>
+#include <thread>
 
 #include "tests/integration/field_scene.h"
 #include "tests/support/net/network_namespace.h"
@@ -64,17 +65,26 @@ void retry_an_oversized_record() {
   EXPECT_TRUE(comes_true(device, [&] { return device.box().status()["accounting"]["quarantined"].count() == 1; }));
 }
 
-// The record needs 4 s, and no connection lasts longer than 2 s.
+// Each connection ends after half of the record. A cut by the clock could come before the record, and cost it nothing.
 void retry_a_record_that_is_always_cut(HubType type) {
   const std::string name = fmt::format("cuts, {}", hub_type_name(type));
   SCOPED_TRACE(name);
   RelayedHub hub(type);
   hub.link().slow_down(200'000);
-  hub.cut_every(2s);
+  const std::jthread cutter([&](const std::stop_token& stop) {
+    std::size_t cut_at = 0;
+    const auto cut_if_due = [&] {
+      if (hub.link().bytes() >= cut_at + 400'000) {
+        hub.link().cut();
+        cut_at = hub.link().bytes();
+      }
+      return stop.stop_requested();
+    };
+    (void)eventually(cut_if_due, 10min);
+  });
   FieldDevice device({hub.target(), "budget = \"10MB/month\""});
   device.post(kPhoto, 800'000);
   expect_alert_for_record(device, 800'000);
-  // A connection carries at most 400 kB, and the first may end before the record is sent.
   expect_at_most(device, hub, 1'300'000, name);
 }
 
