@@ -176,7 +176,7 @@ class CacheDirectory {
   Result<void> reserve(const std::string& entry, PartsBy by) {
     if (!files_->inspect(entry).ok()) {
       HOLDFAST_TRY(make_space(entry, by));
-      const Result<void> made = files_->make_directory(entry);
+      Result<void> made = files_->make_directory(entry);
       if (!made && made.error().kind != ErrorKind::exists) return made;
     }
     if (by == PartsBy::stick) mark(entry, kStickMark);

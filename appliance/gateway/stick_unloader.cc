@@ -226,7 +226,7 @@ class StickUnloader {
     return refused.authentic ? MessageCheck::authentic : MessageCheck::unchecked;
   }
 
-  Result<void> write_receipts(std::vector<StickDelivery::Concluded> bundles) {
+  Result<void> write_receipts(std::vector<StickDelivery::Concluded>&& bundles) {
     for (auto& [bundle, outcomes] : bundles) {
       for (const Outcome& outcome : outcomes) {
         const bool held = outcome.kind == OutcomeKind::hold_lane || outcome.kind == OutcomeKind::hold_target;
