@@ -244,6 +244,7 @@ Result<void> NatsRequestServer::send_replies(NatsConnection& connection) {
     if (const bool belongs = !is_addressable_ || !stand_in_.has_stand_in(); belongs != is_in_group) {
       is_in_group = belongs;
       HOLDFAST_TRY(belongs ? join_queue_group(connection) : connection.leave_queue_group(kGatewayQueueGroup));
+      HOLDFAST_TRY(connection.flush(kSubscribeLimit));
       if (belongs) {
         log_.info("taking a share of all bundles again");
       } else {

@@ -210,7 +210,6 @@ TEST(FailoverOverNats, GatewayWithoutItsTarget_LeavesOldDevicesToAnother_UntilTh
     const auto reply = old_device->request(kGatewaySubject, as_text(bundle), 20s);
     return reply ? device.verdict(pair.key(), bundle, as_bytes(reply->payload), 1) : reply.error().text;
   };
-  // The server learns of a change a moment after the log does.
   const auto always = [&](const std::string& verdict) {
     for (int call = 0; call < 4 * kCalls; ++call) {
       if (send() != verdict) return false;
