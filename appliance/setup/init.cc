@@ -58,7 +58,7 @@ Result<void> add_key_pair(const InitPlan& plan, const std::string& name, NewFile
   plan.key_pair->render(text);
   const Result<void> written = files.add_file(plan.directory / name, as_text(text), 0600);
   wipe(text);
-  HOLDFAST_TRY(written);
+  if (!written) return written.error();
   return files.add_file(plan.directory / (name + ".pub"), plan.key_pair->public_key().text() + '\n', 0644);
 }
 

@@ -402,7 +402,7 @@ class GatewayTarget::Exchange {
     const Outcome hold = hold_for(conclusion.failure != nullptr ? conclusion.failure : "", response);
     if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
-      Outcome outcome = conclusion.failure != nullptr ? hold : std::move(conclusion.outcomes[at]);
+      Outcome outcome = conclusion.failure != nullptr ? Outcome(hold) : std::move(conclusion.outcomes[at]);
       if (conclusion.failure == nullptr && outcome.kind == OutcomeKind::hold_target) target_.gateway_hold_ = outcome;
       const std::string_view code = outcome.state;
       // A retry that is noted as unsent would count as no attempt, although the bundle was uploaded.
