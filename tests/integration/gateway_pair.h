@@ -52,7 +52,12 @@ class GatewayPair {
 
   class Member {
    public:
-    void freeze() { program_.signal(SIGSTOP); }
+    // Other threads go on until the main thread has taken the signal.
+    void freeze() {
+      program_.signal(SIGSTOP);
+      const std::string status = fmt::format("/proc/{}/status", program_.pid());
+      CHECK(eventually([&] { return file_text(status).find("(stopped)") != std::string::npos; }));
+    }
     void kill() { program_.kill(); }
     std::string log() const { return file_text(directory_ / "log"); }
     double metric(const std::string& series) const {
