@@ -33,7 +33,7 @@ struct PublicKey {
   // Takes exactly that, in either case. Empty also for the few keys with which nothing can be encrypted.
   static std::optional<PublicKey> parse(std::string_view text);
 
-  auto operator<=>(const PublicKey&) const = default;
+  auto operator<=>(const PublicKey&) const = default;  // NOLINT(modernize-use-nullptr)
 };
 
 class KeyPair {
