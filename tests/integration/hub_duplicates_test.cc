@@ -39,8 +39,16 @@ class HubDuplicates : public testing::Test {
     ASSERT_TRUE(in_files(scene_.box, kCount));
     scene_.hub.start();
     JetStreamClient hub(scene_.hub.url());
-    ASSERT_TRUE(eventually([&] { return hub.stream(kHubStream).messages > 0; }, kPatience));
-    scene_.box.kill9();
+    // The kill can fall between two batches, when every confirmation is on disk. Then it is repeated.
+    for (std::uint64_t settled = 0; settled < kCount; scene_.box.start()) {
+      ASSERT_TRUE(eventually([&] { return hub.stream(kHubStream).messages > settled; }, kPatience));
+      scene_.box.kill9();
+      const Json audit = parse_json(scene_.box.command({"audit", "--json"}).out).value_or(Json());
+      ASSERT_EQ(audit["taken"].count(), kCount) << pretty_json_text(audit);
+      settled = kCount - audit["in_custody"].count();
+      if (hub.stream(kHubStream).messages > settled) return;
+    }
+    FAIL() << "no kill left a confirmed record pending";
   }
 
   void expect_everything_delivered() {
