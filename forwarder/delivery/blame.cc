@@ -16,7 +16,7 @@ constexpr Nanoseconds kMeteredBackoffCap = std::chrono::hours(1);
 // past the run.
 constexpr std::uint32_t kPatienceFactor = 4, kMostPatience = 1U << 16, kMostMeteredPatience = 16;
 constexpr std::uint64_t kAcceptedToResetPatience = 16;
-constexpr std::uint32_t kBatchesOfAnOutage = 8;  // after so many failed, it was no false alarm
+constexpr std::uint32_t kTestsOfAnOutage = 6;  // after so many failed, it was no false alarm
 constexpr std::uint32_t kTestsBeforeLaneIsSuspected = 3;
 
 const char* code_for_status(const Outcome& outcome) {
@@ -77,7 +77,8 @@ void Blame::record_accepted(const SendAttempt& attempt) {
   const Lane* tested = end_attempt(attempt);
   const bool passed_a_run = tested != nullptr && attempt.pending->is_newest && tested->skipped > patience_;
   if (streak_.lost_patience || passed_a_run) patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
-  if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || streak_.failed_batches >= kBatchesOfAnOutage)
+  const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause.failures() : 0);
+  if (++accepted_ - accepted_at_failure_ >= kAcceptedToResetPatience || failed_tests >= kTestsOfAnOutage)
     patience_ = kLeastPatience;
   if (attempt.pending->blocks) {
     const DueRecord& record = attempt.pending->record;

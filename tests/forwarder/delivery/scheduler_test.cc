@@ -25,6 +25,11 @@ struct AnsweringTarget : Target {
       return Error{ErrorKind::unavailable, "connection refused"};
     }
     for (std::size_t place = 0; place < window.size(); ++place) {
+      if (place >= most_per_call) {
+        note_unsent(place, 1);
+        report(place, retry("server_error"));
+        continue;
+      }
       const std::uint64_t number = message_number(window[place].record->envelope);
       attempts.push_back(number);
       const std::optional<Outcome> outcome = answer(number);
@@ -41,6 +46,7 @@ struct AnsweringTarget : Target {
 
   std::function<std::optional<Outcome>(std::uint64_t)> answer = [](std::uint64_t) { return accepted(); };
   bool refuses_connections = false;
+  std::size_t most_per_call = SIZE_MAX;
   Numbers attempts, arrived;
 };
 
@@ -232,6 +238,20 @@ TEST_F(Scheduling, BadRecords_DelayOthersByAtMostAMinute_WhateverTheirNumberAndF
       EXPECT_EQ(hub.arrived.size() + window().fates.rejected, last);
     }
   }
+}
+
+// The run takes many batches, as it does with a target that ends its call after a few refusals.
+TEST_F(Scheduling, LongRunOfBadRecords_IsNoOutage_SoNewRecordsGetPastIt) {
+  options.window = {.records = 32, .held = 16};
+  hub.most_per_call = 4;
+  const std::uint64_t bad = put(3000, "a");
+  answer([=](std::uint64_t number) { return number <= bad; }, retry("server_error"));
+  for (int second = 0; second < 120; ++second) {
+    put(1, "a");
+    run_for(1s);
+  }
+  EXPECT_GE(hub.arrived.size(), 115U);
+  EXPECT_LE(hub.attempts.size(), 2 * bad);
 }
 
 TEST_F(Scheduling, RecordThatEndsEveryConnection_DelaysNoOther) {
