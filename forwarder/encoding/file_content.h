@@ -5,6 +5,8 @@
 // the first stays, whatever its headers and site were. Those first bytes never change.
 #pragma once
 
+#include <utility>
+
 #include "spool/spool.h"
 
 namespace holdfast {
@@ -19,6 +21,7 @@ class FileContent {
   FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site = {});
 
   const Bytes& bytes() const { return bytes_; }
+  Bytes take_bytes() && { return std::move(bytes_); }
   // A file with these bytes is this record's.
   bool is_same_record(ByteView existing) const;
 

@@ -463,9 +463,13 @@ Result<Sequence> Commit::add_to_files(Prepared& prepared) {
   HOLDFAST_TRY(append());
   const Sequence sequence = storage_.take_sequence(commit_lock_);
   FrameHeader header = header_of(prepared, sequence);
-  Bytes body, frame;
-  encode_body(prepared.key(), prepared.arrival->envelope, body);
-  storage_.sealer.seal(header, body, frame);
+  // Encrypted in place, so that a large record is in memory only twice.
+  Bytes frame(kFrameHeaderSize);
+  frame.reserve(static_cast<std::size_t>(prepared.frame_size));
+  encode_body(prepared.key(), prepared.arrival->envelope, frame);
+  const std::size_t body_size = frame.size() - kFrameHeaderSize;
+  frame.resize(frame.size() + kFrameTagSize);
+  storage_.sealer.seal_at(frame, header, ByteView(frame).subspan(kFrameHeaderSize, body_size));
   // Whether or not the lot is synced at once, this file is: nothing else holds the record.
   const RoomFor room = frame.size() > storage_.journal->largest_frame() ? RoomFor::large_files : RoomFor::files;
   // The first file of an empty spool may take whatever space there is.

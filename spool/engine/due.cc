@@ -206,7 +206,9 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
       frames[i].read = read;
     if (!read) continue;
     frames[i].size = frame.size();
-    frames[i].opened = open_record(frame, storage.keyring, buffers.plain);
+    const bool is_large_file = frame.size() > kReadAtOnce && frame.data() == buffers.file.data();
+    frames[i].opened = is_large_file ? open_and_free_record(buffers.file, storage.keyring)
+                                     : open_record(frame, storage.keyring, buffers.plain);
   }
 }
 

@@ -18,6 +18,8 @@ struct OpenedBody {
 std::variant<OpenedBody, Reason> open_record(ByteView frame, const Keyring& keyring);
 // With a buffer for the plaintext that is used again and again.
 std::variant<OpenedBody, Reason> open_record(ByteView frame, const Keyring& keyring, Bytes& plain);
+// For a large record: frees `frame` once it is decrypted, so that no more than two copies exist at a time.
+std::variant<OpenedBody, Reason> open_and_free_record(Bytes& frame, const Keyring& keyring);
 
 // The bytes are that record's frame, whole.
 bool is_frame_of(ByteView bytes, Sequence sequence, const Keyring& keyring);

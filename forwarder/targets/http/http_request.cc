@@ -49,8 +49,9 @@ std::vector<Header> http_record_headers(const Delivery& delivery, const std::str
 Bytes http_envelopes(std::span<const Delivery> records, const std::string* site) {
   Bytes lines;
   for (const Delivery& delivery : records) {
-    const FileContent line(*delivery.record, delivery.wire_key, FileFormat::json,
-                           site == nullptr ? std::string_view() : delivery.site_or(*site));
+    FileContent line(*delivery.record, delivery.wire_key, FileFormat::json,
+                     site == nullptr ? std::string_view() : delivery.site_or(*site));
+    if (records.size() == 1) return std::move(line).take_bytes();
     lines.insert(lines.end(), line.bytes().begin(), line.bytes().end());
   }
   return lines;

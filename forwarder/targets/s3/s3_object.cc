@@ -85,9 +85,13 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   S3Object object;
   object.key = s3_object_key(naming.prefix, delivery.wire_key, naming.suffix);
   const std::string& site = delivery.site_or(naming.site);
-  object.content = FileContent(*delivery.record, delivery.wire_key, naming.format, site).bytes();
   const bool as_it_is = naming.compression == Compression::none;
-  if (!as_it_is) object.content = compress(object.content, naming.compression);
+  if (naming.format == FileFormat::raw) {
+    object.content = compress(delivery.record->envelope.payload, naming.compression);
+  } else {
+    object.content = FileContent(*delivery.record, delivery.wire_key, naming.format, site).take_bytes();
+    if (!as_it_is) object.content = compress(object.content, naming.compression);
+  }
   const std::string digest = to_hex(sha256(delivery.record->envelope.payload));
   object.sha256 = as_it_is && naming.format == FileFormat::raw ? digest : to_hex(sha256(object.content));
   object.crc32c = crc32c_text(object.content);
