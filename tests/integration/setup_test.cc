@@ -1,4 +1,4 @@
-// `holdfast init` and `holdfast send`, and the commands of the README, docs/install.md and docs/sources/mqtt.md.
+// `holdfast init` and `holdfast send`, and the commands of the README, docs/nats.md and docs/sources/mqtt.md.
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <unistd.h>
@@ -53,7 +53,7 @@ TEST(QuickStart, ReadmeCommands_DeliverAMessageWithoutRoot) {
 TEST(QuickStart, InstallPageCommands_CreateBothStreamsAndDeliver) {
   const NatsServer edge, hub;
   Shell shell;
-  Lines commands = page_commands("docs/install.md");
+  Lines commands = page_commands("docs/nats.md");
   for (std::string& command : commands)
     command = replaced(command, {{"nats://127.0.0.1:4222", edge.url()},
                                  {"tls://hub.example:4222", hub.url()},
