@@ -1,4 +1,4 @@
-// The status in the Prometheus text format. Labels hold only configured names and fixed codes. docs/monitoring.md lists
+// The status in the Prometheus text format. Labels hold only configured names and fixed codes. docs/metrics.md lists
 // every metric. Pure.
 #pragma once
 
