@@ -34,7 +34,8 @@ install(FILES debian/copyright DESTINATION share/doc/holdfast COMPONENT debian E
 file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/*.md ${CMAKE_SOURCE_DIR}/*/*.md)
 file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*)
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
-     packaging/prometheus/holdfast-gateway.rules.yml)
+     packaging/prometheus/holdfast-gateway.rules.yml packaging/examples/ship.toml packaging/examples/truck.toml
+     packaging/examples/solar-station.toml)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

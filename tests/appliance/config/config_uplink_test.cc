@@ -247,15 +247,12 @@ TEST(UplinkWarnings, RemoteTargetWithoutUplinks) {
     EXPECT_EQ(listed(warnings("hours = 'sat'\ntrust_clock = true", local)), "") << local;
 }
 
-// The manual's test runs `holdfast check` on them too, but allows warnings.
 TEST(UplinkManual, Configurations_HaveNoWarnings) {
-  std::ostringstream file;
-  file << std::ifstream(source_dir() + "/docs/uplinks.md").rdbuf();
-  const std::string page = file.str();
-  std::size_t found = 0;
-  for (auto at = page.find("[appliance]\n"); at != std::string::npos; at = page.find("[appliance]\n", at + 1), ++found)
-    EXPECT_FALSE(accepted(parse_config(page.substr(at, page.find("```", at) - at))).uplinks.empty());
-  EXPECT_EQ(found, 3u) << "ship, truck and solar station";
+  for (const char* name : {"ship", "truck", "solar-station"}) {
+    std::ostringstream file;
+    file << std::ifstream(source_dir() + "/packaging/examples/" + name + ".toml").rdbuf();
+    EXPECT_FALSE(accepted(parse_config(file.str())).uplinks.empty()) << name;
+  }
 }
 
 }  // namespace
