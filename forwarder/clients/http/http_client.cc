@@ -4,6 +4,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/clients/http/curl_handle.h"
+#include "forwarder/clients/http/curl_sockets.h"
 #include "forwarder/clients/http/http_url.h"
 #include "forwarder/net/connect_hook.h"
 #include "forwarder/send_queue.h"
@@ -49,6 +50,7 @@ ConnectionCost connection_cost(std::string_view url) {
 }  // namespace
 
 struct HttpClient::Multi {
+  CurlSockets sockets;
   CURLM* handle = curl_multi_init();
   Multi() = default;
   Multi(const Multi&) = delete;
@@ -273,7 +275,7 @@ Result<void> HttpClient::prepare() {
 Result<bool> HttpClient::start(const HttpRequest& request) {
   if (idle_.empty()) {
     idle_.push_back(std::make_unique<Exchange>(options_));
-    if (!idle_.back()->set_up()) {
+    if (!idle_.back()->set_up() || !multi_->sockets.follow(idle_.back()->easy)) {
       idle_.pop_back();
       return Error{ErrorKind::unavailable, "libcurl rejected an option; check that it supports TLS and HTTP/2"};
     }
@@ -363,6 +365,7 @@ Result<void> HttpClient::step(const Ended& ended) {
   hand_over(ended);
   if (const auto now = std::chrono::steady_clock::now(); now - looked_at_ >= kLook) {
     looked_at_ = now;
+    multi_->sockets.end_half_closed();
     end_stalled(ended);
   }
   if (!moved) return Error{ErrorKind::unavailable, "internal error in libcurl"};

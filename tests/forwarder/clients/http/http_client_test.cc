@@ -1,11 +1,14 @@
 #include "forwarder/clients/http/http_client.h"
 
+#include <arpa/inet.h>
 #include <gtest/gtest.h>
+#include <sys/socket.h>
 
 #include <atomic>
 #include <cstdlib>
 #include <thread>
 
+#include "spool/fs/posix_file.h"
 #include "tests/support/net/odd_peer.h"
 #include "tests/support/patience.h"
 #include "tests/support/servers/http_stub.h"
@@ -184,6 +187,37 @@ TEST(HttpClient, LargeBodyOnAReusedConnectionThatEnds_IsNotSentAgainUnnoticed) {
   EXPECT_TRUE(response.may_have_arrived);
   EXPECT_EQ(uploads, 1);
   EXPECT_EQ(one(client, post(stub.url(), "x")).status, 204);
+}
+
+TEST(HttpClient, PeerThatClosesItsSideAndStopsReading_EndsTheUpload) {
+  const Descriptor listener(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  sockaddr_in address{};
+  address.sin_family = AF_INET;
+  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  socklen_t size = sizeof address;
+  auto* name = reinterpret_cast<sockaddr*>(&address);
+  ASSERT_TRUE(::bind(listener.get(), name, size) == 0 && ::listen(listener.get(), 1) == 0 &&
+              ::getsockname(listener.get(), name, &size) == 0);
+  const std::string body(16U << 20, 'x'), url = "http://127.0.0.1:" + std::to_string(ntohs(address.sin_port));
+  for (const std::string_view answer : {"", "HTTP/1.1 413 Too Large\r\nContent-Length: 2\r\n\r\nno"}) {
+    Descriptor peer;
+    const std::jthread server([&] {
+      peer = Descriptor(::accept(listener.get(), nullptr, nullptr));
+      char first = 0;
+      EXPECT_EQ(::recv(peer.get(), &first, 1, 0), 1);
+      EXPECT_GE(::send(peer.get(), answer.data(), answer.size(), MSG_NOSIGNAL), 0);
+      ::shutdown(peer.get(), SHUT_WR);
+    });
+    HttpClientOptions options = plain();
+    options.deadline = 10min;
+    HttpClient client(options);
+    const auto began = std::chrono::steady_clock::now();
+    const HttpResponse response = one(client, post(url, body));
+    EXPECT_LT(std::chrono::steady_clock::now() - began, 1min);
+    EXPECT_EQ(response.fault, answer.empty() ? HttpFault::cut_off : HttpFault::none);
+    EXPECT_EQ(response.status, answer.empty() ? 0 : 413);
+    EXPECT_TRUE(response.may_have_arrived);
+  }
 }
 
 TEST(HttpClient, NobodyThere_NothingArrived) {
