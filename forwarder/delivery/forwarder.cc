@@ -126,7 +126,8 @@ Result<Nanoseconds> Forwarder::advance() {
   if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
   if (plan_.first != nullptr) return for_rate;
   if (backlog_.has_unread() && (!blame_.is_unreachable() || backlog_.seeks_small())) return Nanoseconds(0);
-  return std::max(std::min(plan_.until, contact_at()) - clock_.monotonic(), Nanoseconds(0));
+  const Nanoseconds look_at = look_for_news();
+  return std::max(std::min({plan_.until, contact_at(), look_at}) - clock_.monotonic(), Nanoseconds(0));
 }
 
 Result<void> Forwarder::forget_removed() {
@@ -167,6 +168,23 @@ Nanoseconds Forwarder::contact_at() const {
   const bool has_attempt = plan_.first != nullptr || (plan_.until != kNever && plan_.reason == LinkWait::none);
   const bool is_tested = blame_.is_down() && has_attempt;
   return heartbeat_.due(link_.is_open() && !link_.is_metered() && !has_attempt, link_.is_open() && !is_tested);
+}
+
+// While nothing can be sent. Returns when to look again. Records that are gathered or retried will carry a report.
+Nanoseconds Forwarder::look_for_news() {
+  const Nanoseconds now = clock_.monotonic();
+  if (reporter_ == nullptr || !options_.heartbeat || heartbeat_.is_overdue(now)) return kNever;
+  if (!link_.is_open() || blame_.is_down() || plan_.reason == LinkWait::gathering) return kNever;
+  const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
+  if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
+  if (reporter_->has_news(plan_.reason == LinkWait::budget)) {
+    news_.found(link_.is_metered(), in_reserve, now);
+    heartbeat_.hasten(now);
+  } else {
+    news_.found_none(now);
+  }
+  // Alerts follow the outcomes of this step with a delay.
+  return sent_ ? news_.next_look(in_reserve) : kNever;
 }
 
 void Forwarder::contact() {

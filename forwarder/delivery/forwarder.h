@@ -18,6 +18,8 @@
 
 #include "forwarder/delivery/batch.h"
 #include "forwarder/delivery/heartbeat.h"
+#include "forwarder/delivery/news_pacing.h"
+#include "forwarder/reporting_target.h"
 
 namespace holdfast {
 
@@ -72,6 +74,7 @@ class Forwarder : private TransferControl {
   Result<void> read(int turns);
   Result<void> make_plan();
   Nanoseconds contact_at() const;
+  Nanoseconds look_for_news();
   void contact();
   bool probe();
   Result<void> deliver();
@@ -105,6 +108,8 @@ class Forwarder : private TransferControl {
   Scheduler scheduler_;
   Batch batch_;
   Heartbeat heartbeat_;
+  ReportingTarget* const reporter_ = dynamic_cast<ReportingTarget*>(&target_);  // null for other targets
+  NewsPacing news_;
   std::mt19937_64 random_;
   std::function<void()> wake_;
 

@@ -26,6 +26,10 @@ class Heartbeat {
     return beat ? std::max(retry_at_, beat_at_) : kNever;
   }
 
+  // The next heartbeat is due now.
+  void hasten(Nanoseconds now) { beat_at_ = now; }
+  bool is_overdue(Nanoseconds now) const { return beat_at_ <= now; }
+
   void responded() { reached_ = true; }
   // It has accepted a record or a contact.
   void heard(Nanoseconds now) {

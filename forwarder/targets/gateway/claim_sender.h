@@ -25,6 +25,9 @@ class ClaimSender {
   Outcome explained(Outcome outcome);
   Result<void> explained(Result<void> result);
 
+  // The gateway has forgotten the earlier claims, so the next refusal makes one due.
+  void note_enrolled() { pause_ = due_at_ = Nanoseconds(0); }
+
   // Sends a claim if the device was refused as unknown since the last call, and one is due. A new key or token makes it
   // due. `link` must have no request in progress. It waits for the reply; a failure only postpones the claim.
   void send_if_due(GatewayLink& link);

@@ -86,6 +86,7 @@ class GatewayTarget::Exchange {
   struct Sealed {
     Bytes message;
     std::optional<Moment> health_at;  // if it carries a health report
+    std::optional<DeviceHealth> health{};
   };
   struct SentBundle {
     BundlePlanner::Plan records;
@@ -93,6 +94,7 @@ class GatewayTarget::Exchange {
     BundlePlanner::Load load;
     std::optional<Moment> health_at;
     std::size_t receipts_before = 0;  // for any bundle
+    std::optional<DeviceHealth> health{};
   };
   struct Conclusion {
     BundlePlanner::Plan records;
@@ -157,7 +159,25 @@ class GatewayTarget::Exchange {
 
   void begin_transfer(std::size_t place) {
     const std::string& site = target_.options_.site;
-    parts_.add(place, *window_[place].record, {site, accepting_site(window_[place], site)});
+    const DueRecord& record = *window_[place].record;
+    parts_.add(place, record, {site, accepting_site(window_[place], site)});
+    newest_transfer_ = std::max(newest_transfer_, record.sequence);
+    if (!report_transfer_at_)
+      report_transfer_at_ = std::chrono::steady_clock::now() + target_.options_.report_transfer_after;
+  }
+
+  // Otherwise the fleet view would show an empty backlog for as long as the transfer takes.
+  bool must_report_transfer() {
+    if (parts_.is_idle()) report_transfer_at_.reset();
+    if (!report_transfer_at_ || std::chrono::steady_clock::now() < *report_transfer_at_ || !in_flight_.empty())
+      return false;
+    report_transfer_at_.reset();
+    return target_.device_.health && !target_.reported_.counts(newest_transfer_);
+  }
+
+  void report_outcome(std::size_t place, Outcome outcome, const Report& report) {
+    if (is_accepted(outcome)) target_.reported_.delivered(window_[place].record->sequence);
+    report(place, std::move(outcome));
   }
 
   // Only a cut that may have wasted much is a reason for smaller parts.
@@ -189,6 +209,10 @@ class GatewayTarget::Exchange {
       if (!plan.empty()) {
         HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
+      }
+      if (must_report_transfer()) {
+        make_health_due();
+        HOLDFAST_TRY(send({}, seal({}, true)));
       }
       // Parts carry no health report, and each delivery postpones the heartbeat.
       if (std::exchange(delivered_in_parts_, false) && is_health_due(std::chrono::steady_clock::now()))
@@ -243,7 +267,7 @@ class GatewayTarget::Exchange {
     BundleOrigin origin{options.site, site_of(plan)};
     Sealed sealed;
     if (const Moment now = std::chrono::steady_clock::now(); may_add_health && is_health_due(now)) {
-      origin.health = device.health();
+      origin.health = sealed.health = device.health();
       sealed.health_at = now;
     }
     std::vector<Delivery> records;
@@ -265,11 +289,16 @@ class GatewayTarget::Exchange {
            std::ranges::none_of(in_flight_, [&](const auto& entry) { return is_recent(entry.second.health_at); });
   }
 
+  // For a report that counts exactly what is left: no bundle may be in flight.
+  void make_health_due() {
+    target_.health_received_.reset();
+    first_sent_at_.reset();
+  }
+
   // Otherwise the fleet view would show a rest of the backlog for as long as the device is idle. Only a broken link is
   // a failure.
   Result<void> send_final_report() {
-    target_.health_received_.reset();
-    first_sent_at_.reset();
+    make_health_due();
     const Result<void> sent = send_empty_bundle();
     return in_flight_.empty() ? Result<void>() : sent;
   }
@@ -281,7 +310,8 @@ class GatewayTarget::Exchange {
     if (!first_sent_at_) first_sent_at_ = std::chrono::steady_clock::now();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;
-    in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at, receipts_};
+    in_flight_[*request] = {std::move(plan), short_digest(sealed.message), load, sealed.health_at, receipts_,
+                            sealed.health};
     load_ = {load_.sealed + load.sealed, load_.bundled + load.bundled};
     return {};
   }
@@ -300,10 +330,18 @@ class GatewayTarget::Exchange {
     if (response.failure != nullptr) return {std::move(bundle.records), response.failure, {}};
     auto outcomes = outcomes_of_reply(channel_, response.reply, bundle.digest, bundle.records.size());
     if (const auto* refusal = std::get_if<Refusal>(&outcomes)) return refused(std::move(bundle.records), *refusal);
+    note_receipt();
+    if (bundle.health && bundle.health_at >= target_.health_received_) {
+      target_.health_received_ = bundle.health_at;
+      target_.reported_.confirmed(*std::move(bundle.health));
+    }
+    return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
+  }
+
+  void note_receipt() {
     ++receipts_;
     target_.site_accepted_ = true;
-    target_.health_received_ = std::max(target_.health_received_, bundle.health_at);
-    return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
+    target_.claims_.note_enrolled();
   }
 
   // The refusal does not say which of the bundle's two sites is meant. While that is unclear, the target is held, and
@@ -324,8 +362,7 @@ class GatewayTarget::Exchange {
     if (!parts_.awaits(response.request)) return report_bundle(response, report);
     const PartSender::Verdict verdict = parts_.take(response);
     if (verdict.is_answer) {
-      ++receipts_;
-      target_.site_accepted_ = true;
+      note_receipt();
       choice_.note_with_parts();
     }
     if (verdict.failed) {
@@ -360,7 +397,7 @@ class GatewayTarget::Exchange {
       }
       // A record whose parts break the link must count as attempted, or it would always be the next test.
       if (held && end.unsent && (!is_own || end.ratio == 0)) target_.note_unsent(end.place);
-      report(end.place, std::move(end.outcome));
+      report_outcome(end.place, std::move(end.outcome), report);
     }
     return !ended.empty();
   }
@@ -411,7 +448,7 @@ class GatewayTarget::Exchange {
         target_.note_unsent(conclusion.records[at].place);
       if (response.failure == nullptr && conclusion.records[at].content >= kLargeRecordBytes)
         choice_.note_large_outcome(is_accepted(outcome));
-      report(conclusion.records[at].place, std::move(outcome));
+      report_outcome(conclusion.records[at].place, std::move(outcome), report);
     }
     if (conclusion.failure != nullptr) hold_waiting(hold, report);
   }
@@ -425,6 +462,8 @@ class GatewayTarget::Exchange {
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
   bool was_cut_ = false, delivered_in_parts_ = false, report_is_inexact_ = false;
   std::optional<Moment> first_sent_at_;  // of the bundles
+  std::optional<Moment> report_transfer_at_;
+  Sequence newest_transfer_ = 0;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group
   std::map<std::uint64_t, SentBundle> in_flight_;          // by request
@@ -458,6 +497,13 @@ bool GatewayTarget::goes_in_parts(std::size_t bytes) const {
   return choice_.goes_in_parts(bytes, planner_.wire_bytes(bytes), pacing_, system_clock().monotonic());
 }
 
+// A device with a budget makes no contact at startup, so there is no news before the gateway's first answer.
+bool GatewayTarget::has_news(bool waits_for_budget) {
+  if (!site_accepted_ || !device_.health || !reported_.is_outdated_by(device_.health(), waits_for_budget)) return false;
+  health_received_.reset();
+  return true;
+}
+
 Result<void> GatewayTarget::probe() {
   return exchange([](Exchange& bundles) { return bundles.send_empty_bundle(); });
 }
@@ -468,6 +514,8 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
     const auto channel = keys_.read();
     if (!channel.ok()) return channel.error();
     HOLDFAST_TRY(connect());
+    // A load balancer may now choose a gateway that has no report, and does not share the other's fleet view.
+    if (call_failed_ && options_.http) health_received_.reset();
     link_->choose_gateway(*channel, std::exchange(call_failed_, false));
     Exchange bundles(*this, *channel);
     Result<void> result = claims_.explained(work(bundles));

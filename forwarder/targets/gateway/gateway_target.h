@@ -19,6 +19,7 @@
 
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/net/bounded_call.h"
+#include "forwarder/reporting_target.h"
 #include "forwarder/resumable_target.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/gateway/bundle_planner.h"
@@ -27,6 +28,7 @@
 #include "forwarder/targets/gateway/gateway_link.h"
 #include "forwarder/targets/gateway/http_gateway_options.h"
 #include "forwarder/targets/gateway/part_choice.h"
+#include "forwarder/targets/gateway/reported_state.h"
 
 namespace holdfast {
 
@@ -38,9 +40,10 @@ struct GatewayTargetOptions {
   BundleSettings bundles;
   Nanoseconds silence_limit = std::chrono::seconds(15);  // three of the gateway's keep-alives
   Nanoseconds health_every = std::chrono::minutes(1);
+  Nanoseconds report_transfer_after = std::chrono::seconds(2);  // if the last report lacks its record
 };
 
-class GatewayTarget final : public ResumableTarget {
+class GatewayTarget final : public ResumableTarget, public ReportingTarget {
  public:
   explicit GatewayTarget(GatewayTargetOptions options);
 
@@ -54,6 +57,7 @@ class GatewayTarget final : public ResumableTarget {
   bool goes_in_parts(std::size_t bytes) const override;
   std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
   void set_device(const DeviceContext& device) override { device_ = device; }
+  bool has_news(bool waits_for_budget) override;
 
  private:
   class Exchange;  // the bundles and parts of one call
@@ -69,6 +73,7 @@ class GatewayTarget final : public ResumableTarget {
   PartPacing pacing_;
   PartChoice choice_;
   GatewayPatience patience_;
+  ReportedState reported_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site

@@ -19,7 +19,7 @@ namespace {
 using namespace std::chrono_literals;
 
 // Carries one record after the other, and each takes its time.
-struct LinkTarget : Target {
+struct LinkTarget : Target, ReportingTarget {
   explicit LinkTarget(SimulatedClock& simulated) : clock(simulated) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
@@ -60,6 +60,7 @@ struct LinkTarget : Target {
     return {};
   }
   void disconnect() override { socket.reset(); }
+  bool has_news(bool waits_for_budget) override { return news(waits_for_budget); }
 
   SimulatedClock& clock;
   Nanoseconds per_record{0};
@@ -67,6 +68,7 @@ struct LinkTarget : Target {
   OutcomeKind verdict = OutcomeKind::delivered;
   int holds = 0;  // of the next records
   std::function<void()> on_record = [] {};
+  std::function<bool(bool)> news = [](bool) { return false; };
   std::function<void()> lose_connection;  // if set, it is called and the delivery fails
   std::unique_ptr<Descriptor> socket;
   int attempts = 0;
@@ -597,6 +599,53 @@ TEST_F(PacedDelivery, Heartbeat_OnAMeteredUplink_ComesSoonAfterAStart) {
   EXPECT_EQ(hub.contacts.size(), 1U);
   run_for(40min);
   EXPECT_EQ(hub.contacts.size(), 1U);
+}
+
+TEST_F(PacedDelivery, News_CausesOneContact_EvenIfTheFirstAttemptsFail) {
+  options.heartbeat = 24h;
+  start();
+  run_for(10min);
+  ASSERT_EQ(hub.contacts.size(), 1U);
+  hub.news = [this](bool) { return hub.contacts.size() == 1; };
+  run_for(6s);
+  EXPECT_EQ(hub.contacts.size(), 2U);
+
+  hub.news = [this](bool) { return hub.contacts.size() == 2; };
+  hub.disconnect();
+  hub.down = true;
+  run_for(1min);
+  hub.down = false;
+  run_for(10min);
+  EXPECT_EQ(hub.contacts.size(), 3U);
+}
+
+TEST_F(PacedDelivery, News_OnABudget_IsPaced_AndTakesLittleOfTheReserve) {
+  options.heartbeat = 24h;
+  add_uplink("satellite", "wwan0", 1'000'000).budget.value().gather = 0s;
+  start();
+  ASSERT_TRUE(uplinks->find("satellite")->set_spent(900'000).ok());
+  hub.news = [](bool waits_for_budget) { return waits_for_budget; };
+  run_for(1min);
+  EXPECT_TRUE(hub.contacts.empty());
+  put(1);
+  run_for(20min);
+  ASSERT_EQ(hub.contacts.size(), 3U);
+  EXPECT_GE(hub.contacts[1] - hub.contacts[0], 1min);
+  EXPECT_GE(hub.contacts[2] - hub.contacts[1], 2min);
+  EXPECT_TRUE(hub.arrived.empty());
+}
+
+TEST(NewsPacing, StateThatKeepsChanging_CostsFourContactsADayOnABudget) {
+  NewsPacing pacing;
+  int contacts = 0;
+  for (Nanoseconds now = 0s; now < 30 * 24h; now += 7min) {
+    if (now < pacing.next_look(false)) continue;
+    pacing.found(true, false, now);
+    ++contacts;
+  }
+  EXPECT_LE(contacts, 4 * 30 + 10);
+  pacing.found(true, false, 31 * 24h);
+  EXPECT_EQ(pacing.next_look(false), 31 * 24h + 1min) << "after a day without news";
 }
 
 TEST_F(PacedDelivery, Heartbeat_WaitsForTheUplinksHoursAndBudget_AndThenDisconnects) {

@@ -356,6 +356,56 @@ TEST_P(GatewayTransport, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   EXPECT_EQ(reports(), 4);
 }
 
+TEST_P(GatewayTransport, News_IsWhatTheGatewayCannotWorkOutItself) {
+  GatewayWorld world(GetParam());
+  DeviceHealth health;
+  health.backlog_records = 5;
+  health.budget_bytes = health.budget_left = 1'000'000;
+  health.stamp = ReportStamp{1, 1, 1, 1000};
+  health.holds = {"slow_disk"};
+  GatewayTarget target(world.options());
+  target.set_device({[&] { return health; }});
+  const auto reports_once = [&](bool waits_for_budget) {
+    return target.has_news(waits_for_budget) && target.contact().ok() &&
+           world.requests().back().bundle.origin.health == health && !target.has_news(waits_for_budget);
+  };
+  EXPECT_FALSE(target.has_news(false)) << "it makes no first contact";
+  expect_delivered(target, random_records(5, 10));
+  health.backlog_records = 0;
+  EXPECT_FALSE(target.has_news(false));
+  health.quarantined = 1;
+  EXPECT_TRUE(reports_once(false));
+  health.holds.clear();
+  EXPECT_TRUE(reports_once(false));
+
+  health.backlog_records = 2;
+  EXPECT_FALSE(target.has_news(false));
+  EXPECT_TRUE(reports_once(true)) << "it has stopped for its budget";
+  health.backlog_records = 9;
+  health.budget_left = 990'000;
+  EXPECT_FALSE(target.has_news(true));
+  health.budget_left = 200'000;
+  EXPECT_TRUE(reports_once(true)) << "it has stopped again";
+
+  health.backlog_records = 0;  // a stick's receipts
+  world.script([](const Request&) { return clear_refusal(Refusal::gateway_busy); });
+  EXPECT_TRUE(target.has_news(false) && !target.contact().ok());
+  world.script({});
+  EXPECT_TRUE(reports_once(false));
+}
+
+TEST(GatewayHealth, IsReportedAgain_AfterAFailureOverHttp) {
+  GatewayWorld world(Transport::http);
+  const auto target = world.target();
+  target->set_device({[] { return DeviceHealth(); }});
+  expect_delivered(*target, random_records(1, 10));
+  world.script([](const Request&) { return clear_refusal(Refusal::gateway_busy); });
+  EXPECT_FALSE(target->contact().ok());
+  world.script({});
+  expect_delivered(*target, random_records(1, 10, 2));
+  EXPECT_TRUE(world.requests().back().bundle.origin.health.has_value()) << "it may be another gateway";
+}
+
 TEST(GatewayHealth, IsReported_ByADeviceThatSendsOnlyRecordsInParts) {
   GatewayWorld world(Transport::http);
   world.http().answer_with([&](const StubRequest& post) -> StubAnswer {
@@ -374,6 +424,19 @@ TEST(GatewayHealth, IsReported_ByADeviceThatSendsOnlyRecordsInParts) {
   ASSERT_EQ(requests.size(), 1U);
   EXPECT_TRUE(requests[0].bundle.records.empty());
   EXPECT_TRUE(requests[0].bundle.origin.health.has_value());
+
+  // A transfer that lasts is reported at once, unless the last report counted its record.
+  GatewayTargetOptions options = world.options();
+  options.report_transfer_after = 0s;
+  GatewayTarget slow(options);
+  DeviceHealth health;
+  health.stamp = ReportStamp{1, 1, 1, 4};
+  slow.set_device({[&] { return health; }});
+  ASSERT_TRUE(slow.contact().ok());
+  expect_delivered(slow, random_records(1, 300'000, 3));
+  EXPECT_EQ(world.requests().size(), 2U);
+  expect_delivered(slow, random_records(1, 300'000, 4));
+  EXPECT_EQ(world.requests().size(), 3U);
 }
 
 TEST_P(GatewayTransport, ReportInTheMiddleOfADelivery_IsFollowedByAFinalOne) {
