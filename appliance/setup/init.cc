@@ -112,14 +112,16 @@ Result<void> give_to_service(const InitPlan& plan, const NewFiles& files) {
   return {};
 }
 
-Result<void> write_gateway_files(const InitPlan& plan, NewFiles& files) {
+// A gateway has no spool key, so the id is empty.
+Result<std::string> write_gateway_files(const InitPlan& plan, NewFiles& files) {
   HOLDFAST_TRY(add_directories(plan, files));
   HOLDFAST_TRY(add_key_pair(plan, kInitGatewayKeyFile, files));
   HOLDFAST_TRY(add_login_file(plan, plan.to, plan.target_name(), files));
   HOLDFAST_TRY(
       files.add_file(plan.directory / kInitDevicesFile, "# One device a line: PUBLIC_KEY SITE SUBJECT...\n", 0644));
   HOLDFAST_TRY(files.add_file(plan.directory / kGatewayConfigFile, initial_gateway_config(plan), 0644));
-  return give_to_service(plan, files);
+  HOLDFAST_TRY(give_to_service(plan, files));
+  return std::string();
 }
 
 Result<std::vector<Finding>> check_gateway_files(const InitPlan& plan) {
@@ -147,10 +149,17 @@ Result<void> create_streams(StreamSurvey& survey) {
   return {};
 }
 
-}  // namespace
+// What differs between a device and a gateway.
+struct InitSteps {
+  Result<InitPlan> (*plan)(const InitOptions&);
+  Result<std::string> (*write)(const InitPlan&, NewFiles&);
+  Result<std::vector<Finding>> (*check)(const InitPlan&);
+  std::string (*describe)(const Installation&);
+};
 
-Result<std::string> initialize(const InitOptions& options, const std::string& program, const Confirm& confirm) {
-  auto plan = plan_installation(options);
+Result<std::string> install(const InitSteps& steps, const InitOptions& options, const std::string& program,
+                            const Confirm& confirm) {
+  auto plan = steps.plan(options);
   if (!plan) return plan.error();
   // The questions come first, so that an interrupt at one of them leaves nothing behind.
   auto streams = survey_streams(options, *plan, confirm);
@@ -158,31 +167,29 @@ Result<std::string> initialize(const InitOptions& options, const std::string& pr
   plan->subject_prefix = streams->subject_prefix;
 
   NewFiles files;
-  const auto key_id = write_files(*plan, files);
+  const auto key_id = steps.write(*plan, files);
   if (!key_id) return key_id.error();
-  const auto warnings = check_files(*plan);
+  const auto warnings = steps.check(*plan);
   if (!warnings) return warnings.error();
   HOLDFAST_TRY(create_streams(*streams));
   files.keep();
-  return next_steps({options, *plan, *streams, *key_id, *warnings, program});
+  return steps.describe({options, *plan, *streams, *key_id, *warnings, program});
+}
+
+std::string describe_gateway(const Installation& installation) {
+  std::array<char, 256> host{};
+  (void)::gethostname(host.data(), host.size() - 1);
+  return next_gateway_steps(installation, host.data());
+}
+
+}  // namespace
+
+Result<std::string> initialize(const InitOptions& options, const std::string& program, const Confirm& confirm) {
+  return install({plan_installation, write_files, check_files, next_steps}, options, program, confirm);
 }
 
 Result<std::string> initialize_gateway(const InitOptions& options, const std::string& program, const Confirm& confirm) {
-  auto plan = plan_gateway(options);
-  if (!plan) return plan.error();
-  auto streams = survey_streams(options, *plan, confirm);
-  if (!streams) return streams.error();
-  plan->subject_prefix = streams->subject_prefix;
-
-  NewFiles files;
-  HOLDFAST_TRY(write_gateway_files(*plan, files));
-  const auto warnings = check_gateway_files(*plan);
-  if (!warnings) return warnings.error();
-  HOLDFAST_TRY(create_streams(*streams));
-  files.keep();
-  std::array<char, 256> host{};
-  (void)::gethostname(host.data(), host.size() - 1);
-  return next_gateway_steps({options, *plan, *streams, "", *warnings, program}, host.data());
+  return install({plan_gateway, write_gateway_files, check_gateway_files, describe_gateway}, options, program, confirm);
 }
 
 }  // namespace holdfast
