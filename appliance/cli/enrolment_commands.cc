@@ -133,6 +133,8 @@ class EnrolmentCommand {
     if (!table) return table.error();
     const auto claims = claims_.read(*table);
     if (!claims) return claims.error();
+    if (const auto noted = claims_.note_listed(*claims, *table); !noted)
+      say("holdfast: warning: `accept` will not notice a changed site, so give it --site: " + noted.error().text);
     const std::vector<std::string> doubts = doubts_about_claims(*claims, *table);
     const Nanoseconds now = system_clock().wall().since_1970;
     std::vector<TableLine> lines{{"fingerprint", "site", "token", "first seen", "note"}};

@@ -39,7 +39,7 @@ FleetCells fleet_cells(const FleetRow& row, Nanoseconds now) {
   const std::uint64_t queued = health.backlog_records - row.unloaded;
   if (row.knows_backlog())
     cells[3] = count_text(queued) + (row.unloaded > 0 ? " (" + count_text(row.unloaded) + " unloaded)" : "");
-  if (health.oldest_age && queued > 0) cells[4] = duration_text(*health.oldest_age);
+  if (const auto oldest = row.oldest_age(now)) cells[4] = duration_text(*oldest);
   cells[5] = quarantine_text(health);
   cells[6] = bytes_text(health.disk_free_bytes);
   if (health.budget_left) cells[7] = bytes_text(*health.budget_left);

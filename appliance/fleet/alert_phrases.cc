@@ -80,6 +80,15 @@ Alert explain_refusal(std::string_view code) {
   return with_separate_action({"", "", text.empty() ? code_in_words(code) : std::string(text), "", severity_of(code)});
 }
 
+std::string detail_beyond_code(std::string_view code, std::string detail) {
+  const std::string text(code_text(code));
+  if (text.empty()) return detail;
+  for (const std::string& repeat : {", " + text, ": " + text, " (" + text + ')', text}) {
+    if (const std::size_t at = detail.find(repeat); at != std::string::npos) detail.erase(at, repeat.size());
+  }
+  return detail;
+}
+
 Alert with_separate_action(Alert alert) {
   const std::size_t end = alert.problem.find("; ");
   if (!alert.action.empty() || end == std::string::npos) return alert;

@@ -74,7 +74,7 @@ void read_contact_fields(const Json& fields, FleetContact& contact) {
          std::min<std::uint64_t>(hold["records"].count(), UINT32_MAX), fleet_time(hold["at"]).value_or(contact.at)});
   }
   contact.progress = {fleet_time(fields["report_at"]).value_or(Nanoseconds(0)), fields["settled"].count(),
-                      fields["released"].flag()};
+                      fields["released"].flag(), fields["settled_bytes"].count()};
 }
 
 std::optional<DeviceHealth> health_from_json(const Json& fields) {
@@ -200,6 +200,7 @@ std::string fleet_value(const FleetContact& contact) {
   if (contact.progress.settled > 0 || contact.progress.released) {
     fields.emplace_back("report_at", format_time(contact.progress.report_at.count()));
     fields.emplace_back("settled", contact.progress.settled);
+    fields.emplace_back("settled_bytes", contact.progress.settled_bytes);
     fields.emplace_back("released", contact.progress.released);
   }
   if (!contact.refused.empty()) {

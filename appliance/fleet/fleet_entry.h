@@ -1,4 +1,5 @@
-// What the fleet's store holds about a device, and its keys and JSON values (docs/fleet.md, "The bucket"). Pure.
+// What the fleet's store holds about a device, and its keys and JSON values (docs/fleet-reference.md, "The bucket").
+// Pure.
 //
 // A report, a contact and a refusal have separate keys, so a gateway can record one without erasing the others.
 #pragma once
@@ -35,6 +36,8 @@ struct FleetProgress {
   Nanoseconds report_at{0};
   std::uint64_t settled = 0;  // records of its backlog
   bool released = false;      // the last hold has ended
+  // Of the payloads of those records. They took more on the device.
+  std::uint64_t settled_bytes = 0;
 };
 
 // One message of a device: a report if it has `health`, a refusal if it has `refused`, or else a contact.

@@ -49,9 +49,10 @@ void FleetService::note_accepted(const PublicKey& device, const std::string& sit
   note_held(device, site, subject, "");
 }
 
-void FleetService::note_refusal(const PublicKey& device, const std::string& site, std::string_view code,
-                                bool authentic) {
-  record(device, site, [&](const FleetEvent& event) { return updater_.refusal(event, code, authentic); });
+void FleetService::note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
+                                const std::optional<KeyId>& unknown_key) {
+  const std::string key = unknown_key ? to_hex(*unknown_key) : "";
+  record(device, site, [&](const FleetEvent& event) { return updater_.refusal(event, code, authentic, key); });
 }
 
 FleetView FleetService::view(std::span<const FleetMember> members) const {

@@ -37,8 +37,9 @@ class FleetService {
   // Both of those, for an authentic message about one record.
   void note_held(const PublicKey& device, const std::string& site, std::string_view subject, std::string_view code);
   void note_accepted(const PublicKey& device, const std::string& site, std::string_view subject);
-  // For a message that was refused as a whole, and names this device.
-  void note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic);
+  // For a message that was refused as a whole, and names this device. See FleetUpdater::refusal().
+  void note_refusal(const PublicKey& device, const std::string& site, std::string_view code, bool authentic,
+                    const std::optional<KeyId>& unknown_key = {});
 
   // Why the store cannot be written or read, and what to do.
   std::optional<Alert> alert() const { return store_->alert(); }

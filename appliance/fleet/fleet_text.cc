@@ -29,7 +29,9 @@ Json fleet_row_answer(const FleetRow& row) {
   append_health_fields(fields, row.health);
   Json answer(std::move(fields));
   if (!row.refused.empty()) answer.set("health", health_name(row.reported()));
+  if (row.is_unknown()) answer.set("health", Json());
   answer.set("refused", json_list(row.refused));
+  answer.set("unconfirmed", json_list(row.unconfirmed));
   answer.set("unloaded_records", row.health ? Json(row.unloaded) : Json());
   answer.set("gateway_key", row.gateway_key.empty() ? Json() : Json(row.gateway_key));
   return answer;
@@ -70,6 +72,7 @@ Json fleet_answer(const FleetView& view) {
                                     {"ok", totals.ok},
                                     {"attention", totals.attention},
                                     {"waiting", totals.waiting},
+                                    {"unknown", totals.unknown},
                                     {"backlog_records", totals.backlog_records},
                                     {"backlog_bytes", totals.backlog_bytes},
                                     {"quarantined", totals.quarantined},
@@ -85,11 +88,12 @@ Json fleet_answer(const FleetView& view) {
 std::string fleet_summary(const FleetTotals& totals) {
   std::string text = fmt::format("{} device{}", count_text(totals.devices), totals.devices == 1 ? "" : "s");
   const char* separator = ": ";
-  const std::uint64_t well = totals.alert + totals.ok - totals.attention - totals.waiting;
+  const std::uint64_t well = totals.alert + totals.ok - totals.attention - totals.waiting - totals.unknown;
   for (const auto& [count, words] :
        {std::pair{totals.late, "late"},
         std::pair{totals.attention, totals.attention == 1 ? "needs attention" : "need attention"},
-        std::pair{totals.waiting, "waiting"}, std::pair{totals.never_seen, "never seen"}, std::pair{well, "ok"}}) {
+        std::pair{totals.waiting, "waiting"}, std::pair{totals.unknown, "unknown"},
+        std::pair{totals.never_seen, "never seen"}, std::pair{well, "ok"}}) {
     if (count > 0) text += fmt::format("{}{} {}", std::exchange(separator, ", "), count_text(count), words);
   }
   return text;
@@ -97,6 +101,7 @@ std::string fleet_summary(const FleetTotals& totals) {
 
 std::string fleet_state_text(const FleetRow& row, Nanoseconds now) {
   if (row.state == FleetState::late) return "late by " + duration_text(now - row.expected_by.value_or(now));
+  if (row.is_unknown()) return "unknown";
   return row.state == FleetState::never_seen ? "never seen" : health_text(row.reported());
 }
 

@@ -13,6 +13,8 @@ namespace {
 constexpr Nanoseconds kRefusalPeriod = std::chrono::minutes(1);
 // For each device and period. It bounds what forged messages cost, even between authentic ones.
 constexpr unsigned kMostUnprovenRefusals = 3;
+// Refusals that are not authentic count once they have gone on for so long. A refused device retries within the gap.
+constexpr Nanoseconds kUnprovenRun = std::chrono::minutes(5), kUnprovenGap = std::chrono::minutes(90);
 // Held records are noted at most once in `contact_every`, and a report takes time to arrive.
 constexpr Nanoseconds kHoldAgeMargin = std::chrono::minutes(5);
 constexpr Nanoseconds kJustAfter{1};
@@ -145,8 +147,10 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
     }
     if (had_holds) subjects.try_emplace(outcome.subject);
     const bool is_in_report = stamp.spool == kUnknownSpool || outcome.sequence < stamp.next_sequence;
-    if (!is_in_report || contact.progress.settled >= backlog) continue;
+    // Over a link, a device may try a rejected record again. It reports when it has quarantined one.
+    if (!is_in_report || contact.progress.settled >= backlog || (outcome.rejected && !by_stick_)) continue;
     ++contact.progress.settled;
+    contact.progress.settled_bytes += outcome.payload_bytes;
     changed = true;
   }
   for (auto& [subject, hold] : subjects) {
@@ -166,9 +170,24 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
   return changed ? remember(device, {std::move(contact)}) : Values();
 }
 
-FleetUpdater::Values FleetUpdater::refusal(const FleetEvent& event, std::string_view code, bool authentic) {
+bool FleetUpdater::is_credible(Device& device, const FleetEntry& entry, Nanoseconds now,
+                               std::string_view unknown_key) const {
+  const std::optional<Nanoseconds> contact = entry.last_contact();
+  if (!contact || entry.open_refusal(now)) return true;
+  // The key of its last authentic bundle has been removed.
+  if (!unknown_key.empty() && unknown_key == entry.gateway_key()) return true;
+  if (by_stick_) return now - *contact >= kUnprovenRun;
+  if (*contact >= device.unproven_from || std::chrono::abs(now - device.unproven_until) > kUnprovenGap)
+    device.unproven_from = now;
+  device.unproven_until = now;
+  return now - device.unproven_from >= kUnprovenRun;
+}
+
+FleetUpdater::Values FleetUpdater::refusal(const FleetEvent& event, std::string_view code, bool authentic,
+                                           std::string_view unknown_key) {
   Device& device = device_of(event);
   const FleetEntry entry = known_entry(device, event);
+  if (!authentic && !is_credible(device, entry, event.at, unknown_key)) return {};
   if (const auto open = entry.open_refusal(event.at)) {
     const bool is_recent = event.at - open->at < (open->authentic && !authentic ? 5 : 1) * kRefusalPeriod;
     const bool is_news =

@@ -21,6 +21,8 @@ struct FleetOutcome {
   std::string_view subject;
   std::uint64_t sequence = 0;
   std::string_view code{};  // why it stays on the device; empty if it was delivered or rejected
+  std::uint64_t payload_bytes = 0;
+  bool rejected = false;
 };
 
 struct FleetEvent {
@@ -41,8 +43,9 @@ class FleetUpdater {
   Values contact(const FleetEvent& event, const std::optional<DeviceHealth>& health, const std::string& gateway_key);
   // The outcomes of an authentic message.
   Values outcomes(const FleetEvent& event, std::span<const FleetOutcome> outcomes);
-  // A message that was refused as a whole. That is no contact. Unless it is `authentic`, anybody may have sent it.
-  Values refusal(const FleetEvent& event, std::string_view code, bool authentic);
+  // A message that was refused as a whole. That is no contact. Unless it is `authentic`, anybody may have sent it, so
+  // it counts only if other facts support it. `unknown_key` is the gateway key that it names, if the gateway lacks it.
+  Values refusal(const FleetEvent& event, std::string_view code, bool authentic, std::string_view unknown_key = {});
 
  private:
   struct Device {
@@ -51,11 +54,14 @@ class FleetUpdater {
     std::vector<std::uint16_t> held_here{};  // the subjects that were held during this `unload`
     Nanoseconds refusals_since{0};
     unsigned refusals = 0;  // values written since then for messages that were not authentic
+    // The latest run of such messages without a contact in between.
+    Nanoseconds unproven_from{0}, unproven_until{0};
   };
 
   Device& device_of(const FleetEvent& event);
   static FleetEntry known_entry(const Device& device, const FleetEvent& event);
   static Values remember(Device& device, Values values);
+  bool is_credible(Device& device, const FleetEntry& entry, Nanoseconds now, std::string_view unknown_key) const;
   FleetContact next_contact(const Device& device, const FleetEntry& entry, const FleetEvent& event) const;
 
   const bool by_stick_;

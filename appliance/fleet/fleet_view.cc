@@ -4,10 +4,20 @@
 #include <numeric>
 #include <tuple>
 
+#include "appliance/fleet/alert_phrases.h"
+
 namespace holdfast {
 namespace {
 
-// A device reports at most once a minute, and not at all once it is idle, so its last report may be long obsolete.
+// A device whose records a target holds tries again sooner than this: without a budget, and with one.
+constexpr Nanoseconds kRetryWithin = std::chrono::minutes(5), kMeteredRetryWithin = std::chrono::hours(13);
+
+void remove_hold_alerts(DeviceHealth& health) {
+  const auto is_hold = [](const std::string& code) { return code == "lane_on_hold" || code == "target_on_hold"; };
+  if (std::erase_if(health.holds, is_hold) > 0 && health.holds.empty()) health.waiting = false;
+}
+
+// A device sends no report for what the gateways have delivered since its last one.
 void apply_progress(FleetRow& row, DeviceHealth& health, const FleetEntry& entry) {
   const FleetProgress progress = entry.progress();
   std::uint64_t held = 0;
@@ -20,19 +30,30 @@ void apply_progress(FleetRow& row, DeviceHealth& health, const FleetEntry& entry
     row.unloaded = settled;
   } else if (settled > 0) {
     health.backlog_records -= settled;
-    health.backlog_bytes = health.backlog_bytes / reported * health.backlog_records;
-    if (health.backlog_records == 0) health.oldest_age.reset();
+    if (progress.settled_bytes < health.backlog_bytes) health.backlog_bytes -= progress.settled_bytes;
+    row.bytes_are_exact = health.backlog_records == 0;
+    if (health.backlog_records == 0) {
+      health.backlog_bytes = 0;
+      health.oldest_age.reset();
+    }
   }
   health.backlog_records = std::max(health.backlog_records, held);
-  if (!progress.released) return;
-  const auto has_ended = [](const std::string& code) { return code == "lane_on_hold" || code == "target_on_hold"; };
-  if (std::erase_if(health.holds, has_ended) > 0 && health.holds.empty()) health.waiting = false;
+  if (progress.released) remove_hold_alerts(health);
 }
 
 std::optional<Nanoseconds> longest_silence(const FleetMember& member, const std::optional<DeviceHealth>& health) {
   if (!health) return member.late_after;
   if (!health->next_contact_in) return member.stick_late_after;
   return member.late_after.value_or(*health->next_contact_in);
+}
+
+void add_holds(FleetRow& row, const FleetContact& contact, Nanoseconds silence) {
+  const bool is_metered = row.health && row.health->budget_bytes;
+  const bool is_overdue = !contact.by_stick && silence > (is_metered ? kMeteredRetryWithin : kRetryWithin);
+  for (const FleetHold& hold : contact.holds) {
+    std::vector<std::string>& codes = is_overdue && !is_gateway_code(hold.code) ? row.unconfirmed : row.refused;
+    if (std::ranges::count(codes, hold.code) == 0) codes.push_back(hold.code);
+  }
 }
 
 FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, Nanoseconds now) {
@@ -48,17 +69,15 @@ FleetRow make_fleet_row(const FleetMember& member, const FleetEntries& entries, 
   }
   if (row.health) apply_progress(row, *row.health, entry);
   if (const auto refusal = entry.open_refusal(now)) row.refused.push_back(refusal->refused);
-  if (entry.contact) {
-    for (const FleetHold& hold : entry.contact->holds) {
-      if (std::ranges::count(row.refused, hold.code) == 0) row.refused.push_back(hold.code);
-    }
-  }
   row.gateway_key = entry.gateway_key();
   row.last_contact = entry.last_contact();
+  if (entry.contact) add_holds(row, *entry.contact, now - row.last_contact.value_or(now));
+  // The device's own alert about those records is no newer.
+  if (row.health && !row.unconfirmed.empty()) remove_hold_alerts(*row.health);
   const std::optional<Nanoseconds> silence = longest_silence(member, row.health);
   if (row.last_contact && silence) row.expected_by = *row.last_contact + *silence;
   if (row.last_contact) row.state = FleetState::ok;
-  if (!row.refused.empty() || (row.health && !row.health->holds.empty())) row.state = FleetState::alert;
+  if (!row.codes().empty() || !row.unconfirmed.empty()) row.state = FleetState::alert;
   if (row.expected_by && now > *row.expected_by) row.state = FleetState::late;
   return row;
 }
@@ -86,6 +105,7 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
   if (row.state == FleetState::never_seen) ++totals.never_seen;
   if (row.state == FleetState::ok) ++totals.ok;
   if (!row.refused.empty()) ++totals.refused;
+  if (row.is_unknown()) ++totals.unknown;
   ++totals.gateway_keys[row.gateway_key];
   if (row.state != FleetState::late && row.reported() == Health::attention) ++totals.attention;
   if (row.state != FleetState::late && row.reported() == Health::waiting) ++totals.waiting;
@@ -93,6 +113,7 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
   add_saturating(totals.backlog_records, row.health->backlog_records);
   add_saturating(totals.backlog_bytes, row.health->backlog_bytes);
   add_saturating(totals.quarantined, row.health->quarantined);
+  totals.bytes_are_exact = totals.bytes_are_exact && row.bytes_are_exact;
 }
 
 }  // namespace
@@ -101,6 +122,15 @@ Health FleetRow::reported() const {
   Health worst = health ? reported_health(*health) : Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
   return worst;
+}
+
+bool FleetRow::is_unknown() const {
+  return last_contact && state != FleetState::late && reported() == Health::ok && (!health || !unconfirmed.empty());
+}
+
+std::optional<Nanoseconds> FleetRow::oldest_age(Nanoseconds now) const {
+  if (!health || !health->oldest_age || !knows_backlog() || health->backlog_records == unloaded) return std::nullopt;
+  return *health->oldest_age + std::max(now - reported_at.value_or(now), Nanoseconds(0));
 }
 
 std::vector<std::string> FleetRow::codes() const {

@@ -33,11 +33,21 @@ struct FleetRow {
   std::vector<std::string> refused;    // the codes with which gateways refuse or hold its records
   std::uint64_t unloaded = 0;          // of the backlog: delivered from a stick, so only the receipt is missing
   std::string gateway_key;
+  // The codes with which a target held its records, if the device should have tried again by now. It may have
+  // delivered them through a gateway with another fleet view.
+  std::vector<std::string> unconfirmed;
+  bool bytes_are_exact = true;  // false: the backlog's bytes are an upper limit
 
   // The worst of the report and of `refused`.
   Health reported() const;
   // A refused bundle brings no report, so an empty backlog from before it means nothing.
-  bool knows_backlog() const { return health && (health->backlog_records > 0 || refused.empty()); }
+  bool knows_backlog() const {
+    return health && unconfirmed.empty() && (health->backlog_records > 0 || refused.empty());
+  }
+  // It has made contact, and nothing shows a problem, but neither does anything show that it is well.
+  bool is_unknown() const;
+  // The report's age of the oldest record, plus the time since then.
+  std::optional<Nanoseconds> oldest_age(Nanoseconds now) const;
   // `refused`, then the codes of the report.
   std::vector<std::string> codes() const;
 };
@@ -48,6 +58,8 @@ struct FleetTotals {
   std::uint64_t attention = 0, waiting = 0;                   // of those that are not late
   std::uint64_t backlog_records = 0, backlog_bytes = 0, quarantined = 0;
   std::uint64_t refused = 0;                            // devices, late or not
+  std::uint64_t unknown = 0;                            // see FleetRow::is_unknown()
+  bool bytes_are_exact = true;                          // see FleetRow
   std::map<std::string, std::uint64_t> gateway_keys{};  // devices by the key that they use; "" if it is unknown
 };
 

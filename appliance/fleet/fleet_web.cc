@@ -19,14 +19,14 @@ constexpr std::size_t kShownKeyDigits = 8;
 
 const char* fleet_tone(const FleetRow& row) {
   if (row.state == FleetState::late) return health_name(Health::attention);
-  return health_name(row.state == FleetState::never_seen ? Health::waiting : row.reported());
+  return health_name(row.state == FleetState::never_seen || row.is_unknown() ? Health::waiting : row.reported());
 }
 
-std::string reported_details(const FleetRow& row, const DeviceHealth& health) {
+std::string reported_details(const FleetRow& row, const DeviceHealth& health, Nanoseconds now) {
   const std::uint64_t queued = health.backlog_records - row.unloaded;
   std::string text = queued == 0 ? "Nothing queued" : count_text(queued) + " queued";
   if (!row.knows_backlog()) text = "Backlog unknown";
-  if (health.oldest_age && queued > 0) text += ", oldest " + duration_text(*health.oldest_age);
+  if (const auto oldest = row.oldest_age(now)) text += ", oldest " + duration_text(*oldest);
   if (row.unloaded > 0) text += fmt::format(" · {} unloaded from a stick", count_text(row.unloaded));
   text += fmt::format(" · {} of disk free", bytes_text(health.disk_free_bytes));
   if (health.budget_left) text += fmt::format(" · {} of budget left", bytes_text(*health.budget_left));
@@ -38,6 +38,11 @@ Html fleet_problems(const FleetRow& row) {
   const auto add = [&](const std::string& text) { lines += Html::markup("<p>{}</p>", {html_sentence(text)}); };
   for (const std::string& code : row.refused)
     add((is_gateway_code(code) ? "refused: " : "a target does not take its records: ") + explain_refusal(code).problem);
+  if (!row.unconfirmed.empty())
+    add(
+        fmt::format("at its last contact a target did not take its records ({}). It has not tried again here, and may "
+                    "have used another gateway",
+                    explain_refusal(row.unconfirmed.front()).problem));
   if (!row.health) return lines;
   std::vector<std::string> phrases;
   for (const std::string& code : row.health->holds) {
@@ -58,8 +63,9 @@ Html fleet_item(const FleetRow& row, Nanoseconds now, bool shows_key) {
     if (shows_key && !row.gateway_key.empty()) text += " · key " + row.gateway_key.substr(0, kShownKeyDigits);
     add(text);
   }
-  if (!row.last_contact) add("No bundle has been accepted yet");
-  if (row.health) add(reported_details(row, *row.health));
+  if (!row.last_contact) add("No gateway that shares this view has accepted a bundle from it");
+  if (row.last_contact && !row.health) add("No report has arrived yet");
+  if (row.health) add(reported_details(row, *row.health, now));
   return Html::markup(R"(<li><div class="head"><b>{}</b><span class="badge {}">{}</span></div>{}</li>)",
                       {row.site, fleet_tone(row), fleet_state_text(row, now), lines});
 }
@@ -97,17 +103,27 @@ Html fleet_list(const FleetView& view) {
   return Html::markup("<ul>{}</ul>", {items});
 }
 
+std::string queued_text(const FleetTotals& totals) {
+  const std::uint64_t records = totals.backlog_records;
+  if (records == 0) return "No report shows a backlog.";
+  const std::string size =
+      fmt::format(" ({}{})", totals.bytes_are_exact ? "" : "at most ", bytes_text(totals.backlog_bytes));
+  return fmt::format("{} record{}{} {} queued at the last contacts.", count_text(records), records == 1 ? "" : "s",
+                     totals.backlog_bytes == 0 ? "" : size, records == 1 ? "was" : "were");
+}
+
 void add_problem_metric(MetricSet& out, const FleetRow& row) {
   if (row.state == FleetState::ok && row.reported() == Health::ok) return;
   const bool has_state = row.state == FleetState::late || row.state == FleetState::never_seen;
   const std::vector<std::string> codes = row.codes();
+  const char* health = row.is_unknown() ? "unknown" : health_name(row.reported());
   const char* refused = row.refused.empty() ? "false" : "true";
   out.add("fleet_device_problem", "A device that is not ok, with its first code; always 1.", true,
           {{"code", codes.empty() ? "" : codes.front()},
            {"fingerprint", row.fingerprint},
            {"refused", refused},
            {"site", row.site},
-           {"state", has_state ? fleet_state_name(row.state) : health_name(row.reported())}});
+           {"state", has_state ? fleet_state_name(row.state) : health}});
 }
 
 // They let an alert cover the devices that have no series of their own.
@@ -150,14 +166,9 @@ Html fleet_section(const FleetView& view) {
   if (!view.known) {
     body += Html::markup("<small>The state of the devices has not been read yet.</small>");
   } else if (view.totals.devices > 0) {
-    const std::uint64_t records = view.totals.backlog_records;
-    const std::string size = view.totals.backlog_bytes == 0 ? "" : " (" + bytes_text(view.totals.backlog_bytes) + ')';
-    const std::string queued = records == 0 ? "Nothing was queued"
-                                            : fmt::format("{} record{}{} {} queued", count_text(records),
-                                                          records == 1 ? "" : "s", size, records == 1 ? "was" : "were");
-    body += Html::markup(
-        "<small>{} at the last contacts.{}</small>{}{}",
-        {queued, view.current ? "" : " This may be out of date.", gateway_keys_line(view.totals), fleet_list(view)});
+    body += Html::markup("<small>{}{}</small>{}{}",
+                         {queued_text(view.totals), view.current ? "" : " This may be out of date.",
+                          gateway_keys_line(view.totals), fleet_list(view)});
   }
   return Html::markup(R"(<section id="fleet" class="rows" style="grid-column:1/-1"><h2>Fleet</h2>{}</section>)",
                       {body});

@@ -13,7 +13,7 @@ namespace holdfast {
 
 inline constexpr const char* kFleetBucketAlert = "fleet_bucket";
 inline constexpr const char* kFleetBucketAction =
-    "check that JetStream is enabled and that the gateway's user has the permissions in docs/fleet.md";
+    "check that JetStream is enabled and that the gateway's user has the permissions in docs/fleet-reference.md";
 
 class StoreProblem {
  public:

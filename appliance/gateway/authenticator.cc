@@ -174,9 +174,12 @@ std::variant<Authenticator::Parties, RefusedBundle> Authenticator::identify(Byte
   }
   parties.device_id = header.device;
   parties.device = parties.table->find(header.device);
-  if (!parties.key)
-    return refused_in_clear(Refusal::gateway_key_unknown, header.device,
-                            parties.device == nullptr ? "" : parties.device->site);
+  if (!parties.key) {
+    RefusedBundle refused = refused_in_clear(Refusal::gateway_key_unknown, header.device,
+                                             parties.device == nullptr ? "" : parties.device->site);
+    refused.unknown_key = header.gateway;
+    return refused;
+  }
   if (parties.device == nullptr) return refused_in_clear(Refusal::device_unknown, header.device);
   return parties;
 }
@@ -249,6 +252,7 @@ OpenedPart Authenticator::open_part(ByteView message) const {
   }
   opened.part = std::get<Part>(std::move(part));
   const Offer& offer = opened.part.offer;
+  sender.payload_in_parts = offer.payload_size;
   sender.content.origin = {offer.site, offer.key_site};
   DueRecord& record = sender.content.records.emplace_back();
   record.key = offer.key;

@@ -26,6 +26,8 @@ struct AuthenticBundle {
   EnrolledDevice device;
   Bundle content;
   std::size_t bytes = 0;  // about what it takes in memory
+  // Of an AuthenticPart's sender: the size of the payload that its record lacks.
+  std::size_t payload_in_parts = 0;
 
   // The site under which targets store the records: a former one only if the devices file grants it.
   const std::string& site() const;
@@ -42,6 +44,8 @@ struct RefusedBundle {
   std::string site;             // of that key's line in the devices file, if it has one
   std::string claimed_site{};   // site_refused: the other site that the bundle or one of its keys names
   std::string why{};            // site_refused: the cause and the remedy
+  // gateway_key_unknown: the id that the header names.
+  std::optional<KeyId> unknown_key{};
 };
 
 using OpenedBundle = std::variant<std::shared_ptr<AuthenticBundle>, RefusedBundle>;

@@ -9,6 +9,14 @@
 #include "spool/record/identity.h"
 
 namespace holdfast {
+namespace {
+
+std::string changed_site_text(const PendingClaim& claim) {
+  return fmt::format("its site was listed as {} and is now {}; accept its fingerprint with --site", claim.listed_site,
+                     claim.site);
+}
+
+}  // namespace
 
 std::vector<std::string> doubts_about_claims(std::span<const PendingClaim> pending, const DeviceTable& table) {
   std::map<std::string_view, std::size_t> claims_by_site;
@@ -17,6 +25,7 @@ std::vector<std::string> doubts_about_claims(std::span<const PendingClaim> pendi
   doubts.reserve(pending.size());
   for (const PendingClaim& claim : pending) {
     doubts.emplace_back(claim.was_removed                                  ? "removed earlier"
+                        : !claim.listed_site.empty()                       ? "site was " + claim.listed_site
                         : !check_new_site(claim.site)                      ? "site not allowed"
                         : table.has_key_site(escape_component(claim.site)) ? "site already enrolled"
                         : claims_by_site[claim.site] > 1                   ? "site claimed by several"
@@ -39,6 +48,8 @@ Result<Acceptance> accept_named_claims(std::span<const PendingClaim> pending, st
                                         : "is not that of a pending claim; copy it from `holdfast gateway pending`")};
     }
     PendingClaim claim = *std::ranges::find_if(pending, is_named);
+    if (options.site.empty() && !claim.listed_site.empty())
+      return Error{ErrorKind::exists, fmt::format("{}: {}", claim.key.fingerprint(), changed_site_text(claim))};
     if (!options.site.empty()) claim.site = options.site;
     if (std::ranges::count(result.accepted, claim.site, &PendingClaim::site) > 0)
       return Error{ErrorKind::exists, fmt::format("two of the claims are for the site {}; accept one", claim.site)};
@@ -59,6 +70,8 @@ Acceptance accept_token_claims(std::span<const PendingClaim> pending, const Acce
     if (claim.token.empty() || (!options.token.empty() && claim.token != options.token)) continue;
     if (claim.was_removed) {
       result.skipped.push_back({claim, "it was removed earlier; to enrol it again, accept its fingerprint"});
+    } else if (!claim.listed_site.empty()) {
+      result.skipped.push_back({claim, changed_site_text(claim)});
     } else if (claims_by_site[claim.site] > 1) {
       result.skipped.push_back({claim, "several devices claim this site; accept the right one by its fingerprint"});
     } else if (const auto added = file.add(claim.key, claim.site, options.subjects, SiteUse::first_key); !added) {

@@ -79,8 +79,9 @@ void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::spa
   for (std::size_t place = 0; place < outcomes.size(); ++place) {
     const DueRecord& record = bundle.content.records.at(place);
     const Outcome& outcome = outcomes[place];
-    const bool is_settled = is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
-    noted.push_back({record.envelope.subject, record.sequence, is_settled ? "" : outcome.state});
+    const bool is_rejected = outcome.kind == OutcomeKind::rejected, is_settled = is_accepted(outcome) || is_rejected;
+    noted.push_back({record.envelope.subject, record.sequence, is_settled ? "" : outcome.state,
+                     record.envelope.payload.size() + bundle.payload_in_parts, is_rejected});
     if (!is_settled && noted.back().code.empty()) noted.back().code = "unknown_error";
   }
   fleet.note_outcomes(bundle.device.key, bundle.device.site, noted);
@@ -89,7 +90,8 @@ void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::spa
 void note_refused(FleetService& fleet, const Authenticator& authenticator, const RefusedBundle& refused) {
   const auto table = authenticator.devices();
   if (const EnrolledDevice* device = refused.device ? table->find(*refused.device) : nullptr)
-    fleet.note_refusal(device->key, device->site, refusal_code(refused.refusal).code, refused.authentic);
+    fleet.note_refusal(device->key, device->site, refusal_code(refused.refusal).code, refused.authentic,
+                       refused.unknown_key);
 }
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 #include <map>
 #include <utility>
 
+#include "appliance/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
 
@@ -21,7 +22,8 @@ constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5), kFinishOpti
 
 void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
   const auto add = [&](const char* code, const std::string& effect, const std::string& detail) {
-    const std::string cause = std::string(code_text(code)) + (detail.empty() ? "" : " (" + detail + ')');
+    const std::string more = detail_beyond_code(code, detail);
+    const std::string cause = std::string(code_text(code)) + (more.empty() ? "" : " (" + more + ')');
     alerts.push_back({code, target.name, effect + cause, "", severity_of(code)});
   };
   if (*target.code != '\0') add(target.code, "", target.error);
@@ -42,7 +44,7 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       claims_(config.state_dir, authenticator, log),
       fleet_(fleet_options(config), log),
       requests_(
-          config, sender_check(), readiness_,
+          config, sender_check(), readiness_, uploads_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
       relay_(config, RelayMode::live, make),
       parts_(config, authenticator, part_queue_, relay_, part_hooks()),
@@ -71,6 +73,7 @@ void Gateway::reconfigure(const Config& config, const std::set<std::string>& unc
 
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
   refusals_.note(refusal_code(refused.refusal).code, refused.device, refused.site, refused.claimed_site, refused.why);
+  if (refused.refusal == Refusal::gateway_busy) uploads_->is_short = true;
   if (refused.device) readiness_.note_failure(*refused.device);
   note_refused(fleet_, authenticator_, refused);
   requests_.reply(request, std::move(refused.reply));
@@ -203,7 +206,8 @@ GatewayStatus Gateway::status() const {
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (status.devices == 0)
     alerts.push_back({"no_devices", "", "the devices file lists no device, so all bundles are refused",
-                      "restore the file, or enrol a device with `holdfast gateway add`"});
+                      "restore the file, or enrol a device with `holdfast gateway add`; `holdfast gateway pending` "
+                      "lists those that ask for it"});
   if (std::optional<Alert> alert = fleet_.alert()) alerts.push_back(*std::move(alert));
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   return status;

@@ -26,10 +26,6 @@
 
 namespace holdfast {
 
-// For bundles in progress. It fits the largest bundle, and two such budgets fit 128 MiB with the rest of the process:
-// decoding a bundle briefly takes its size twice.
-inline constexpr std::size_t kGatewayMemoryBytes = std::size_t{40} << 20;
-
 struct GatewayStatus {
   std::vector<RequestServer::State> transports;
   RequestServer::State requests;  // of all transports together
@@ -95,7 +91,8 @@ class Gateway {
   ClaimReceiver claims_;
   SharedKeySites key_sites_;
   ProbeRefusals probes_;
-  MemoryBudget memory_{kGatewayMemoryBytes};
+  const std::shared_ptr<BodyMemory> uploads_ = std::make_shared<BodyMemory>();
+  MemoryBudget memory_{kGatewayMemoryBytes, uploads_};
   BundleQueue queue_, part_queue_;
   FleetService fleet_;
   GatewayReadiness readiness_{authenticator_};

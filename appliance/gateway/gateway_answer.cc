@@ -54,7 +54,8 @@ Json transport_fields(const RequestServer::State& transport) {
 
 }  // namespace
 
-Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more) {
+Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more,
+                           std::uint64_t pending_claims) {
   std::vector<Alert> alerts;
   alerts.reserve(status.alerts.size() + more.size());
   for (const Alert& alert : status.alerts) alerts.push_back(for_gateway_status(alert, status));
@@ -74,6 +75,7 @@ Json gateway_status_answer(const GatewayStatus& status, const std::string& name,
       {"uptime_s", std::int64_t{std::chrono::duration_cast<std::chrono::seconds>(status.uptime).count()}},
       {"transports", json_list(status.transports, transport_fields)},
       {"enrolled_keys", status.devices},
+      {"pending_claims", pending_claims},
       {"bundles", status.bundles},
       {"bundle_bytes", status.bundle_bytes},
       {"records", status.records},

@@ -10,6 +10,7 @@
 namespace holdfast {
 
 // `more` are alerts that do not stop delivery.
-Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more);
+Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more,
+                           std::uint64_t pending_claims = 0);
 
 }  // namespace holdfast

@@ -42,18 +42,19 @@ Alert alert_for_page(Alert alert) {
   const std::string text(code_text(alert.code));
   if (const std::size_t at = alert.problem.find(text); !text.empty() && at != std::string::npos) {
     Alert parts = with_separate_action({"", "", text});
-    std::string detail = alert.problem.substr(at + text.size());
-    for (const std::string& repeat : {", " + text, " (" + text + ')'}) {
-      if (const std::size_t again = detail.find(repeat); again != std::string::npos) detail.erase(again, repeat.size());
-    }
+    const std::string detail = detail_beyond_code(alert.code, alert.problem.substr(at + text.size()));
     alert.problem = alert.problem.substr(0, at) + parts.problem + detail;
     if (alert.action.empty()) alert.action = std::move(parts.action);
   }
   if (!alert.about.empty()) alert.problem = fmt::format("target {}: {}", alert.about, alert.problem);
   alert = with_separate_action(std::move(alert));
-  if (alert.action.empty() && alert.severity == Health::waiting)
+  if (alert.action.empty() && alert.severity == Health::waiting && !alert.about.empty())
     alert.action = "if this lasts, check the target and the network";
   return alert;
+}
+
+bool is_about_target(const Alert& alert) {
+  return !alert.about.empty() || alert.code == kDevicesHeld;
 }
 
 Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
@@ -75,7 +76,10 @@ Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
     return summary_card(Health::ok, "All is well", gateway_list({summary_entry(well)}));
   }
   const Health health = status.is_ready() ? alerts.front().severity : Health::attention;
-  const char* headline = health == Health::waiting ? "Waiting for a target" : "Needs attention";
+  const bool only_targets = std::ranges::all_of(alerts, is_about_target);
+  const char* headline = health != Health::waiting ? "Needs attention"
+                         : only_targets            ? "Waiting for a target"
+                                                   : "Waiting";
   return summary_card(health, status.is_ready() ? headline : "Not receiving",
                       Html::markup("{}<p class=\"safety\">Devices keep their records until a target has them.</p>",
                                    {gateway_list(entries)}));
@@ -154,8 +158,12 @@ std::optional<Health> refusal_severity(const RecentRefusal& refusal, const Fleet
   const auto row =
       std::ranges::find_if(fleet.rows, [&](const FleetRow& one) { return one.fingerprint.starts_with(key); });
   if (key.empty() || row == fleet.rows.end()) return Health::waiting;
-  if (std::ranges::count(row->refused, refusal.code) == 0) return std::nullopt;
-  return severity_of(refusal.code);
+  if (std::ranges::count(row->refused, refusal.code) > 0) return severity_of(refusal.code);
+  // The fleet view does not show these at once, because anybody can cause them.
+  const bool is_unproven = refusal.code == refusal_code(Refusal::gateway_key_unknown).code ||
+                           refusal.code == refusal_code(Refusal::bundle_altered).code;
+  if (is_unproven && row->last_contact < fleet.now - refusal.age) return Health::waiting;
+  return std::nullopt;
 }
 
 Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {

@@ -111,7 +111,9 @@ class GatewayProcess {
       if (!needs_restart_.empty())
         alerts.push_back({"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
     }
-    return gateway_status_answer(gateway_.status(), configs_.at_start().loaded.config.appliance.site, alerts);
+    const GatewayConfig& config = configs_.at_start().loaded.config;
+    const auto claims = PendingClaims(config.state_dir).read(*authenticator_.devices());
+    return gateway_status_answer(gateway_.status(), config.appliance.site, alerts, claims ? claims->size() : 0);
   }
 
   Result<Json> reload() {

@@ -1,5 +1,6 @@
 #include "appliance/gateway/http_request_server.h"
 
+#include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -7,6 +8,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/gateway/memory_budget.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle_path.h"
 #include "forwarder/bundle/sealed_message.h"
@@ -17,7 +19,6 @@ namespace {
 constexpr Nanoseconds kListenRetry = std::chrono::milliseconds(500), kEarlyReplyScan = std::chrono::milliseconds(250);
 constexpr std::size_t kMostStrangerBytes = 1024;  // enough for a claim
 constexpr std::size_t kMostHttpConnections = 2048;
-constexpr std::size_t kMostUploadBytes = 52 * kMaxHttpMessageBytes;
 // Each holds a connection. It exceeds kMaxHttpRequests by far, because a device may have abandoned earlier ones.
 constexpr std::size_t kMostUnansweredPerDevice = 64;
 
@@ -48,8 +49,12 @@ std::optional<ServerResponse> answer_balancer(const ServerRequest& request, cons
 }  // namespace
 
 HttpRequestServer::HttpRequestServer(GatewayListener listener, SenderCheck senders, const GatewayReadiness& readiness,
-                                     Log& log)
-    : listener_(std::move(listener)), senders_(std::move(senders)), readiness_(readiness), log_(log) {
+                                     std::shared_ptr<BodyMemory> uploads, Log& log)
+    : listener_(std::move(listener)),
+      senders_(std::move(senders)),
+      readiness_(readiness),
+      uploads_(std::move(uploads)),
+      log_(log) {
   state_.transport = "http";
   state_.alert = "not_listening";
 }
@@ -74,21 +79,34 @@ void HttpRequestServer::run() {
   for (bool stopping = false; !stopping;) {
     if (!server) server = listen();
     send_early_replies();
+    return_freed_memory();
     std::unique_lock lock(mutex_);
     stopping = stop_requested_.wait_for(lock, server ? kEarlyReplyScan : kListenRetry, [this] { return stopping_; });
   }
+}
+
+// Uploads and bundles are allocated in the arenas of different threads, so neither reuses what the other has freed.
+void HttpRequestServer::return_freed_memory() {
+  constexpr std::size_t kWorthReturning = std::size_t{12} << 20;
+  const std::size_t used = uploads_->received + uploads_->expanded;
+  peak_bytes_ = std::max(peak_bytes_, used);
+  if (peak_bytes_ - used < kWorthReturning) return;
+  peak_bytes_ = used;
+  (void)::malloc_trim(0);
 }
 
 std::unique_ptr<HttpServer> HttpRequestServer::listen() {
   ServerOptions options{listener_.address, listener_.tls_cert, listener_.tls_key};
   options.max_connections = affordable_connections();
   options.max_body_bytes = kMaxHttpMessageBytes;
-  options.max_buffered_bytes = kMostUploadBytes;
+  options.max_buffered_bytes = kBundleAndUploadBytes;
   options.timeout = std::chrono::seconds(60);
   options.min_bytes_per_second = 64;  // several connections may share 1 KiB/s
-  options.displacement = {kMaxHttpRequests};
+  options.displacement = {.uploads_per_client = kMaxHttpRequests,
+                          .bytes_when_short = kBundleAndUploadBytes - kGatewayMemoryBytes};
   options.handler_drops_body = true;
   ServerHandlers handlers;
+  handlers.memory = uploads_;
   handlers.screen = [this](const ServerRequest& request, ServerClient& client) { return screen(request, client); };
   handlers.handle = [this](const ServerRequest& request, Respond respond) { receive(request, std::move(respond)); };
   auto server = HttpServer::start(options, std::move(handlers));

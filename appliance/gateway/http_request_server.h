@@ -20,7 +20,8 @@ namespace holdfast {
 class HttpRequestServer final : public RequestServer {
  public:
   // `readiness` and `log` outlive it.
-  HttpRequestServer(GatewayListener listener, SenderCheck senders, const GatewayReadiness& readiness, Log& log);
+  HttpRequestServer(GatewayListener listener, SenderCheck senders, const GatewayReadiness& readiness,
+                    std::shared_ptr<BodyMemory> uploads, Log& log);
   ~HttpRequestServer() override;
 
   void start(Handler handler) override;
@@ -40,6 +41,7 @@ class HttpRequestServer final : public RequestServer {
   void run();
   std::unique_ptr<HttpServer> listen();
   void send_early_replies();
+  void return_freed_memory();
   std::optional<ServerResponse> screen(const ServerRequest& request, ServerClient& client) const;
   void receive(const ServerRequest& request, Respond respond);
   void respond_to(std::uint64_t request, const Bytes& payload);
@@ -47,8 +49,10 @@ class HttpRequestServer final : public RequestServer {
   const GatewayListener listener_;
   const SenderCheck senders_;
   const GatewayReadiness& readiness_;
+  const std::shared_ptr<BodyMemory> uploads_;  // shared with the MemoryBudget
   Log& log_;
   Handler handler_;
+  std::size_t peak_bytes_ = 0;  // of `uploads_`, since memory was last returned
 
   mutable std::mutex mutex_;
   std::condition_variable stop_requested_, finished_;

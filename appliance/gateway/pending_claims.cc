@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <map>
+#include <set>
 #include <sstream>
 #include <tuple>
 
@@ -17,6 +18,8 @@ namespace {
 
 constexpr std::size_t kMaxClaimsFileBytes = std::size_t{2} << 20;
 constexpr const char *kTokenClaimsFile = "/claims-with-token", *kPlainClaimsFile = "/claims";
+constexpr const char* kListedClaimsFile = "/claims-listed";
+constexpr std::size_t kMostListedClaims = kMostTokenClaims + kMostPlainClaims;
 
 struct StoredClaim {
   PublicKey key;
@@ -119,8 +122,24 @@ Result<void> PendingClaims::add(std::span<const Claim> claims, const DeviceTable
                                             kMostTokenClaims)};
 }
 
+Result<void> PendingClaims::note_listed(std::span<const PendingClaim> claims, const DeviceTable& enrolled) const {
+  if (claims.empty()) return {};
+  std::set<PublicKey> shown;
+  StoredClaims latest;
+  latest.reserve(claims.size());
+  for (const PendingClaim& claim : claims) {
+    shown.insert(claim.key);
+    latest.push_back({claim.key, claim.listed_site.empty() ? claim.site : claim.listed_site, now().count(), ""});
+  }
+  return change_claims_file(state_dir_ + kListedClaimsFile, enrolled, now(), [&](StoredClaims& list) {
+    std::erase_if(list, [&](const StoredClaim& claim) { return shown.contains(claim.key); });
+    list.insert(list.end(), latest.begin(), latest.end());
+    if (list.size() > kMostListedClaims) list.erase(list.begin(), list.end() - kMostListedClaims);
+  });
+}
+
 Result<void> PendingClaims::forget(const DeviceTable& enrolled) const {
-  for (const char* name : {kTokenClaimsFile, kPlainClaimsFile}) {
+  for (const char* name : {kTokenClaimsFile, kPlainClaimsFile, kListedClaimsFile}) {
     const std::string path = state_dir_ + name;
     if (::access(path.c_str(), F_OK) == 0) HOLDFAST_TRY(change_claims_file(path, enrolled, now(), [](auto&) {}));
   }
@@ -142,6 +161,12 @@ Result<std::vector<PendingClaim>> PendingClaims::read(const DeviceTable& enrolle
                             name == names.end() ? "" : name->second,
                             tokens->removed.contains(stored.key.fingerprint())};
     }
+  }
+  const auto listed = read_state_file(state_dir_ + kListedClaimsFile, kMaxClaimsFileBytes);
+  if (!listed) return listed.error();
+  for (const StoredClaim& stored : parse_stored_claims(*listed, enrolled, now())) {
+    const auto claim = by_key.find(stored.key);
+    if (claim != by_key.end() && claim->second.site != stored.site) claim->second.listed_site = stored.site;
   }
   std::vector<PendingClaim> claims;
   claims.reserve(by_key.size());

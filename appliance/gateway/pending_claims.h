@@ -30,6 +30,7 @@ struct PendingClaim {
   std::chrono::seconds first_seen{0};  // since 1970
   std::string token{};                 // the name of the token that authenticates it, unless that is revoked
   bool was_removed = false;            // by `holdfast gateway remove`
+  std::string listed_site{};           // the one that `holdfast gateway pending` first showed, if it was another
 };
 
 class PendingClaims {
@@ -39,6 +40,8 @@ class PendingClaims {
 
   // Skips enrolled keys. Writes a list only if it changes. `full` if a claim with a token was dropped.
   Result<void> add(std::span<const Claim> claims, const DeviceTable& enrolled) const;
+  // An operator has seen these. Their sites are kept in a file that no claimant can change.
+  Result<void> note_listed(std::span<const PendingClaim> claims, const DeviceTable& enrolled) const;
   // Deletes the claims of enrolled keys.
   Result<void> forget(const DeviceTable& enrolled) const;
   // One for each key that is not enrolled, ordered by site.

@@ -10,9 +10,11 @@
 namespace holdfast {
 
 RequestServers::RequestServers(const GatewayConfig& config, const SenderCheck& senders,
-                               const GatewayReadiness& readiness, const RequestServer::Handler& handler, Log& log) {
+                               const GatewayReadiness& readiness, const std::shared_ptr<BodyMemory>& uploads,
+                               const RequestServer::Handler& handler, Log& log) {
   if (config.nats) owned_.push_back(std::make_unique<NatsRequestServer>(*config.nats, config.subject, readiness, log));
-  if (config.listener) owned_.push_back(std::make_unique<HttpRequestServer>(*config.listener, senders, readiness, log));
+  if (config.listener)
+    owned_.push_back(std::make_unique<HttpRequestServer>(*config.listener, senders, readiness, uploads, log));
   servers_.reserve(owned_.size());
   for (const auto& server : owned_) servers_.push_back(server.get());
   for (std::size_t index = 0; index < servers_.size(); ++index) {

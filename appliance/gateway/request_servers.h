@@ -10,6 +10,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/gateway/gateway_readiness.h"
 #include "appliance/gateway/request_server.h"
+#include "appliance/http/http_server.h"
 
 namespace holdfast {
 
@@ -17,7 +18,7 @@ class RequestServers {
  public:
   // Starts each transport that is configured. `readiness` and `log` outlive it.
   RequestServers(const GatewayConfig& config, const SenderCheck& senders, const GatewayReadiness& readiness,
-                 const RequestServer::Handler& handler, Log& log);
+                 const std::shared_ptr<BodyMemory>& uploads, const RequestServer::Handler& handler, Log& log);
 
   void reply(std::uint64_t request, Bytes payload);
   void set_early_reply(std::uint64_t request, const RequestServer::EarlyReply& make);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "appliance/fleet/alert_phrases.h"
 #include "forwarder/delivery/forwarder_status.h"
 #include "spool/record/subject.h"
 
@@ -263,8 +264,9 @@ std::string StickDelivery::returned_text(const Delivered& delivered, std::size_t
     if ((*target.code == '\0' || target.code == state) && is_routed_to(config_, record, target.name))
       targets += (targets.empty() ? " by target " : ", ") + target.name;
   }
-  const bool adds_detail = !outcome.detail.empty() && !outcome.detail.starts_with("at the gateway's target ");
-  return fmt::format("not accepted{}{}: {}", targets, adds_detail ? " (" + outcome.detail + ')' : "", code_text(state));
+  const std::string detail = detail_beyond_code(state, outcome.detail);
+  const bool adds_detail = !detail.empty() && !detail.starts_with("at the gateway's target ");
+  return fmt::format("not accepted{}{}: {}", targets, adds_detail ? " (" + detail + ')' : "", code_text(state));
 }
 
 void StickDelivery::report_outcome(const Delivered& delivered, std::size_t place) {

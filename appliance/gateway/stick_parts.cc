@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "appliance/carry/carried_lists.h"
+#include "appliance/fleet/alert_phrases.h"
 #include "appliance/gateway/earlier_outcomes.h"
 #include "forwarder/settings/quantity.h"
 
@@ -102,11 +103,11 @@ PartAnswer PartUnloader::conclude(const Received& received) {
 }
 
 void PartUnloader::report_hold(const AuthenticPart& request, const Outcome& outcome) {
+  const std::string detail = detail_beyond_code(outcome.state, outcome.detail);
   report_.count("returned_records");
   report_.add(CarrySeverity::temporary, outcome.state,
               fmt::format("from device {} not accepted in parts ({}): {}", request.sender.device.site,
-                          outcome.detail.empty() ? "subject: " + request.part.offer.subject : outcome.detail,
-                          code_text(outcome.state)),
+                          detail.empty() ? "subject: " + request.part.offer.subject : detail, code_text(outcome.state)),
               1, "record");
 }
 

@@ -145,6 +145,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   bool may_grow(const Connection& connection) const;
   void displace_most_silent();
   void displace_slow_uploads();
+  bool displace_oldest_upload(Nanoseconds began_before);
+  void yield_to_handler();
 
   using Outgoing = std::pair<std::weak_ptr<Connection>, ServerResponse>;
   std::mutex outbox_mutex_;
@@ -179,7 +181,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool is_surplus() const { return surplus_; }
   bool awaits_memory() const { return phase_ == Phase::awaiting_memory; }
   bool is_uploading() const { return phase_ == Phase::body || phase_ == Phase::awaiting_memory; }
-  bool awaits_response() const { return phase_ == Phase::handling || phase_ == Phase::writing; }
+  bool is_handled() const { return phase_ == Phase::handling; }
   const ServerClient& client() const { return client_; }
   Nanoseconds heard_at() const { return heard_at_; }
   Nanoseconds request_began() const { return request_began_; }
@@ -231,7 +233,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   }
 
   void stop() {
-    if (!awaits_response()) return close();
+    if (phase_ != Phase::handling && phase_ != Phase::writing) return close();
     deadline_ = Progress::now() + kStopTime;
   }
 
@@ -494,6 +496,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
 
   void respond(const ServerResponse& response) {
     parser_.reset();
+    heard_at_ = Progress::now();  // the client's silence counts from here
     keep_alive_ = keep_alive_ && !server_.stopping();
     enter(Phase::writing, server_.stopping() ? kStopTime
                                              : options_.timeout + std::chrono::seconds(response.body.size() /
@@ -676,6 +679,8 @@ void HttpServer::State::schedule_sweep() {
     const Nanoseconds now = Progress::now();
     for (const auto& connection : std::vector(connections_.begin(), connections_.end()))
       connection->check_deadline(now);
+    yield_to_handler();
+    release(0);  // the handler may have freed memory
     displace_slow_uploads();
     if (!connections_.empty()) schedule_sweep();
     accept();
@@ -692,7 +697,7 @@ void HttpServer::State::reserve(const std::shared_ptr<Connection>& connection) {
 void HttpServer::State::displace_most_silent() {
   std::shared_ptr<Connection> chosen;
   for (const auto& connection : connections_) {
-    if (connection->awaits_response() || connection->is_surplus()) continue;
+    if (connection->is_handled() || connection->is_surplus()) continue;
     if (!chosen || connection->heard_at() < chosen->heard_at()) chosen = connection;
   }
   if (chosen) chosen->displace();
@@ -722,16 +727,28 @@ void HttpServer::State::displace_slow_uploads() {
       if (const auto waiter = weak.lock(); waiter && waiter->awaits_memory())
         limit = std::max(limit, waiter->request_began());
     }
-    limit = std::min(limit, Progress::now() - options.displacement->slow_upload);
-    std::shared_ptr<Connection> oldest;
-    for (const auto& connection : connections_) {
-      if (!connection->is_uploading() || connection->reserved_bytes() == 0 || connection->request_began() >= limit)
-        continue;
-      oldest = connection;
-      limit = connection->request_began();
-    }
-    if (!oldest) return;
-    oldest->displace();
+    if (!displace_oldest_upload(std::min(limit, Progress::now() - options.displacement->slow_upload))) return;
+  }
+}
+
+// Returns false if none that holds memory began before that time.
+bool HttpServer::State::displace_oldest_upload(Nanoseconds began_before) {
+  std::shared_ptr<Connection> oldest;
+  for (const auto& connection : connections_) {
+    if (!connection->is_uploading() || connection->reserved_bytes() == 0 || connection->request_began() >= began_before)
+      continue;
+    oldest = connection;
+    began_before = connection->request_began();
+  }
+  if (oldest) oldest->displace();
+  return oldest != nullptr;
+}
+
+void HttpServer::State::yield_to_handler() {
+  if (!options.displacement || !handlers.memory->is_short.exchange(false)) return;
+  const Displacement& rules = *options.displacement;
+  while (handlers.memory->received > rules.bytes_when_short) {
+    if (!displace_oldest_upload(Progress::now() - rules.slow_upload)) return;
   }
 }
 

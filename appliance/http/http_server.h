@@ -6,6 +6,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -18,12 +19,15 @@
 namespace holdfast {
 
 // For a server that strangers can reach: clients that are slow or silent make way for others, instead of blocking them.
-// At max_connections, a new connection ends the one that has been silent for longest, unless that awaits its response.
+// At max_connections, a new connection ends the one that has been silent for longest, unless the handler has its
+// request.
 struct Displacement {
   // Unfinished bodies of one ServerClient::name. A further one ends the most silent from the busiest address.
   std::size_t uploads_per_client = 1;
   // A body that does not fit max_buffered_bytes ends the oldest one before it that has taken longer than this.
   Nanoseconds slow_upload = std::chrono::seconds(3);
+  // When the handler is short of memory, such bodies are ended until the rest hold no more than this.
+  std::size_t bytes_when_short = SIZE_MAX;
 };
 
 struct ServerOptions {
@@ -50,6 +54,7 @@ using Respond = std::function<void(ServerResponse)>;
 struct BodyMemory {
   std::atomic<std::size_t> received = 0;  // set by the server
   std::atomic<std::size_t> expanded = 0;  // set by the handler, which lowers it before it responds
+  std::atomic<bool> is_short = false;     // set by the handler; see Displacement
 };
 
 struct ServerClient {

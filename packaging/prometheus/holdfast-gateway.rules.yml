@@ -1,5 +1,6 @@
-# Prometheus alert rules for a holdfast gateway and its fleet. All gateways of a hub report the same fleet, so the
-# fleet's rules take the maximum over them. Adjust HoldfastDeviceBacklogOld to the longest outage that you expect.
+# Prometheus alert rules for a holdfast gateway and its fleet. Several gateways must share the fleet view
+# (docs/fleet.md); the fleet's rules take the maximum over them.
+# Adjust HoldfastDeviceBacklogOld to the longest outage that you expect.
 groups:
   - name: holdfast-gateway
     rules:

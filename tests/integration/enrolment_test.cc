@@ -95,6 +95,7 @@ TEST_P(EnrolmentCommands, UnknownDevice_IsAcceptedByFingerprint_AndRevoked_While
   EXPECT_EQ(claim["site"].text(), "truck-07");
   EXPECT_CONTAINS(created, "fingerprint " + fingerprint);
   expect_status("holdfast gateway accept " + fingerprint);
+  EXPECT_CONTAINS(shell.run("holdfast status -c hub/gateway.toml").out, "1 device asking to be enrolled");
   shell.ok("printf 1 | holdfast send telemetry.a -c box/holdfast.toml");
   EXPECT_CONTAINS(shell.ok("holdfast gateway accept --all --subjects '>'"), "Added 0 devices");
 
@@ -105,6 +106,7 @@ TEST_P(EnrolmentCommands, UnknownDevice_IsAcceptedByFingerprint_AndRevoked_While
   expect_status("allows truck-07 only the subjects telemetry.> alarm.*");
 
   shell.ok("holdfast gateway remove truck-07");
+  EXPECT_TRUE(has_pending(shell, 1));
   const ProgramAnswer renamed = shell.run("holdfast gateway add box/device.key.pub truck-08 '>'");
   EXPECT_EQ(renamed.code, 0) << renamed.err;
   expect_status("key for the site truck-07");

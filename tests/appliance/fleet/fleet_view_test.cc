@@ -13,6 +13,7 @@
 #include <regex>
 #include <set>
 
+#include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/contact_queue.h"
 #include "appliance/fleet/fleet_file.h"
 #include "appliance/fleet/fleet_reader.h"
@@ -241,7 +242,7 @@ TEST_F(FleetViews, WorstComeFirst_AndADeviceIsLateByItsOwnAnnouncement) {
   EXPECT_EQ(metric_value(metrics, "holdfast_fleet_devices{state=\"late\"}"), 2);
   const std::string labels = fmt::format("{{fingerprint=\"{}\",site=\"later\"}}", view.rows[0].fingerprint);
   EXPECT_EQ(metric_value(metrics, "holdfast_fleet_device_contact_age_seconds" + labels), 3 * 3600);
-  const std::string manual = file_text(source_dir() + "/docs/fleet.md");
+  const std::string manual = file_text(source_dir() + "/docs/fleet-reference.md");
   const std::regex family("# TYPE (\\w+)");
   for (std::sregex_iterator name(metrics.begin(), metrics.end(), family); name != std::sregex_iterator(); ++name)
     EXPECT_NE(manual.find((*name)[1].str() + '`'), std::string::npos) << (*name)[1];
@@ -399,6 +400,29 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   EXPECT_LT(gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details).size(), 50U << 10);
 }
 
+TEST_F(FleetViews, GatewayPage_WaitsForATarget_OnlyIfOneFails) {
+  GatewayStatus status;
+  status.requests.receiving = true;
+  const auto has = [&](const char* text) {
+    return gateway_page("hub", status, make_fleet_view(members, entries, kNoon), {}).find(text) != std::string::npos;
+  };
+  status.alerts.push_back({"unreachable", "out", "no connection", "", Health::waiting});
+  EXPECT_TRUE(has("Waiting for a target</h1>"));
+  status.alerts.clear();
+  const FleetMember truck = enrol("truck");
+  FleetContact refusal{truck.site, kNoon - 1s};
+  refusal.refused = "gateway_busy";
+  apply_fleet_value(entries, fleet_key(truck.key.fingerprint(), refusal), fleet_value(refusal));
+  EXPECT_TRUE(has("Waiting</h1>"));
+}
+
+TEST(AlertPhrases, Detail_DoesNotRepeatTheTextOfItsCode) {
+  const std::string text(code_text("server_error"));
+  EXPECT_EQ(detail_beyond_code("server_error", "HTTP 503, " + text), "HTTP 503");
+  EXPECT_EQ(detail_beyond_code("server_error", text), "");
+  EXPECT_EQ(detail_beyond_code("no_such_code", "a, b: c"), "a, b: c");
+}
+
 TEST(RefusalLog, UnknownKeys_DoNotDisplaceEnrolledDevices) {
   Log log{LogLevel::error, LogFormat::text};
   RefusalLog refusals(log);
@@ -440,8 +464,12 @@ class FleetUpdates : public testing::Test {
   void conclude(std::string_view subject, std::size_t count, std::string_view code = "", std::uint64_t sequence = 1) {
     keep(updater->outcomes(event(), std::vector(count, FleetOutcome{subject, sequence, code})));
   }
-  void refuse(const char* code, bool authentic) { keep(updater->refusal(event(), code, authentic)); }
-  FleetRow row() const { return make_fleet_view({&device, 1}, entries, now).rows.at(0); }
+  void refuse(const char* code, bool authentic, std::string_view unknown_key = {}) {
+    keep(updater->refusal(event(), code, authentic, unknown_key));
+  }
+  FleetView view() const { return make_fleet_view({&device, 1}, entries, now); }
+  bool page_has(const char* text) const { return fleet_section(view()).source().find(text) != std::string::npos; }
+  FleetRow row() const { return view().rows.at(0); }
   std::uint64_t backlog() const { return row().health.value_or(DeviceHealth()).backlog_records; }
 
   const FleetMember device = member(0);
@@ -483,17 +511,77 @@ TEST_F(FleetUpdates, Refusal_IsNoContact_AndEndsWithTheNextOne_EvenAfterARestart
 }
 
 TEST_F(FleetUpdates, ForgedRefusals_CostFewWrites_AndDoNotHideContacts) {
-  contact(health_of(0));
   for (int round = 0; round < 1000; ++round) {
     refuse(round % 2 == 0 ? "bundle_altered" : "gateway_key_unknown", false);
     if (round == 0) {
-      EXPECT_EQ(row().refused, Texts{"bundle_altered"});
+      EXPECT_EQ(row().refused, Texts{"bundle_altered"}) << "it has made no contact yet";
     }
     if (round % 10 != 0) continue;
     contact();
     ASSERT_EQ(row().state, FleetState::ok);
   }
   EXPECT_LE(writes, 7U);
+}
+
+TEST_F(FleetUpdates, ForgedRefusals_DoNotMarkADeviceWhoseBundlesArrive) {
+  for (int minute = 0; minute < 60; ++minute, now += 1min) {
+    if (minute % 4 == 0) contact(health_of(0), "aa");
+    refuse("bundle_altered", false);
+    refuse("gateway_key_unknown", false, "bb");
+    ASSERT_EQ(row().state, FleetState::ok) << minute;
+  }
+  for (int time = 0; time < 3; ++time) {
+    now += 3h;
+    refuse("bundle_altered", false);
+    EXPECT_EQ(row().state, FleetState::ok) << "an idle device, and a single message";
+  }
+}
+
+TEST_F(FleetUpdates, UnauthenticRefusal_Counts_IfItLasts_OrTheDevicesKeyWasRemoved) {
+  contact(health_of(0), "aa");
+  for (int minute = 0; minute <= 5; ++minute, now += 1min) refuse("gateway_key_unknown", false, "bb");
+  EXPECT_EQ(row().refused, Texts{"gateway_key_unknown"});
+  contact();
+  EXPECT_EQ(row().state, FleetState::ok);
+  refuse("gateway_key_unknown", false, "aa");
+  EXPECT_EQ(row().refused, Texts{"gateway_key_unknown"});
+}
+
+TEST_F(FleetUpdates, BacklogBytes_FallByWhatWasDelivered_AndTheOldestRecordAges) {
+  DeviceHealth health = stamped(11, 1, 1);
+  health.backlog_bytes = (6U << 20) + 11 * 200;
+  contact(health);
+  keep(updater->outcomes(event(), std::vector(10, FleetOutcome{"reading", 1, "", 100})));
+  EXPECT_TRUE(page_has("1 record (at most 6.0 MiB) was queued")) << fleet_section(view()).source();
+  now += 3h;
+  EXPECT_TRUE(page_has("1 queued, oldest 3 h"));
+  keep(updater->outcomes(event(), std::vector(1, FleetOutcome{"photo", 1, "", 6U << 20, true})));
+  EXPECT_EQ(backlog(), 1U) << "a rejected record may still be queued";
+  keep(updater->outcomes(event(), std::vector(1, FleetOutcome{"photo", 1, "", 6U << 20})));
+  EXPECT_EQ(view().totals.backlog_bytes, 0U);
+
+  health.stamp = ReportStamp{1, 1, 2, 1000};
+  contact(health);
+  keep(updater->outcomes(event(), std::vector(1, FleetOutcome{"photo", 1, "", 6U << 20})));
+  EXPECT_EQ(view().totals.backlog_bytes, 11U * 200);
+}
+
+TEST_F(FleetUpdates, DeviceThatMayUseAnotherGateway_IsUnknown) {
+  contact();
+  EXPECT_EQ(fleet_summary(view().totals), "1 device: 1 unknown") << "its report went elsewhere";
+  DeviceHealth health = health_of(1, 25h, {"target_on_hold"});
+  health.budget_bytes.reset();
+  contact(health);
+  conclude("a", 1, "server_error");
+  EXPECT_EQ(row().refused, Texts{"server_error"});
+  now += 6min;
+  EXPECT_EQ(fleet_state_text(row(), now), "unknown");
+  EXPECT_TRUE(fleet_alerts(view()).empty() && page_has("Backlog unknown") && page_has("another gateway"));
+  EXPECT_EQ(fleet_answer(view())["devices"].list().at(0)["unconfirmed"].list().at(0).text(), "server_error");
+
+  contact(health_of(4000));
+  now += 2h;
+  EXPECT_EQ(row().refused, Texts{"server_error"}) << "a device with a budget retries later";
 }
 
 TEST_F(FleetUpdates, Hold_LastsUntilItsSubjectIsSettled) {

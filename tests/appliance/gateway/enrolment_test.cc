@@ -307,6 +307,23 @@ TEST_F(Enrolment, AcceptAll_TakesOnlyUncontestedClaimsWithAToken) {
   for (const std::uint32_t number : {1, 3, 6, 7, 99}) EXPECT_FALSE(accepts({number})) << number;
 }
 
+TEST_F(Enrolment, SiteThatChangedAfterItWasListed_IsAcceptedOnlyByName) {
+  const EnrolmentToken token = new_token("trucks");
+  const auto list = [&] { EXPECT_TRUE(pending.note_listed(value_of(pending.read(table())), table()).ok()); };
+  note({claim(1, "harmless")});
+  list();
+  std::filesystem::remove(state + "/claims");  // as if a flood had displaced it
+  note({claim(1, "valuable", &token)});
+  list();
+  const std::vector<PendingClaim> claims = value_of(pending.read(table()));
+  EXPECT_EQ(doubts_about_claims(claims, table()), Words{"site was harmless"});
+  DevicesFile file = value_of(DevicesFile::lock(devices));
+  const Words names{numbered_key(1).fingerprint()};
+  EXPECT_EQ(accept_token_claims(claims, {{">"}}, file).skipped.size(), 1U);
+  EXPECT_FALSE(accept_named_claims(claims, names, {{">"}}, file).ok());
+  EXPECT_TRUE(accept_named_claims(claims, names, {{">"}, "valuable"}, file).ok());
+}
+
 TEST_F(Enrolment, Flood_CostsFewWrites_AndDoesNotDelayAClaimWithAToken) {
   const EnrolmentToken token = new_token("trucks");
   const auto authenticator = value_of(Authenticator::create({directory / "office.key"}, devices));
@@ -428,6 +445,9 @@ TEST_F(Enrolment, UnknownDevice_SendsFewClaims_AndFewerToAnOldGateway) {
     replace_file(directory / kEnrolmentTokenFile, "typo");
     EXPECT_TRUE(has(fail_with("device_unknown"), "token is not used"));
     EXPECT_EQ(link.sent, before + 1);
+    sender.note_enrolled();
+    fail_with("device_unknown");
+    EXPECT_EQ(link.sent, before + 2) << "it has been removed";
     std::filesystem::remove(directory / kEnrolmentTokenFile);
   }
 }

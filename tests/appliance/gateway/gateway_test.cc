@@ -830,6 +830,18 @@ TEST(GatewayMemory, DeviceWithALargeBundle_HasABoundedReserveForSmallOnes) {
   EXPECT_TRUE(leases.back().resize(1024));
 }
 
+TEST(GatewayMemory, BundlesAndUploads_HaveACommonLimit) {
+  const auto uploads = std::make_shared<BodyMemory>();
+  MemoryBudget budget(kGatewayMemoryBytes, uploads);
+  EXPECT_EQ(uploads->expanded, kLeastBundleBytes);
+  uploads->received = kBundleAndUploadBytes - kLeastBundleBytes;
+  MemoryBudget::Lease lease(budget, KeyId{1});
+  EXPECT_EQ(lease.limit(), kLeastBundleBytes);
+  uploads->received = kBundleAndUploadBytes - kGatewayMemoryBytes;
+  ASSERT_TRUE(lease.resize(kGatewayMemoryBytes));
+  EXPECT_EQ(uploads->received + uploads->expanded, kBundleAndUploadBytes);
+}
+
 TEST(GatewayQueue, DevicesTakeTurns_InTheirOwnOrder) {
   BundleQueue queue;
   for (const std::uint64_t request : {11, 12, 13, 21})

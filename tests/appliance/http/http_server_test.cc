@@ -298,6 +298,33 @@ TEST_F(HttpServerTest, WithDisplacement_AStalledUploadGivesUpItsMemory_AndAHandl
   EXPECT_EQ(prompt.read().status, 201);
 }
 
+TEST_F(HttpServerTest, WithDisplacement_AClientThatDoesNotReadItsResponse_MakesWay) {
+  options_.max_connections = 1;
+  options_.max_body_bytes = 16U << 20;
+  options_.displacement = Displacement();
+  const int port = start();
+  const HttpConnection deaf(port);
+  deaf.send(post_request("/", std::string(options_.max_body_bytes, 'x')));
+  ASSERT_TRUE(eventually([&] { return deaf.has_input(); }));
+  EXPECT_EQ(HttpConnection(port).exchange(post_request("/", "a")).body, "a");
+}
+
+TEST_F(HttpServerTest, WithDisplacement_SlowUploadsYieldToAHandlerThatIsShortOfMemory) {
+  options_.displacement = Displacement{1, 0s, 100'000};
+  const auto memory = std::make_shared<BodyMemory>();
+  const auto answer = [](const ServerRequest&, const Respond& respond) { respond({201}); };
+  server_ = *HttpServer::start(options_, {.handle = answer, .memory = memory});
+  const std::string request = post_request("/", std::string(100'000, 'x'));
+  HttpConnection older(server_->port()), newer(server_->port());
+  older.send(std::string_view(request).substr(0, 90'000));
+  ASSERT_TRUE(eventually([&] { return memory->received == 100'000; }));
+  newer.send(std::string_view(request).substr(0, 90'000));
+  ASSERT_TRUE(eventually([&] { return memory->received == 200'000; }));
+  memory->is_short = true;
+  EXPECT_EQ(older.read().status, 0);
+  EXPECT_EQ(newer.exchange(std::string_view(request).substr(90'000)).status, 201);
+}
+
 TEST_F(HttpServerTest, SlowClients_AreCutOff_ButASlowHandlerIsNot) {
   options_.timeout = 1s;
   const int port = start();
