@@ -10,6 +10,8 @@ namespace {
 
 constexpr std::size_t kBatchBytes = 1U << 20;  // of payloads: what is sent again when a request is lost
 constexpr auto kSlowRequest = std::chrono::seconds(3);
+// So long an urgent record waits for a connection in use, on a link that is too full for a handshake (D2).
+constexpr auto kLongestAnswerGap = std::chrono::seconds(12);
 // Refusals in a row that pause a call. On a free link it is `in_flight`, within these bounds.
 constexpr std::size_t kMeteredRefusals = 2, kFewestRefusals = 4, kMostRefusals = 32;
 // Halving stops once the rejected requests add up to so many times the batch. That isolates one or two records.
@@ -65,7 +67,7 @@ void RequestLoop::ended(std::size_t tag, const HttpResponse& response) {
   if (answered) {
     ++answers_;
     const Time now = std::chrono::steady_clock::now();
-    next_answer_by_ = now + 2 * std::min<Time::duration>(now - open.began, kSlowRequest);
+    next_answer_by_ = now + std::min<Time::duration>(2 * (now - open.began), kLongestAnswerGap);
     no_contact_.reset();
     judge(open.places, response);
   } else {
