@@ -9,6 +9,7 @@ constexpr Nanoseconds kIdleBeforeDisconnect = std::chrono::seconds(2);  // bridg
 // A link that flaps must not cause a paid connection attempt each time.
 constexpr Nanoseconds kStableAfter = std::chrono::seconds(30), kBackoffEndsEvery = std::chrono::minutes(10);
 constexpr std::int64_t kRetrySharesKeptFromTransfers = 2;
+constexpr std::int64_t kBytesPerOverheadByte = 8;  // of parts on the link
 
 }  // namespace
 
@@ -44,23 +45,25 @@ bool LinkGate::backoff_ends(bool returned, Nanoseconds now) {
 }
 
 // A transfer that cannot finish in this period leaves a fifth of the budget to the records that come later.
-std::size_t LinkGate::least_to_continue(std::size_t bytes, std::size_t left, bool urgent) const {
+std::int64_t LinkGate::spare_after_part(std::size_t bytes, std::size_t left, bool urgent) const {
   const auto share = urgent ? std::nullopt : retry_share();
-  const auto kept = static_cast<std::uint64_t>(share ? kRetrySharesKeptFromTransfers * share->bytes : 0);
-  return static_cast<std::size_t>(std::min<std::uint64_t>(left, bytes + kept));
+  const auto rest = static_cast<std::int64_t>(left - std::min(left, bytes));
+  return std::min(rest + rest / kBytesPerOverheadByte, share ? kRetrySharesKeptFromTransfers * share->bytes : 0);
 }
 
 BudgetFit LinkGate::fit(std::size_t bytes, bool urgent) const {
   if (!is_metered()) return BudgetFit::fits;
-  return link_->fit(goes_in_parts(bytes) ? least_to_continue(kLargeRecordBytes, bytes, urgent) : bytes, urgent);
+  if (!goes_in_parts(bytes)) return link_->fit(bytes, urgent);
+  return link_->fit(std::min(bytes, kLargeRecordBytes), urgent, spare_after_part(kLargeRecordBytes, bytes, urgent));
 }
 
 bool LinkGate::fits_part(std::size_t bytes, std::size_t left, bool urgent) const {
-  return !is_metered() || link_->fit(least_to_continue(bytes, left, urgent), urgent) == BudgetFit::fits;
+  return !is_metered() ||
+         link_->fit(std::min(bytes, left), urgent, spare_after_part(bytes, left, urgent)) == BudgetFit::fits;
 }
 
 std::int64_t LinkGate::needed(std::size_t bytes) const {
-  return whole_cost(goes_in_parts(bytes) ? least_to_continue(kLargeRecordBytes, bytes, false) : bytes);
+  return cost(bytes) + (goes_in_parts(bytes) ? spare_after_part(kLargeRecordBytes, bytes, false) : 0);
 }
 
 void LinkGate::close_if_idle() {

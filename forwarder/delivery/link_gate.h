@@ -63,7 +63,7 @@ class LinkGate {
   std::int64_t whole_cost(std::size_t bytes) const {
     return link_ ? link_->cost(bytes) : static_cast<std::int64_t>(bytes);
   }
-  std::size_t least_to_continue(std::size_t bytes, std::size_t left, bool urgent) const;
+  std::int64_t spare_after_part(std::size_t bytes, std::size_t left, bool urgent) const;
   bool backoff_ends(bool returned, Nanoseconds now);
   void disconnect();
 

@@ -202,12 +202,12 @@ void TargetLink::forget_responses() {
   response_bytes_ = 0;
 }
 
-BudgetFit TargetLink::fit(std::size_t bytes, bool urgent) {
+BudgetFit TargetLink::fit(std::size_t bytes, bool urgent, std::int64_t spare) {
   const std::lock_guard lock(mutex_);
   if (current_ == nullptr) return BudgetFit::not_now;
-  const BudgetFit fit = current_->fit({estimate_.of(bytes), urgent});
+  const BudgetFit fit = current_->fit({estimate_.of(bytes) + spare, urgent});
   if (fit != BudgetFit::fits || response_bytes_ == 0) return fit;
-  return current_->fit({cost_locked(bytes, urgent), urgent}) == BudgetFit::fits ? fit : BudgetFit::not_now;
+  return current_->fit({cost_locked(bytes, urgent) + spare, urgent}) == BudgetFit::fits ? fit : BudgetFit::not_now;
 }
 
 std::optional<Nanoseconds> TargetLink::admit(const DueRecord& record, bool at_once) {

@@ -44,8 +44,8 @@ class TargetLink : public ConnectObserver {
   // Whether, since use(), the target was refused every connection that it tried, or monitor() ended all that it had.
   bool denied_connection() const;
 
-  // For a record of this stored size.
-  BudgetFit fit(std::size_t bytes, bool urgent);
+  // For a record of this stored size. `spare` bytes of the budget must remain after it.
+  BudgetFit fit(std::size_t bytes, bool urgent, std::int64_t spare = 0);
   std::int64_t cost(std::size_t bytes) const;
   // Large responses to failed records make further ones cost more, until one is accepted or this is called.
   void forget_responses();

@@ -1,5 +1,5 @@
-// Checks the rules of forwarder/delivery/RULES.md for one target. send_checks.cc judges what is sent, and
-// wait_checks.cc how long records wait.
+// Checks the rules of forwarder/delivery/RULES.md for one target. send_checks.cc judges what is sent,
+// wait_checks.cc how long records wait, and transfer_checks.cc the records that go in parts.
 #pragma once
 
 #include "forwarder/delivery/forwarder_status.h"
@@ -49,6 +49,11 @@ class Checks {
   // The upstream accepts the record. Returns whether it is new there.
   bool store(const Record& record);
   void ended(const Transfer& transfer, const std::optional<Outcome>& outcome);
+  // For records that go in parts.
+  std::size_t missing_bytes(const Record& record);
+  void part_sent(const Transfer& part);
+  void part_arrived(const Transfer& part);
+  void paused(const Transfer& transfer);
   // The link or the whole target has failed.
   void total_failure();
   void call_ended();
@@ -80,6 +85,7 @@ class Checks {
   void check_retry(const Record& record);
   void check_retry_share(const Transfer& transfer);
   void check_memory();
+  void leave_flight(const Record& record);
 
   bool is_metered() const;
   bool waits_for_rate() const;
@@ -106,6 +112,9 @@ class Checks {
   Nanoseconds record_ahead_{0};  // what the urgent record may wait for one other
   bool was_within_hours_ = false, link_was_down_ = false;
   Nanoseconds alerts_read_at_{-1h};
+  Nanoseconds call_began_{0};
+  const Record* behind_transfer_ = nullptr;  // a small record that has waited while parts were sent
+  Nanoseconds behind_transfer_since_{0};
 };
 
 }  // namespace holdfast::sim

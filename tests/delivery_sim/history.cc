@@ -8,6 +8,7 @@ namespace {
 constexpr int kSurveyedPerSubject = 8;      // bounds the simulator's time; looking at fewer only finds less
 constexpr double kCostMargin = 1.25;        // the uplink's estimate moves while it learns
 constexpr double kMostUnrefunded = 256e3;   // bytes
+constexpr double kLeastPartCost = 32e3;     // with a margin for the uplink's estimate
 constexpr double kWastedBudgetShare = 0.5;  // beyond this, a budget was not "spent on deliveries"
 
 void keep_older(const Record*& kept, const Record& record) {
@@ -47,6 +48,13 @@ void History::note_accepted(const Record& record) {
 void History::note_total_failure() {
   failing = failing_totally = unanswered = true;
   failed_at = world.now();
+}
+
+void History::note_part(const Transfer& part) {
+  RecordHistory& seen = of(*part.record);
+  seen.in_cache += part.granted;
+  if (seen.rejections == 0) seen.debt = {};
+  unanswered = false;
 }
 
 void History::note_failure(const Transfer& transfer, const std::optional<Outcome>& outcome) {
@@ -97,7 +105,10 @@ bool History::fits_budget(const Record& record) const {
   const UplinkStatus& status = world.uplink;
   if (status.needs_clock && !record.urgent()) return false;  // the allowance is too small to promise anything
   if (!status.budget) return true;
-  double needed = cost(record) + 2 * kConnectionBytes;
+  double needed = cost(record);
+  if (setup.goes_in_parts(record.bytes))
+    needed = std::min(needed, kLeastPartCost + kKeptFromTransfers * static_cast<double>(status.budget->bytes));
+  needed += 2 * kConnectionBytes;
   for (const Fault& fault : world.scenario.faults) needed += fault.response_bytes;  // it may expect one more
   for (const Amount& amount : world.in_flight) {
     if (amount.records > 0) needed += static_cast<double>(uplink->estimate(amount.bytes, amount.records));

@@ -6,6 +6,8 @@
 
 namespace holdfast::sim {
 
+inline constexpr double kKeptFromTransfers = 0.2;  // of the budget (D9)
+
 struct RecordHistory {
   bool stored = false;  // upstream
   bool sent = false;    // it was given to a connection
@@ -15,6 +17,7 @@ struct RecordHistory {
   int rejections = 0;
   std::uint64_t accepted_before_rejection = 0;  // other records, at the first rejection
   bool rejection_proven = false;
+  std::size_t in_cache = 0;  // bytes that have arrived in parts
 
   // Forgotten at a restart or a kick.
   struct Debt {
@@ -62,6 +65,7 @@ struct History {
   void note_accepted(const Record& record);
   void note_failure(const Transfer& transfer, const std::optional<Outcome>& outcome);
   void note_total_failure();
+  void note_part(const Transfer& part);
   void forget_debts();
 
   // What the uplink expects a record to cost, or its true cost if that is more.

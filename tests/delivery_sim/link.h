@@ -11,7 +11,7 @@ namespace holdfast::sim {
 inline constexpr std::size_t kParallelRequests = 8;
 inline constexpr Nanoseconds kResponseTimeout = 20s;
 
-// One attempt of one record.
+// One attempt of one record. If it goes in parts, the sizes are those of its latest message.
 struct Transfer {
   const Record* record = nullptr;
   std::size_t place = 0;
@@ -20,6 +20,7 @@ struct Transfer {
   bool connected = false;                   // it was given to a connection
   bool cut = false;                         // the connection was lost, and not through a record
   const Fault* fault = nullptr;             // that it met upstream
+  std::size_t granted = 0;                  // for a part
 };
 
 // What one target is doing.

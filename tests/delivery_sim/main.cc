@@ -1,5 +1,5 @@
 // The delivery simulator: runs the real forwarder, uplink accounting and alerts on a simulated clock, link and
-// upstream, and checks rules D1 to D8.
+// upstream, and checks rules D1 to D9.
 //
 //   delivery_sim [--seeds A..B] [--rule Dn] [--keep-going]   stops at the first violation, unless it keeps going
 //   delivery_sim --seed N --trace                            prints everything that happens
@@ -18,7 +18,7 @@ namespace holdfast::sim {
 namespace {
 
 constexpr std::size_t kTimelineLines = 25, kSeedsListed = 8;
-constexpr int kRules = 8;
+constexpr int kRules = 9;
 
 struct Arguments {
   std::uint64_t first = 1, last = 1000;

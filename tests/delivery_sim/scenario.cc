@@ -89,6 +89,7 @@ class Generator {
       target.order = chance(0.7) ? Drain::priority : Drain::fifo;
       target.keep_order = chance(0.2);
       target.joins_subjects = target.keep_order && !target.parallel && made_.seed % 3 != 0;
+      target.sends_parts = !target.sends_requests() && made_.seed % 7 < 3;
       if (!target.keep_order && chance(0.15)) target.fresh_share = between(0.1, 0.9);
       target.window = pick({4U, 64U, 1024U, 1024U});
       target.window_bytes = pick({256U << 10, 2U << 20, 16U << 20, 16U << 20});
@@ -282,11 +283,11 @@ std::string Scenario::text() const {
     all += '\n';
   }
   for (const TargetSetup& target : targets)
-    all +=
-        fmt::format("  {}: {}, probe {}, compression {:.2f}, {}, keep_order {}, fresh_share {:.2f}, window {}/{} B\n",
-                    target.name, target.parallel ? "parallel" : "serial", target.has_probe, target.compression,
-                    target.order == Drain::fifo ? "fifo" : "priority", target.keep_order, target.fresh_share,
-                    target.window, target.window_bytes);
+    all += fmt::format(
+        "  {}: {}, parts {}, probe {}, compression {:.2f}, {}, keep_order {}, fresh_share {:.2f}, window {}/{} B\n",
+        target.name, target.parallel ? "parallel" : "serial", target.sends_parts, target.has_probe, target.compression,
+        target.order == Drain::fifo ? "fifo" : "priority", target.keep_order, target.fresh_share, target.window,
+        target.window_bytes);
   return all;
 }
 

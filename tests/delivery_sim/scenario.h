@@ -102,9 +102,11 @@ struct TargetSetup {
   Drain order = Drain::fifo;
   bool keep_order = false;
   bool joins_subjects = false;  // see Target::keep_subjects_in_order
+  bool sends_parts = false;     // of large records, as a gateway target does
   double fresh_share = 0;
   std::size_t window = 0, window_bytes = 0;
 
+  bool goes_in_parts(std::size_t bytes) const { return sends_parts && bytes > std::size_t{32} << 10; }
   bool sends_requests() const { return parallel || joins_subjects; }
 };
 

@@ -92,6 +92,8 @@ void Checks::offered(const Transfer& transfer, std::size_t batch) {
                       kSubjects.at(record.subject), record.bytes, transfer.place, seen.debt.failures);
   if (transfer.place == 0) {
     seen_.first_batch = batch;
+    call_began_ = world_.now();
+    behind_transfer_ = nullptr;
     seen_.call_is_test = seen_.unanswered && seen_.failed_at > seen_.started_at;
     world_.read_uplink();
     observe();
@@ -181,7 +183,7 @@ void Checks::sent(const Transfer& transfer) {
   for (; !unsent.empty() && unsent.front()->sequence <= record.sequence; unsent.pop_front()) {
     const Record& passed = *unsent.front();
     if (seen_.of(passed).sent || !seen_.is_pending(passed)) continue;
-    if (seen_.lane_of(passed).was_troubled_since(passed.at)) continue;
+    if (seen_.lane_of(passed).was_troubled_since(passed.at) || seen_.setup.goes_in_parts(passed.bytes)) continue;
     world_.read_uplink();
     const bool was_deferred =
         is_metered() && passed.large() && (passed.at <= world_.period.began || world_.scenario.loses_clock);
@@ -212,15 +214,19 @@ bool Checks::store(const Record& record) {
   return true;
 }
 
+void Checks::leave_flight(const Record& record) {
+  seen_.of(record).in_flight = false;
+  --world_.in_flight.at(seen_.index).records;
+  world_.in_flight.at(seen_.index).bytes -= record.bytes;
+}
+
 void Checks::ended(const Transfer& transfer, const std::optional<Outcome>& outcome) {
   const Record& record = *transfer.record;
   const Nanoseconds now = world_.now();
   RecordHistory& seen = seen_.of(record);
   world_.journal.note(now, seen_.setup.name, "  #{} {} after {:.0f} B", record.sequence, outcome_text(outcome),
                       transfer.sent);
-  seen.in_flight = false;
-  --world_.in_flight.at(seen_.index).records;
-  world_.in_flight.at(seen_.index).bytes -= record.bytes;
+  leave_flight(record);
   if (record.urgent()) judge_urgent();
   if (record.urgent() || !outcome) urgent_.reset(now);
   if (is_accepted(outcome)) {

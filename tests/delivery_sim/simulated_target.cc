@@ -9,6 +9,8 @@ namespace {
 
 constexpr double kHandshakeBytes = 5000, kFailedConnectBytes = 200, kProbeBytes = 200, kAckBytes = 30;
 constexpr int kHandshakeRoundTrips = 3;
+constexpr double kOfferBytes = 300;
+constexpr std::size_t kLeastPart = std::size_t{4} << 10, kLargestPart = std::size_t{1} << 20;
 constexpr Nanoseconds kConnectTimeout = 10s, kSlowResponse = 8s;
 constexpr Nanoseconds kShortestWait = 20ms;  // on a fast link, many records pass in one step of the simulation
 constexpr Nanoseconds kQuietAfter = 30s;     // without a new record or a response; then grown() is called less often
@@ -105,7 +107,8 @@ Result<void> SimulatedTarget::contact() {
 void SimulatedTarget::take(std::span<const Delivery> window) {
   for (std::size_t place = window_.size(); place < window.size(); ++place) {
     const Record& record = world_.scenario.record(window[place].record->sequence);
-    flow_.sending.push_back({&record, place, world_.now(), wire_size(setup_, record)});
+    const double wire = goes_in_parts(record.bytes) ? kOfferBytes : wire_size(setup_, record);
+    flow_.sending.push_back({&record, place, world_.now(), wire});
     checks_.offered(flow_.sending.back(), window.size());
   }
   window_ = window;
@@ -142,12 +145,61 @@ void SimulatedTarget::transmit(double bytes) {
   }
 }
 
-// The upstream has received the whole record.
+std::size_t SimulatedTarget::part_bytes() const {
+  return std::clamp(static_cast<std::size_t>(world_.link.full_speed()), kLeastPart, kLargestPart);
+}
+
+// One part is on the link at a time, so other records pass between parts.
+void SimulatedTarget::send_part(const Report& report) {
+  const auto is_part = [](const Transfer& transfer) { return transfer.granted > 0; };
+  while (!between_parts_.empty() && std::ranges::none_of(flow_.sending, is_part)) {
+    Transfer next = between_parts_.front();
+    const std::size_t left = checks_.missing_bytes(*next.record);
+    TransferControl::Grant grant{.must_pause = control()->should_pause()};
+    if (!grant.must_pause)
+      grant = control()->admit_part(next.place, kLeastPart, std::clamp(left, kLeastPart, part_bytes()), left);
+    if (grant.bytes == 0 && !grant.must_pause) return;
+    between_parts_.pop_front();
+    if (grant.must_pause) {
+      checks_.paused(next);
+      control()->note_paused(next.place);
+      report(next.place, retry(""));
+      continue;
+    }
+    Record part = *next.record;
+    part.bytes = next.granted = grant.bytes;
+    next.wire = wire_size({}, part);
+    next.offered_at = world_.now();
+    checks_.part_sent(flow_.sending.emplace_back(next));
+  }
+}
+
+// An offer or a part has arrived. A gateway refuses an offer if it knows of a hold, and meets other faults only when it
+// delivers the whole record.
+bool SimulatedTarget::needs_more_parts(Transfer& message) {
+  const Fault* fault = world_.link.fault_for(index_, *message.record);
+  const bool is_held =
+      fault != nullptr && (fault->effect == Effect::refuses_login || fault->effect == Effect::holds_lane);
+  if (message.granted > 0) {
+    if (!is_held) checks_.part_arrived(message);
+    control()->end_part(message.place, std::exchange(message.granted, 0), !is_held);
+    part_has_arrived_ = part_has_arrived_ || !is_held;
+    if (!is_held) message.sent = 0;
+  }
+  if (is_held || checks_.missing_bytes(*message.record) == 0) return false;
+  message.sent = 0;
+  between_parts_.push_front(message);
+  return true;
+}
+
+// The upstream has received a record, or a message about one that goes in parts.
 void SimulatedTarget::arrive(Transfer transfer) {
   const Record& record = *transfer.record;
   if (!has_payload(*window_[transfer.place].record))
     world_.journal.fail(Rule::d1, world_.now(), setup_.name, "#{} was sent without its payload", record.sequence);
-  if (setup_.compression < 1) {
+  if (goes_in_parts(record.bytes)) {
+    if (needs_more_parts(transfer)) return;
+  } else if (setup_.compression < 1) {
     double& ratio = learned_ratio_.at(record.large() ? 1 : 0);
     ratio += (transfer.wire / static_cast<double>(record.bytes) - ratio) / 8;
   }
@@ -232,6 +284,8 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
   bool unreported = false;
   const auto give_up = [&](Transfer transfer) {
     transfer.cut = cut;
+    if (transfer.granted > 0) control()->end_part(transfer.place, transfer.granted, false);
+    if (part_has_arrived_ && goes_in_parts(transfer.record->bytes)) transfer.sent = 0;  // it is not charged (D9)
     const bool requested = setup_.sends_requests() && transfer.sent > 0;
     checks_.ended(transfer, std::nullopt);
     if (requested) return report(transfer.place, retry("no_answer"));
@@ -241,6 +295,7 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
   for (const auto& [at, response] : responses_) give_up(response.transfer);
   for (const Transfer& transfer : std::exchange(passengers_, {})) give_up(transfer);
   for (const Transfer& transfer : flow_.sending) give_up(transfer);
+  for (const Transfer& transfer : std::exchange(between_parts_, {})) give_up(transfer);
   responses_.clear();
   flow_.sending.clear();
   flow_.awaiting = 0;
@@ -250,21 +305,25 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
 
 Result<void> SimulatedTarget::deliver(std::span<const Delivery> window, const Report& report) {
   window_ = {};
+  part_has_arrived_ = false;
   take(window);
   Result<void> result = connect();
   if (!result.ok()) checks_.total_failure();
   Nanoseconds tick = world_.now() + 1s, changed_at = world_.now();
   Sequence next_sequence = world_.spool.next_sequence();
   std::size_t connected = 0;
-  while (result.ok() && is_connected() && !closed_by_upstream_ && flow_.sending.size() + responses_.size() > 0) {
+  const auto is_busy = [&] { return flow_.sending.size() + responses_.size() + between_parts_.size() > 0; };
+  while (result.ok() && is_connected() && !closed_by_upstream_ && is_busy()) {
     for (; connected < window_.size(); ++connected) {
       Transfer& transfer = flow_.sending.at(flow_.sending.size() - (window_.size() - connected));
       transfer.connected = true;
       checks_.sent(transfer);
     }
+    send_part(report);
+    if (!is_busy()) break;
     wait(tick);
     const Nanoseconds now = world_.now();
-    const bool reported = receive(report);
+    const bool reported = receive(report) || !between_parts_.empty();
     if (reported || next_sequence != world_.spool.next_sequence()) changed_at = now;
     if (!reported && now < tick) continue;
     next_sequence = world_.spool.next_sequence();

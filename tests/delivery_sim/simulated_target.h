@@ -3,12 +3,12 @@
 
 #include <map>
 
-#include "forwarder/target.h"
+#include "forwarder/resumable_target.h"
 #include "tests/delivery_sim/checks.h"
 
 namespace holdfast::sim {
 
-class SimulatedTarget : public Target {
+class SimulatedTarget : public ResumableTarget {
  public:
   // `uplink` may be null.
   SimulatedTarget(World& world, std::size_t index, Checks& checks, std::shared_ptr<ConnectObserver> uplink);
@@ -21,6 +21,8 @@ class SimulatedTarget : public Target {
   void disconnect() override { close(); }
   std::size_t wire_bytes(const DueRecord& record) const override;
   bool keep_subjects_in_order() override { return setup_.joins_subjects; }
+  bool goes_in_parts(std::size_t bytes) const override { return setup_.goes_in_parts(bytes); }
+  std::size_t transfer_window() const override { return 4 * part_bytes(); }
 
  private:
   struct Response {
@@ -37,6 +39,9 @@ class SimulatedTarget : public Target {
   double least_left() const;
   void transmit(double bytes);
   void arrive(Transfer transfer);
+  std::size_t part_bytes() const;
+  void send_part(const Report& report);
+  bool needs_more_parts(Transfer& message);
   void wait(Nanoseconds tick);
   bool receive(const Report& report);
   bool follows_a_failure(const Record& record) const;
@@ -54,7 +59,9 @@ class SimulatedTarget : public Target {
   std::span<const Delivery> window_;
   std::multimap<Nanoseconds, Response> responses_;  // by when they come
   std::vector<Transfer> passengers_;                // that have arrived behind a failed record of their subject
-  std::array<double, 2> learned_ratio_{1, 1};       // of small and of large records
+  std::deque<Transfer> between_parts_;
+  bool part_has_arrived_ = false;              // in this call
+  std::array<double, 2> learned_ratio_{1, 1};  // of small and of large records
 };
 
 }  // namespace holdfast::sim
