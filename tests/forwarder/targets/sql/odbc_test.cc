@@ -13,6 +13,13 @@
 #include "tests/forwarder/targets/documented_answers.h"
 #include "tests/forwarder/targets/sql/oracle_scene.h"
 
+#ifdef __SANITIZE_ADDRESS__
+// psqlODBC 13 loses a result object of its own inside SQLExecute. Freeing the statement does not release it.
+extern "C" const char* __lsan_default_suppressions() {
+  return "leak:psqlodbcw.so\n";
+}
+#endif
+
 namespace holdfast {
 namespace {
 
