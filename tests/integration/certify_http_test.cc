@@ -61,7 +61,8 @@ TEST(CertifyHttp, BehindARealServerWithTls_ItIsSafe_AndItsNameIsChecked) {
   options.key = pair.key;
   options.answer = fmt::format("proxy_pass http://127.0.0.1:{};", inbox.stub().port());
   const NginxServer nginx(options);
-  const std::string trust = "tls_ca = \"" + authority.ca() + "\"";
+  // More handshakes at once can outlast the short timeouts on a busy machine.
+  const std::string trust = "in_flight = 4\ntls_ca = \"" + authority.ca() + "\"";
   const auto certify = [&](const std::string& host) {
     const std::string held = fmt::format("https://{}:{}/held", host, nginx.port());
     return Configuration(api(nginx.url(host), held, trust)).certify({"--target", "api"});
