@@ -44,16 +44,18 @@ CarriedParts::Plan CarriedParts::plan(const BundleLoad& load, Sequence sequence,
                                       std::uint64_t size) {
   Plan plan;
   std::vector<ByteRange> covered, ever_written;
-  bool is_first = true;
+  bool is_first = true, trusts_link = sent_by_link_ != nullptr;
   for (const auto& [list, parts] : files_of(load.target, sequence)) {
     plan.number = parts.number + 1;
     // The hub keeps parts by its own key too.
     if (parts.transfer != transfer || list.load.gateway != load.gateway) continue;
     is_first = false;
+    trusts_link = trusts_link && list.resend_in.has_value();
     plan.is_under_way = plan.is_under_way || list.resend_in.has_value();
     std::ranges::copy(list.resend_in ? parts.written : parts.received, std::back_inserter(covered));
     std::ranges::copy(parts.written, std::back_inserter(ever_written));
   }
+  if (trusts_link) std::ranges::copy(sent_by_link_(load.target, sequence, transfer), std::back_inserter(covered));
   plan.to_load = beginning_at(gaps_between(covered, size), ever_written.empty() ? 0 : ever_written.back().end);
   plan.is_new_copy = is_first || gaps_between(ever_written, size).empty();
   return plan;

@@ -3,9 +3,11 @@
 //
 // A part is not loaded again while it is on a stick that is not overdue, or while the hub is known to have it. The
 // answer to a file replaces what was assumed about earlier files, so a lost stick or a lost cache costs a resend.
+// What the link has sent counts only until a file of the record is answered, overdue or given up.
 // The ranges never settle a record: only an outcome for the listed transfer does. Threads: any.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -31,9 +33,11 @@ class CarriedParts {
     std::string hold;  // empty if it is overdue
   };
 
+  using SentByLink = std::function<ByteRanges(const std::string& target, Sequence, const TransferId&)>;
+
   CarriedParts(FileSystem& files, const Clock& clock, std::uint32_t run,
-               std::map<std::string, Nanoseconds> resend_after)
-      : lists_(files, clock, run, std::move(resend_after), ListsOf::parts) {}
+               std::map<std::string, Nanoseconds> resend_after, SentByLink sent_by_link = {})
+      : lists_(files, clock, run, std::move(resend_after), ListsOf::parts), sent_by_link_(std::move(sent_by_link)) {}
 
   CarriedLists& lists() { return lists_; }
   // An overdue file counts as `listed`.
@@ -60,6 +64,7 @@ class CarriedParts {
   std::vector<File> files_of(const std::string& target, Sequence sequence);
 
   CarriedLists lists_;
+  const SentByLink sent_by_link_;
 };
 
 }  // namespace holdfast

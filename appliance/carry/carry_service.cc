@@ -129,7 +129,11 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       namer_(spool_key.derive("holdfast/1 carry")),
       run_(spool.status().boot),
       lists_(state_files, clock, run_, resend_times(config)),
-      parts_(state_files, clock, run_, resend_times(config)),
+      parts_(state_files, clock, run_, resend_times(config),
+             [this](const std::string& target, Sequence sequence, const TransferId& transfer) {
+               const auto open = transfers_of(target);
+               return open ? open->arrived(sequence, transfer) : ByteRanges();
+             }),
       pruned_at_(clock.monotonic()),
       maintained_at_(pruned_at_) {}
 
@@ -206,6 +210,9 @@ std::uint64_t CarryService::waiting_for(const Gateway& gateway) const {
 }
 
 ContentDigest CarryService::digest_of(const DueRecord& record) const {
+  // Encoding copies the payload. For a record that no bundle can carry, the digest of its parts stands in.
+  if (record.envelope.payload.size() > kMaxBundleBytes)
+    return namer_.content_digest(record.id, "parts", transfer_id({}, SplitRecord({}, record).offer()));
   Bytes body;
   encode_body(record.key, record.envelope, body);
   return namer_.content_digest(record.id, "", body);
@@ -258,6 +265,7 @@ void CarryService::maintain() {
     if (maintained_at_ - part_file_used_at_ > kPartFileAbandonedAfter) part_file_.reset();
     renew_alerts();
   }
+  for (const Gateway& gateway : gateways_) end_transfers(gateway);
   if (clock_.monotonic() - pruned_at_ < kPruneEvery) return;
   pruned_at_ = clock_.monotonic();
   prune_lists(false, UINT64_MAX);
@@ -544,6 +552,7 @@ Result<Json> CarryService::settle(const Gateway& gateway, const BundleList& list
   const Result<void> settled = spool_.settle(gateway.number, settlements);
   ++receipts_;
   if (!settled) return settled.error();
+  for (const Settlement& settlement : settlements) gateway.transfers->end(settlement.sequence);
   // After `--again`, an earlier copy would keep these records off the next stick.
   for (const ShortDigest& earlier : lists_.marked_before(list.load, returned)) HOLDFAST_TRY(lists_.unmark(earlier));
   Json::Fields states;

@@ -26,6 +26,7 @@
 #include "appliance/carry/carried_parts.h"
 #include "appliance/carry/part_file.h"
 #include "appliance/control/commands.h"
+#include "forwarder/bundle/open_transfers.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/delivery/carried_records.h"
 #include "forwarder/delivery/sent_records.h"
@@ -48,7 +49,9 @@ class CarryService {
   Result<Json> run(const Premises& premises, std::string_view command, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
   std::shared_ptr<CarriedRecords> records_of(const std::string& target);
-  // Prunes the lists, at most once an hour, and renews the alerts. Call from one thread.
+  // Null unless the target sends bundles.
+  std::shared_ptr<OpenTransfers> transfers_of(const std::string& target) const;
+  // Prunes the lists, at most once an hour, renews the alerts, and ends transfers. Call from one thread.
   void maintain();
   // About large records that sticks do not deliver. Only the first call waits for the disk.
   std::vector<Alert> alerts();
@@ -59,6 +62,7 @@ class CarryService {
     TargetConfig config;
     TargetNumber number{};
     std::shared_ptr<SentRecords> sent;
+    std::shared_ptr<OpenTransfers> transfers = std::make_shared<OpenTransfers>();
   };
   struct Selection;
   struct Matches;
@@ -77,6 +81,7 @@ class CarryService {
   Result<Json> note_ignored_parts(const ShortDigest& file, const Json& arguments);
   Result<Json> apply_answer(const Gateway& gateway, const BundleList& list, const PartAnswer& answer);
   std::vector<Alert> renew_alerts();
+  void end_transfers(const Gateway& gateway);
 
   static DueCursor cursor_after(Priority priority, Sequence sequence);
   static Result<Channel> channel_to(const TargetConfig& target);

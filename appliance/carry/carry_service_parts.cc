@@ -124,15 +124,29 @@ Result<Json> CarryService::apply_answer(const Gateway& gateway, const BundleList
   const std::uint64_t size = list.parts->size;
   if (!std::ranges::all_of(answer.missing, [size](ByteRange range) { return is_part_range(range, size); }))
     return refused_receipt(Refusal::receipt_malformed);
+  const bool saw_cache = answer.cache != CacheId{};
+  if (saw_cache && !(answer.outcome && is_verdict(*answer.outcome)))
+    gateway.transfers->note(list.records.front().sequence, answer.transfer, size, answer.missing);
   Result<Json> settled = Json(Json::Fields{{"target", gateway.config.name}});
   // Earlier files may have reached the hub, so no refusal shows that the record is unsent.
   if (answer.outcome) settled = settle(gateway, list, {&*answer.outcome, 1}, false);
   if (!settled) return settled;
-  const bool saw_cache = answer.cache != CacheId{};
   HOLDFAST_TRY(parts_.note_answer(answer.request,
                                   saw_cache ? std::optional(gaps_between(answer.missing, size)) : std::nullopt,
                                   answer.outcome ? answer.outcome->state : ""));
   return settled;
+}
+
+std::shared_ptr<OpenTransfers> CarryService::transfers_of(const std::string& target) const {
+  const auto gateway = find_gateway(target);
+  return gateway ? (*gateway)->transfers : nullptr;
+}
+
+// Those of records that were quarantined, delivered whole, discarded or dropped.
+void CarryService::end_transfers(const Gateway& gateway) {
+  const auto gone = spool_.no_longer_due(gateway.number, gateway.transfers->sequences());
+  if (!gone) return;
+  for (const Sequence sequence : *gone) gateway.transfers->end(sequence);
 }
 
 std::vector<Alert> CarryService::renew_alerts() {

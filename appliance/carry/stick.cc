@@ -134,16 +134,16 @@ std::string StickFile::bundle() const {
 }
 
 Result<void> StickWriter::append(ByteView message) {
-  std::uint64_t offset = size();
+  reached_ = size();
   for (ByteView rest = message; !rest.empty();) {
     const ssize_t wrote =
-        uninterrupted([&] { return ::pwrite(file_.get(), rest.data(), rest.size(), static_cast<off_t>(offset)); });
+        uninterrupted([&] { return ::pwrite(file_.get(), rest.data(), rest.size(), static_cast<off_t>(reached_)); });
     // fusefat reports a full file system as EPERM.
     if (wrote <= 0) return stick_error("write", name_, wrote == 0 || errno == EPERM ? ENOSPC : errno);
     rest = rest.subspan(static_cast<std::size_t>(wrote));
-    offset += static_cast<std::uint64_t>(wrote);
+    reached_ += static_cast<std::uint64_t>(wrote);
   }
-  messages_.push_back({short_digest(message), offset});
+  messages_.push_back({short_digest(message), reached_});
   return {};
 }
 
@@ -235,8 +235,10 @@ std::uint64_t Stick::space_for_receipts() const {
 
 std::optional<std::uint64_t> Stick::space_for_bundles() const {
   struct statvfs info {};
-  if (::fstatvfs(directory_.get(), &info) != 0 || info.f_blocks == 0) return std::nullopt;
-  const std::uint64_t free = std::uint64_t{info.f_bavail} * info.f_frsize;
+  const bool is_reported = ::fstatvfs(directory_.get(), &info) == 0 && info.f_blocks > 0;
+  if (!is_reported && !measured_free_) return std::nullopt;
+  const std::uint64_t free = std::min(is_reported ? std::uint64_t{info.f_bavail} * info.f_frsize : UINT64_MAX,
+                                      measured_free_.value_or(UINT64_MAX));
   return free - std::min(free, space_for_receipts());
 }
 
@@ -295,12 +297,14 @@ Result<void> Stick::finish_reply(StickWriter& reply) {
                      "give it another stick");
 }
 
-Result<void> Stick::append_leaving_space(StickWriter& file, ByteView message) const {
+Result<void> Stick::append_leaving_space(StickWriter& file, ByteView message) {
   Result<void> appended = file.append(message);
+  if (measured_free_) *measured_free_ -= std::min<std::uint64_t>(*measured_free_, message.size());
   if (appended) return {};
   // The free space was unknown or wrong.
-  const std::uint64_t spare = appended.error().kind == ErrorKind::full ? space_for_receipts() : 0;
-  HOLDFAST_TRY(file.shorten(file.size() - std::min(file.size(), spare)));
+  const bool is_full = appended.error().kind == ErrorKind::full;
+  HOLDFAST_TRY(file.shorten(file.reached() - std::min(file.reached(), is_full ? space_for_receipts() : 0)));
+  if (is_full) measured_free_ = file.reached() - file.size();
   return appended;
 }
 
@@ -323,8 +327,10 @@ bool Stick::reads_back(const StickWriter& written, const std::function<void(std:
 }
 
 Result<void> Stick::remove(const std::string& name) {
-  if (::unlinkat(directory_.get(), name.c_str(), 0) == 0 || errno == ENOENT) return {};
-  return stick_error("remove", name);
+  const std::optional<StickFile> file = measured_free_ ? inspect(name) : std::nullopt;
+  if (::unlinkat(directory_.get(), name.c_str(), 0) != 0 && errno != ENOENT) return stick_error("remove", name);
+  if (file && measured_free_) *measured_free_ += file->size;
+  return {};
 }
 
 Result<void> Stick::remove_if_unchanged(const StickFile& file) {

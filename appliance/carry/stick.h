@@ -62,11 +62,14 @@ class StickWriter {
   const std::string& name() const { return name_; }
   std::uint64_t size() const { return messages_.empty() ? 0 : messages_.back().end; }
   const std::vector<Message>& messages() const { return messages_; }
+  // Where the latest append() ended, also if it failed.
+  std::uint64_t reached() const { return reached_; }
 
  private:
   Descriptor file_;
   std::string name_;
   std::vector<Message> messages_;
+  std::uint64_t reached_ = 0;
 };
 
 class Stick {
@@ -78,7 +81,8 @@ class Stick {
 
   // The regular files with this suffix, the oldest first.
   Result<std::vector<StickFile>> files(std::string_view suffix) const;
-  // What bundles may take, which leaves space for their receipts. Empty if the file system does not tell.
+  // What bundles may take, which leaves space for their receipts. Empty if the file system does not tell, until
+  // append_leaving_space() has found the end.
   std::optional<std::uint64_t> space_for_bundles() const;
   std::uint64_t space_for_receipts() const;
 
@@ -94,7 +98,7 @@ class Stick {
   // Syncs it and reads it back. Fails with stick_unreliable (`corrupt`) if that differs.
   Result<void> finish_reply(StickWriter& reply);
   // For bundles and parts. After a failure the file has only whole messages, and leaves space for receipts.
-  Result<void> append_leaving_space(StickWriter& file, ByteView message) const;
+  Result<void> append_leaving_space(StickWriter& file, ByteView message);
   // Whether the medium, read past the page cache, has exactly what was written. `progress` receives byte counts.
   bool reads_back(const StickWriter& written, const std::function<void(std::uint64_t)>& progress = {}) const;
   Result<void> remove(const std::string& name);
@@ -108,6 +112,7 @@ class Stick {
   std::optional<StickFile> inspect(const std::string& name) const;
 
   Descriptor directory_;
+  std::optional<std::uint64_t> measured_free_;  // since a write has found the stick full
 };
 
 }  // namespace holdfast

@@ -362,13 +362,16 @@ class StickLoader {
       const auto answer = ask_("carry bundle", *request);
       if (!answer) return answer.error();
       const Json& bundle = *answer;
-      examined_ += bundle["records"].count() + bundle["already_carried"].count();
       if (former_site.empty()) {
         for (const Json& site : bundle["other_sites"].list()) other_sites_.insert(site.text());
       }
       // Each site has its own files, because the hub delivers a file that it has kept again in full.
       if (bundle["records"].count() > 0 && std::exchange(site_of_file_, former_site) != former_site)
         HOLDFAST_TRY(close_file());
+      const auto is_written = write_bundle(bundle);
+      if (!is_written) return is_written.error();
+      if (!*is_written) continue;
+      examined_ += bundle["records"].count() + bundle["already_carried"].count();
       HOLDFAST_TRY(take_bundle(std::as_const(*request)["target"].text(), bundle));
       request->set("priority", bundle["priority"]);
       request->set("after", bundle["after"]);
@@ -396,18 +399,32 @@ class StickLoader {
                            : "more records are queued than fit; load another stick with the rest");
   }
 
+  // Some file systems do not report their free space, and then a failed write measures it. Returns false if the same
+  // records should be asked for again, so that one that does not fit is split and keeps back no other.
+  Result<bool> write_bundle(const Json& bundle) {
+    const Bytes message = from_base64(bundle["data"].text()).value_or(Bytes());
+    if (message.empty()) return true;
+    const std::uint64_t size_before = file_ ? file_->size() : 0;
+    const Result<void> wrote = write(message);
+    if (wrote) {
+      records_[short_digest(message)] = bundle["records"].count();
+      return true;
+    }
+    if (wrote.error().kind != ErrorKind::full) return wrote.error();
+    const bool lost_bundles = !file_ || file_->size() < size_before;
+    if (lost_bundles || std::exchange(has_measured_, true)) return stick_full();
+    // The file may be named after the failed bundle, and fusefat corrupts one that grows after it was shortened.
+    HOLDFAST_TRY(close_file());
+    capacity_ = bytes_ + space_left();
+    return false;
+  }
+
   Result<void> take_bundle(const std::string& target, const Json& bundle) {
     report_.count("already_carried_records", bundle["already_carried"].count());
     for (const Json& record : bundle["large"].list()) parts_.add_record(target, record);
     report_.add(CarrySeverity::failure, "record_too_large",
                 "larger than a bundle's 32 MiB, and still queued; restart the service, which runs an older version",
                 bundle["large"].is_null() ? bundle["too_large"].count() : 0, "record");
-    const Bytes message = from_base64(bundle["data"].text()).value_or(Bytes());
-    if (!message.empty()) {
-      const Result<void> wrote = write(message);
-      if (!wrote) return wrote.error().kind == ErrorKind::full ? stick_full() : wrote.error();
-      records_[short_digest(message)] = bundle["records"].count();
-    }
     for (const Json& record : bundle["skipped"].list()) note_skipped(target, record);
     const bool full = bundle["full"].flag() || left_for_next_stick_ > kMostLeftForNextStick;
     return full ? Result<void>(stick_full()) : Result<void>();
@@ -421,8 +438,9 @@ class StickLoader {
       if (!created) return created.error();
       file_ = std::make_unique<StickWriter>(*std::move(created));
     }
+    HOLDFAST_TRY(stick_.append_leaving_space(*file_, message));
     bytes_ += message.size();
-    return stick_.append_leaving_space(*file_, message);
+    return {};
   }
 
   Result<void> close_file() {
@@ -488,6 +506,7 @@ class StickLoader {
   std::uint64_t capacity_ = 0;                         // the space before the first bundle
   std::uint64_t left_for_next_stick_ = 0;              // skipped records within the capacity
   std::map<std::string, std::vector<Json>> requests_;  // by former site: the next one for each unfinished target
+  bool has_measured_ = false;                          // a write has found the stick full
   std::string site_of_file_;
   std::vector<StickFile> used_receipts_;
   std::set<std::string> other_sites_;

@@ -25,7 +25,8 @@ struct AuthenticBundle {
   ShortDigest digest{};
   EnrolledDevice device;
   Bundle content;
-  std::size_t bytes = 0;  // about what it takes in memory
+  std::size_t bytes = 0;   // about what it takes in memory
+  bool is_joined = false;  // it is one record that arrived in parts
   // Of an AuthenticPart's sender: the size of the payload that its record lacks.
   std::size_t payload_in_parts = 0;
 

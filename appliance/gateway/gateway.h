@@ -46,7 +46,7 @@ struct GatewayDetails {
   std::string subject, listener;
   bool listener_has_tls = false;
   std::uint64_t pending_claims = 0;
-  std::uint64_t records_in_parts = 0, bytes_in_parts = 0;
+  PartCache::Progress parts{};
   std::vector<RecentRefusal> refusals{};
 };
 

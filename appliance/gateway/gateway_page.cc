@@ -92,9 +92,11 @@ Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details)
   Html figures = figure("Records received", count_text(status.records), "since the start");
   figures += figure("Bundles received", count_text(status.bundles), bytes_text(status.bundle_bytes));
   figures += figure("Requests in progress", count_text(status.requests.in_progress), "");
-  if (details.records_in_parts > 0)
-    figures += figure("Arriving in parts", count_text(details.records_in_parts),
-                      bytes_text(details.bytes_in_parts) + " when complete");
+  if (details.parts.records > 0)
+    figures += figure("Arriving in parts", count_text(details.parts.records),
+                      bytes_text(details.parts.arrived_bytes) + " of " + bytes_text(details.parts.bytes));
+  if (details.parts.idle_records > 0)
+    figures += figure("Paused in parts", count_text(details.parts.idle_records), "nothing arrived for two hours");
   figures += figure("Running for", duration_text(status.uptime), "");
   return Html::markup("<section id=\"figures\"><dl>{}</dl></section>", {figures});
 }

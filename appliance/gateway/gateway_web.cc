@@ -75,10 +75,7 @@ WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& conf
     GatewayDetails details = configured;
     details.refusals = gateway.recent_refusals();
     if (const auto pending = claims.read(*authenticator.devices())) details.pending_claims = pending->size();
-    for (const std::uint64_t size : parts.in_progress()) {
-      ++details.records_in_parts;
-      details.bytes_in_parts += size;
-    }
+    details.parts = parts.progress();
     return gateway_page(name, gateway.status(), gateway.fleet_view(), details);
   };
   content.metrics = [&gateway, name] {

@@ -11,20 +11,23 @@
 #include <vector>
 
 #include "crypto/text.h"
+#include "forwarder/bundle/receipt.h"
 #include "spool/fs/file_system.h"
 
 namespace holdfast {
 namespace {
 
 // A record's directory is DEVICE-TRANSFER-SIZE. It holds FIRST-END-BYTES for each part, and these empty files.
-constexpr const char *kStickMark = "stick", *kJoinedMark = "joined", *kDeliveredMark = "delivered";
+constexpr const char *kStickMark = "stick", *kJoinedMark = "joined", *kFinalMark = "final";
 constexpr const char* kCacheIdFile = "cache-id";
 constexpr std::uint64_t kLeastReserved = 64U << 10;  // bounds the number of directories
 constexpr std::uint64_t kFreeSpaceLeft = 16U << 20;  // for the other users of the disk
 constexpr std::uint64_t kMostDiskPerByte = 3;        // the smallest parts take twice their size, and some overlap
-constexpr Nanoseconds kKeepDelivered = std::chrono::days(1);
+constexpr Nanoseconds kKeepFinal = std::chrono::days(1);
 // Longer than a device waits between two attempts on a free link, so records in progress do not displace each other.
 constexpr Nanoseconds kAbandonedAfter = std::chrono::hours(2);
+// A complete record waits for its targets. On a budget, its device may ask only once a day.
+constexpr Nanoseconds kCompleteAbandonedAfter = std::chrono::days(3);
 
 // While it exists, a thread of root accesses files as the owner of the path, or of its nearest parent.
 class ActingAsOwner {
@@ -62,12 +65,16 @@ std::string cache_entry_name(const Channel& channel, const Offer& offer) {
 }
 
 // Empty for a name that the cache did not make. Such a directory is left alone.
-std::optional<std::uint64_t> reserved_by_name(std::string_view name) {
+std::optional<std::uint32_t> size_by_name(std::string_view name) {
   const auto fields = three_name_fields(name);
   if (!fields || (*fields)[0].size() != 2 * sizeof(KeyId) ||
       (*fields)[1].size() != 2 * (sizeof(KeyId) + sizeof(TransferId)))
     return std::nullopt;
-  const auto size = parse_decimal<std::uint32_t>((*fields)[2]);
+  return parse_decimal<std::uint32_t>((*fields)[2]);
+}
+
+std::optional<std::uint64_t> reserved_by_name(std::string_view name) {
+  const auto size = size_by_name(name);
   return size ? std::optional(std::max<std::uint64_t>(*size, kLeastReserved)) : std::nullopt;
 }
 
@@ -77,11 +84,11 @@ struct CachedPart {
   std::uint64_t bytes = 0;  // of the file
 };
 
-ByteRanges missing_beside(const std::vector<CachedPart>& parts, const Offer& offer) {
+ByteRanges missing_beside(const std::vector<CachedPart>& parts, std::uint64_t size) {
   std::vector<ByteRange> ranges;
   ranges.reserve(parts.size());
   for (const CachedPart& part : parts) ranges.push_back(part.range);
-  return gaps_between(std::move(ranges), offer.size);
+  return gaps_between(std::move(ranges), size);
 }
 
 bool is_overlap(ByteRange one, ByteRange other) {
@@ -132,20 +139,21 @@ class CacheDirectory {
   }
 
   void mark(const std::string& entry, const char* name) { (void)files_->open(entry + '/' + name, OpenMode::create); }
+  void unmark(const std::string& entry, const char* name) { (void)files_->remove(entry + '/' + name); }
   bool has_mark(const std::string& entry, const char* name) { return files_->inspect(entry + '/' + name).ok(); }
   void touch(const std::string& entry) {
     (void)::utimensat(AT_FDCWD, (root_ + '/' + entry).c_str(), nullptr, AT_SYMLINK_NOFOLLOW);
   }
 
-  std::vector<CachedPart> parts(const std::string& entry, const Offer& offer) {
+  std::vector<CachedPart> parts(const std::string& entry, std::uint64_t size) {
     std::vector<CachedPart> found;
     for (const std::string& name : names_in(entry, NameType::file)) {
       const auto fields = three_name_fields(name);
       if (!fields) continue;
       const auto first = parse_decimal<std::uint32_t>((*fields)[0]), end = parse_decimal<std::uint32_t>((*fields)[1]),
                  bytes = parse_decimal<std::uint32_t>((*fields)[2]);
-      if (first && end && bytes && *first < *end && *end <= offer.size && *first % kPartUnit == 0 &&
-          (*end % kPartUnit == 0 || *end == offer.size))
+      if (first && end && bytes && *first < *end && *end <= size && *first % kPartUnit == 0 &&
+          (*end % kPartUnit == 0 || *end == size))
         found.push_back({fmt::format("{}/{}", entry, name), {*first, *end}, *bytes});
     }
     return found;
@@ -161,16 +169,24 @@ class CacheDirectory {
     for (const std::string& entry : names_in("", NameType::directory)) {
       if (!reserved_by_name(entry)) continue;
       const Nanoseconds idle = idle_time(entry);
-      if (idle >= config_.keep || (idle >= kKeepDelivered && has_mark(entry, kDeliveredMark))) remove(entry);
+      if (idle >= config_.keep || (idle >= kKeepFinal && has_mark(entry, kFinalMark))) remove(entry);
     }
   }
 
-  std::vector<std::uint64_t> undelivered_sizes() {
-    std::vector<std::uint64_t> sizes;
+  PartCache::Progress progress() {
+    PartCache::Progress progress;
     for (const std::string& entry : names_in("", NameType::directory)) {
-      if (const auto size = reserved_by_name(entry); size && !has_mark(entry, kDeliveredMark)) sizes.push_back(*size);
+      const auto size = size_by_name(entry);
+      if (!size || has_mark(entry, kFinalMark)) continue;
+      if (idle_time(entry) >= kAbandonedAfter) {
+        ++progress.idle_records;
+        continue;
+      }
+      ++progress.records;
+      progress.bytes += *size;
+      progress.arrived_bytes += *size - missing_bytes(entry);
     }
-    return sizes;
+    return progress;
   }
 
   Result<void> reserve(const std::string& entry, PartsBy by) {
@@ -192,6 +208,11 @@ class CacheDirectory {
       return true;
     });
     return names;
+  }
+
+  std::uint64_t missing_bytes(const std::string& entry) {
+    const std::uint64_t size = size_by_name(entry).value_or(0);
+    return total_size(missing_beside(parts(entry, size), size));
   }
 
   // A time in the future counts too, or a clock that was once wrong would keep a record for years.
@@ -236,14 +257,14 @@ class CacheDirectory {
     return {};
   }
 
-  // Delivered records first, then the longest idle. Of those from sticks, only the ones of `stick_device`.
+  // Records with a final outcome, then the longest idle. Of those from sticks, only the ones of `stick_device`.
   std::vector<std::pair<Nanoseconds, std::string>> displaceable(const std::vector<std::string>& entries,
                                                                 std::string_view stick_device) {
     std::vector<std::pair<Nanoseconds, std::string>> found;
     for (const std::string& entry : entries) {
       if (!reserved_by_name(entry)) continue;
-      const Nanoseconds idle = has_mark(entry, kDeliveredMark) ? Nanoseconds::max() : idle_time(entry);
-      if (idle < kAbandonedAfter) continue;
+      const Nanoseconds idle = has_mark(entry, kFinalMark) ? Nanoseconds::max() : idle_time(entry);
+      if (idle < kAbandonedAfter || (idle < kCompleteAbandonedAfter && missing_bytes(entry) == 0)) continue;
       const bool is_own_stick = !stick_device.empty() && entry.starts_with(stick_device);
       if (idle >= config_.keep || is_own_stick || !has_mark(entry, kStickMark)) found.emplace_back(-idle, entry);
     }
@@ -295,7 +316,7 @@ Result<PartCache::Holding> PartCache::look(const Channel& channel, const Offer& 
   return in_cache_directory<Holding>(config_, [&](CacheDirectory& directory, const CacheId& id) {
     const std::string entry = cache_entry_name(channel, offer);
     directory.touch(entry);
-    return Holding{id, missing_beside(directory.parts(entry, offer), offer)};
+    return Holding{id, missing_beside(directory.parts(entry, offer.size), offer.size)};
   });
 }
 
@@ -304,8 +325,8 @@ Result<PartCache::Holding> PartCache::add(const Channel& channel, const Part& pa
   return in_cache_directory<Holding>(config_, [&](CacheDirectory& directory, const CacheId& id) -> Result<Holding> {
     const std::string entry = cache_entry_name(channel, part.offer);
     HOLDFAST_TRY(directory.reserve(entry, by));
-    const std::vector<CachedPart> parts = directory.parts(entry, part.offer);
-    Holding holding{id, missing_beside(parts, part.offer)};
+    const std::vector<CachedPart> parts = directory.parts(entry, part.offer.size);
+    Holding holding{id, missing_beside(parts, part.offer.size)};
     const ByteRange range = part.range();
     if (std::ranges::none_of(holding.missing, [&](ByteRange gap) { return is_overlap(gap, range); })) return holding;
     const auto is_replaced = [&](const CachedPart& other) {
@@ -329,8 +350,8 @@ Result<PartCache::Holding> PartCache::add(const Channel& channel, const Part& pa
 Result<PartCache::Joined> PartCache::join(const Channel& channel, const Offer& offer) const {
   return in_cache_directory<Joined>(config_, [&](CacheDirectory& directory, const CacheId& id) -> Result<Joined> {
     const std::string entry = cache_entry_name(channel, offer);
-    const std::vector<CachedPart> parts = directory.parts(entry, offer);
-    Joined joined{{id, missing_beside(parts, offer)}};
+    const std::vector<CachedPart> parts = directory.parts(entry, offer.size);
+    Joined joined{{id, missing_beside(parts, offer.size)}};
     if (!joined.holding.missing.empty()) return joined;
     Bytes content(offer.size);
     std::vector<CachedPart> intact;
@@ -340,7 +361,7 @@ Result<PartCache::Joined> PartCache::join(const Channel& channel, const Offer& o
       if (*copied) intact.push_back(part);
       if (!*copied) HOLDFAST_TRY(unless_missing(directory.files().remove(part.path)));
     }
-    joined.holding.missing = missing_beside(intact, offer);
+    joined.holding.missing = missing_beside(intact, offer.size);
     if (!joined.holding.missing.empty()) return joined;
     joined.record = join_record(offer, std::move(content));
     if (!joined.record) {
@@ -353,9 +374,12 @@ Result<PartCache::Joined> PartCache::join(const Channel& channel, const Offer& o
   });
 }
 
-void PartCache::note_delivered(const Channel& channel, const Offer& offer) const {
+void PartCache::note_outcome(const Channel& channel, const Offer& offer, const Outcome& outcome) const {
   CacheDirectory directory(config_);
-  if (directory.open(false)) directory.mark(cache_entry_name(channel, offer), kDeliveredMark);
+  if (!directory.open(false)) return;
+  const std::string entry = cache_entry_name(channel, offer);
+  if (is_verdict(outcome)) return directory.mark(entry, kFinalMark);
+  directory.unmark(entry, kFinalMark);
 }
 
 void PartCache::remove(const Channel& channel, const Offer& offer) const {
@@ -368,9 +392,9 @@ void PartCache::remove_old() const {
   if (directory.open(false)) directory.remove_old();
 }
 
-std::vector<std::uint64_t> PartCache::in_progress() const {
+PartCache::Progress PartCache::progress() const {
   CacheDirectory directory(config_);
-  return directory.open(false) ? directory.undelivered_sizes() : std::vector<std::uint64_t>();
+  return directory.open(false) ? directory.progress() : Progress();
 }
 
 }  // namespace holdfast

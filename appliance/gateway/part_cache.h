@@ -11,7 +11,6 @@
 #include <cstdint>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "appliance/config/gateway_config.h"
 #include "forwarder/bundle/part.h"
@@ -32,6 +31,11 @@ class PartCache {
     std::optional<DueRecord> record{};  // if nothing is missing
     bool is_repeat = false;             // it was joined before, so a target may have it
   };
+  // Of the records that have no final outcome. Idle ones, which have had no message for hours, count only as such.
+  struct Progress {
+    std::uint64_t records = 0, bytes = 0, arrived_bytes = 0;
+    std::uint64_t idle_records = 0;
+  };
 
   // The directory is made when it is first needed.
   explicit PartCache(PartsConfig config) : config_(std::move(config)) {}
@@ -42,13 +46,13 @@ class PartCache {
   Result<Holding> add(const Channel& channel, const Part& part, ByteView message, PartsBy by) const;
   // Reads the record, which takes its size in memory. Removes damaged parts.
   Result<Joined> join(const Channel& channel, const Offer& offer) const;
-  // The targets have the record. Its parts stay for a day, in case the receipt is lost, unless their space is needed.
-  void note_delivered(const Channel& channel, const Offer& offer) const;
+  // After a delivery. If the record was accepted or rejected, its parts stay for a day, in case the device asks again,
+  // unless their space is needed.
+  void note_outcome(const Channel& channel, const Offer& offer, const Outcome& outcome) const;
   void remove(const Channel& channel, const Offer& offer) const;
   // Removes the records that have had no offer or part for too long.
   void remove_old() const;
-  // The whole size of each record that has not been delivered.
-  std::vector<std::uint64_t> in_progress() const;
+  Progress progress() const;
 
  private:
   const PartsConfig config_;

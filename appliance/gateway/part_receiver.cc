@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/bundle/receipt.h"
+
 namespace holdfast {
 namespace {
 
@@ -59,19 +61,28 @@ PartReceiver::Joined PartReceiver::join(const AuthenticPart& request) const {
   DueRecord& record = joined.bundle->content.records.front();
   record = *std::move(whole);
   joined.bundle->bytes = record.bytes;
+  joined.bundle->is_joined = true;
   record.bytes = std::min(record.bytes, kMostWindowCost);
   record.surely_unsent = true;  // as in a bundle
   return joined;
 }
 
 PartAnswer PartReceiver::conclude(const AuthenticPart& request, const Joined& joined, Outcome outcome) const {
-  if (is_accepted(outcome)) cache_.note_delivered(request.sender.channel, request.part.offer);
+  cache_.note_outcome(request.sender.channel, request.part.offer, outcome);
   PartAnswer answer = joined.answer;
   answer.request = request.sender.digest;
   // The device cannot know of a delivery by another gateway that shares the cache.
   const bool is_expected = joined.is_repeat && outcome.kind == OutcomeKind::duplicate;
   answer.outcome = is_expected ? harmless_duplicate() : std::move(outcome);
   return answer;
+}
+
+void PartReceiver::note_bundle(const AuthenticBundle& bundle, std::span<const Outcome> outcomes) const {
+  for (std::size_t place = 0; place < outcomes.size(); ++place) {
+    const DueRecord& record = bundle.content.records.at(place);
+    if (!is_verdict(outcomes[place]) || record.envelope.payload.size() < kPartUnit) continue;
+    cache_.remove(bundle.channel, SplitRecord({}, record).offer());
+  }
 }
 
 }  // namespace holdfast

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <memory>
+#include <span>
 #include <utility>
 
 #include "appliance/gateway/authenticator.h"
@@ -41,6 +42,8 @@ class PartReceiver {
   // The answer that settles or holds the record, from what the relay said about the bundle of `joined`. The parts stay,
   // so a delivery can be repeated.
   PartAnswer conclude(const AuthenticPart& request, const Joined& joined, Outcome outcome) const;
+  // Removes the parts of the records that a whole bundle has settled. It reads their payloads.
+  void note_bundle(const AuthenticBundle& bundle, std::span<const Outcome> outcomes) const;
 
   const PartCache& cache() const { return cache_; }
 

@@ -3,10 +3,12 @@
 #include <pthread.h>
 
 #include <algorithm>
-#include <atomic>
+#include <numeric>
+#include <set>
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/gateway/recent_map.h"
 
 namespace holdfast {
 namespace {
@@ -17,8 +19,35 @@ constexpr Nanoseconds kLongestOfferWait = std::chrono::seconds(4);
 constexpr Nanoseconds kOutcomeKeptFor = std::chrono::minutes(2);
 constexpr Nanoseconds kWholePoll = std::chrono::milliseconds(50), kCacheSweepEvery = std::chrono::minutes(10);
 constexpr Nanoseconds kCacheAlertLasts = std::chrono::minutes(10);
-// Whole records in memory: this much, and one more of any size.
-constexpr std::size_t kSmallWholesBytes = 8U << 20;
+// Whole records in memory take at most twice the size of the largest one, and this much.
+constexpr std::size_t kSpareWholesBytes = 16U << 20;
+constexpr std::size_t kAcceptedRemembered = 4096;
+
+TransferId transfer_of(const AuthenticPart& part) {
+  return transfer_id(part.sender.channel.device(), part.part.offer);
+}
+
+// The sizes of the whole records in memory. Threads: any.
+class WholeSizes {
+ public:
+  bool has_space_for(std::size_t size) const {
+    const std::lock_guard lock(mutex_);
+    const std::size_t largest = sizes_.empty() ? size : std::max(size, *sizes_.rbegin());
+    return std::accumulate(sizes_.begin(), sizes_.end(), size) <= 2 * largest + kSpareWholesBytes;
+  }
+  void add(std::size_t size) {
+    const std::lock_guard lock(mutex_);
+    sizes_.insert(size);
+  }
+  void remove(std::size_t size) {
+    const std::lock_guard lock(mutex_);
+    sizes_.erase(sizes_.find(size));
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::multiset<std::size_t> sizes_;
+};
 
 }  // namespace
 
@@ -42,15 +71,16 @@ struct PartService::Whole {
 };
 
 struct PartService::Shared {
-  std::atomic<std::size_t> small_bytes{0};
-  std::atomic<bool> has_large{false};
+  WholeSizes in_memory;
 
   std::mutex mutex;  // guards the rest, and the changing members of each Whole
   std::condition_variable changed;
   std::list<std::shared_ptr<Whole>> wholes;  // in the order of their first offers
+  RecentMap<TransferId, PartAnswer> accepted{kAcceptedRemembered};
   bool has_news = false, stopping = false;
   std::optional<Alert> alert;
   Nanoseconds alert_at{0};
+  TransferId alert_about{};
 
   void wake() {
     has_news = true;
@@ -102,12 +132,26 @@ void PartService::receive(ReceivedBundle received) {
   hooks_.opened(part.sender, received.message.size());
   const bool asks = part.part.data.empty() && !part.part.is_finished;
   if (asks && wait_for_whole(part, received, nullptr)) return;
+  if (answer_if_accepted(part, request)) return;
   // A part is kept even if its target has failed meanwhile: it has crossed the link.
   auto hold = asks ? relay_.hold_for(part.sender.device, part.part.offer.subject) : std::nullopt;
   const PartAnswer answer = receiver_.receive(part, received.message, PartsBy::link, std::move(hold));
+  note_outcome(part, answer.outcome);
   if (asks && is_complete(answer) && wait_for_whole(part, received, &answer)) return;
-  if (answer.outcome) note_outcome(part.sender, *answer.outcome);
   hooks_.reply(request, seal_answer(part, answer));
+}
+
+bool PartService::answer_if_accepted(const AuthenticPart& part, std::uint64_t request) {
+  const TransferId transfer = transfer_of(part);
+  std::unique_lock lock(shared_->mutex);
+  if (part.part.is_finished) shared_->accepted.erase(transfer);
+  const PartAnswer* known = shared_->accepted.find(transfer);
+  if (known == nullptr) return false;
+  PartAnswer answer = *known;
+  lock.unlock();
+  answer.request = part.sender.digest;
+  hooks_.reply(request, seal_answer(part, answer));
+  return true;
 }
 
 // Returns false if the record is not being delivered. With `complete`, that begins.
@@ -128,20 +172,20 @@ bool PartService::wait_for_whole(const AuthenticPart& offer, ReceivedBundle& rec
   return true;
 }
 
-void PartService::note_outcome(const AuthenticBundle& sender, const Outcome& outcome) {
-  hooks_.concluded(sender, outcome);
-  if (!is_size_hold(outcome.state)) return;
+// The alert ends early if the cache takes the record that it held last.
+void PartService::note_outcome(const AuthenticPart& part, const std::optional<Outcome>& outcome) {
+  if (outcome) hooks_.concluded(part.sender, *outcome);
   const std::lock_guard lock(shared_->mutex);
-  shared_->alert =
-      Alert{outcome.state, "", "large records are held: " + outcome.detail, "check parts_dir, its disk and its limits"};
+  if (!outcome && shared_->alert && shared_->alert_about == transfer_of(part)) shared_->alert.reset();
+  if (!outcome || !is_size_hold(outcome->state)) return;
+  shared_->alert = Alert{outcome->state, "", "large records are held: " + outcome->detail,
+                         "check parts_dir, its disk and its limits"};
   shared_->alert_at = Progress::now();
+  shared_->alert_about = transfer_of(part);
 }
 
 void PartService::run_deliveries() {
   Shared& shared = *shared_;
-  const auto fits_small = [&](const std::shared_ptr<Whole>& whole) {
-    return shared.small_bytes + whole->offer.part.offer.size <= kSmallWholesBytes;
-  };
   std::unique_lock lock(shared.mutex);
   for (Nanoseconds sweep_at{0};;) {
     shared.has_news = false;
@@ -149,13 +193,13 @@ void PartService::run_deliveries() {
     answer_waiters(lock);
     if (stops) return;
     const auto next = std::ranges::find_if(shared.wholes, [&](const auto& whole) {
-      return !whole->is_started && (!shared.has_large || fits_small(whole));
+      return !whole->is_started && shared.in_memory.has_space_for(whole->offer.part.offer.size);
     });
     if (next != shared.wholes.end()) {
       const std::shared_ptr<Whole> whole = *next;
       whole->is_started = true;
       lock.unlock();
-      start(whole, !fits_small(whole));
+      start(whole);
       lock.lock();
     } else if (Progress::now() >= sweep_at) {
       lock.unlock();
@@ -169,10 +213,10 @@ void PartService::run_deliveries() {
   }
 }
 
-void PartService::start(const std::shared_ptr<Whole>& whole, bool is_large) {
+void PartService::start(const std::shared_ptr<Whole>& whole) {
   PartReceiver::Joined joined = receiver_.join(whole->offer);
   const std::shared_ptr<const AuthenticBundle> bundle = std::move(joined.bundle);
-  if (joined.answer.outcome) note_outcome(whole->offer.sender, *joined.answer.outcome);
+  if (joined.answer.outcome) note_outcome(whole->offer, joined.answer.outcome);
   {
     const std::lock_guard lock(shared_->mutex);
     whole->answer = joined.answer;
@@ -181,14 +225,10 @@ void PartService::start(const std::shared_ptr<Whole>& whole, bool is_large) {
   }
   if (!bundle) return;
   hooks_.joined();
-  const std::size_t small_bytes = is_large ? 0 : whole->offer.part.offer.size;
-  shared_->small_bytes += small_bytes;
-  if (is_large) shared_->has_large = true;
+  const std::size_t size = whole->offer.part.offer.size;
+  shared_->in_memory.add(size);
   // The relay keeps the function for as long as a required target refers to the record.
-  std::shared_ptr<void> memory(nullptr, [shared = shared_, small_bytes, is_large](void*) {
-    shared->small_bytes -= small_bytes;
-    if (is_large) shared->has_large = false;
-  });
+  std::shared_ptr<void> memory(nullptr, [shared = shared_, size](void*) { shared->in_memory.remove(size); });
   (void)relay_.submit(bundle, [shared = shared_, weak = std::weak_ptr(whole),
                                memory = std::move(memory)](std::vector<Outcome> outcomes) {
     const std::lock_guard lock(shared->mutex);
@@ -204,8 +244,9 @@ void PartService::answer_waiters(std::unique_lock<std::mutex>& lock) {
     if (const std::optional<Outcome> outcome = std::exchange(whole->relayed, std::nullopt)) {
       lock.unlock();
       whole->answer = receiver_.conclude(whole->offer, whole->joined, *outcome);
-      note_outcome(whole->offer.sender, *outcome);
+      note_outcome(whole->offer, outcome);
       lock.lock();
+      if (is_accepted(outcome)) shared_->accepted.set(whole->answer.transfer, whole->answer);
       whole->ended_at = Progress::now();
     }
     const Nanoseconds now = Progress::now();

@@ -1,7 +1,8 @@
 // Answers the offers and parts that reach a running gateway, and relays each record that is complete.
 //
 // An offer of a complete record starts its delivery, or joins the one in progress. It is answered within a few seconds,
-// with or without the outcome, and the device asks again. So a cut during a long delivery repeats nothing.
+// with or without the outcome, and the device asks again. An acceptance is remembered until the device confirms it. So
+// a cut during or after a delivery repeats nothing.
 //
 // Threads: any. It has two of its own, so that the disk never delays a bundle.
 #pragma once
@@ -52,9 +53,10 @@ class PartService {
   void receive(ReceivedBundle received);
   bool wait_for_whole(const AuthenticPart& offer, ReceivedBundle& received, const PartAnswer* complete);
   void run_deliveries();
-  void start(const std::shared_ptr<Whole>& whole, bool is_large);
+  void start(const std::shared_ptr<Whole>& whole);
   void answer_waiters(std::unique_lock<std::mutex>& lock);
-  void note_outcome(const AuthenticBundle& sender, const Outcome& outcome);
+  bool answer_if_accepted(const AuthenticPart& part, std::uint64_t request);
+  void note_outcome(const AuthenticPart& part, const std::optional<Outcome>& outcome);
 
   const Authenticator& authenticator_;
   BundleQueue& queue_;

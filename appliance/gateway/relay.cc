@@ -134,6 +134,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
   std::vector<TargetItems> items(targets.size());
   std::vector<std::size_t> reports(places.size());
+  std::vector<std::pair<std::size_t, std::shared_ptr<LateOutcome>>> repeated;  // by index
   for (std::size_t index = 0; index < places.size(); ++index) {
     const DueRecord& record = bundle->content.records.at(places[index]);
     if (!bundle->device.may_send(record.envelope.subject)) {
@@ -144,6 +145,11 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     const std::size_t required = current->required_of(route);
     if (required == 0) {
       outcomes[index] = hold_lane(kGatewayNoRoute);
+      continue;
+    }
+    if (auto late = late_->find(*bundle, record)) {
+      reports[index] = 1;
+      repeated.emplace_back(index, std::move(late));
       continue;
     }
     for (const std::size_t target : route->targets) {
@@ -164,6 +170,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   const bool may_answer_early = shared != nullptr;
   const auto job =
       std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done), std::move(shared));
+  for (const auto& [index, late] : repeated) job->follow(index, *late);
   if (may_answer_early) early_answers_.watch(job);
   for (std::size_t number = 0; number < targets.size(); ++number) {
     RelayTarget& target = *targets[number];
@@ -173,9 +180,12 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
       target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
     for (const RelayWork::Item& item : own.unsent) job->report(item.index, retry("no_answer"), number);
   }
-  return [weak = std::weak_ptr(job)] {
+  return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = late_] {
+    const auto make_late = [&](std::size_t index) {
+      return late->add(*bundle, bundle->content.records[places[index]]);
+    };
     const auto running = weak.lock();
-    return running ? running->interim() : std::nullopt;
+    return running ? running->interim(make_late) : std::nullopt;
   };
 }
 

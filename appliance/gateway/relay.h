@@ -21,6 +21,7 @@
 #include "appliance/gateway/authenticator.h"
 #include "appliance/gateway/early_answers.h"
 #include "appliance/gateway/held_subjects.h"
+#include "appliance/gateway/late_outcomes.h"
 
 namespace holdfast {
 
@@ -55,7 +56,8 @@ class Relay {
   // Called first on each target's thread.
   using PrepareThread = std::function<void(const TargetConfig&)>;
   using Done = std::function<void(std::vector<Outcome>)>;
-  // The outcomes so far, with `retry` for unfinished records. Empty once all have finished.
+  // The outcomes so far, with `retry` for unfinished records. Empty once all have finished. If those
+  // records are submitted again, they get the outcome of this delivery (late_outcomes.h).
   using Interim = std::function<std::optional<std::vector<Outcome>>()>;
 
   // Uses config.targets and config.routes. Each target connects in the background.
@@ -124,6 +126,7 @@ class Relay {
   const PrepareThread prepare_;
   mutable std::mutex mutex_;
   std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
+  const std::shared_ptr<LateOutcomes> late_ = std::make_shared<LateOutcomes>();  // an Interim may outlive the relay
   EarlyAnswers early_answers_;
 };
 

@@ -38,10 +38,26 @@ RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> repor
 
 void RelayJob::report(std::size_t index, Outcome outcome, std::size_t target) {
   std::unique_lock lock(mutex_);
+  if (shared_) shared_->note(index, target, outcome);
+  combine(std::move(lock), index, std::move(outcome));
+}
+
+void RelayJob::follow(std::size_t index, LateOutcome& late) {
+  {
+    const std::lock_guard lock(mutex_);
+    following_.insert(index);
+  }
+  late.listen([job = shared_from_this(), index](const Outcome& outcome) {
+    std::unique_lock lock(job->mutex_);
+    job->following_.erase(index);
+    job->combine(std::move(lock), index, outcome);
+  });
+}
+
+void RelayJob::combine(std::unique_lock<std::mutex> lock, std::size_t index, Outcome outcome) {
   CHECK(awaited_by_record_.at(index) > 0);
   --awaited_by_record_[index];
   --awaited_;
-  if (shared_) shared_->note(index, target, outcome);
   if (is_answered_) return;
   Outcome& combined = outcomes_.at(index);
   if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
@@ -51,7 +67,7 @@ void RelayJob::report(std::size_t index, Outcome outcome, std::size_t target) {
 bool RelayJob::answer_if_only_silent_remain(Nanoseconds now) {
   std::unique_lock lock(mutex_);
   if (is_answered_) return true;
-  if (!shared_ || !shared_->awaits_only_silent(now)) return false;
+  if (!shared_ || !following_.empty() || !shared_->awaits_only_silent(now)) return false;
   answer(std::move(lock));
   return true;
 }
@@ -60,18 +76,22 @@ void RelayJob::answer(std::unique_lock<std::mutex> lock) {
   is_answered_ = true;
   if (shared_) shared_->conclude(outcomes_);
   std::vector<Outcome> outcomes = std::move(outcomes_);
+  const auto late = std::exchange(late_, {});
   lock.unlock();
+  for (const auto& [index, outcome] : late) outcome->set(outcomes[index]);
   done_(std::move(outcomes));
 }
 
-std::optional<std::vector<Outcome>> RelayJob::interim() {
+std::optional<std::vector<Outcome>> RelayJob::interim(
+    const std::function<std::shared_ptr<LateOutcome>(std::size_t)>& make_late) {
   const std::lock_guard lock(mutex_);
   if (is_answered_) return std::nullopt;
   std::vector<Outcome> outcomes = outcomes_;
   const Outcome unfinished = retry("in_progress");
   for (std::size_t index = 0; index < outcomes.size(); ++index) {
-    if (awaited_by_record_[index] > 0 && precedence_of(outcomes[index]) < precedence_of(unfinished))
-      outcomes[index] = unfinished;
+    if (awaited_by_record_[index] == 0) continue;
+    if (precedence_of(outcomes[index]) < precedence_of(unfinished)) outcomes[index] = unfinished;
+    if (!following_.contains(index) && !late_.contains(index)) late_.emplace(index, make_late(index));
   }
   return outcomes;
 }

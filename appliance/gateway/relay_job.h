@@ -2,7 +2,10 @@
 #pragma once
 
 #include <cstddef>
+#include <functional>
+#include <map>
 #include <mutex>
+#include <set>
 #include <vector>
 
 #include "appliance/gateway/relay.h"
@@ -10,7 +13,7 @@
 
 namespace holdfast {
 
-class RelayJob {
+class RelayJob : public std::enable_shared_from_this<RelayJob> {
  public:
   // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `reports`
   // has the number of calls of report() for each record. The last call of all calls `done`. `shared` may be null.
@@ -18,12 +21,17 @@ class RelayJob {
            std::unique_ptr<SharedRecords> shared = nullptr);
 
   void report(std::size_t index, Outcome outcome, std::size_t target);
-  // See Relay::Interim.
-  std::optional<std::vector<Outcome>> interim();
+  // In place of the targets' reports: the record is counted once in `reports`, and gets the outcome of an earlier
+  // delivery. Call it before anything else.
+  void follow(std::size_t index, LateOutcome& late);
+  // See Relay::Interim. `make_late` is called once for each unfinished record, and its result gets the outcome.
+  std::optional<std::vector<Outcome>> interim(
+      const std::function<std::shared_ptr<LateOutcome>(std::size_t)>& make_late);
   // Calls `done` now if SharedRecords::awaits_only_silent(). Returns whether it has been called, now or before.
   bool answer_if_only_silent_remain(Nanoseconds now);
 
  private:
+  void combine(std::unique_lock<std::mutex> lock, std::size_t index, Outcome outcome);
   void answer(std::unique_lock<std::mutex> lock);
 
   std::mutex mutex_;
@@ -32,6 +40,8 @@ class RelayJob {
   std::size_t awaited_;
   const Relay::Done done_;
   const std::unique_ptr<SharedRecords> shared_;
+  std::set<std::size_t> following_;                           // indexes that await an earlier delivery
+  std::map<std::size_t, std::shared_ptr<LateOutcome>> late_;  // by index
   bool is_answered_ = false;
 };
 

@@ -40,10 +40,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       factory_(config.factory),
       target_(std::move(target)),
       memory_(std::make_shared<TargetMemory>(name_)),
-      window_(
-          config.window, config.window_bytes,
-          [this](const KeyId& device, const DueRecord& record, Outcome& outcome) { observe(device, record, outcome); },
-          lane_pauses_) {
+      window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
   target_->let_grow([this] {
     take_offers();
     return window_.grow(Progress::now());
@@ -78,7 +75,13 @@ void RelayTarget::offer(RelayWork work) {
   backlog_records_ += records;
   backlog_bytes_ += bytes;
   queued_ += records;
-  memory_->note_request(Progress::now());
+  if (work.bundle->is_joined) {
+    joined_bytes_ += bytes;
+    ++queued_joined_;
+    memory_->note_large_request(bytes, Progress::now());
+  } else {
+    memory_->note_request(Progress::now());
+  }
   offers_.emplace_back(new RelayWork(std::move(work)), [this](const RelayWork* released) {
     const std::unique_ptr<const RelayWork> owned(released);
     finish(*owned);
@@ -93,13 +96,16 @@ std::optional<Outcome> RelayTarget::expected_hold() const {
 
 bool RelayTarget::is_clogged() const {
   const std::lock_guard lock(mutex_);
-  return backlog_bytes_ >= kSilentBacklogBytes && memory_->is_silent(Progress::now());
+  const Nanoseconds now = Progress::now();
+  return (backlog_bytes_ - joined_bytes_ >= kSilentBacklogBytes && memory_->is_silent(now)) ||
+         (joined_bytes_ > 0 && memory_->is_overdue(now));
 }
 
 void RelayTarget::finish(const RelayWork& work) {
   const std::lock_guard lock(mutex_);
   backlog_records_ -= work.items.size();
   backlog_bytes_ -= work.bundle->bytes;
+  if (work.bundle->is_joined) joined_bytes_ -= work.bundle->bytes;
   if (backlog_records_ == 0) finished_.notify_all();
 }
 
@@ -216,10 +222,18 @@ void RelayTarget::contact() {
   if (failure_stands_until_ != Nanoseconds::max()) contact_at_ = failure_stands_until_;
 }
 
-void RelayTarget::observe(const KeyId& device, const DueRecord& record, Outcome& outcome) {
-  const bool more_are_open = --queued_ > 0;
-  if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable")
-    memory_->note_response(more_are_open, heard_at_.load(std::memory_order_relaxed));
+void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome) {
+  const KeyId device = bundle.channel.device();
+  {
+    const std::lock_guard lock(mutex_);  // so that offer() cannot come between the counts and their use
+    --queued_;
+    if (bundle.is_joined) --queued_joined_;
+    if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable") {
+      const Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+      memory_->note_response(queued_ > queued_joined_, now);
+      if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
+    }
+  }
   if (is_accepted(outcome)) {
     ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
     proof_.note_accepted();

@@ -36,7 +36,8 @@ class RelayTarget {
   bool serves_some_routes() const { return serves_some_routes_; }
   void set_on_every_route(bool on_every_route) { serves_some_routes_ = pauses_lanes_ && !on_every_route; }
   const std::shared_ptr<TargetMemory>& memory() const { return memory_; }
-  // Whether it is silent, and the bundles that wait for it already take all the memory that they should.
+  // Whether it is silent, and the bundles that wait for it already take all the memory that they should. Or whether a
+  // record that arrived in parts is overdue.
   bool is_clogged() const;
   // A hold_target, unless an attempt is worthwhile.
   std::optional<Outcome> expected_hold() const;
@@ -59,7 +60,7 @@ class RelayTarget {
   void take_offers();
   void contact();
   void deliver_window();
-  void observe(const KeyId& device, const DueRecord& record, Outcome& outcome);
+  void observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome);
   void handle_failure(const Outcome& outcome);
   // Holds the waiting records for which the target was given up. Returns whether there were any.
   bool skip_given_up();
@@ -83,6 +84,7 @@ class RelayTarget {
   std::condition_variable offered_, finished_;
   std::vector<std::shared_ptr<const RelayWork>> offers_;
   std::uint64_t backlog_records_ = 0, backlog_bytes_ = 0;  // of bundles that are not yet freed
+  std::uint64_t queued_joined_ = 0, joined_bytes_ = 0;     // the share of records that arrived in parts
   const char* code_ = "";
   std::string error_;
   bool stopping_ = false, ended_ = false;

@@ -58,7 +58,7 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
     const Bundle& content = work.bundle->content;
     const DueRecord& record = content.records[work.items[sender.next_item].place];
     if (auto paused = pauses_.outcome_for(sender.device, record.envelope.subject, now)) {
-      tell(sender, work, sender.next_item, *std::move(paused));
+      tell(work, sender.next_item, *std::move(paused));
       is_new_run = true;
     } else {
       if (std::exchange(is_new_run, false)) {
@@ -106,8 +106,8 @@ void RelayWindow::take_turns(std::deque<Sender*>& turns, Nanoseconds now) {
   }
 }
 
-void RelayWindow::tell(const Sender& sender, const RelayWork& work, std::size_t item, Outcome outcome) {
-  observer_(sender.device, work.bundle->content.records[work.items[item].place], outcome);
+void RelayWindow::tell(const RelayWork& work, std::size_t item, Outcome outcome) {
+  observer_(*work.bundle, work.bundle->content.records[work.items[item].place], outcome);
   if (work.job) work.job->report(work.items[item].index, std::move(outcome), work.target);
 }
 
@@ -125,7 +125,7 @@ void RelayWindow::report(std::size_t place, Outcome outcome) {
   if (run.sender->urgent) urgent_bytes_ -= bytes;
   if (--run.open == 0) finished_.push_back(number);
   if (outcome.kind == OutcomeKind::hold_target) may_grow_ = false;
-  tell(*run.sender, *run.work, run.first_item + (place - run.first_place), std::move(outcome));
+  tell(*run.work, run.first_item + (place - run.first_place), std::move(outcome));
 }
 
 // Not in report(), whose caller may still refer to the record.
@@ -159,7 +159,7 @@ void RelayWindow::fail_waiting(Sender& sender, const Outcome& outcome) {
   CHECK(deliveries_.empty());
   for (const auto& work : sender.waiting) {
     for (std::size_t item = std::exchange(sender.next_item, 0); item < work->items.size(); ++item)
-      tell(sender, *work, item, outcome);
+      tell(*work, item, outcome);
   }
   std::deque<Sender*>& turns = turns_of(sender);
   turns.erase(std::ranges::find(turns, &sender));

@@ -24,7 +24,7 @@ namespace holdfast {
 class RelayWindow {
  public:
   // Told each outcome before the job is, and may change it.
-  using Observer = std::function<void(const KeyId& device, const DueRecord& record, Outcome& outcome)>;
+  using Observer = std::function<void(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome)>;
 
   // The limits apply to records in the window that have no outcome yet.
   RelayWindow(std::size_t most_records, std::size_t most_bytes, Observer observer, const LanePauses& pauses);
@@ -70,7 +70,7 @@ class RelayWindow {
   bool may_admit_next(const Sender& sender) const;
   void admit(Sender& sender, Nanoseconds now);
   void release_finished();
-  void tell(const Sender& sender, const RelayWork& work, std::size_t item, Outcome outcome);
+  void tell(const RelayWork& work, std::size_t item, Outcome outcome);
 
   const std::size_t most_records_, most_bytes_;
   const Observer observer_;

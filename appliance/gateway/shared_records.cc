@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "forwarder/bundle/varint.h"
+#include "appliance/gateway/late_outcomes.h"
 #include "forwarder/partly_delivered.h"
 
 namespace holdfast {
@@ -16,20 +16,9 @@ SharedRecords::SharedRecords(std::shared_ptr<const AuthenticBundle> bundle, std:
       states_(places_.size() * targets_.size(), State::unrouted),
       digests_(places_.size()) {}
 
-// The key is not enough: a restored spool or another device can use it for another record.
 const ShortDigest& SharedRecords::digest_of(std::size_t index) {
   std::optional<ShortDigest>& digest = digests_[index];
-  if (digest) return *digest;
-  const DueRecord& record = bundle_->content.records[places_[index]];
-  VarintWriter identity;
-  identity.raw(bundle_->channel.device());
-  identity.text(bundle_->site());
-  identity.text(record.key);
-  identity.text(record.envelope.subject);
-  identity.number(record.sequence);
-  identity.number(static_cast<std::uint64_t>(record.accepted_wall_ns));
-  identity.raw(short_digest(record.envelope.payload));
-  return digest.emplace(short_digest(identity.bytes()));
+  return digest ? *digest : digest.emplace(identity_of(*bundle_, bundle_->content.records[places_[index]]));
 }
 
 bool SharedRecords::await(std::size_t index, std::size_t target) {
@@ -50,7 +39,9 @@ bool SharedRecords::awaits_only_silent(Nanoseconds now) const {
     const auto states = std::span(states_).subspan(first, targets_.size());
     for (std::size_t target = 0; target < states.size(); ++target) {
       if (states[target] != State::awaited) continue;
-      if (!targets_[target]->is_silent(now) || std::ranges::none_of(states, has_record)) return false;
+      const TargetMemory& memory = *targets_[target];
+      const bool is_silent = bundle_->is_joined ? memory.is_overdue(now) : memory.is_silent(now);
+      if (!is_silent || std::ranges::none_of(states, has_record)) return false;
     }
   }
   return true;

@@ -43,7 +43,8 @@ class StickUnloader {
         fleet_(fleet),
         report_(report),
         make_directory_(std::move(make_directory)),
-        delivery_(config, relay, report) {}
+        delivery_(config, relay, report),
+        receiver_(config.parts) {}
 
   Result<void> run(const CarryProgress& progress) {
     const auto files = stick_.files(kBundlesSuffix);
@@ -234,6 +235,7 @@ class StickUnloader {
         finished_ = finished_ && is_final(outcome);
       }
       note_concluded(fleet_, *bundle, outcomes);
+      receiver_.note_bundle(*bundle, outcomes);
       report_.count("bundles");
       HOLDFAST_TRY(receipts_->append(bundle->receipt(std::move(outcomes))));
     }
@@ -293,6 +295,7 @@ class StickUnloader {
   CarryReport& report_;
   const MakeDirectory make_directory_;
   StickDelivery delivery_;
+  const PartReceiver receiver_;
   std::map<std::string, std::vector<StickFile>> earlier_receipts_;  // by digest
   std::set<std::string> unsent_marks_;                              // by digest
   SharedKeySites key_sites_;

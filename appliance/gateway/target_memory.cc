@@ -1,5 +1,7 @@
 #include "appliance/gateway/target_memory.h"
 
+#include <algorithm>
+
 namespace holdfast {
 
 bool TargetMemory::is_empty() const {
@@ -27,6 +29,22 @@ void TargetMemory::forget(const ShortDigest& record) {
 void TargetMemory::note_request(Nanoseconds now) {
   Nanoseconds expected = kNotSilent;
   silent_since_.compare_exchange_strong(expected, now);
+}
+
+void TargetMemory::note_large_request(std::size_t bytes, Nanoseconds now) {
+  const std::lock_guard lock(mutex_);
+  if (overdue_at_ == kNotSilent) overdue_at_ = now + kSilentAfter;
+  if (overdue_at_ > now) overdue_at_ += std::chrono::seconds(bytes / kSlowestRate);
+}
+
+void TargetMemory::note_large_response(bool more_are_open, Nanoseconds now) {
+  const std::lock_guard lock(mutex_);
+  overdue_at_ = more_are_open ? std::max(overdue_at_, now + kSilentAfter) : kNotSilent;
+}
+
+bool TargetMemory::is_overdue(Nanoseconds now) const {
+  const std::lock_guard lock(mutex_);
+  return overdue_at_ <= now;
 }
 
 }  // namespace holdfast

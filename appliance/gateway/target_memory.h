@@ -19,6 +19,8 @@ class TargetMemory {
  public:
   // Below the ten seconds in which records should reach the other targets.
   static constexpr Nanoseconds kSilentAfter = std::chrono::seconds(8);
+  // A record that arrived in parts has until it would be uploaded at this rate, in bytes a second.
+  static constexpr std::size_t kSlowestRate = 64U << 10;
   // At least so many records are remembered, and at most twice as many, in 4 MiB.
   static constexpr std::size_t kRecords = 32768;
 
@@ -37,6 +39,11 @@ class TargetMemory {
   void note_response(bool more_are_open, Nanoseconds now) { silent_since_ = more_are_open ? now : kNotSilent; }
   bool is_silent(Nanoseconds now) const { return silent_since_.load() <= now - kSilentAfter; }
 
+  // The same for records that arrived in parts. They do not make a target silent.
+  void note_large_request(std::size_t bytes, Nanoseconds now);
+  void note_large_response(bool more_are_open, Nanoseconds now);
+  bool is_overdue(Nanoseconds now) const;
+
  private:
   static constexpr Nanoseconds kNotSilent = Nanoseconds::max();
 
@@ -44,6 +51,7 @@ class TargetMemory {
   std::atomic<Nanoseconds> silent_since_{kNotSilent};
   mutable std::mutex mutex_;
   std::set<ShortDigest> recent_, older_;
+  Nanoseconds overdue_at_ = kNotSilent;
 };
 
 }  // namespace holdfast

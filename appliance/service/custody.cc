@@ -227,6 +227,11 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);
   if (custody.carry) status.carry_alerts = custody.carry->alerts();
+  for (const TargetConfig& target : config.targets) {
+    const auto transfers = custody.carry ? custody.carry->transfers_of(target.name) : nullptr;
+    const OpenTransfers::Total total = transfers ? transfers->total() : OpenTransfers::Total();
+    if (total.records > 0) status.transfers.push_back({target.name, total.records, total.bytes, total.arrived_bytes});
+  }
   return status;
 }
 

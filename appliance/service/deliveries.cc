@@ -55,6 +55,8 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     auto made = make_target(target);
     if (target.order == Drain::fifo) made->ignore_priorities();
+    if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
+      reports->report_transfers_to(custody.carry->transfers_of(target.name));
     made->set_device(
         {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),

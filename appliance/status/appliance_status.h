@@ -37,6 +37,12 @@ struct TargetView {
   std::vector<std::string_view> rejectable_codes{};  // see TargetFactory
 };
 
+// One target's records that are on their way in parts.
+struct TransfersView {
+  std::string target;
+  std::uint64_t records = 0, bytes = 0, arrived_bytes = 0;
+};
+
 struct ApplianceStatus {
   bool running = false;  // false: the spool was opened by a command because nobody has it
   std::string version;
@@ -59,6 +65,7 @@ struct ApplianceStatus {
   std::vector<TargetView> targets;
   std::vector<UplinkStatus> uplinks;
   std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
+  std::vector<TransfersView> transfers{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

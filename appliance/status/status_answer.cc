@@ -205,6 +205,11 @@ Json target_fields(const TargetStatus& target, const ApplianceStatus& status) {
   json.set("lagging_records", target.lagging_records);
   json.set("may_lag_records", target.may_lag);
   json.set("left_without", target.left_without);
+  for (const TransfersView& parts : status.transfers) {
+    if (parts.target != target.name) continue;
+    json.set("in_parts",
+             Json::Fields{{"records", parts.records}, {"bytes", parts.bytes}, {"arrived_bytes", parts.arrived_bytes}});
+  }
   const auto view = std::find_if(status.targets.begin(), status.targets.end(),
                                  [&](const TargetView& one) { return one.status.target == target.name; });
   if (view != status.targets.end()) {

@@ -119,6 +119,7 @@ Json link_answer(const LinkStatus& link) {
   if (link.waits_for) json.set("wait_s", seconds_ahead(*link.waits_for));
   if (link.wait == LinkWait::no_route) json.set("route_interface", link.route_interface);
   if (link.needed_bytes > 0) json.set("needed_bytes", link.needed_bytes);
+  if (link.needed_for_part) json.set("needed_for_part", true);
   json.set("record_exceeds_budget", link.record_exceeds_budget);
   return json;
 }

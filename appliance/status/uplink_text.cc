@@ -107,6 +107,11 @@ std::string uplink_remedy_text(const Json& uplink) {
   return fmt::format("run `holdfast uplink open {}{}`", uplink["name"].text(), needs_bytes ? " --bytes SIZE" : "");
 }
 
+std::string transfers_text(std::uint64_t records, std::uint64_t bytes, std::uint64_t arrived_bytes) {
+  return fmt::format("{} large record{} in parts: the gateway has {} of {}", count_text(records),
+                     records == 1 ? "" : "s", bytes_text(arrived_bytes), bytes_text(bytes));
+}
+
 std::string link_wait_text(const Json& link) {
   const std::string& wait = link["wait"].text();
   const std::string names = link["uplink"].text().empty() ? alternatives_text(link["uplinks"]) : link["uplink"].text();
@@ -115,8 +120,9 @@ std::string link_wait_text(const Json& link) {
   if (wait == "gathering") return fmt::format("gathers records before it connects over {}{}", names, limit);
   if (wait == "budget") {
     const std::uint64_t needed = link["needed_bytes"].count();
-    const std::string need =
-        needed == 0 ? "" : "; a record needs " + needed_bytes_text(needed) + " with its connection";
+    std::string need = needed == 0 ? "" : "; a record needs " + needed_bytes_text(needed) + " with its connection";
+    if (link["needed_for_part"].flag())
+      need = "; a large record sends its next part when " + needed_bytes_text(needed) + " is left besides the reserve";
     return fmt::format("waits for more budget on uplink {}{}{}", names, limit, need);
   }
   if (wait == "stick") return names.empty() ? "delivers only by stick" : "waits for the receipts from a stick";

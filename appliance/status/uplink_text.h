@@ -25,5 +25,7 @@ std::string uplink_remedy_text(const Json& uplink);
 
 // Why a target waits, without a subject: "waits for uplink sat to open". Empty if it does not wait.
 std::string link_wait_text(const Json& link);
+// The progress of records that are on their way in parts.
+std::string transfers_text(std::uint64_t records, std::uint64_t bytes, std::uint64_t arrived_bytes);
 
 }  // namespace holdfast

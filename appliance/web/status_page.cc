@@ -277,6 +277,10 @@ Html targets_section(const PageInput& page) {
     append_count(details, target.queue.left_without_now, "skipped");
     if (target.view && !target.view->status.link.uplink.empty())
       details += " · over " + target.view->status.link.uplink;
+    for (const TransfersView& parts : page.status.transfers) {
+      if (parts.target == target.queue.name)
+        details += " · " + transfers_text(parts.records, parts.bytes, parts.arrived_bytes);
+    }
     if (target.queue.optional) details += " · optional";
     rows.push_back({target.queue.name, target.condition.health, std::string(target.condition.word), std::move(details),
                     target_note(target, page.status.monotonic),

@@ -32,7 +32,7 @@ constexpr Code kBundleCodes[] = {
     {kGatewayOutdated,
      "the record is too large for this gateway, which cannot receive it in parts; upgrade the gateway"},
     {kPartsCacheFull,
-     "the gateway has no space for a large record; check its targets, its disk and its parts_max_bytes"},
+     "the gateway has no space for a large record; check its targets, its disk and the limits of its parts_dir"},
     {kPartsCacheFailed, "the gateway cannot keep the parts of a large record; check its parts_dir, and see its log"},
 };
 

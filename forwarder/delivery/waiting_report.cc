@@ -80,6 +80,7 @@ LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& pla
   for (const bool urgent : {false, true}) note(backlog.over_budget(urgent).largest, urgent);
   for (const auto& [place, pending] : backlog.parked()) note(pending.record.bytes, is_urgent(pending.record));
   if (largest > 0) status.needed_bytes = static_cast<std::uint64_t>(link.needed(largest) + kConnectionBytes);
+  status.needed_for_part = largest > 0 && link.goes_in_parts(largest);
   status.wait = plan.reason;
   if (plan.reason == LinkWait::gathering) status.waits_for = plan.until - now;
   if (plan.reason == LinkWait::budget && !status.record_exceeds_budget) status.waits_for = link.access().changes_in;

@@ -72,6 +72,7 @@ struct LinkStatus {
   std::optional<Nanoseconds> waits_for;  // at most; empty if unknown
   std::string route_interface;           // with no_route: the interface that the route uses; empty if there is no route
   std::uint64_t needed_bytes = 0;        // what the largest record that does not fit would need, with its connection
+  bool needed_for_part = false;          // that record goes in parts, and needs so much only to continue
   bool record_exceeds_budget = false;    // a record would not fit even after a renewal: an alert
 };
 

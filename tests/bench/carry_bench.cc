@@ -1,4 +1,4 @@
-// A record of 60 MB on sticks of 25 MB: the trips and the bytes until it has arrived whole.
+// A record of 60 MB on sticks of 25 MB: the trips, the bytes and the memory until it has arrived whole.
 #include <fmt/format.h>
 
 #include <atomic>
@@ -8,6 +8,7 @@
 
 #include "spool/base/check.h"
 #include "tests/bench/figures.h"
+#include "tests/bench/record_memory.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/http_connection.h"
@@ -27,8 +28,12 @@ void carry_large_record(const std::string& name, const std::string& directory, b
   std::mt19937 random(1);
   for (char& byte : photo) byte = static_cast<char>(random());
   std::atomic<bool> arrived = false;
+  std::atomic<pid_t> unloader = 0;
+  std::atomic<double> unload_peak = 0;  // when it has sent the record, and waits for the response
   HttpStub endpoint([&](const StubRequest& request) {
-    arrived = request.body == photo;
+    if (request.body != photo) return StubAnswer();
+    unload_peak = peak_mebibytes_of(unloader);
+    arrived = true;
     return StubAnswer();
   });
   std::filesystem::create_directories(directory);
@@ -51,6 +56,9 @@ void carry_large_record(const std::string& name, const std::string& directory, b
                              port, directory)});
   box.start();
   CHECK(eventually([&] { return HttpConnection(port).exchange(post_request("/photo", photo)).status / 100 == 2; }));
+  // So that its peak is that of loading.
+  CHECK(box.terminate() == 0);
+  box.start();
 
   int trips = 0;
   std::uint64_t bytes = 0;
@@ -61,12 +69,17 @@ void carry_large_record(const std::string& name, const std::string& directory, b
     CHECK(run_program({holdfast_binary(), "carry", "prepare", stick}).code == 0);
     const ProgramAnswer loaded = box.command({"carry", "load", stick, "--max-size", "25MB", "--json"});
     bytes += parse_json(loaded.out).value_or(Json())["loaded_bytes"].count();
-    CHECK(run_program({holdfast_binary(), "carry", "unload", stick, "--config", hub}).code == 0);
+    Program unload;
+    unload.start({holdfast_binary(), "carry", "unload", stick, "--config", hub}, {hub + ".log", hub + ".log"});
+    unloader = unload.pid();
+    CHECK(unload.wait(std::chrono::minutes(2)) == 0);
   }
   CHECK(arrived && box.command({"carry", "load", stick}).code == 0);
   CHECK(eventually([&] { return box.status()["backlog"]["records"].count() == 0; }));
   report(name + "_trips", trips, kStickTrips, "trips");
   report(name + "_bytes", static_cast<double>(bytes), kStickRecordBytes, "bytes");
+  report(name + "_device_memory", peak_mebibytes_of(box.pid()), memory_limit_for(kStickRecordBytes), "MiB");
+  report(name + "_unload_memory", unload_peak, memory_limit_for(kStickRecordBytes), "MiB");
 }
 
 }  // namespace

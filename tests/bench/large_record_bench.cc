@@ -2,6 +2,7 @@
 #include <future>
 
 #include "tests/bench/figures.h"
+#include "tests/bench/record_memory.h"
 #include "tests/integration/camera_scene.h"
 
 namespace holdfast {
@@ -72,11 +73,6 @@ double send_photo_into_an_outage(Transport transport, std::size_t bytes) {
   return static_cast<double>(scene.link.bytes()) / static_cast<double>(bytes);
 }
 
-double peak_mebibytes_of(pid_t pid) {
-  const std::string status = file_text(fmt::format("/proc/{}/status", pid));
-  return std::stod(status.substr(status.find("VmHWM:") + 6)) / 1024;
-}
-
 std::string figure_name(const char* figure, Transport transport) {
   return fmt::format("{}_{}", figure, transport == Transport::nats ? "nats" : "http");
 }
@@ -110,7 +106,7 @@ void measure_photo_link(const Scale& scale) {
 // The device is restarted after it has stored the record, so that its peak is that of sending.
 void measure_photo_memory(const Scale& /*scale*/) {
   constexpr std::size_t kBytes = 60'000'000;
-  constexpr double kLimit = 2.0 * kBytes / (1 << 20) + 64;
+  constexpr double kLimit = memory_limit_for(kBytes);
   for (const Transport transport : {Transport::nats, Transport::http}) {
     CameraScene scene({transport});
     scene.camera.start();

@@ -78,8 +78,9 @@ class PhotoEndpoint {
 class Camera {
  public:
   // `more` continues the table of the target "office".
-  Camera(const Office& office, const std::string& url, const std::string& more = "")
-      : box(holdfast_binary(), setup(url, more)) {
+  Camera(const Office& office, const std::string& url, const std::string& more = "",
+         const std::string& site = "camera-1")
+      : identity{site}, box(holdfast_binary(), setup(url, more)) {
     write_key_pair(keys_ / "device.key", identity.key);
     replace_file(keys_ / "office.pub", office.key.public_key().text());
     office.enroll(identity.line("photo.> alarm.> reading.>"));
@@ -124,7 +125,7 @@ class Camera {
   const int port_ = free_port();
 
  public:
-  TestDevice identity{"camera-1"};
+  TestDevice identity;
   Appliance box;
 };
 

@@ -343,8 +343,9 @@ TEST_F(Carry, WriteThatRunsOutOfSpace_KeepsWholeBundlesAndSpaceForReceipts) {
   const Printed loaded(run_program({"prlimit", "--fsize=1900000", holdfast_binary(), "carry", "load", stick, "--json",
                                     "--config", device.box.config_file()}));
   EXPECT_EQ(loaded.findings, Codes{"stick_full"}) << loaded.text;
-  EXPECT_EQ(loaded["loaded_records"], 2U);
-  EXPECT_EQ(device.load(stick)["loaded_records"], 4U);
+  EXPECT_EQ(loaded["loaded_records"], 4U);
+  EXPECT_LE(loaded["loaded_bytes"], 1'900'000U - (256U << 10));
+  EXPECT_EQ(device.load(stick)["loaded_records"], 2U);
   expect_all_delivered_by(stick);
 }
 
@@ -1319,6 +1320,27 @@ TEST_P(CarryOnFat, RoundTrip_ShowsProgressAndSurvivesAFullStick) {
   EXPECT_EQ(hub.unload(fat.path())["delivered_records"], loaded["loaded_records"]);
   EXPECT_EQ(device.load(fat.path())["loaded_records"], 6 - loaded["loaded_records"]);
   expect_all_delivered_by(fat.path());
+}
+
+TEST_P(CarryOnFat, RecordLargerThanTheStick_IsSplit_AndKeepsBackNoOther) {
+  FatStick fat(GetParam());
+  if (!fat.trouble.empty()) GTEST_SKIP() << fat.trouble;
+  EXPECT_EQ(run_program({holdfast_binary(), "carry", "prepare", fat.path()}).code, 0);
+  device.post_records(5);
+  device.post_records(1, 2'500'000);
+  const std::string photo = device.last_posted;
+  device.post_records(5);
+  const Printed first = device.load(fat.path());
+  EXPECT_EQ(first["loaded_records"], 10U) << first.text;
+  EXPECT_GT(first["loaded_part_bytes"], 0U) << first.text;
+  for (int trip = 0; trip < 5 && hub.body_of("lighthouse r6").empty(); ++trip) {
+    ASSERT_TRUE(fat.travel());
+    const Printed unloaded = hub.unload(fat.path());
+    EXPECT_EQ(unloaded.code, 0) << unloaded.text;
+    device.load(fat.path());
+  }
+  EXPECT_TRUE(hub.body_of("lighthouse r6") == photo);
+  EXPECT_TRUE(device.queues(0));
 }
 
 // On exFAT, because fusefat does not report the free space.

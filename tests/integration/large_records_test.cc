@@ -1,7 +1,10 @@
 // Records in parts, between real processes and over both transports.
 #include <gtest/gtest.h>
 
+#include "forwarder/bundle/part.h"
+#include "forwarder/settings/quantity.h"
 #include "tests/integration/camera_scene.h"
+#include "tests/support/servers/s3_stub.h"
 
 namespace holdfast {
 namespace {
@@ -41,11 +44,11 @@ TEST_P(LargeRecords, PhotoAndArchive_ArriveWhole_ForLittleMoreThanTheirCompresse
   EXPECT_EQ(request.header("holdfast-site"), "camera-1");
   EXPECT_TRUE(has(request.header("idempotency-key"), "snap-1")) << request.header("idempotency-key");
 
-  // Larger than any bundle. Its end does not compress.
-  std::string archive;
+  // Larger than any bundle. Neither end compresses.
+  std::string archive = random_photo(750'000, 4);
   const std::string line = random_photo(1000, 2);
   while (archive.size() < 34'000'000) archive += line;
-  archive += random_photo(1'500'000, 3);
+  archive += random_photo(750'000, 3);
   scene.camera.post("/photo/archive", archive);
   expect_photo(scene, archive, "/photo/archive");
   ASSERT_TRUE(scene.camera.drains());
@@ -182,6 +185,166 @@ TEST(LargeRecordsDelivery, CutDuringASlowDelivery_RepeatsNothing) {
   ASSERT_TRUE(scene.camera.drains());
   EXPECT_EQ(scene.endpoint.arrival(kPhoto).count, 1);
   EXPECT_LT(scene.link.bytes(), photo.size() + kNoUpload);
+}
+
+TEST(LargeRecordsDelivery, OfferAfterALostReceipt_RepeatsNothing_EvenWithoutTheCache) {
+  CameraScene scene({Transport::http});
+  scene.gateway.start();
+  TestDevice& device = scene.camera.identity;
+  const DueRecord record = device.records({"photo.1"}, random_photo(100'000)).front();
+  const SplitRecord split({device.site, device.site}, record);
+  const Channel channel = device.channel(scene.office.key);
+  const auto is_settled_by = [&](const Bytes& message) {
+    const auto answer = answer_of_reply(channel, ask_gateway(scene.url, channel.device(), message),
+                                        short_digest(message), split.offer());
+    return std::holds_alternative<PartAnswer>(answer) && is_accepted(std::get<PartAnswer>(answer).outcome);
+  };
+  EXPECT_FALSE(is_settled_by(split.seal_part(channel, {0, split.offer().size}, false)));
+  ASSERT_TRUE(eventually([&] { return is_settled_by(split.seal_offer(channel)); }, kPatience)) << scene.gateway.log();
+  EXPECT_TRUE(is_settled_by(split.seal_offer(channel)));
+  std::filesystem::remove_all(scene.office.directory / "gateway-state/parts");
+  EXPECT_TRUE(is_settled_by(split.seal_offer(channel)));
+  EXPECT_EQ(scene.gateway.metric("records_total"), 1);
+}
+
+TEST(LargeRecordsDelivery, TargetSlowerThanAnswerWithin_GetsAReadingOnce_AndSettlesIt) {
+  CameraScene scene({.transport = Transport::http, .gateway_keys = "answer_within = \"1s\"\n"});
+  scene.endpoint.delay = 1500ms;
+  scene.start();
+  scene.camera.post("/reading/1", "21.5");
+  ASSERT_TRUE(scene.camera.drains()) << scene.camera.state();
+  EXPECT_EQ(scene.endpoint.arrival("/reading/1").count, 1);
+}
+
+TEST(LargeRecordsDelivery, SlowPhoto_HoldsUpNoOtherDevicesPhoto) {
+  CameraScene scene({Transport::http});
+  Camera second(scene.office, scene.url, "", "camera-2");
+  scene.office.enroll(scene.camera.identity.line() + second.identity.line());
+  scene.start();
+  second.start();
+  const std::string photo(9'000'000, 'x');
+  scene.endpoint.delay = 10min;
+  scene.camera.post(kPhoto, photo);
+  ASSERT_TRUE(scene.endpoint.gets(kPhoto));
+  scene.endpoint.delay = 0s;
+  second.post("/photo/2", photo);
+  ASSERT_TRUE(second.drains()) << second.state();
+  EXPECT_EQ(scene.gateway.metric("target_records_total{outcome=\"held\",target=\"hub\"}"), 0) << "none has timed out";
+  EXPECT_EQ(scene.camera.count("in_custody"), 1U);
+}
+
+TEST(LargeRecordsDelivery, Photo_ArrivesWholeAtAnS3Target_AlsoAfterCuts) {
+  Office office;
+  S3Stub store;
+  replace_file(office.directory / "store.credentials",
+               "[default]\naws_access_key_id = AKIDEXAMPLE\naws_secret_access_key = secret\n");
+  const std::string url = new_gateway_url();
+  GatewayProgram gateway(office, url,
+                         fmt::format("[[target]]\nname = \"store\"\ntype = \"s3\"\nendpoint = \"{}\"\nbucket = \"{}\"\n"
+                                     "credentials_file = \"store.credentials\"\n",
+                                     store.url(), store.bucket()));
+  const FlakyLink link(port_of(url), 0, 1'500'000);
+  Camera camera(office, fmt::format("http://127.0.0.1:{}", link.port()));
+  gateway.start();
+  camera.start();
+  const std::string photo = random_photo(2'000'000);
+  camera.post(kPhoto, photo);
+  ASSERT_TRUE(camera.drains()) << camera.state() << gateway.log();
+  EXPECT_GE(link.cuts(), 1U);
+  const auto objects = store.objects();
+  ASSERT_EQ(objects.size(), 1U);
+  EXPECT_TRUE(objects.begin()->second.content == photo);
+  EXPECT_EQ(gateway.metric("records_total"), 1);
+}
+
+TEST(LargeRecordsDelivery, CacheThatIsLostHalfway_CostsWhatItHad) {
+  CameraScene scene({Transport::http, 1'000'000});
+  scene.start();
+  const std::string photo = random_photo(1'500'000);
+  scene.camera.post(kPhoto, photo);
+  ASSERT_TRUE(carries(scene.link, 400'000));
+  std::filesystem::rename(scene.office.directory / "gateway-state/parts", scene.office.directory / "gone");
+  const std::uint64_t lost = scene.link.bytes();
+  scene.link.set_rate(0);
+  expect_photo(scene, photo);
+  EXPECT_LT(scene.link.bytes(), lost + photo.size() + 300'000);
+}
+
+// The link has sent a part of a photo, and has no budget for the rest. The cache is too small for two photos.
+class HalfSentPhoto : public testing::Test {
+ protected:
+  void SetUp() override {
+    scene.start();
+    scene.camera.post(kPhoto, photo);
+    ASSERT_TRUE(carries(scene.link, 500'000));
+    ASSERT_TRUE(scene.camera.shows("needed_for_part")) << scene.camera.state();
+    ASSERT_TRUE(scene.camera.shows("\"budget\"")) << scene.camera.state();
+    ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  }
+  Json load(const char* size) {
+    return parse_json(scene.camera.box.command({"carry", "load", stick.path(), "--json", "--max-size", size}).out)
+        .value_or(Json());
+  }
+  void unload() {
+    const ProgramAnswer unloaded =
+        run_program({holdfast_binary(), "carry", "unload", stick.path(), "--config", scene.gateway.config_file()});
+    EXPECT_EQ(unloaded.code, 0) << unloaded.out << unloaded.err;
+  }
+  std::uint64_t arrived() { return scene.camera.box.target("office")["in_parts"]["arrived_bytes"].count(); }
+
+  CameraScene scene{{.transport = Transport::http,
+                     .device_keys = on_budget("1MB/day"),
+                     .gateway_keys = "parts_device_bytes = \"2MiB\"\n"}};
+  const std::string photo = random_photo(1'500'000);
+  const TemporaryDirectory stick;
+};
+
+TEST_F(HalfSentPhoto, BothSidesShowItsProgress_AndAStickCarriesOnlyTheRest) {
+  const std::uint64_t by_link = arrived();
+  EXPECT_GT(by_link, 400'000U);
+  const std::string progress = bytes_text(by_link) + " of 1.4 MiB", status = scene.camera.box.command({"status"}).out;
+  EXPECT_TRUE(has(status, "the gateway has " + progress) && has(status, "next part")) << status;
+  EXPECT_TRUE(has(scene.gateway.get("/").body, progress));
+  const Json loaded = load("1200kB");
+  EXPECT_NEAR(loaded["loaded_part_bytes"].number(), static_cast<double>(photo.size() - by_link), 100);
+  EXPECT_EQ(loaded["loaded_records"].count(), 1U);
+  unload();
+  expect_photo(scene, photo);
+}
+
+TEST_F(HalfSentPhoto, AfterARestart_AStickStillBeginsWithWhatTheLinkHasNotSent) {
+  ASSERT_EQ(scene.camera.box.terminate(), 0);
+  load("1200kB");
+  unload();
+  expect_photo(scene, photo);
+}
+
+TEST_F(HalfSentPhoto, WithoutTheCache_ItArrivesBySticksAlone) {
+  std::filesystem::remove_all(scene.office.directory / "gateway-state/parts");
+  for (int trip = 0; trip < 2; ++trip) {
+    EXPECT_FALSE(scene.endpoint.has(kPhoto));
+    load("1200kB");
+    unload();
+  }
+  expect_photo(scene, photo);
+}
+
+TEST_F(HalfSentPhoto, OnceAStickHasDeliveredItWhole_ItsPartsAreGone) {
+  EXPECT_EQ(load("10MB")["loaded_bundles"].count(), 1U);
+  EXPECT_EQ(scene.cached_records(), 1U);
+  unload();
+  EXPECT_EQ(scene.cached_records(), 0U);
+  EXPECT_EQ(load("10MB")["delivered_records"].count(), 1U);
+  EXPECT_EQ(arrived(), 0U);
+}
+
+TEST_F(HalfSentPhoto, OnceItIsDiscarded_ItsPartsMakeWayForTheNext) {
+  ASSERT_EQ(scene.camera.box.command({"spool", "discard", "all", "--reason", "test", "--yes"}).code, 0);
+  ASSERT_TRUE(eventually([&] { return arrived() == 0; }, kPatience));
+  ASSERT_EQ(scene.camera.box.command({"uplink", "open", "cell", "--bytes", "10MB"}).code, 0);
+  scene.camera.post("/photo/2", photo);
+  expect_photo(scene, photo, "/photo/2");
+  EXPECT_FALSE(has(scene.gateway.log(), "parts_cache_full")) << scene.gateway.log();
 }
 
 // Returns the bytes that the photo took, as a multiple of its size.

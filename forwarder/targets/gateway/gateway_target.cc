@@ -49,7 +49,8 @@ class GatewayTarget::Exchange {
         planner_(target.planner_),
         choice_(target.choice_),
         channel_(channel),
-        parts_(link_, channel, target.pacing_, target.control(), target.options_.bundles.compress) {}
+        parts_(link_, channel, target.pacing_, target.open_transfers(), target.control(),
+               target.options_.bundles.compress) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) {
     enqueue(window, report);

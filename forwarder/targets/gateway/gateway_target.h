@@ -17,6 +17,7 @@
 #include <stop_token>
 #include <string>
 
+#include "forwarder/bundle/open_transfers.h"
 #include "forwarder/clients/nats/nats_connection.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/reporting_target.h"
@@ -43,7 +44,7 @@ struct GatewayTargetOptions {
   Nanoseconds report_transfer_after = std::chrono::seconds(2);  // if the last report lacks its record
 };
 
-class GatewayTarget final : public ResumableTarget, public ReportingTarget {
+class GatewayTarget final : public ResumableTarget, public ReportingTarget, public ReportsTransfers {
  public:
   explicit GatewayTarget(GatewayTargetOptions options);
 

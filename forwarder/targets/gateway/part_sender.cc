@@ -9,8 +9,9 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kCacheForgottenAfter = 8;  // answers from others in a row
+constexpr std::size_t kCacheReplacedAfter = 3;   // answers from one other in a row
 constexpr std::size_t kMostFailuresInARow = 6;   // while other gateways answer
-constexpr std::size_t kMostCaches = 16, kFarewellsPerCache = 4;
+constexpr std::size_t kMostCaches = 16, kFarewellsPerCache = 4, kMostEndedPerCall = 16;
 constexpr std::size_t kDataPerOverhead = 4;  // so that a long key does not fill the gateway's cache
 // Several gateways multiply the cost by their number. Beyond this, a cache is losing what it gets.
 constexpr std::uint64_t kMostTimesSent = 8, kSpareContent = 1U << 20;
@@ -25,6 +26,20 @@ std::size_t least_part_length(const SplitRecord& split) {
 }
 
 }  // namespace
+
+PartSender::PartSender(GatewayLink& link, const Channel& channel, PartPacing& pacing, OpenTransfers& open,
+                       TransferControl* control, bool compress)
+    : link_(link), channel_(channel), pacing_(pacing), open_(open), control_(control), compress_(compress) {
+  for (auto& [sequence, message] : open_.farewells(kMostEndedPerCall)) {
+    const auto parsed = read_message_header(message);
+    const auto* header = std::get_if<MessageHeader>(&parsed);
+    if (header != nullptr && header->device == channel.device() && header->gateway == channel.gateway()) {
+      farewells_.push_back({std::move(message), sequence});
+    } else {
+      open_.erase(sequence);  // a key has changed
+    }
+  }
+}
 
 void PartSender::add(std::size_t place, const DueRecord& record, BundleOrigin origin) {
   transfers_.emplace(place, Transfer{&record, std::move(origin)});
@@ -46,9 +61,9 @@ Outcome PartSender::too_large_for_link() const {
 
 Result<bool> PartSender::send_next() {
   if (!farewells_.empty()) {
-    const Bytes message = std::move(farewells_.front());
+    const Farewell farewell = std::move(farewells_.front());
     farewells_.pop_front();
-    HOLDFAST_TRY(send({}, message));
+    HOLDFAST_TRY(send({.place = std::nullopt, .ended = farewell.ended}, farewell.message));
     return true;
   }
   const bool pauses = control_ != nullptr && !transfers_.empty() && control_->should_pause();
@@ -73,6 +88,20 @@ const PartSender::Cache* PartSender::best_cache(const Transfer& transfer) {
   return best;
 }
 
+// The cache that answered last may have replaced the best one, so what both lack goes first.
+ByteRanges PartSender::choose_ranges(const Transfer& transfer, const Cache& best,
+                                     const std::vector<ByteRange>& in_flight) {
+  const auto unsent_of = [&](const Cache& cache) {
+    ByteRanges unsent = cache.missing;
+    for (const ByteRange& range : in_flight) remove_range(unsent, range);
+    return unsent;
+  };
+  const Cache& latest = transfer.caches.at(transfer.latest);
+  ByteRanges both = unsent_of(best);
+  for (const ByteRange& held : gaps_between(latest.missing, kMaxContentBytes)) remove_range(both, held);
+  return !both.empty() ? both : unsent_of(transfer.answers_of_latest >= kCacheReplacedAfter ? latest : best);
+}
+
 // May end the transfer.
 Result<bool> PartSender::advance(std::size_t place, Transfer& transfer) {
   if (transfer.is_pausing) {
@@ -94,7 +123,9 @@ Result<bool> PartSender::advance(std::size_t place, Transfer& transfer) {
   }
   const Cache* cache = best_cache(transfer);
   if (cache != nullptr && !cache->missing.empty()) return send_part(place, transfer, split, *cache);
-  if (transfer.open > 0) return false;
+  // The record may need the space that a farewell frees.
+  const auto frees_space = [](const auto& entry) { return entry.second.ended.has_value(); };
+  if (transfer.open > 0 || (!is_urgent(*transfer.record) && std::ranges::any_of(requests_, frees_space))) return false;
   ++transfer.open;
   ++transfer.open_offers;
   HOLDFAST_TRY(send({.place = place, .urgent = is_urgent(*transfer.record)}, split.seal_offer(channel_)));
@@ -104,14 +135,15 @@ Result<bool> PartSender::advance(std::size_t place, Transfer& transfer) {
 Result<bool> PartSender::send_part(std::size_t place, Transfer& transfer, const SplitRecord& split,
                                    const Cache& cache) {
   const bool urgent = is_urgent(*transfer.record);
-  ByteRanges unsent = cache.missing;
+  std::vector<ByteRange> in_flight;
   std::size_t parts = 0, bytes = 0;
   for (const auto& [number, request] : requests_) {
-    if (request.place == place) remove_range(unsent, request.range);
+    if (request.place == place) in_flight.push_back(request.range);
     if (request.range.size() == 0 || (urgent && !request.urgent)) continue;
     ++parts;
     bytes += request.bytes;
   }
+  const ByteRanges unsent = choose_ranges(transfer, cache, in_flight);
   if (unsent.empty() || !pacing_.has_space(parts, bytes)) return false;
 
   const ByteRange gap = unsent.front();
@@ -131,7 +163,8 @@ Result<bool> PartSender::send_part(std::size_t place, Transfer& transfer, const 
   Bytes message;
   for (std::size_t longest = kMaxPartBytes;; longest = whole_part_units(static_cast<double>(range.size()) / 2)) {
     const std::size_t wanted = whole_part_units(static_cast<double>(granted - overhead) / transfer.ratio);
-    range = {gap.first, gap.first + std::min(gap_bytes, std::max(least, std::min(wanted, longest)))};
+    const std::size_t length = std::min(gap_bytes, std::max(least, std::min(wanted, longest)));
+    range = {(gap.end - length + kPartUnit - 1) / kPartUnit * kPartUnit, gap.end};
     message = split.seal_part(channel_, range, compress_);
     const std::size_t data = std::max(message.size(), overhead + 1) - overhead;
     transfer.ratio = 2 * data > range.size() ? 1 : static_cast<double>(data) / static_cast<double>(range.size());
@@ -161,28 +194,29 @@ Result<void> PartSender::send(Request request, ByteView message) {
 
 PartSender::Verdict PartSender::take(const GatewayLink::Response& response) {
   const Request request = requests_.extract(response.request).mapped();
+  if (request.ended && response.failure == nullptr) open_.erase(*request.ended);
   if (!request.place) return {};
   const std::size_t place = *request.place;
   const auto found = transfers_.find(place);
-  const Offer* offer = nullptr;
+  const SplitRecord* split = nullptr;
   if (found != transfers_.end()) {
-    const std::optional<SplitRecord>& split = found->second.split;
-    if (split) offer = &split->offer();
+    const std::optional<SplitRecord>& made = found->second.split;
+    if (made) split = &*made;
   }
   std::optional<OrRefusal<PartAnswer>> reply;
-  if (offer != nullptr && response.failure == nullptr)
-    reply = answer_of_reply(channel_, response.reply, request.digest, *offer);
+  if (split != nullptr && response.failure == nullptr)
+    reply = answer_of_reply(channel_, response.reply, request.digest, split->offer());
   PartAnswer* answer = reply ? std::get_if<PartAnswer>(&*reply) : nullptr;
   if (control_ != nullptr && request.granted > 0)
     control_->end_part(place, request.granted, answer != nullptr && !answer->outcome);
-  if (offer == nullptr) return {};
+  if (split == nullptr) return {};
   Transfer& transfer = found->second;
   --transfer.open;
   if (request.range.size() == 0) --transfer.open_offers;
   if (answer == nullptr)
     return take_failure(request, transfer, response, reply ? std::optional(std::get<Refusal>(*reply)) : std::nullopt);
   transfer.last_answered = std::max(transfer.last_answered, response.request);
-  take_answer(place, request, transfer, std::move(*answer));
+  take_answer(place, request, transfer, *split, std::move(*answer));
   return {.is_answer = true};
 }
 
@@ -203,16 +237,20 @@ PartSender::Verdict PartSender::take_failure(const Request& request, Transfer& t
   return {};
 }
 
-void PartSender::take_answer(std::size_t place, const Request& request, Transfer& transfer, PartAnswer answer) {
+void PartSender::take_answer(std::size_t place, const Request& request, Transfer& transfer, const SplitRecord& split,
+                             PartAnswer answer) {
   const bool is_offer = request.range.size() == 0;
   if (is_offer && answer.missing.empty()) transfer.may_be_delivered = true;
   if (transfer.caches.size() == kMostCaches && !transfer.caches.contains(answer.cache)) transfer.caches.clear();
   const auto [entry, is_new] = transfer.caches.try_emplace(answer.cache);
   if (answer.outcome) {
-    if (is_accepted(answer.outcome) && transfer.split) {
+    if (is_accepted(answer.outcome)) {
+      open_.erase(transfer.record->sequence);
       const std::size_t caches = transfer.caches.size();
       farewells_.insert(farewells_.end(), caches == 1 ? 1 : kFarewellsPerCache * caches,
-                        transfer.split->seal_offer(channel_, true));
+                        Farewell{split.seal_offer(channel_, true)});
+    } else if (total_size(answer.missing) < split.offer().size) {
+      note_progress(transfer, split, answer.transfer, answer.missing);
     }
     const bool has_no_cache = answer.outcome->state == std::string_view(kPartsCacheFailed);
     return end(place, has_no_cache ? Cause::without_parts : Cause::answered, *std::move(answer.outcome));
@@ -223,6 +261,8 @@ void PartSender::take_answer(std::size_t place, const Request& request, Transfer
   transfer.failures = 0;
   Cache& cache = entry->second;
   cache.heard_at = ++transfer.answers;
+  transfer.answers_of_latest =
+      std::exchange(transfer.latest, answer.cache) == answer.cache ? transfer.answers_of_latest + 1 : 1;
   // The answers to parts may overtake each other. An offer is sent only when none is open.
   if (is_new || is_offer) {
     cache.missing = std::move(answer.missing);
@@ -231,6 +271,14 @@ void PartSender::take_answer(std::size_t place, const Request& request, Transfer
       remove_range(cache.missing, held);
   }
   remove_range(cache.missing, request.range);
+  const Cache* best = best_cache(transfer);
+  note_progress(transfer, split, answer.transfer, (best != nullptr ? *best : cache).missing);
+}
+
+void PartSender::note_progress(const Transfer& transfer, const SplitRecord& split, const TransferId& id,
+                               const ByteRanges& missing) {
+  open_.note(transfer.record->sequence, id, split.offer().size, missing);
+  if (transfer.answers <= 1) open_.set_farewell(transfer.record->sequence, split.seal_offer(channel_, true));
 }
 
 void PartSender::end(std::size_t place, Cause cause, Outcome outcome) {

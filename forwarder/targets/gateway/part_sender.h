@@ -1,5 +1,7 @@
-// Sends the large records of one call in parts (FORMAT.md, "Records in parts"). It keeps nothing between calls: each
-// transfer begins with an offer, whose answer says what is missing.
+// Sends the large records of one call in parts (FORMAT.md, "Records in parts"). It relies on nothing from earlier
+// calls: each transfer begins with an offer, whose answer says what is missing.
+//
+// It sends a record from its end, and sticks take it from its start, so neither repeats the other until they meet.
 //
 // Messages may reach different gateways. It fills the cache that lacks least, among those that have answered lately.
 //
@@ -11,7 +13,7 @@
 #include <optional>
 #include <vector>
 
-#include "forwarder/bundle/part.h"
+#include "forwarder/bundle/open_transfers.h"
 #include "forwarder/resumable_target.h"
 #include "forwarder/targets/gateway/gateway_link.h"
 #include "forwarder/targets/gateway/part_pacing.h"
@@ -42,8 +44,8 @@ class PartSender {
   };
 
   // `control` may be null.
-  PartSender(GatewayLink& link, const Channel& channel, PartPacing& pacing, TransferControl* control, bool compress)
-      : link_(link), channel_(channel), pacing_(pacing), control_(control), compress_(compress) {}
+  PartSender(GatewayLink& link, const Channel& channel, PartPacing& pacing, OpenTransfers& open,
+             TransferControl* control, bool compress);
 
   void add(std::size_t place, const DueRecord& record, BundleOrigin origin);
   bool is_idle() const { return transfers_.empty() && requests_.empty() && farewells_.empty(); }
@@ -70,6 +72,8 @@ class PartSender {
     std::optional<SplitRecord> split{};
     std::map<CacheId, Cache> caches{};
     std::size_t answers = 0, failures = 0;  // the latter in a row
+    CacheId latest{};                       // the cache that answered last
+    std::size_t answers_of_latest = 0;      // in a row
     std::size_t open = 0;                   // requests
     std::size_t open_offers = 0;
     std::uint64_t last_answered = 0;  // the highest number of a request
@@ -84,26 +88,37 @@ class PartSender {
     std::size_t bytes = 0, granted = 0;
     bool urgent = false, was_alone = false;
     PartPacing::Mark mark{};
+    std::optional<Sequence> ended{};  // as in Farewell
+  };
+  // An offer that lets a gateway remove a record's parts.
+  struct Farewell {
+    Bytes message;
+    std::optional<Sequence> ended{};  // if the record has not ended in this call
   };
 
   Result<bool> advance(std::size_t place, Transfer& transfer);
   Result<bool> send_part(std::size_t place, Transfer& transfer, const SplitRecord& split, const Cache& cache);
   Result<void> send(Request request, ByteView message);
   static const Cache* best_cache(const Transfer& transfer);
+  static ByteRanges choose_ranges(const Transfer& transfer, const Cache& best, const std::vector<ByteRange>& in_flight);
   std::size_t max_message_bytes() const;
   Outcome too_large_for_link() const;
   Verdict take_failure(const Request& request, Transfer& transfer, const GatewayLink::Response& response,
                        std::optional<Refusal> refusal);
-  void take_answer(std::size_t place, const Request& request, Transfer& transfer, PartAnswer answer);
+  void take_answer(std::size_t place, const Request& request, Transfer& transfer, const SplitRecord& split,
+                   PartAnswer answer);
+  void note_progress(const Transfer& transfer, const SplitRecord& split, const TransferId& id,
+                     const ByteRanges& missing);
 
   GatewayLink& link_;
   const Channel& channel_;
   PartPacing& pacing_;
+  OpenTransfers& open_;
   TransferControl* const control_;
   const bool compress_;
   std::map<std::size_t, Transfer> transfers_;  // by place
   std::map<std::uint64_t, Request> requests_;
-  std::deque<Bytes> farewells_;  // offers that let a gateway remove a delivered record's parts
+  std::deque<Farewell> farewells_;
   std::vector<End> ended_;
 };
 

@@ -665,6 +665,78 @@ TEST_F(Hub, SilentTarget_IsNotAwaitedForARecordThatAnotherHas_AndItsLateResponse
   EXPECT_FALSE(again.await(0, 0) || again.await(0, 1));
 }
 
+TEST_F(Hub, RecordFromParts_HasTimeForItsSize_BeforeItsTargetCountsAsSilent) {
+  const auto photo = std::make_shared<AuthenticBundle>(*bundle(a, a.records({"t.x"})));
+  photo->is_joined = true;
+  const auto slow = std::make_shared<TargetMemory>("slow");
+  const std::vector<std::size_t> places{0};
+  SharedRecords shared(photo, places, {std::make_shared<TargetMemory>("quick"), slow});
+  ASSERT_TRUE(shared.await(0, 0) && shared.await(0, 1));
+  shared.note(0, 0, accepted());
+  slow->note_large_request(100 * TargetMemory::kSlowestRate, 1h);
+  EXPECT_FALSE(slow->is_silent(2h));
+  slow->note_request(1h);
+  EXPECT_FALSE(shared.awaits_only_silent(1h + 107s)) << "although a reading waits behind it";
+  EXPECT_TRUE(shared.awaits_only_silent(1h + 108s));
+  slow->note_large_request(100 * TargetMemory::kSlowestRate, 1h + 109s);
+  EXPECT_TRUE(slow->is_overdue(1h + 109s));
+  slow->note_large_response(false, 1h + 110s);
+  EXPECT_FALSE(slow->is_overdue(2h));
+}
+
+TEST_F(Hub, RecordThatWasUnfinishedAtItsReceipt_GetsThatDeliverysOutcome_UnlessItIsAnOldFailure) {
+  start(target_table("one"));
+  const auto ignore = [](const std::vector<Outcome>&) {};
+  for (const bool is_in_time : {true, false}) {
+    for (const Outcome& outcome : {accepted(), rejected(Reason::rejected, "bad")}) {
+      std::promise<void> released;
+      targets[0]->script([outcome, gate = released.get_future().share()](const Delivery&) {
+        gate.wait();
+        return outcome;
+      });
+      const std::vector<DueRecord> records = a.records({"t.x"});
+      const std::size_t before = targets[0]->delivered_records();
+      EXPECT_EQ(words_of(relay->submit(bundle(a, records), ignore)().value_or(std::vector<Outcome>())),
+                "retry:in_progress");
+      std::string repeated;
+      const auto repeat = [&] {
+        return relay->submit(bundle(a, records), [&](const std::vector<Outcome>& got) { repeated = words_of(got); });
+      };
+      if (is_in_time) {
+        EXPECT_EQ(words_of(repeat()().value_or(std::vector<Outcome>())), "retry:in_progress");
+      }
+      released.set_value();
+      ASSERT_TRUE(relay->drain(60s));
+      if (!is_in_time) repeat();
+      ASSERT_TRUE(relay->drain(60s));
+      EXPECT_EQ(repeated, words_of({outcome}));
+      EXPECT_EQ(targets[0]->delivered_records() - before, is_in_time || is_accepted(outcome) ? 1U : 2U);
+    }
+  }
+}
+
+TEST_F(Hub, LateOutcome_IsNotThatOfOtherContent_AndIsAwaitedEvenIfTargetsAreSilent) {
+  std::vector<DueRecord> records = a.records({"t.x"});
+  const auto first = bundle(a, records);
+  LateOutcomes outcomes;
+  const std::shared_ptr<LateOutcome> late = outcomes.add(*first, first->content.records[0]);
+  EXPECT_EQ(outcomes.find(*first, first->content.records[0]), late);
+  records[0].envelope.payload.push_back('!');
+  const auto other = bundle(a, records);
+  EXPECT_EQ(outcomes.find(*other, other->content.records[0]), nullptr);
+
+  const std::vector<std::size_t> places{0};
+  std::string answer;
+  const auto job = std::make_shared<RelayJob>(
+      std::vector{harmless_duplicate()}, std::vector<std::size_t>{1},
+      [&](const std::vector<Outcome>& got) { answer = words_of(got); },
+      std::make_unique<SharedRecords>(first, places, SharedRecords::Targets{std::make_shared<TargetMemory>("one")}));
+  job->follow(0, *late);
+  EXPECT_FALSE(job->answer_if_only_silent_remain(2h));
+  late->set(retry("no_answer"));
+  EXPECT_EQ(answer, "retry:no_answer");
+}
+
 TEST_F(Hub, Questions_AreAnsweredWithoutADelivery_AndAWorkingTargetIsEnough) {
   start(target_table("one") + target_table("two") + route_table("\"t.one\"", "\"one\"") +
         route_table("\"t.both\"", "\"one\", \"two\""));
@@ -756,7 +828,7 @@ class HubWindow : public Hub {
   std::deque<std::string> results;
   std::weak_ptr<const AuthenticBundle> last;
   LanePauses pauses;
-  RelayWindow window{8, 1 << 20, [](const KeyId&, const DueRecord&, Outcome&) {}, pauses};
+  RelayWindow window{8, 1 << 20, [](const AuthenticBundle&, const DueRecord&, Outcome&) {}, pauses};
 };
 
 TEST_F(HubWindow, SlowDeviceLeavesRoom_AndOtherBundlesFinishAndAreFreed) {

@@ -283,6 +283,30 @@ TEST_F(PartsAtAGateway, Limits_HoldNewRecords_UntilOthersAreDeliveredOrAbandoned
   EXPECT_EQ(hold_of(other, second, PartsBy::stick), "");
 }
 
+TEST_F(PartsAtAGateway, CompleteRecord_WaitsDaysForItsTarget_ButARejectedOneMakesWay) {
+  config.device_bytes = kMiB;
+  const DueRecord first = photo_of(600'000, 1), second = photo_of(600'000, 2), third = photo_of(600'000, 3);
+  const PartCache cache(config);
+  const auto conclude = [&](const DueRecord& record, const Outcome& outcome) {
+    (void)PartReceiver(config).conclude(offer_of(record), join(record), outcome);
+  };
+  send(truck, first, {0, 10 * kPartUnit});
+  EXPECT_EQ(cache.progress().arrived_bytes, 10 * kPartUnit);
+  ASSERT_TRUE(is_complete(send(truck, first, {0, kMiB})));
+  conclude(first, rejected(Reason::rejected, "too large"));
+  EXPECT_EQ(cache.progress().records, 0U);
+  conclude(first, retry("server_error"));
+  EXPECT_EQ(cache.progress().records, 1U);
+  age(25h);
+  EXPECT_EQ(hold_of(truck, second), "parts_cache_full") << "it would have to be uploaded again";
+  EXPECT_EQ(cache.progress().records, 0U);
+  EXPECT_EQ(cache.progress().idle_records, 1U);
+  age(48h);
+  ASSERT_TRUE(is_complete(send(truck, second, {0, kMiB})));
+  conclude(second, rejected(Reason::rejected, "too large"));
+  EXPECT_EQ(hold_of(truck, third), "");
+}
+
 TEST_F(PartsAtAGateway, OverlappingParts_CannotFillTheDisk) {
   const DueRecord record = photo_of(200'000);
   std::uintmax_t most = 0;
