@@ -181,7 +181,8 @@ void add_target_details(const Json& target, const Json& alerts, std::vector<std:
   if (target["state"].text() == "stopped" || target["state"].text() == "gone") return;
   if (const std::string wait = link_wait_text(target["link"]); !wait.empty()) out.push_back("  " + wait);
   if (const Json& parts = target["in_parts"]; !parts.is_null())
-    out.push_back("  " + transfers_text(parts["records"].count(), parts["bytes"].count(), parts["arrived_bytes"].count()));
+    out.push_back("  " +
+                  transfers_text(parts["records"].count(), parts["bytes"].count(), parts["arrived_bytes"].count()));
   std::string counts = fmt::format("since startup: delivered {}", count_text(target["delivered"].count()));
   if (target["duplicates"].count() > 0)
     counts += fmt::format(", duplicates {}", count_text(target["duplicates"].count()));
