@@ -112,6 +112,7 @@ void measure_photo_memory(const Scale& /*scale*/) {
     scene.camera.start();
     const std::string photo = random_photo(kBytes);
     scene.camera.post(kPhotoPath, photo);
+    report(figure_name("photo_intake_memory", transport), peak_mebibytes_of(scene.camera.box.pid()), kLimit, "MiB");
     CHECK(scene.camera.box.terminate() == 0);
     scene.start();
     CHECK(scene.camera.drains() && scene.endpoint.arrival(kPhotoPath).request.body == photo);
