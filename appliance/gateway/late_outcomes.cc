@@ -53,7 +53,7 @@ std::shared_ptr<LateOutcome> LateOutcomes::find(const AuthenticBundle& bundle, c
   std::shared_ptr<LateOutcome> late = entry->outcome;
   const std::optional<Outcome> outcome = late->get();
   if (outcome) entries_.erase(key);
-  return !outcome || is_accepted(outcome) ? late : nullptr;
+  return !outcome || is_accepted(outcome) || outcome->kind == OutcomeKind::rejected ? late : nullptr;
 }
 
 }  // namespace holdfast

@@ -1,8 +1,8 @@
 // The outcomes of records whose device was told to retry while the targets still had them. The repeated record waits
-// for that delivery, or takes its acceptance. Otherwise a target that is always slower than `answer_within` would get
-// it again and again, and never settle it.
+// for that delivery, or takes its acceptance or rejection. Otherwise a target that is always slower than
+// `answer_within` would get it again and again, and never settle it.
 //
-// A failure or a rejection is not kept, because it may be outdated. Forgetting a record costs a duplicate.
+// A temporary failure is not kept, because it may be outdated. Forgetting a record costs a duplicate.
 // Threads: any.
 #pragma once
 
@@ -41,7 +41,7 @@ class LateOutcomes {
  public:
   // The caller must set() the result.
   std::shared_ptr<LateOutcome> add(const AuthenticBundle& bundle, const DueRecord& record);
-  // Null unless the record is still being delivered, or was accepted. An acceptance is given out once.
+  // Null unless the record is still being delivered, or was accepted or rejected. That is given out once.
   std::shared_ptr<LateOutcome> find(const AuthenticBundle& bundle, const DueRecord& record);
 
  private:

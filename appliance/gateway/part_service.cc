@@ -65,6 +65,7 @@ struct PartService::Whole {
   std::shared_ptr<MemoryBudget::Lease> memory;
   std::vector<Waiter> waiters{};
   bool is_started = false;
+  std::uint64_t generation = 0;           // of the relay, when it got the record
   PartReceiver::Joined joined{};          // without the bundle
   std::optional<Outcome> relayed{};       // until `answer` has it
   std::optional<Nanoseconds> ended_at{};  // `answer` is final
@@ -76,7 +77,7 @@ struct PartService::Shared {
   std::mutex mutex;  // guards the rest, and the changing members of each Whole
   std::condition_variable changed;
   std::list<std::shared_ptr<Whole>> wholes;  // in the order of their first offers
-  RecentMap<TransferId, PartAnswer> accepted{kAcceptedRemembered};
+  RecentMap<TransferId, std::pair<PartAnswer, std::uint64_t>> accepted{kAcceptedRemembered};  // with the generation
   bool has_news = false, stopping = false;
   std::optional<Alert> alert;
   Nanoseconds alert_at{0};
@@ -143,11 +144,12 @@ void PartService::receive(ReceivedBundle received) {
 
 bool PartService::answer_if_accepted(const AuthenticPart& part, std::uint64_t request) {
   const TransferId transfer = transfer_of(part);
+  const std::uint64_t generation = relay_.generation();
   std::unique_lock lock(shared_->mutex);
   if (part.part.is_finished) shared_->accepted.erase(transfer);
-  const PartAnswer* known = shared_->accepted.find(transfer);
-  if (known == nullptr) return false;
-  PartAnswer answer = *known;
+  const auto* known = shared_->accepted.find(transfer);
+  if (known == nullptr || known->second != generation) return false;
+  PartAnswer answer = known->first;
   lock.unlock();
   answer.request = part.sender.digest;
   hooks_.reply(request, seal_answer(part, answer));
@@ -225,6 +227,7 @@ void PartService::start(const std::shared_ptr<Whole>& whole) {
   }
   if (!bundle) return;
   hooks_.joined();
+  whole->generation = relay_.generation();
   const std::size_t size = whole->offer.part.offer.size;
   shared_->in_memory.add(size);
   // The relay keeps the function for as long as a required target refers to the record.
@@ -246,7 +249,7 @@ void PartService::answer_waiters(std::unique_lock<std::mutex>& lock) {
       whole->answer = receiver_.conclude(whole->offer, whole->joined, *outcome);
       note_outcome(whole->offer, outcome);
       lock.lock();
-      if (is_accepted(outcome)) shared_->accepted.set(whole->answer.transfer, whole->answer);
+      if (is_accepted(outcome)) shared_->accepted.set(whole->answer.transfer, {whole->answer, whole->generation});
       whole->ended_at = Progress::now();
     }
     const Nanoseconds now = Progress::now();

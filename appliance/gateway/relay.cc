@@ -59,7 +59,7 @@ void Relay::use(Setup setup) {
 
 void Relay::reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace) {
   const auto before = setup();
-  Setup next{{}, {}, before->retired};
+  Setup next{{}, {}, before->retired, before->generation + 1};
   for (const auto& target : before->targets) {
     if (!unchanged.contains(target->name())) next.retired.push_back(target);
   }
@@ -147,7 +147,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
       outcomes[index] = hold_lane(kGatewayNoRoute);
       continue;
     }
-    if (auto late = late_->find(*bundle, record)) {
+    if (auto late = current->late->find(*bundle, record)) {
       reports[index] = 1;
       repeated.emplace_back(index, std::move(late));
       continue;
@@ -180,7 +180,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
       target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
     for (const RelayWork::Item& item : own.unsent) job->report(item.index, retry("no_answer"), number);
   }
-  return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = late_] {
+  return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = current->late] {
     const auto make_late = [&](std::size_t index) {
       return late->add(*bundle, bundle->content.records[places[index]]);
     };

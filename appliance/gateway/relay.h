@@ -90,6 +90,9 @@ class Relay {
 
   // Waits until the optional targets have finished too. Returns false if `limit` passes first.
   bool drain(Nanoseconds limit);
+  // Counts the reconfigurations. An outcome from an earlier one says nothing about the present targets.
+  std::uint64_t generation() const { return setup()->generation; }
+
   // Interrupts the targets. Records without an outcome, and later ones, become hold_target.
   void stop();
   // After stop(): whether all threads ended within `limit`. If not, the destructor may hang.
@@ -110,6 +113,8 @@ class Relay {
     std::vector<Route> routes;
     Targets targets;
     Targets retired;  // by a reconfiguration; they may not have ended yet
+    std::uint64_t generation = 0;
+    std::shared_ptr<LateOutcomes> late = std::make_shared<LateOutcomes>();  // an Interim may outlive the relay
 
     const Route* route_of(std::string_view subject) const;
     std::size_t required_of(const Route* route) const;
@@ -126,7 +131,6 @@ class Relay {
   const PrepareThread prepare_;
   mutable std::mutex mutex_;
   std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
-  const std::shared_ptr<LateOutcomes> late_ = std::make_shared<LateOutcomes>();  // an Interim may outlive the relay
   EarlyAnswers early_answers_;
 };
 

@@ -232,6 +232,8 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
       const Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
       memory_->note_response(queued_ > queued_joined_, now);
       if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
+    } else if (bundle.is_joined && queued_joined_ == 0 && !memory_->is_overdue(Progress::now())) {
+      memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
     }
   }
   if (is_accepted(outcome)) {

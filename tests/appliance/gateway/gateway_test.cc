@@ -795,6 +795,40 @@ TEST_F(Hub, Reconfiguration_HoldsWhatTheOldTargetHasNotConfirmed_AndOnlyThenStar
   EXPECT_EQ(targets[1]->order(), targets[2]->order());
 }
 
+class LateHub : public Hub {
+ protected:
+  // The target responds only after the device has been told to retry.
+  void respond_late(const std::shared_ptr<const AuthenticBundle>& sent, const Outcome& outcome) {
+    const auto told = std::make_shared<std::promise<void>>(), done = std::make_shared<std::promise<void>>();
+    targets[0]->script([outcome, was_told = told->get_future().share()](const Delivery&) {
+      was_told.wait();
+      return outcome;
+    });
+    auto finished = done->get_future();
+    EXPECT_TRUE(relay->submit(sent, [done](const std::vector<Outcome>&) { done->set_value(); })().has_value());
+    told->set_value();
+    finished.wait();
+    targets[0]->script([](const Delivery&) { return accepted(); });
+  }
+};
+
+TEST_F(LateHub, LateRejection_ReachesTheDeviceOnce) {
+  start(target_table("one"));
+  const auto sent = bundle(a, a.records({"t.x"}));
+  respond_late(sent, rejected(Reason::rejected));
+  EXPECT_EQ(relay->deliver(sent).at(0).kind, OutcomeKind::rejected);
+  EXPECT_EQ(relay->deliver(sent).at(0).kind, OutcomeKind::delivered);
+}
+
+TEST_F(LateHub, LateAcceptance_ConfirmsNothingForATargetThatAReloadAdds) {
+  start(target_table("one"));
+  const auto sent = bundle(a, a.records({"t.x"}));
+  respond_late(sent, accepted());
+  relay->reconfigure(parse_gateway_config(kSection + target_table("one") + target_table("two")).config, {"one"}, 0s);
+  EXPECT_TRUE(is_accepted(relay->deliver(sent).at(0)));
+  EXPECT_EQ(targets[1]->order().size(), 1U);
+}
+
 TEST(GatewaySocket, FollowsFromTheFile_HoweverLongItsPathIs) {
   EXPECT_EQ(default_gateway_socket("/etc/holdfast/gateway.toml"), "/run/holdfast-gateway/control.sock");
   EXPECT_NE(default_gateway_socket("/etc/a/gateway.toml"), default_gateway_socket("/etc/b/gateway.toml"));
