@@ -10,7 +10,7 @@ namespace holdfast {
 namespace {
 
 // A device whose records a target holds tries again sooner than this: without a budget, and with one.
-constexpr Nanoseconds kRetryWithin = std::chrono::minutes(5), kMeteredRetryWithin = std::chrono::hours(13);
+constexpr Nanoseconds kRetryWithin = std::chrono::minutes(65), kMeteredRetryWithin = std::chrono::hours(13);
 
 void remove_hold_alerts(DeviceHealth& health) {
   const auto is_hold = [](const std::string& code) { return code == "lane_on_hold" || code == "target_on_hold"; };

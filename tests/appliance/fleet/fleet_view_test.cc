@@ -573,7 +573,8 @@ TEST_F(FleetUpdates, DeviceThatMayUseAnotherGateway_IsUnknown) {
   health.budget_bytes.reset();
   contact(health);
   conclude("a", 1, "server_error");
-  EXPECT_EQ(row().refused, Texts{"server_error"});
+  now += 1h;
+  EXPECT_EQ(row().refused, Texts{"server_error"}) << "a record that keeps failing may wait so long";
   now += 6min;
   EXPECT_EQ(fleet_state_text(row(), now), "unknown");
   EXPECT_TRUE(fleet_alerts(view()).empty() && page_has("Backlog unknown") && page_has("another gateway"));
