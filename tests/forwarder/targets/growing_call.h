@@ -42,13 +42,13 @@ class GrowingCall {
   }
   std::size_t size() const { return window_.size(); }
 
-  // `on_grow` runs whenever the target asks for more. The target is interrupted after 20 seconds.
+  // `on_grow` runs whenever the target asks for more. The target is interrupted after `limit`.
   Result<void> run(
       Target& target, const std::function<void()>& on_grow = [] {}) {
     began_ = std::chrono::steady_clock::now();
     target.let_grow([&] {
       on_grow();
-      if (elapsed() > std::chrono::seconds(20)) target.interrupt();
+      if (elapsed() > limit) target.interrupt();
       return std::span<const Delivery>(window_);
     });
     target.on_unsent([&](std::size_t place) {
@@ -72,6 +72,7 @@ class GrowingCall {
         std::ranges::count_if(outcomes, [&](const auto& entry) { return entry.second.kind == kind; }));
   }
 
+  Nanoseconds limit = std::chrono::seconds(20);
   std::map<std::size_t, Outcome> outcomes;  // by place
   std::vector<std::size_t> order;           // of the reports
   std::set<std::size_t> unsent;

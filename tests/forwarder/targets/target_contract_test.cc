@@ -451,6 +451,7 @@ TEST_P(TargetContract, UrgentRecord_OvertakesThoseThatHaveNotStarted) {
   if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
   const auto target = world->target();
   GrowingCall call;
+  call.limit = std::chrono::minutes(2);  // only the order counts, and Swift is slow on a busy machine
   std::mt19937 random(1);  // payloads that compress would all fit into one bundle
   for (std::uint64_t number = 2; call.size() < 150; ++number) {
     DueRecord record = ordinary_record(number, std::string(100, 'x'));
