@@ -688,7 +688,7 @@ TEST_F(Hub, RecordThatWasUnfinishedAtItsReceipt_GetsThatDeliverysOutcome_UnlessI
   start(target_table("one"));
   const auto ignore = [](const std::vector<Outcome>&) {};
   for (const bool is_in_time : {true, false}) {
-    for (const Outcome& outcome : {accepted(), rejected(Reason::rejected, "bad")}) {
+    for (const Outcome& outcome : {accepted(), rejected(Reason::rejected, "bad"), retry("server_error")}) {
       std::promise<void> released;
       targets[0]->script([outcome, gate = released.get_future().share()](const Delivery&) {
         gate.wait();
@@ -710,7 +710,7 @@ TEST_F(Hub, RecordThatWasUnfinishedAtItsReceipt_GetsThatDeliverysOutcome_UnlessI
       if (!is_in_time) repeat();
       ASSERT_TRUE(relay->drain(60s));
       EXPECT_EQ(repeated, words_of({outcome}));
-      EXPECT_EQ(targets[0]->delivered_records() - before, is_in_time || is_accepted(outcome) ? 1U : 2U);
+      EXPECT_EQ(targets[0]->delivered_records() - before, is_in_time || outcome.kind != OutcomeKind::retry ? 1U : 2U);
     }
   }
 }
