@@ -68,6 +68,8 @@ void RequestLoop::ended(std::size_t tag, const HttpResponse& response) {
     ++answers_;
     const Time now = std::chrono::steady_clock::now();
     next_answer_by_ = now + std::min<Time::duration>(2 * (now - open.began), kLongestAnswerGap);
+    answers_are_slow_ = now - open.began >= kSlowRequest;
+    has_free_connection_ = true;
     no_contact_.reset();
     judge(open.places, response);
   } else {
@@ -120,8 +122,10 @@ RequestLoop::Places RequestLoop::take(const HttpCapacity& capacity) {
     Places places = resumes ? take_resumed(urgent, slot) : take_waiting(urgent, slot);
     if (places.empty()) continue;
     open_[places.front()] = {places, now, payload_bytes(places), answers_, urgent};
+    has_free_connection_ = false;
     return places;
   }
+  has_free_connection_ = false;
   return {};
 }
 
@@ -153,6 +157,10 @@ RequestLoop::Slot RequestLoop::slot_for(bool urgent, const HttpCapacity& capacit
   if (no_contact_ && (!outlasts_lost_contact() || now - no_contact_->latest < kSlowRequest)) return Slot::none;
   const bool one_at_a_time = paused_ || no_contact_ || (metered_ && (answers_ == 0 || refusals_ > 0));
   const bool below_limit = capacity.open < (one_at_a_time ? 1 : capacity.advised);
+  // An unused slot may need a new connection. On a full link, its handshake takes longer than several requests.
+  const bool should_reuse = !below_limit || (urgent && answers_are_slow_ && !has_free_connection_);
+  const auto is_small = [](const auto& entry) { return !entry.second.is_large(); };
+  if (should_reuse && now < next_answer_by_ && std::ranges::any_of(open_, is_small)) return Slot::none;
   if (below_limit && !capacity.link_is_full) return Slot::any;
 
   std::size_t small_bytes = 0, urgent_requests = 0;
@@ -164,9 +172,6 @@ RequestLoop::Slot RequestLoop::slot_for(bool urgent, const HttpCapacity& capacit
     urgent_requests += request.urgent ? 1 : 0;
     small_bytes += request.is_large() ? 0 : request.bytes;
   }
-  // A spare slot may need a new connection. On a full link, its handshake takes longer than several requests.
-  const bool has_small = std::ranges::any_of(open_, [](const auto& entry) { return !entry.second.is_large(); });
-  if (!below_limit && has_small && now < next_answer_by_) return Slot::none;
   if (urgent && urgent_requests == 0) return Slot::any;
   if (urgent && urgent_requests == 1 && urgent_are_slow) return Slot::small;
   // Large bodies fill the link for other large ones only.

@@ -166,6 +166,8 @@ class RequestLoop {
   std::deque<Entry> entries_;              // by place
   Time grown_at_ = std::chrono::steady_clock::now();
   Time next_answer_by_;  // if small requests go on as before
+  bool answers_are_slow_ = false;
+  bool has_free_connection_ = false;  // for certain: an answer has just come
   std::size_t reported_ = 0, answers_ = 0;
   std::size_t refusals_ = 0;  // since a record was last accepted
   bool paused_ = false;
