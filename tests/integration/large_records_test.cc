@@ -222,7 +222,7 @@ TEST(LargeRecordsDelivery, SlowPhoto_HoldsUpNoOtherDevicesPhoto) {
   scene.office.enroll(scene.camera.identity.line() + second.identity.line());
   scene.start();
   second.start();
-  const std::string photo(9'000'000, 'x');
+  const std::string photo = random_photo(9'000'000);
   scene.endpoint.delay = 10min;
   scene.camera.post(kPhoto, photo);
   ASSERT_TRUE(scene.endpoint.gets(kPhoto));
