@@ -7,6 +7,7 @@
 #include <string>
 
 #include "appliance/config/config_file.h"
+#include "appliance/config/config_sections.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/environment.h"
 #include "spool/fs/transient_path.h"
