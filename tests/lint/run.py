@@ -132,6 +132,10 @@ def clang_tidy(cache: Path) -> bool:
 
         changed = {file: stamp(file) for file in files if not stamp(file).exists()}
         findings = tidy_findings(options, list(changed), headers) if changed else ""
+        if "clang-diagnostic-error" in findings and len(changed) < len(files) and not files[0].startswith("tests/"):
+            # A file may compile only after the others of its unit, and the result must not depend on the cache.
+            changed = {file: stamp(file) for file in files}
+            findings = tidy_findings(options, files, headers)
         if findings and len(changed) > 1 and files[0].startswith("tests/"):
             # Tests are compiled separately, so a finding counts only if it does not come from joining them.
             print(f"clang-tidy: checking the batch of {files[0]} in halves", flush=True)
