@@ -7,6 +7,7 @@
 #include <iterator>
 #include <utility>
 
+#include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
@@ -37,9 +38,10 @@ Error broker_error(const char* code, std::string_view detail) {
 Error error_of_transport(const HttpResponse& response) {
   const char* text = http_fault_text(response.fault);
   switch (response.fault) {
-    case HttpFault::proxy:
-      return broker_error("proxy_refused",
-                          response.proxy_status == 0 ? text : fmt::format("HTTP {}, {}", response.proxy_status, text));
+    case HttpFault::proxy: {
+      const Outcome hold = outcome_of_fault(response).value_or(hold_target("proxy_refused"));
+      return broker_error(hold.state, hold.detail.empty() ? std::string_view(text) : std::string_view(hold.detail));
+    }
     case HttpFault::certificate:
       return broker_error(kCertificateRefused, certificate_fault_text(response.certificate));
     case HttpFault::own_identity:

@@ -507,6 +507,16 @@ TEST(MqttConnection, MutualTls_WorksDirectlyAndThroughAProxy) {
   expect_publishes(options);
 }
 
+TEST(MqttConnection, ProxyThatCannotReachTheBroker_IsAnOutage) {
+  for (const int status : {403, 407, 500, 501, 502, 503, 504, 511}) {
+    const OddPeer proxy(fmt::format("HTTP/1.1 {} No\r\nContent-Length: 0\r\n\r\n", status));
+    MqttClientOptions options = client_of("mqtt://127.0.0.1:1");
+    options.proxy = proxy.url("http");
+    const bool is_refusal = status < 500 || status == 501 || status == 511;
+    expect_refusal(options, is_refusal ? "proxy_refused" : "unreachable", fmt::format("HTTP {}", status));
+  }
+}
+
 std::size_t pings_in(const Mosquitto& broker) {
   const std::string log = broker.log();
   std::size_t count = 0;
