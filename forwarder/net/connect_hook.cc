@@ -21,13 +21,19 @@ bool is_tcp_connect(int fd, const sockaddr* address, socklen_t size) {
   return ::getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &type_size) == 0 && type == SOCK_STREAM;
 }
 
-bool connect_is_admitted(int fd, const sockaddr* address, socklen_t size) {
+// 0 if the connection is admitted, or else the errno for its caller.
+int connect_refusal(int fd, const sockaddr* address, socklen_t size) {
   const auto observer = ConnectScope::current();
-  if (!observer || !is_tcp_connect(fd, address, size)) return true;
+  if (!observer || !is_tcp_connect(fd, address, size)) return 0;
   PeerAddress peer;
   std::memcpy(&peer.address, address, size);
   peer.size = size;
-  return observer->admit_connection(fd, peer);
+  const int earlier = std::exchange(errno, 0);
+  const bool admitted = observer->admit_connection(fd, peer);
+  const int cause = std::exchange(errno, earlier);
+  if (admitted) return 0;
+  // Observers need descriptors of their own. A lack of them is no fault of the network.
+  return cause == EMFILE || cause == ENFILE ? cause : ENETUNREACH;
 }
 
 using ConnectCall = int (*)(int, const sockaddr*, socklen_t);
@@ -65,7 +71,8 @@ std::shared_ptr<ConnectObserver> ConnectScope::current() {
 
 extern "C" __attribute__((visibility("default"))) int connect(int fd, const sockaddr* addr, socklen_t len) {
   static const auto next = holdfast::next_connect();
-  if (holdfast::connect_is_admitted(fd, addr, len)) return next(fd, addr, len);
-  errno = ENETUNREACH;
+  const int refusal = holdfast::connect_refusal(fd, addr, len);
+  if (refusal == 0) return next(fd, addr, len);
+  errno = refusal;
   return -1;
 }

@@ -3,8 +3,10 @@
 #include <dlfcn.h>
 #include <gtest/gtest.h>
 #include <netinet/in.h>
+#include <sys/resource.h>
 
 #include <atomic>
+#include <cerrno>
 #include <future>
 
 #include "forwarder/clients/nats/nats_connection.h"
@@ -22,13 +24,18 @@ using namespace std::chrono_literals;
 
 std::function<void()> after_nats_handshake;  // called once
 
-// Empty if the connect fails.
-Descriptor connect_to(const OddPeer& peer) {
+sockaddr_in address_of(const OddPeer& peer) {
   const std::string url = peer.url();
   sockaddr_in address{};
   address.sin_family = AF_INET;
   address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
   address.sin_port = htons(static_cast<std::uint16_t>(std::stoi(url.substr(url.rfind(':') + 1))));
+  return address;
+}
+
+// Empty if the connect fails.
+Descriptor connect_to(const OddPeer& peer) {
+  const sockaddr_in address = address_of(peer);
   Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0) return Descriptor();
   return socket;
@@ -97,6 +104,30 @@ TEST(SocketSet, OuterObserver_SeesAndRefusesConnections) {
   outer->abandon();
   EXPECT_FALSE(can_send(socket));
   EXPECT_FALSE(connect_to(peer));
+}
+
+TEST(SocketSet, LackOfDescriptors_IsNotReportedAsAnUnreachableNetwork) {
+  const OddPeer peer("");
+  const sockaddr_in address = address_of(peer);
+  const auto sockets = std::make_shared<SocketSet>();
+  const ConnectScope scope(sockets);
+  const Descriptor socket(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const auto connect_errno = [&] {
+    return ::connect(socket.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 ? 0 : errno;
+  };
+  rlimit usual{};
+  ASSERT_EQ(::getrlimit(RLIMIT_NOFILE, &usual), 0);
+  // Every lower number is in use.
+  const rlimit exhausted{static_cast<rlim_t>(socket.get()) + 1, usual.rlim_max};
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &exhausted), 0);
+  const int without_descriptors = connect_errno();
+  ASSERT_EQ(::setrlimit(RLIMIT_NOFILE, &usual), 0);
+  EXPECT_EQ(without_descriptors, EMFILE);
+
+  sockets->seal();
+  errno = EMFILE;  // left by an earlier call
+  const int when_refused = connect_errno();
+  EXPECT_EQ(when_refused, ENETUNREACH);
 }
 
 TEST(NatsConnect, InheritedConnectionToTheSameServer_IsNeverTaken) {
