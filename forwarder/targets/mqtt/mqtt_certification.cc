@@ -88,13 +88,14 @@ class MqttReadback final : public SubscriberReadback {
         options_.topic.has_subject() && probe.record->envelope.subject.find("certify") != std::string::npos;
     if (has_own_topic || !options_.has_properties()) return {};
     probe.wire_key += ":probe";
-    bool has_subscriber = true;
+    // Only a PUBACK of success shows that there is another subscriber.
+    bool has_subscriber = false;
     HOLDFAST_TRY(
         MqttTarget(with_own_client_id(options_)).deliver({&probe, 1}, [&](std::size_t, const Outcome& outcome) {
-          has_subscriber = std::string_view(outcome.state) != "no_subscriber";
+          has_subscriber = is_accepted(outcome);
         }));
     if (has_subscriber) return {};
-    return unreadable("real records may share the test topic, and it has no subscriber; start one first");
+    return unreadable("real records may share the test topic, and it has no known subscriber; start one first");
   }
 
   Result<void> receive_arrived() {

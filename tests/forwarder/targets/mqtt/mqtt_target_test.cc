@@ -131,6 +131,21 @@ TEST(MqttWire, AllProperties_AreTheKeyAndTheHttpHeaders) {
   EXPECT_TRUE(contains(at.broker.log(), " as holdfast-test (p5, c1,")) << "a clean session";
 }
 
+TEST(MqttWire, HeadersThatAreNotMqttText_ArriveEncoded) {
+  const BrokerWithSubscriber at({}, "%C|%P|");
+  MqttTarget target(mqtt_options(at.broker.port()));
+  DueRecord record = made_record(7, "21.5");
+  record.envelope.headers = {
+      {"Content-Type", "text/csv;\tx"}, {"Null", std::string(1, '\0')}, {"Noncharacter", "\xef\xbf\xbf"}};
+  EXPECT_EQ(results(deliver(target, {record})), Lines{"delivered"});
+  const std::string line = at.subscriber.wait_for(1).at(0);
+  EXPECT_TRUE(line.starts_with('|')) << line;
+  EXPECT_TRUE(
+      line.ends_with(" Holdfast-Header-Content-Type:text/csv;%09x Holdfast-Header-Null:%00 "
+                     "Holdfast-Header-Noncharacter:%EF%BF%BF|"))
+      << line;
+}
+
 TEST(MqttWire, KeyOnly_SendsOneProperty_AndReportsADroppedQuery) {
   const BrokerWithSubscriber at({}, "%C|%P|%p");
   MqttTargetOptions options = mqtt_options(at.broker.port());
@@ -632,6 +647,20 @@ TEST(MqttCertify, NeverBecomesTheOnlySubscriberOfRealRecords) {
   const MosquittoSub subscriber(broker.port(), everything());
   EXPECT_EQ(certified_delivery(shared_topic).verdict, Proof::passed);
   EXPECT_TRUE(contains(broker.log(), "all/+")) << broker.log();
+}
+
+TEST(MqttCertify, RefusedProbe_IsNoEvidenceOfASubscriber) {
+  for (const MqttReason reason : {MqttReason::quota_exceeded, MqttReason::unspecified_error}) {
+    const ScriptedBroker broker([reason](const MqttPublish& publish, std::string& out) {
+      ScriptedBroker::acknowledge(out, publish.packet_id, reason);
+    });
+    const CertifiedTarget target = certified_mqtt_target(mqtt_options(broker.port()), "telemetry.a");
+    const DueRecord record = ordinary_record(1, "x");
+    const std::vector<Delivery> records{{&record, "key"}};
+    const auto held = target.readback->look(records);
+    ASSERT_FALSE(held.ok());
+    EXPECT_TRUE(contains(held.error().text, "no known subscriber")) << held.error().text;
+  }
 }
 
 // --- Configuration
