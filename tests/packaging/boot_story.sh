@@ -140,6 +140,45 @@ sed -i 's/^site/sight/' /etc/holdfast/holdfast.toml
 quietly systemctl start holdfast
 holds "a mistake in the configuration is an error in the journal, with line and key" eventually errors 'configuration what="/etc/holdfast/holdfast.toml:2: appliance.sight'
 holds "and no reason to try again" test "$(service ActiveState) $(service NRestarts)" = "failed 0"
+
+# An MQTT listener and a drop directory, as in docs/sources/. The camera is a user that the sandbox does not map.
+as_camera() { setpriv --reuid 4242 --regid nogroup --clear-groups "$@"; }
+drop_photo() { as_camera sh -c 'cd /srv/drop && mkdir north && echo photo >north/a.tmp && mv north/a.tmp north/a.jpg'; }
+send_reading() { echo 21.5 | holdfast send sensors.pump.7 --source devices; }
+arrived() { grep -rqxF --exclude='.*' "$1" "$2"; }
+install -d -o 4242 /srv/drop
+install -d -o holdfast -g holdfast /srv/photos
+cat >/etc/holdfast/holdfast.toml <<'TOML'
+[appliance]
+site = "truck-07"
+[spool]
+credential = "spool.key"
+[[source]]
+name = "devices"
+type = "mqtt"
+listen = "127.0.0.1:1883"
+[[source]]
+name = "camera"
+type = "directory"
+directory = "/srv/drop"
+include = ["*.jpg"]
+ready = "renamed"
+[[target]]
+name = "shelf"
+type = "file"
+directory = "/srv/photos"
+layout = "path"
+TOML
+holds "setfacl opens a drop directory to the service" setfacl -R -m u:holdfast:rwX -m d:u:holdfast:rwX /srv/drop
+holds "check accepts it and an MQTT listener" holdfast check
+holds "the service starts with both" systemctl start holdfast
+holds "the listener acknowledges a message" eventually send_reading
+holds "which reaches the target" eventually arrived 21.5 /srv/photos
+holds "a camera drops a file" drop_photo
+holds "which reaches the target under its name" eventually arrived photo /srv/photos/truck-07/north/a.jpg
+holds "and is deleted, with its claim" eventually fails arrived photo /srv/drop
+holds "nothing stays queued" eventually says "backlog empty"
+systemctl stop holdfast
 holds "so far the first-boot unit was skipped" test "$(systemctl show --value -p ConditionResult holdfast-first-boot)" = no
 
 # This machine becomes an image, by the commands of docs/cloning.md, and then a device and its own hub.

@@ -21,12 +21,14 @@ for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 mkfs.vfat systemctl nats-s
 done
 unpack_kernel "$(cache_dir)/kernel" || skip "$why_no_kernel"
 
-# The carry unit needs udev. Like the kernel, it is only unpacked.
-udev=$(cache_dir)/udev
-if [ ! -e "$udev/udev.deb" ]; then
-  mkdir -p "$udev"
-  (cd "$udev" && apt-get download udev >/dev/null 2>&1 && mv udev_*.deb udev.deb) || skip "udev cannot be fetched"
-fi
+# The carry unit needs udev, and a drop directory is set up with acl. Like the kernel, they are only unpacked.
+unpacked=(udev acl)
+for package in "${unpacked[@]}"; do
+  [ ! -e "$(cache_dir)/$package/$package.deb" ] || continue
+  mkdir -p "$(cache_dir)/$package"
+  (cd "$(cache_dir)/$package" && apt-get download "$package" >/dev/null 2>&1 && mv "$package"_*.deb "$package.deb") ||
+    skip "$package cannot be fetched"
+done
 
 run=$(mktemp -d "$work/boot.XXXXXX")
 trap 'rm -rf "$run"' EXIT
@@ -40,7 +42,9 @@ mapfile -t packages < <(apt-cache depends --recurse --installed --no-recommends 
 # Of some of them there is only a part, or another package in their place.
 { dpkg -L "${packages[@]}" 2>/dev/null || true; } | grep -vE '^/(\.|usr/share/(doc|man|locale|info)/.*)?$' | sort -u |
   { tar -C / --no-recursion -cf - -T - 2>/dev/null || true; } | tar -C "$root" --keep-directory-symlink -xf -
-dpkg-deb --fsys-tarfile "$udev/udev.deb" | tar -C "$root" --keep-directory-symlink -xf -
+for package in "${unpacked[@]}"; do
+  dpkg-deb --fsys-tarfile "$(cache_dir)/$package/$package.deb" | tar -C "$root" --keep-directory-symlink -xf -
+done
 # Examining every device would take long here; the story announces the stick alone.
 ln -s /dev/null "$root/etc/systemd/system/systemd-udev-trigger.service"
 # This kernel has no USB.
