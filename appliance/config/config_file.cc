@@ -184,6 +184,30 @@ LoadedConfig failed(int line, std::string text) {
   return loaded;
 }
 
+// `file` holds the text; it may be empty.
+LoadedConfig parse_device_config(std::string_view text, const std::string& directory, const std::string& file) {
+  if (text.size() > kMaxConfigBytes) return failed(1, kConfigTooLarge);
+  LoadedConfig loaded;
+  Findings findings;
+  ConfiguredPaths paths;
+  std::optional<int> gateway_line;
+  const auto read = [&](ConfigTable& top) {
+    if (top.lines().keys.contains("gateway")) gateway_line = top.lines().of("gateway");
+    read_all(top, loaded.config);
+  };
+  if (const auto fault = ConfigTable::parse(text, findings, read, directory)) return failed(fault->line, fault->text);
+  if (gateway_line)
+    return failed(*gateway_line,
+                  "[gateway] makes this a gateway's configuration, but this command needs a device's; start a gateway "
+                  "with `holdfast gateway --config FILE`");
+  check_rules(loaded.config, findings);
+  check_drop_directories(loaded.config, {directory, file, paths.all()}, findings);
+  loaded.errors = findings.errors();
+  loaded.warnings = findings.warnings();
+  loaded.errors_left_out = findings.left_out();
+  return loaded;
+}
+
 }  // namespace
 
 const char* site_rule(std::string_view value) {
@@ -289,31 +313,14 @@ Result<ConfigText> read_config_text(const std::string& path) {
 }
 
 LoadedConfig parse_config(std::string_view text, const std::string& directory) {
-  if (text.size() > kMaxConfigBytes) return failed(1, kConfigTooLarge);
-  LoadedConfig loaded;
-  Findings findings;
-  std::optional<int> gateway_line;
-  const auto read = [&](ConfigTable& top) {
-    if (top.lines().keys.contains("gateway")) gateway_line = top.lines().of("gateway");
-    read_all(top, loaded.config);
-  };
-  if (const auto fault = ConfigTable::parse(text, findings, read, directory)) return failed(fault->line, fault->text);
-  if (gateway_line)
-    return failed(*gateway_line,
-                  "[gateway] makes this a gateway's configuration, but this command needs a device's; start a gateway "
-                  "with `holdfast gateway --config FILE`");
-  check_rules(loaded.config, findings);
-  check_drop_directories(loaded.config, directory, findings);
-  loaded.errors = findings.errors();
-  loaded.warnings = findings.warnings();
-  loaded.errors_left_out = findings.left_out();
-  return loaded;
+  return parse_device_config(text, directory, "");
 }
 
 LoadedConfig load_config(const std::string& path) {
   const auto file = read_config_text(path);
   if (!file) return failed(1, file.error().text);
-  LoadedConfig loaded = parse_config(file->text, file->directory);
+  const std::filesystem::path absolute = file->directory / std::filesystem::path(path).filename();
+  LoadedConfig loaded = parse_device_config(file->text, file->directory, absolute.string());
   if (loaded.ok()) fit_limits_to_disk(loaded.config);
   return loaded;
 }

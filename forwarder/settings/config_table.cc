@@ -14,11 +14,13 @@
 #include <set>
 #include <utility>
 
+#include "forwarder/settings/config_paths.h"
 #include "forwarder/settings/config_text.h"
 #include "forwarder/settings/config_values.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
+#include "spool/base/check.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {
@@ -102,6 +104,8 @@ struct FileReading {
   bool keep_unset = false;
 };
 
+thread_local std::vector<ConfiguredPath>* collected_paths = nullptr;
+
 std::string quoted_list(const std::vector<std::string_view>& words) {
   std::string list;
   for (const std::string_view word : words) list += (list.empty() ? "\"" : ", \"") + std::string(word) + '"';
@@ -109,6 +113,15 @@ std::string quoted_list(const std::vector<std::string_view>& words) {
 }
 
 }  // namespace
+
+ConfiguredPaths::ConfiguredPaths() {
+  CHECK(collected_paths == nullptr);
+  collected_paths = &paths_;
+}
+
+ConfiguredPaths::~ConfiguredPaths() {
+  collected_paths = nullptr;
+}
 
 struct ConfigTable::Inside {
   const toml::table& table;
@@ -178,8 +191,10 @@ struct ConfigTable::Inside {
   }
 
   // Applies the rule to the value in its most forgiving form.
-  const char* judge(std::string& value, TextRule rule) const {
+  const char* judge(std::string_view key, std::string& value, TextRule rule) const {
     if (rule == path_rule) value = resolve_path(value, file.directory);
+    if (collected_paths != nullptr && path_rule(value) == nullptr)
+      collected_paths->push_back({path(key), lines.of(key), value, rule == path_rule});
     const char* wanted = rule(value);
     if (wanted == nullptr || rule(trim_blanks(value)) != nullptr) return wanted;
     value = std::string(trim_blanks(value));
@@ -302,7 +317,7 @@ bool ConfigTable::text(std::string_view key, std::string& into, TextRule rule) {
   auto value = inside_->string(key);
   if (!value) return false;
   into = std::move(value->text);
-  if (const char* wanted = inside_->judge(into, rule)) complain(key, wanted);
+  if (const char* wanted = inside_->judge(key, into, rule)) complain(key, wanted);
   return true;
 }
 
@@ -325,7 +340,7 @@ void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const 
       continue;
     }
     Spelling value = inside_->expand(key, *entry);
-    if (const char* wanted = inside_->judge(value.text, rule)) {
+    if (const char* wanted = inside_->judge(key, value.text, rule)) {
       complain(key, value.shown + ' ' + wanted);
     } else if (const std::string meant = from_mqtt_pattern(value.text); rule == pattern_rule && !meant.empty()) {
       const char* wildcard = value.text.find('#') != std::string::npos ? "`#`" : "`+`";

@@ -1003,6 +1003,55 @@ TEST(DirectoryConfig, DirectoryThatHoldsOtherFilesOfTheConfiguration_IsRefused) 
     EXPECT_EQ(errors_with(directory), "") << directory;
 }
 
+TEST(DirectoryConfig, AnyFileThatAKeyNames_IsRefusedInTheDirectory) {
+  const std::string http = "[[target]]\nname = 'web'\ntype = 'http'\nurl = 'https://hub.example/'\n";
+  const std::string nats = "[[target]]\nname = 'hub'\ntype = 'nats'\nurl = 'nats://hub.example'\n";
+  const std::string listener = "[[source]]\nname = 'in'\ntype = 'http'\nlisten = '127.0.0.1:8080'\n";
+  for (const auto& [keys, key] : std::vector<std::pair<std::string, std::string>>{
+           {http + "tls_cert = '/etc/cert'\ntls_key = '/srv/drop/key'", "target.tls_key"},
+           {http + "bearer_file = '../drop/below/token'", "target.bearer_file"},
+           {http + "header_files = { X-Key = '/srv/drop/key' }", "target.header_files.X-Key"},
+           {nats + "user = 'u'\npassword_file = '/srv/drop/password'", "target.password_file"},
+           {listener + "token_file = '/srv/drop/tokens'", "source.token_file"}}) {
+    const std::string errors = errors_with("/srv/drop", keys);
+    EXPECT_TRUE(has(errors, "source.directory contains " + key + " (line ")) << keys << '\n' << errors;
+    EXPECT_EQ(errors_with("/srv/dro", keys), "") << keys;
+  }
+}
+
+TEST(DirectoryConfig, LinksToOrFromTheDirectory_AreRefused_AlsoForTheConfigurationFile) {
+  const TemporaryDirectory directory;
+  const std::string drop = directory / "drop";
+  write_file(drop + "/token", "secret");
+  write_file(directory / "etc/token", "secret");
+  stdfs::create_directory_symlink(drop, directory / "etc/directory");
+  stdfs::create_symlink("../drop/token", directory / "etc/file");
+  stdfs::create_symlink("../drop/later", directory / "etc/dangling");
+  stdfs::create_symlink("../etc/token", drop + "/outward");
+  const auto errors = [&](const std::string& path) {
+    return errors_with(
+        drop, fmt::format("[[target]]\nname = 'web'\ntype = 'http'\nurl = 'https://hub.example/'\nbearer_file = '{}'",
+                          directory / path));
+  };
+  for (const char* path : {"etc/directory/token", "etc/file", "etc/dangling", "drop/outward"})
+    EXPECT_TRUE(has(errors(path), "contains target.bearer_file")) << path;
+  EXPECT_EQ(errors("etc/token"), "");
+
+  write_file(drop + "/holdfast.toml", config_with(drop));
+  stdfs::create_symlink(drop + "/holdfast.toml", directory / "etc/holdfast.toml");
+  EXPECT_TRUE(has(text_of(load_config(directory / "etc/holdfast.toml").errors), "configuration file"));
+}
+
+TEST(DirectoryConfig, TextThatOnlyLooksLikeAPath_IsRefusedIfThatFileExists) {
+  const TemporaryDirectory directory;
+  const std::string keys = fmt::format(
+      "[[target]]\nname = 'web'\ntype = 'http'\nurl = 'https://hub.example/'\nheaders = {{ X-From = '{}' }}",
+      directory / "a");
+  EXPECT_EQ(errors_with(directory.path(), keys), "");
+  write_file(directory / "a", "x");
+  EXPECT_TRUE(has(errors_with(directory.path(), keys), "contains target.headers.X-From"));
+}
+
 TEST(DirectoryConfig, TwoSourcesOnOneDirectory_AreRefused_AlsoThroughALink) {
   const TemporaryDirectory directory;
   stdfs::create_directories(directory / "real/drop");

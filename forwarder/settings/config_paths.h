@@ -1,0 +1,31 @@
+// The paths that a configuration names, collected where ConfigTable reads them, so that a rule about all of them cannot
+// miss a key. Defined in config_table.cc.
+#pragma once
+
+#include <string>
+#include <vector>
+
+namespace holdfast {
+
+struct ConfiguredPath {
+  std::string key;  // "target.tls_key"
+  int line = 0;
+  std::string path;      // absolute, with variables expanded
+  bool certain = false;  // read with path_rule; otherwise it only looks like a path, as an ODBC `driver` can
+};
+
+// While it lives, it gets every path that a ConfigTable reads on this thread. One at a time on a thread.
+class ConfiguredPaths {
+ public:
+  ConfiguredPaths();
+  ~ConfiguredPaths();
+  ConfiguredPaths(const ConfiguredPaths&) = delete;
+  ConfiguredPaths& operator=(const ConfiguredPaths&) = delete;
+
+  const std::vector<ConfiguredPath>& all() const { return paths_; }
+
+ private:
+  std::vector<ConfiguredPath> paths_;
+};
+
+}  // namespace holdfast
