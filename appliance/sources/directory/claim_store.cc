@@ -18,6 +18,10 @@ constexpr std::size_t kClaimIdBytes = 12;
 // A claim needs new directories, so without this a full disk could never be emptied. Four clusters of a FAT card.
 constexpr std::size_t kClaimReserveBytes = std::size_t{128} << 10;
 
+std::string claims_lock_path() {
+  return fmt::format("{}/lock", kClaimsDirectory);
+}
+
 // `path` may be empty.
 std::string in_claim(const ClaimDirectory& claim, const std::string& path) {
   return fmt::format("{}/{}{}{}", kClaimsDirectory, claim.id, path.empty() ? "" : "/", path);
@@ -67,18 +71,30 @@ Result<bool> ClaimStore::has_claims(FileSystem& fs) {
 
 Result<std::unique_ptr<ClaimStore>> ClaimStore::open(std::unique_ptr<FileSystem> fs) {
   std::unique_ptr<ClaimStore> store(new ClaimStore(std::move(fs)));
-  HOLDFAST_TRY(store->make_directory(kClaimsDirectory));
-  const std::string lock_path = child_path(kClaimsDirectory, "lock");
-  auto lock = store->fs_->lock(lock_path);
-  if (!lock && lock.error().kind != ErrorKind::unavailable) lock = store->fs_->lock(lock_path);  // see make_directory()
-  if (!lock) return lock.error();
-  store->lock_ = *std::move(lock);
-  HOLDFAST_TRY(store->fs_->sync_directory(""));
+  HOLDFAST_TRY(store->take_lock());
   auto claims = list_claims(*store->fs_);
   if (!claims) return claims.error();
   store->unrecovered_ = *std::move(claims);
-  store->fill_reserve();
   return store;
+}
+
+Result<void> ClaimStore::take_lock() {
+  lock_.reset();
+  HOLDFAST_TRY(make_directory(kClaimsDirectory));
+  auto lock = fs_->lock(claims_lock_path());
+  if (!lock && lock.error().kind != ErrorKind::unavailable)
+    lock = fs_->lock(claims_lock_path());  // see make_directory()
+  if (!lock) return lock.error();
+  HOLDFAST_TRY(fs_->sync_directory(""));
+  lock_ = *std::move(lock);
+  fill_reserve();
+  return {};
+}
+
+Result<void> ClaimStore::retake_lock_if_removed() {
+  const auto found = fs_->inspect(claims_lock_path());
+  if (!found && found.error().kind != ErrorKind::not_found) return found.error();
+  return found && lock_ ? Result<void>() : take_lock();
 }
 
 // FAT and some shares create a name and then refuse to set its mode.
@@ -106,7 +122,8 @@ Result<void> ClaimStore::move(const std::string& from, const std::string& to) {
 }
 
 Result<void> ClaimStore::sync_claim(const ClaimDirectory& claim) {
-  for (const std::string& directory : claim.directories) HOLDFAST_TRY(fs_->sync_directory(in_claim(claim, directory)));
+  for (const std::string& directory : claim.directories)
+    HOLDFAST_TRY(unless_missing(fs_->sync_directory(in_claim(claim, directory))));
   return {};
 }
 
@@ -122,6 +139,7 @@ Result<void> ClaimStore::sync_renames(const ClaimDirectory& claim) {
 }
 
 Result<ClaimStore::Claimed> ClaimStore::claim(std::span<const std::string> paths, bool with_markers) {
+  HOLDFAST_TRY(retake_lock_if_removed());
   ClaimDirectory claim{to_hex(ByteView(fresh_nonce()).first(kClaimIdBytes))};
   Claimed claimed;
   Paths going(paths.begin(), paths.end()), marked;
@@ -157,8 +175,8 @@ Result<void> ClaimStore::settle_markers(const ClaimDirectory& claim, const Paths
       const auto file = fs_->inspect(path);
       if (!file && file.error().kind != ErrorKind::not_found) return file.error();
       if (file) {
-        HOLDFAST_TRY(move(claimed_marker(claim, path), path + std::string(kMarkerSuffix)));
-        HOLDFAST_TRY(fs_->sync_directory(parent_path(path)));
+        HOLDFAST_TRY(unless_missing(move(claimed_marker(claim, path), path + std::string(kMarkerSuffix))));
+        HOLDFAST_TRY(unless_missing(fs_->sync_directory(parent_path(path))));
       }
     }
     // A rename does nothing if a power loss has left the marker under both names.
@@ -246,6 +264,7 @@ void ClaimStore::remove_directories(ClaimDirectory& claim) {
 }
 
 void ClaimStore::fill_reserve() {
+  if (!lock_) return;
   if (const auto size = lock_->size(); size && *size < kClaimReserveBytes)
     (void)lock_->write_at(*size, Bytes(kClaimReserveBytes - static_cast<std::size_t>(*size), 0xff));
 }

@@ -10,6 +10,9 @@
 // to vouch for a later file of that name. recover() puts a marker back if its file was not moved. Deletions are not
 // synced: a claim that comes back is sent under the same key.
 //
+// Another program may remove any of this at any time, as `rsync --delete` does. claim() then makes .holdfast again, and
+// can return files that are gone already, so that its caller notices them.
+//
 // After an error from claim() or recover(), that claim's files are found only by the next store.
 // Threads: one.
 #pragma once
@@ -78,6 +81,8 @@ class ClaimStore {
   using Paths = std::vector<std::string>;
 
   explicit ClaimStore(std::unique_ptr<FileSystem> fs) : fs_(std::move(fs)) {}
+  Result<void> take_lock();
+  Result<void> retake_lock_if_removed();
   Result<void> make_directory(const std::string& path);
   Result<void> make_directories(ClaimDirectory& claim, const std::string& directory);
   Result<void> move(const std::string& from, const std::string& to);

@@ -22,8 +22,9 @@ void ClaimTracker::add(std::vector<ClaimedFile> files) {
     tracked.lingers = options_.ready == Ready::quiet || committed_at.has_value();
     // A time in the future is of an earlier boot, and no process of that boot has the file open.
     if (committed_at) tracked.delete_at = *committed_at > now ? now : *committed_at + kClaimLingers;
-    unread_.push_back(next_receipt_);
-    files_.emplace(next_receipt_++, std::move(tracked));
+    const std::uint64_t receipt = next_receipt_++;
+    unread_.push_back(receipt);
+    schedule(receipt, files_.emplace(receipt, std::move(tracked)).first->second);
   }
 }
 
@@ -40,7 +41,7 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
     } else if (!unread_.empty() && clock_.monotonic() < until) {
       const std::uint64_t receipt = unread_.front();
       unread_.pop_front();
-      start_reading(receipt);
+      if (files_.contains(receipt)) start_reading(receipt);
     } else {
       break;
     }
@@ -53,6 +54,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   const ClaimedFile& file = tracked.file;
   FileTimes& times = times_of(store_->fs());
   const auto failed = [&](const Error& error) {
+    if (error.kind == ErrorKind::not_found) return vanished(receipt);
     blocked_.note_error(block(tracked, clock_.monotonic() + kRetryBlockedClaim), "read", error);
     schedule(receipt, tracked);
   };
@@ -105,11 +107,24 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
 
 void ClaimTracker::check() {
   const Nanoseconds now = clock_.monotonic();
-  while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) {
-    const std::uint64_t receipt = checks_.begin()->second;
-    checks_.erase(checks_.begin());
-    check_one(receipt);
+  while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);
+}
+
+void ClaimTracker::look_for_lost() {
+  const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
+  for (auto next = files_.begin(); next != files_.end() && clock_.monotonic() < until;) {
+    const auto& [receipt, tracked] = *next++;
+    if (tracked.state == State::kept) continue;
+    const auto found = store_->fs().inspect(tracked.file.location());
+    if (!found && found.error().kind == ErrorKind::not_found) vanished(receipt);
   }
+}
+
+void ClaimTracker::vanished(std::uint64_t receipt) {
+  const Tracked& tracked = files_.at(receipt);
+  if (tracked.state != State::kept) lost_.push_back(tracked.file.path);
+  store_->forget(tracked.file);
+  erase(receipt);
 }
 
 void ClaimTracker::check_one(std::uint64_t receipt) {
@@ -117,21 +132,19 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
   const Nanoseconds now = clock_.monotonic();
   const auto try_later = [&](const char* verb, const Error& error) {
     blocked_.note_error(mark_blocked(tracked), verb, error);
-    checks_.emplace(now + kRetryBlockedClaim, receipt);
+    schedule_at(receipt, tracked, now + kRetryBlockedClaim);
   };
   const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
-  if (!stamp) {
-    if (stamp.error().kind != ErrorKind::not_found) return try_later("inspect", stamp.error());
-    store_->forget(tracked.file);
-    return erase(receipt);
-  }
+  if (!stamp && stamp.error().kind == ErrorKind::not_found) return vanished(receipt);
+  if (tracked.state == State::unread || tracked.state == State::committing) return schedule(receipt, tracked);
+  if (!stamp) return try_later("inspect", stamp.error());
   if (tracked.state != State::blocked) unblock(tracked);
   if (*stamp != tracked.stamp) {
     changed(tracked, *stamp);
   } else if (tracked.state != State::kept) {
     if (now >= tracked.read_at) {
       set_state(tracked, State::unread);
-      return unread_.push_back(receipt);
+      unread_.push_back(receipt);
     }
   } else if (now >= tracked.delete_at.value_or(now)) {
     const auto removed = store_->remove(tracked.file);
@@ -171,15 +184,27 @@ void ClaimTracker::set_state(Tracked& tracked, State state) {
   if (state == State::changing) ++changing_;
 }
 
-void ClaimTracker::schedule(std::uint64_t receipt, const Tracked& tracked) {
+void ClaimTracker::schedule(std::uint64_t receipt, Tracked& tracked) {
   const Nanoseconds now = clock_.monotonic();
   const Nanoseconds pause = kShortestCheckPause + kCheckPausePerFile * static_cast<std::int64_t>(files_.size());
-  const Nanoseconds due = tracked.state == State::kept ? tracked.delete_at.value_or(now) : tracked.read_at;
-  checks_.emplace(std::min(due, now + pause), receipt);
+  Nanoseconds due = Nanoseconds::max();
+  if (tracked.state == State::kept) due = tracked.delete_at.value_or(now);
+  if (tracked.state == State::changing || tracked.state == State::blocked) due = tracked.read_at;
+  schedule_at(receipt, tracked, std::min(due, now + pause));
+}
+
+void ClaimTracker::schedule_at(std::uint64_t receipt, Tracked& tracked, Nanoseconds time) {
+  unschedule(tracked);
+  tracked.check = checks_.emplace(time, receipt);
+}
+
+void ClaimTracker::unschedule(Tracked& tracked) {
+  if (const auto check = std::exchange(tracked.check, std::nullopt)) checks_.erase(*check);
 }
 
 void ClaimTracker::erase(std::uint64_t receipt) {
   Tracked& tracked = files_.at(receipt);
+  unschedule(tracked);
   unblock(tracked);
   set_state(tracked, State::unread);
   files_.erase(receipt);

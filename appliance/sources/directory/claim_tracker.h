@@ -6,6 +6,8 @@
 // After a restart every claim is read again, and the spool recognises what it has. The ten minutes then go on from the
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
+// Every file is checked regularly, whatever its state, so one that vanishes before its commit is noticed.
+//
 // Threads: one.
 #pragma once
 
@@ -13,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <utility>
 
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/blocked_files.h"
@@ -51,8 +54,13 @@ class ClaimTracker {
   std::uint64_t next_receipt() const { return next_receipt_; }
   // Whether a line since the previous call contained a CR.
   bool take_carriage_return() { return std::exchange(saw_carriage_return_, false); }
+  // Where the files were dropped that have vanished before their commit, since the previous call.
+  std::vector<std::string> take_lost() { return std::exchange(lost_, {}); }
+  // Looks for such files now, for about a second at most. For a tracker that is about to be destroyed.
+  void look_for_lost();
 
  private:
+  using Checks = std::multimap<Nanoseconds, std::uint64_t>;
   enum class State : std::uint8_t { unread, committing, kept, changing, blocked };
   struct Tracked {
     ClaimedFile file;
@@ -63,6 +71,7 @@ class ClaimTracker {
     std::size_t unacknowledged = 0;
     bool lingers = false;
     std::string blocked_as{};  // its entry in blocked_
+    std::optional<Checks::iterator> check{};
   };
   struct Reading {
     std::uint64_t receipt;
@@ -78,7 +87,10 @@ class ClaimTracker {
   const std::string& block(Tracked& tracked, Nanoseconds read_at);
   void unblock(Tracked& tracked);
   void set_state(Tracked& tracked, State state);
-  void schedule(std::uint64_t receipt, const Tracked& tracked);
+  void schedule(std::uint64_t receipt, Tracked& tracked);
+  void schedule_at(std::uint64_t receipt, Tracked& tracked, Nanoseconds time);
+  void unschedule(Tracked& tracked);
+  void vanished(std::uint64_t receipt);
   void erase(std::uint64_t receipt);
 
   const std::unique_ptr<ClaimStore> store_;
@@ -86,9 +98,10 @@ class ClaimTracker {
   const Clock& clock_;
   std::uint64_t next_receipt_;
   std::map<std::uint64_t, Tracked> files_;  // by receipt
-  std::deque<std::uint64_t> unread_;
+  std::deque<std::uint64_t> unread_;        // may name files that have vanished
   std::optional<Reading> reading_;
-  std::multimap<Nanoseconds, std::uint64_t> checks_;  // one for each file that is kept, changing or blocked
+  Checks checks_;  // one for each file
+  std::vector<std::string> lost_;
   BlockedFiles blocked_;
   std::size_t kept_ = 0, changing_ = 0;
   bool saw_carriage_return_ = false;

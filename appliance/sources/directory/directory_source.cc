@@ -132,7 +132,10 @@ Result<void> DirectorySource::open_claims() {
 
 // Whatever is claimed stays on the disk, and a later scan finds it.
 void DirectorySource::close_claims() {
-  if (claims_) next_receipt_ = std::exchange(claims_, nullptr)->next_receipt();
+  if (!claims_) return;
+  claims_->look_for_lost();
+  lost_.note(claims_->take_lost(), clock_.monotonic());
+  next_receipt_ = std::exchange(claims_, nullptr)->next_receipt();
 }
 
 bool DirectorySource::may_recover() const {
@@ -206,6 +209,8 @@ void DirectorySource::publish_status() {
   std::vector<const BlockedFiles*> all_blocked{&scanner_.blocked_directories(), &scanner_.blocked_files()};
   if (claims_) all_blocked.push_back(&claims_->blocked());
   status.alerts = BlockedFiles::alerts(all_blocked, options_.max_record_bytes);
+  if (claims_) lost_.note(claims_->take_lost(), clock_.monotonic());
+  if (auto alert = lost_.alert(clock_.monotonic())) status.alerts.push_back(*std::move(alert));
   if (clock_.monotonic() < line_alert_until_)
     status.alerts.push_back(
         {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});

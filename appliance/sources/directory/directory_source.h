@@ -14,6 +14,7 @@
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/claim_tracker.h"
 #include "appliance/sources/directory/drop_scanner.h"
+#include "appliance/sources/directory/lost_files.h"
 
 namespace holdfast {
 
@@ -56,6 +57,7 @@ class DirectorySource final : public Source {
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   std::unique_ptr<ClaimTracker> claims_;
   RootIdentity claims_root_;
+  LostFiles lost_;
   bool found_claims_ = false;  // on the disk, and claims_ does not have them
   std::string scan_error_, claim_error_;
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();

@@ -385,6 +385,98 @@ TEST(DirectorySource, ClaimThatOutlivesTheLedger_IsSentAgainAsTheSameMessage) {
   EXPECT_EQ(drop.left(), Texts{});
 }
 
+// --- Claims that another program removes
+
+void remove_claims(const TemporaryDirectory& directory) {
+  stdfs::remove_all(directory / ".holdfast");
+}
+
+TEST(DirectoryLoss, ClaimsRemovedWhileTheSpoolIsFull_AreNamedForADay_AndLaterFilesPass) {
+  const TemporaryDirectory directory;
+  Drop drop(Ready::renamed);
+  drop.real_directory = directory.path();
+  drop.options.split_lines = true;
+  for (const char* name : {"a", "b"}) std::ofstream(directory / name) << "1\n2\n";
+  drop.start();
+  const std::vector<Incoming> batch = *drop.source->pull(2, 0s);  // one file is committing, the other unread
+  ASSERT_EQ(batch.size(), 2U);
+  remove_claims(directory);
+  drop.clock.advance(2s);
+  drop.source->pause(true);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: another program removed a, b from .holdfast") ||
+              has(drop.alerts(), "source_file_lost: another program removed b, a from .holdfast"))
+      << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "drop each file again"));
+  EXPECT_TRUE(drop.source->status().alerts.at(0).on_hold);
+  EXPECT_EQ(drop.source->status().pending, 0U);
+
+  ASSERT_TRUE(drop.source->acknowledge(batch).ok());
+  std::ofstream(directory / "c") << "3\n";
+  drop.after(23h);
+  EXPECT_EQ(drop.records(), (Files{{"c", "3"}}));
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost"));
+  drop.after(1h);
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectoryLoss, CommittedClaimsThatAreRemoved_AreNoLoss_AndTheNextClaimNeedsNoRetry) {
+  const TemporaryDirectory directory;
+  Drop drop(Ready::quiet);
+  drop.real_directory = directory.path();
+  drop.options.quiet = 100ms;
+  std::ofstream(directory / "a") << "x";
+  drop.after(0s);
+  std::ofstream(directory / "b") << "y";
+  drop.after(500ms);
+  ASSERT_EQ(drop.count("files_kept"), 1U);
+  remove_claims(directory);
+  drop.after(500ms);  // before the claim of "a" is checked
+  EXPECT_EQ(drop.records(), (Files{{"a", "x"}, {"b", "y"}}));
+  EXPECT_EQ(drop.source->status().why, "");
+  drop.after(2s);
+  EXPECT_EQ(drop.count("files_kept"), 1U);
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectoryLoss, WholeDirectoryRemoved_NamesTheFirstTenFiles) {
+  const TemporaryDirectory directory;
+  Drop drop(Ready::renamed);
+  drop.real_directory = directory / "drop";
+  stdfs::create_directory(drop.real_directory);
+  for (int n = 0; n < 12; ++n) std::ofstream(fmt::format("{}/{}.jpg", drop.real_directory, n)) << "x";
+  drop.start();
+  ASSERT_EQ(drop.source->pull(20, 0s)->size(), 12U);
+  stdfs::remove_all(drop.real_directory);
+  drop.after(1s);
+  EXPECT_TRUE(has(drop.alerts(), ".jpg (and 2 more) from .holdfast")) << drop.alerts();
+}
+
+TEST(DirectoryLoss, ClaimsRemovedBeforeAnyCall_LoseNoFileSilently) {
+  for (const Ready ready : {Ready::renamed, Ready::quiet, Ready::marker}) {
+    int calls = 0;
+    for (int call = 1; calls >= call - 1; ++call) {
+      SCOPED_TRACE(fmt::format("ready {}, call {}", static_cast<int>(ready), call));
+      Drop drop(ready);
+      for (const std::string path : {"one.jpg", "day/two.jpg"}) {
+        drop.put(path, "x");
+        if (ready == Ready::marker) drop.put(path + ".done", "");
+      }
+      calls = 0;
+      drop.gate = [&](std::string_view, std::string_view) {
+        if (++calls == call) drop.disk.erase(".holdfast");
+        return std::optional<Error>();
+      };
+      for (const Nanoseconds time : {0s, 30s, 30s, 30s}) drop.after(time);
+      drop.gate = nullptr;
+      for (const std::string path : {"one.jpg", "day/two.jpg"}) {
+        const bool waits = ready == Ready::marker && drop.disk.there(path);
+        EXPECT_TRUE(drop.records().contains({path, "x"}) || waits || has(drop.alerts(), path)) << path;
+      }
+      EXPECT_EQ(drop.source->status().why, "");
+    }
+  }
+}
+
 // --- Files and directories that cannot be taken
 
 TEST(DirectorySource, OversizedFile_StaysAndRaisesAnAlert_UntilItIsRemoved) {
