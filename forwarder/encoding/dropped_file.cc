@@ -56,6 +56,10 @@ std::vector<Header> dropped_file_headers(std::string_view path, std::int64_t mod
           {std::string(kModifiedHeader), format_time(modified_ns)}};
 }
 
+std::string second_directory_name(std::string_view name) {
+  return name_with_key_tag(name, name, "");
+}
+
 std::optional<DroppedFile> dropped_file_of(const Envelope& envelope, std::string_view site, std::string_view wire_key,
                                            std::string_view suffix, NameBytes allowed) {
   std::string_view header = find_header(envelope, kPathHeader).value_or("");

@@ -34,6 +34,10 @@ struct DroppedFile {
   std::int64_t modified_ns = 0;
 };
 
+// For a directory whose name a file has: "logs~1f2e3d4c5b6a7988". The tag is made of the name, so that the directory's
+// files stay together.
+std::string second_directory_name(std::string_view name);
+
 // Appends `suffix` to both names. Nothing if the path is absolute, contains "..", is malformed or is too long.
 std::optional<DroppedFile> dropped_file_of(const Envelope& envelope, std::string_view site, std::string_view wire_key,
                                            std::string_view suffix, NameBytes allowed);

@@ -21,11 +21,16 @@ namespace {
 constexpr std::size_t kWorthSyncingWhole = 16;
 // How much longer than ours the file of the same record may be: another arrival's headers.
 constexpr std::size_t kMostOtherHeaders = 64u << 20;
+// Leaves room for a name and a tag below PATH_MAX.
+constexpr std::size_t kLongestTaggedDirectory = 3820;
 
 struct Destination {
-  std::string path;
-  std::string second_path{};  // empty: it has none
+  std::string directory;
+  std::string name;
+  std::string second_name{};  // empty: it has none
   std::optional<std::int64_t> modified_ns{};
+
+  std::string path_of(const std::string& file) const { return directory.empty() ? file : directory + '/' + file; }
 };
 
 // Nothing: the record's path is refused.
@@ -33,15 +38,14 @@ std::optional<Destination> destination_of(const Delivery& delivery, const FileTa
   const Envelope& envelope = delivery.record->envelope;
   const std::string suffix = std::string(file_suffix(options.format)) + compression_suffix(options.compression);
   const auto by_key = [&](const std::string& directory) {
-    return Destination{(directory.empty() ? "" : directory + '/') + record_file_name(delivery.wire_key, suffix)};
+    return Destination{directory, record_file_name(delivery.wire_key, suffix)};
   };
   if (options.layout != FileLayout::path) return by_key(record_directory(options.layout, envelope, options.keep_case));
   const auto file =
       dropped_file_of(envelope, delivery.site_or(options.site), delivery.wire_key, suffix, options.name_bytes);
   if (!file) return std::nullopt;
   if (file->name.empty()) return by_key(file->directory);
-  return Destination{file->directory + '/' + file->name,
-                     options.keeps_both ? file->directory + '/' + file->second_name : "", file->modified_ns};
+  return Destination{file->directory, file->name, file->second_name, file->modified_ns};
 }
 
 // One window on its way into the directory.
@@ -88,6 +92,8 @@ class Round {
 
   Result<void> write_all();
   Result<void> write_one(std::size_t place);
+  Result<std::optional<NameType>> type_of(const std::string& path);
+  Result<std::string> choose_directory(const std::string& wanted);
   Result<std::string> choose_name(std::size_t place, const Destination& destination, const FileContent& content);
   Result<bool> has_time(std::size_t place, const std::string& name, std::int64_t modified_ns);
   Result<void> skip(std::size_t place, const std::string& name);
@@ -108,6 +114,7 @@ class Round {
   bool syncs_whole_ = false;
   bool lost_times_ = false;                     // the file system refused to set one
   std::map<std::string, std::size_t> planned_;  // first names that a record of this window will get, and its place
+  std::set<std::string> coming_;                // the names in written_
   std::set<std::string> there_;  // directories that are
   std::set<std::string> named_;  // those that hold a new name, or hold one that does
   std::vector<Written> written_;
@@ -134,12 +141,17 @@ Result<void> Round::write_all() {
 
 Result<void> Round::write_one(std::size_t place) {
   const Delivery& delivery = window_[place];
-  const auto destination = destination_of(delivery, options_);
-  if (!destination) {
+  auto destination = destination_of(delivery, options_);
+  if (destination && options_.layout == FileLayout::path) {
+    auto directory = choose_directory(destination->directory);
+    if (!directory.ok()) return directory.error();
+    destination->directory = *std::move(directory);
+  }
+  if (!destination || destination->directory.size() > kLongestTaggedDirectory) {
     report_(place, rejected(Reason::unencodable));
     return {};
   }
-  const Result<bool> way = make_way(parent_path(destination->path));
+  const Result<bool> way = make_way(destination->directory);
   if (!way.ok()) return way.error();
   if (!*way) {
     report_(place, hold_lane("directory_taken"));
@@ -166,19 +178,65 @@ Result<void> Round::write_one(std::size_t place) {
       write_temporary(temporary, compresses ? compressed : uncompressed, destination->modified_ns);
   if (written.ok()) {
     written_.push_back({place, temporary, *name, replaces, false, other});
+    coming_.insert(*name);
   } else {
     (void)fs_.remove(temporary);
   }
   return written;
 }
 
+// As it will be once this window's files have their names. Nothing: the name is free.
+Result<std::optional<NameType>> Round::type_of(const std::string& path) {
+  using Type = std::optional<NameType>;
+  if (coming_.contains(path)) return Type(NameType::file);
+  if (there_.contains(path)) return Type(NameType::directory);
+  const auto info = fs_.inspect(path);
+  if (info.ok()) return Type(info->type);
+  if (info.error().kind == ErrorKind::not_found) return Type();
+  return info.error();
+}
+
+// A directory below the site's gets its second name if a file has the first. It keeps that name for as long as it
+// exists, so a repeat finds its file. A link is not a dropped file, so it is left for make_way() to refuse.
+Result<std::string> Round::choose_directory(const std::string& wanted) {
+  std::size_t end = wanted.find('/');
+  std::string chosen = wanted.substr(0, end);
+  while (end != std::string::npos) {
+    const auto above = type_of(chosen);
+    if (!above.ok()) return above.error();
+    if (above->value_or(NameType::directory) != NameType::directory) return chosen + wanted.substr(end);
+    const std::size_t begin = end + 1;
+    end = wanted.find('/', begin);
+    std::string name = wanted.substr(begin, end - begin);
+    chosen += '/';
+    for (bool is_taken = true; is_taken;) {
+      if (chosen.size() + name.size() > kLongestTaggedDirectory) return chosen + name;
+      std::string second_name = second_directory_name(name);
+      const auto first = type_of(chosen + name);
+      if (!first.ok()) return first.error();
+      const auto second = type_of(chosen + second_name);
+      if (!second.ok()) return second.error();
+      is_taken = *first == NameType::file || *second == NameType::directory;
+      if (is_taken) name = std::move(second_name);
+    }
+    chosen += name;
+  }
+  return chosen;
+}
+
 // The second name is made of the key, so a repeat finds its file under either name.
 Result<std::string> Round::choose_name(std::size_t place, const Destination& destination, const FileContent& content) {
-  const std::string &first = destination.path, &second = destination.second_path;
-  if (second.empty()) return first;
+  const std::string first = destination.path_of(destination.name);
+  if (destination.second_name.empty()) return first;
+  const std::string second = destination.path_of(destination.second_name);
   const auto info = fs_.inspect(second);
   if (info.ok()) return second;
   if (info.error().kind != ErrorKind::not_found) return info.error();
+  if (!options_.keeps_both) {  // on_existing is about files, not about a directory of that name
+    const auto type = type_of(first);
+    if (!type.ok()) return type.error();
+    return *type == NameType::directory ? second : first;
+  }
   if (const auto planned = planned_.find(first); planned != planned_.end())
     return window_[planned->second].wire_key == window_[place].wire_key ? first : second;
   Bytes existing;
@@ -409,7 +467,7 @@ Result<FileTargetOptions> options_for_directory(FileSystem& directory, FileTarge
 
 std::string record_path(const Delivery& delivery, const FileTargetOptions& options) {
   const auto destination = destination_of(delivery, options);
-  return destination ? destination->path : "";
+  return destination ? destination->path_of(destination->name) : "";
 }
 
 Result<void> FileTarget::contact() {

@@ -391,6 +391,55 @@ TEST(PathLayout, OnExisting_ReplacesTheSuffix) {
   EXPECT_EQ(contents_of(out.path()), (Contents{{"truck-07/a", "two"}}));
 }
 
+std::string directory_tag_of(const std::string& name) {
+  return '~' + to_hex(sha256(as_bytes(name))).substr(0, 16);
+}
+
+// Delivers the records in one window or singly, with and without on_existing, and then again in reverse.
+void expect_tree(const Records& records, const Contents& expected) {
+  for (const int variant : {0, 1, 2, 3}) {
+    SCOPED_TRACE(variant);
+    const TemporaryDirectory out;
+    FileTargetOptions options = by_path();
+    options.keeps_both = variant < 2;
+    FileTarget files(directory_at(out.path()), options);
+    if (variant % 2 == 0) {
+      EXPECT_EQ(deliver(files, records).count(OutcomeKind::delivered), records.size());
+    } else {
+      for (const DueRecord& one : records) EXPECT_EQ(deliver(files, {one}).kinds(), Kinds{OutcomeKind::delivered});
+    }
+    EXPECT_EQ(deliver(files, Records(records.rbegin(), records.rend())).count(OutcomeKind::duplicate), records.size());
+    EXPECT_EQ(contents_of(out / "truck-07"), expected);
+  }
+}
+
+TEST(PathLayout, DirectoryWithTheNameOfAnEarlierFile_GetsASuffix) {
+  const std::string tagged = "in/log" + directory_tag_of("log");
+  expect_tree({dropped_record(1, "in/log", "one"), dropped_record(2, "in/log/a", "two"),
+               dropped_record(3, "in/log/day/b", "three")},
+              {{"in/log", "one"}, {tagged + "/a", "two"}, {tagged + "/day/b", "three"}});
+}
+
+TEST(PathLayout, FileWithTheNameOfAnEarlierDirectory_GetsASuffix) {
+  expect_tree({dropped_record(1, "log/a", "one"), dropped_record(2, "log", "two"), dropped_record(3, "log/b", "three")},
+              {{"log/a", "one"}, {"log" + tag_of(2), "two"}, {"log/b", "three"}});
+}
+
+TEST(PathLayout, DirectoryWhoseSecondNameIsAFileToo_GetsAnotherSuffix) {
+  const std::string tagged = "log" + directory_tag_of("log");
+  expect_tree({dropped_record(1, "log", "one"), dropped_record(2, tagged, "two"), dropped_record(3, "log/a", "three")},
+              {{"log", "one"}, {tagged, "two"}, {tagged + directory_tag_of(tagged) + "/a", "three"}});
+}
+
+TEST(PathLayout, RepeatInASuffixedDirectory_IsADuplicate_AfterAReaderTookTheFile) {
+  const TemporaryDirectory out;
+  FileTarget files(directory_at(out.path()), by_path());
+  const Records records{dropped_record(1, "log", "one"), dropped_record(2, "log/a", "two")};
+  ASSERT_EQ(deliver(files, records).count(OutcomeKind::delivered), 2u);
+  std::filesystem::remove(out / "truck-07/log");
+  EXPECT_EQ(deliver(files, {records[1]}).kinds(), Kinds{OutcomeKind::duplicate});
+}
+
 TEST(PathLayout, PathThatLeavesTheSiteOrCannotExist_IsRejected) {
   const TemporaryDirectory out;
   FileTarget files(directory_at(out.path()), by_path(".."));
