@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "forwarder/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/file/file_readback.h"
@@ -56,6 +57,7 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
 }
 
 void FileTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
+  if (options_.layout == FileLayout::path) check_path_layout(target, options_.on_existing, findings);
   if (options_.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
 }
 

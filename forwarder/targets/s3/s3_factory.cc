@@ -4,6 +4,7 @@
 
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/suggest.h"
 #include "forwarder/targets/s3/s3_conditions.h"
@@ -140,8 +141,9 @@ void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Fi
   if (!options_.compare && options_.naming.by_path && options_.on_existing == OnExisting::skip)
     findings.error(lines, "compare",
                    "cannot be false with layout = \"path\", because a later file of the same name would be dropped; "
-                   "remove it, or set on_existing = \"replace\"",
+                   "remove it, or set on_existing = \"replace\" and keep_order = true",
                    "layout");
+  if (options_.naming.by_path) check_path_layout(target, options_.on_existing, findings);
   const auto endpoint = parse_s3_endpoint(options_.place.endpoint);
   if (options_.place.virtual_host && endpoint && is_address(*endpoint))
     findings.error(lines, "addressing", "cannot be \"virtual_host\" when the endpoint is an IP address", "endpoint");

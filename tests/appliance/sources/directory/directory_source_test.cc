@@ -11,6 +11,7 @@
 #include <set>
 
 #include "appliance/config/config_file.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/config/packaged_unit.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/intake.h"
@@ -1165,13 +1166,27 @@ TEST(DirectoryConfig, PathLayout_KeepsBothFilesAsTheyWere_UnlessKeysSayOtherwise
   };
   EXPECT_TRUE(file_options("").keeps_both);
   EXPECT_EQ(file_options("").format, FileFormat::raw);
-  EXPECT_FALSE(file_options("on_existing = \"replace\"").keeps_both);
+  EXPECT_FALSE(file_options("on_existing = \"replace\"\nkeep_order = true").keeps_both);
   EXPECT_EQ(file_options("format = \"json\"").format, FileFormat::json);
   const std::string s3 =
       "type = \"s3\"\nendpoint = \"https://s3.example\"\nbucket = \"photos\"\ncredentials_file = \"/etc/s3\"\n";
   EXPECT_TRUE(factory_of<S3TargetFactory>(with(s3).config.targets.at(1)).options().naming.keeps_both);
   EXPECT_TRUE(has(text_of(with(s3 + "compare = false").errors), "would be dropped"));
-  EXPECT_EQ(text_of(with(s3 + "compare = false\non_existing = \"replace\"").errors), "");
+  EXPECT_EQ(text_of(with(s3 + "compare = false\non_existing = \"replace\"\nkeep_order = true").errors), "");
+}
+
+TEST(DirectoryConfig, PathLayoutThatReplaces_RequiresKeepOrder_AndIsRefusedAtAGateway) {
+  for (const std::string type : {"type = 'file'\ndirectory = '/srv/second'\n",
+                                 "type = 's3'\nendpoint = 'https://s3.example'\nbucket = 'photos'\n"
+                                 "credentials_file = '/etc/s3'\n"}) {
+    const std::string flat = "[[target]]\nname = 'second'\non_existing = 'replace'\n" + type;
+    const std::string by_path = flat + "layout = 'path'\n";
+    EXPECT_EQ(errors_with("/srv/drop", flat), "");
+    EXPECT_EQ(errors_with("/srv/drop", by_path + "keep_order = true"), "");
+    EXPECT_TRUE(has(errors_with("/srv/drop", by_path), "an older file could replace a newer one")) << type;
+    const std::string gateway = "[gateway]\nlisten = '127.0.0.1:8443'\nkey_files = '/k'\ndevices = '/d'\n";
+    EXPECT_TRUE(has(text_of(parse_gateway_config(gateway + by_path).errors), "an older file")) << type;
+  }
 }
 
 TEST(DirectoryCheck, MissingDirectory_IsAWarning_AndALinkIsAnError) {
