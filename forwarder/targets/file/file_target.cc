@@ -226,9 +226,9 @@ Result<std::string> Round::choose_directory(const std::string& wanted) {
 
 // The second name is made of the key, so a repeat finds its file under either name.
 Result<std::string> Round::choose_name(std::size_t place, const Destination& destination, const FileContent& content) {
-  const std::string first = destination.path_of(destination.name);
+  std::string first = destination.path_of(destination.name);
   if (destination.second_name.empty()) return first;
-  const std::string second = destination.path_of(destination.second_name);
+  std::string second = destination.path_of(destination.second_name);
   const auto info = fs_.inspect(second);
   if (info.ok()) return second;
   if (info.error().kind != ErrorKind::not_found) return info.error();
