@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <functional>
 
+#include "appliance/intake/subject_route.h"
+
 namespace holdfast {
 namespace {
 
@@ -35,14 +37,6 @@ bool is_envelope_of(std::string_view key, ByteView payload) {
     start += c;
   }
   return as_text(payload).starts_with(start + R"(","subject)");
-}
-
-std::optional<RouteNumber> route_of_subject(const Router& router, const std::string& subject) {
-  Envelope envelope;
-  envelope.subject = subject;
-  const auto routed = router.route(envelope);
-  const Routed* way = std::get_if<Routed>(&routed);
-  return way == nullptr ? std::nullopt : std::optional(way->route);
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 
+#include "appliance/intake/subject_route.h"
 #include "crypto/text.h"
 #include "forwarder/encoding/utc_time.h"
 
@@ -20,14 +21,6 @@ std::uint64_t fingerprint(std::int64_t accepted_ns, std::string_view key, std::s
   for (const std::string_view part : {key, subject, as_text(payload)})
     sum = sum * kOddMultiplier + std::hash<std::string_view>()(part);
   return sum;
-}
-
-std::optional<RouteNumber> route_of(const Router& router, std::string_view subject) {
-  Envelope envelope;
-  envelope.subject = subject;
-  const auto routed = router.route(envelope);
-  const Routed* way = std::get_if<Routed>(&routed);
-  return way == nullptr ? std::nullopt : std::optional(way->route);
 }
 
 }  // namespace
@@ -75,16 +68,16 @@ bool NatsOwnOutput::would_loop(const Claim& claim, const Envelope& message, cons
     const auto wire = wire_for(delivery, to, std::string(claim.site));
     return wire && wire->subject == message.subject;
   });
-  const auto route = route_of(router, message.subject);
+  const auto route = route_of_subject(router, message.subject);
   if (!our_subject || !route) return false;
-  if (route == route_of(router, claim.subject)) return true;
+  if (route == route_of_subject(router, claim.subject)) return true;
   // A cycle through several routes. One earlier pass is no proof: it may have been through another appliance.
   std::size_t earlier = 0;
   for (std::size_t i = 1; i < message.headers.size(); ++i) {
     const Header& subject = message.headers[i - 1];
     const Header& site = message.headers[i];
     const bool ours = subject.name == kSubjectHeader && names_this_device(site);
-    if (ours && route_of(router, subject.value) == route) ++earlier;
+    if (ours && route_of_subject(router, subject.value) == route) ++earlier;
   }
   return earlier > 1;
 }

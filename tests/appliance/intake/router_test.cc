@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "appliance/intake/subject_route.h"
+
 namespace holdfast {
 namespace {
 
@@ -29,6 +31,11 @@ TEST(Router, FirstMatch_Decides) {
   EXPECT_EQ(way_of(message("fire")), (Routed{RouteNumber{1}, 0}));
   EXPECT_EQ(way_of(message("telemetry.left.engine")), (Routed{RouteNumber{2}, 3}));
   EXPECT_EQ(way_of(message("telemetry.left.door")), (Routed{RouteNumber{3}, kNormalPriority}));
+}
+
+TEST(Router, SubjectAlone_GivesItsRouteOrNothing) {
+  EXPECT_EQ(route_of_subject(kRouter, "telemetry.left.engine"), RouteNumber{2});
+  EXPECT_FALSE(route_of_subject(kRouter, "log.x").has_value());
 }
 
 TEST(Router, NoMatch_IsAReason) {
