@@ -100,8 +100,8 @@ std::optional<std::size_t> ServerSocket::tls_result(int result, std::size_t byte
 }
 
 void ServerSocket::finish() {
-  if (session_ && !is_in_handshake()) SSL_shutdown(session_.get());
-  session_.reset();
+  if (is_in_handshake()) session_.reset();
+  if (session_) SSL_shutdown(session_.get());
   ::shutdown(socket_.get(), SHUT_WR);
 }
 

@@ -33,7 +33,7 @@ class ServerSocket {
   std::optional<std::size_t> read(std::span<char> into);
   std::optional<std::size_t> write(std::string_view bytes);
 
-  // Ends the output. From now on, read() returns what arrives without decrypting it.
+  // Ends the output. read() still returns what arrives, undecrypted if the handshake was not complete.
   void finish();
   // Makes the kernel end the connection within ten minutes if the peer has vanished.
   void probe_when_idle() const;

@@ -154,7 +154,10 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
   loop_alert_until_ = now + kLoopAlertLasts;
   own_output_ += skipped.size();
   progress_.begin(kSourceBound);
-  (void)source_.acknowledge(skipped);
+  // A producer that waits may be the target itself, which would delete the only copy after an acknowledgement. The
+  // verdict tells the source that this refusal is final.
+  for (Incoming& one : skipped) one.verdict.kind = VerdictKind::duplicate;
+  if (!source_.decline(skipped, "the message is holdfast's own output")) (void)source_.acknowledge(skipped);
   count_hand();
   return {};
 }

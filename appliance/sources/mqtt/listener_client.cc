@@ -44,8 +44,7 @@ std::span<const RefusalCause> listener_refusal_causes() {
       {"tls_required", "plain MQTT was sent to a TLS port", "turn on TLS in the client"},
       {"tls_not_configured", "TLS was sent to a plain MQTT port",
        "turn off TLS in the client, or set tls_cert and tls_key"},
-      {"dropped", "a message at QoS 0 could not be stored, and is lost",
-       "resolve the alert for the spool, the quarantine or the token file, and publish at QoS 1"},
+      {"dropped", "a message at QoS 0 could not be stored, and is lost", "use QoS 1 or 2", RefusalAlerts::never},
       {"timeout", "the client sent or read a packet too slowly", "check the client's link, or raise timeout",
        RefusalAlerts::when_repeated},
       {"incomplete", "the connection ended in the middle of a packet", "check the client's link",
@@ -57,6 +56,8 @@ std::span<const RefusalCause> listener_refusal_causes() {
        "give each client its own id", RefusalAlerts::when_repeated},
       {"not_accepting", "the spool or the quarantine was full, or the token file was unreadable",
        "resolve that alert; the client resends when it reconnects", RefusalAlerts::never},
+      {"own_output", "holdfast has published the message itself", "resolve the alert for the loop",
+       RefusalAlerts::never},
       {"malformed", "the packet is not valid MQTT", "check the client's protocol and port; WebSockets do not work"},
   });
   return kCauses;
@@ -67,7 +68,9 @@ ListenerContext::ListenerContext(MqttListenerOptions options_in, SourceStateFile
       gate(options.server.listen, options.token_file, listener_refusal_causes()),
       inbox(options.on_conflict),
       sessions(std::move(sessions_file), now_in),
-      now(now_in) {}
+      now(now_in) {
+  losses.note(Qos0Loss::last_stop, sessions.dropped_by_last_stop(), now);
+}
 
 ListenerClient::ListenerClient(ListenerContext& context, std::uint64_t id, std::string address)
     : context_(context), id_(id), peer_{std::move(address)} {}
@@ -166,7 +169,11 @@ std::uint64_t ListenerClient::token_version() {
 }
 
 ListenerClient::Step ListenerClient::publish(MqttPublish& packet) {
-  if (!may_publish(packet)) return {};
+  if (packet.qos == 0) --unhandled_qos0_;
+  if (!may_publish(packet)) {
+    if (packet.qos == 0) drop(packet.oversize ? Qos0Loss::too_large : Qos0Loss::not_accepted, 1);
+    return {};
+  }
   if (is_listener_bridge_notice(packet)) {
     Step step = acknowledge_without_storing(packet);
     if (!step.must_wait) ++context_.bridge_notices;
@@ -197,7 +204,7 @@ bool ListenerClient::may_publish(const MqttPublish& packet) {
   if (const std::uint64_t version = token_version(); version != token_version_) {
     const auto name = context_.gate.authenticate(tokens_);
     if (!name) {
-      decline(packet.qos);
+      if (packet.qos > 0) decline(packet.qos);
       return false;
     }
     if (*name != peer_.name) {
@@ -226,9 +233,22 @@ void ListenerClient::refuse_oversize(const MqttPublish& packet) {
 }
 
 void ListenerClient::decline(std::uint8_t qos) {
-  if (qos == 0) return count_refusal("dropped", true);
+  if (qos == 0) return drop(Qos0Loss::not_accepted, 1);
   if (!std::exchange(declined_, true)) count_refusal("not_accepting", true);
   end();
+}
+
+void ListenerClient::drop(Qos0Loss cause, std::uint64_t messages) {
+  if (context_.inbox.is_stopping()) return context_.sessions.note_dropped_by_stop(messages);
+  // An oversize message has a refusal of its own.
+  for (std::uint64_t i = 0; cause != Qos0Loss::too_large && i < messages; ++i) count_refusal("dropped", true);
+  const std::lock_guard lock(context_.losses_mutex);
+  context_.losses.note(cause, messages, context_.now);
+}
+
+void ListenerClient::close() {
+  end();
+  if (is_logged_in()) drop(Qos0Loss::disconnect, std::exchange(unhandled_qos0_, 0));
 }
 
 ListenerClient::Step ListenerClient::acknowledge_without_storing(const MqttPublish& packet) {
@@ -259,11 +279,22 @@ void ListenerClient::settle(const Receipt& receipt, const ListenerOutcome& outco
       known->stored = true;
     }
   }
-  if (!outcome.stored) decline(receipt.qos);
+  if (outcome.is_own_output) {
+    refuse_own_output(receipt);
+  } else if (!outcome.stored) {
+    decline(receipt.qos);
+  }
   if (receipt.qos == 0) return;
   if (outcome.stored) write_acknowledgement(receipt, outcome);
   --unacknowledged_;
   write_farewell();
+}
+
+// Own output is recognised by a property, so the client speaks MQTT 5 and can read the code.
+void ListenerClient::refuse_own_output(const Receipt& receipt) {
+  count_refusal("own_output", true);
+  if (receipt.qos == 0) return;
+  write_acknowledgement(receipt, {.reason = MqttReason::implementation_specific_error});
 }
 
 void ListenerClient::write_acknowledgement(const Receipt& receipt, const ListenerOutcome& outcome) {

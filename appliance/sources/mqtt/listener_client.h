@@ -4,11 +4,15 @@
 // A PUBACK or PUBREC is written only for a message that is synced. A message that cannot be stored gets none, and the
 // connection ends: clients treat a failure code as final and forget the message, but resend after a disconnect.
 //
+// holdfast's own output gets a failure code. A bridge then forgets its copy, which ends the loop. A holdfast target
+// keeps the record, and its copy may be the only one.
+//
 // Threads: the server's.
 #pragma once
 
 #include <atomic>
 #include <cstdint>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -20,6 +24,8 @@
 #include "appliance/sources/mqtt/listener_inbox.h"
 #include "appliance/sources/mqtt/listener_options.h"
 #include "appliance/sources/mqtt/listener_sessions.h"
+#include "appliance/sources/mqtt/qos0_losses.h"
+#include "appliance/sources/mqtt/qos0_scanner.h"
 
 namespace holdfast {
 
@@ -34,6 +40,8 @@ struct ListenerContext {
   ListenerInbox inbox;
   ListenerSessions sessions;
   std::atomic<std::uint64_t> subscriptions_refused = 0, bridge_notices = 0;
+  mutable std::mutex losses_mutex;
+  Qos0Losses losses;  // guarded by losses_mutex
 
   // Only for the server's thread.
   OriginCounter origins;
@@ -58,6 +66,10 @@ class ListenerClient {
   // `id` is not 0.
   ListenerClient(ListenerContext& context, std::uint64_t id, std::string address);
 
+  // Call it with all input, before its packets are handled, and also after has_ended().
+  void note_input(std::string_view input) { unhandled_qos0_ += scanner_.scan(input); }
+  // The connection is closed. Counts the QoS 0 messages in its input that were never handled.
+  void close();
   // Not after has_ended(). May move from the packet, unless it must wait.
   Step handle(MqttPacket& packet);
   void settle(const Receipt& receipt, const ListenerOutcome& outcome);
@@ -88,7 +100,9 @@ class ListenerClient {
   Step publish(MqttPublish& packet);
   bool may_publish(const MqttPublish& packet);
   void refuse_oversize(const MqttPublish& packet);
+  void refuse_own_output(const Receipt& receipt);
   void decline(std::uint8_t qos);
+  void drop(Qos0Loss cause, std::uint64_t messages);
   Step acknowledge_without_storing(const MqttPublish& packet);
   Step release(const MqttAck& packet);
   void write_acknowledgement(const Receipt& receipt, const ListenerOutcome& outcome);
@@ -105,6 +119,8 @@ class ListenerClient {
   std::uint64_t session_ = 0;
   Nanoseconds keep_alive_{0}, resend_at_ = Nanoseconds::max();
   std::size_t unacknowledged_ = 0;  // messages above QoS 0 that wait for their outcome
+  Qos0Scanner scanner_;
+  std::uint64_t unhandled_qos0_ = 0;
   std::string output_;
   std::optional<MqttReason> farewell_;
   bool ended_ = false, declined_ = false;

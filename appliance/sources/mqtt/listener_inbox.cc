@@ -85,7 +85,8 @@ void ListenerInbox::acknowledge(std::span<const Incoming> committed) {
 void ListenerInbox::decline(std::span<const Incoming> messages) {
   std::vector<ListenerOutcome> outcomes;
   outcomes.reserve(messages.size());
-  for (const Incoming& message : messages) outcomes.push_back({listener_number_of(message), false});
+  for (const Incoming& message : messages)
+    outcomes.push_back({listener_number_of(message), false, message.verdict.kind == VerdictKind::duplicate});
   post(std::move(outcomes));
 }
 

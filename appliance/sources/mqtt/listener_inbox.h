@@ -19,7 +19,8 @@ namespace holdfast {
 
 struct ListenerOutcome {
   std::uint64_t number = 0;
-  bool stored = false;  // and synced, perhaps in the quarantine; otherwise it may not be acknowledged
+  bool stored = false;         // and synced, perhaps in the quarantine; otherwise it may not be acknowledged
+  bool is_own_output = false;  // it is not stored, because a target of this holdfast has published it
   // Only for a message that asked for a report.
   MqttReason reason = MqttReason::success;
   std::string report{};

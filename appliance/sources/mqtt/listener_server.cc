@@ -29,6 +29,8 @@ class ListenerServer::Loop {
   void run();
   // From any thread.
   void stop();
+  // After run(), when the intake has ended. Closes what is left, and saves the number of QoS 0 messages that it cost.
+  void finish();
 
  private:
   // One read, and the most unsent output with which a connection is still read. A packet up to this size does not count
@@ -43,6 +45,8 @@ class ListenerServer::Loop {
   // Closing a socket with unread input resets it, and the client may lose acknowledgements. So it is drained first.
   static constexpr Nanoseconds kDrainTime = std::chrono::seconds(2);
   static constexpr Nanoseconds kStopTime = std::chrono::seconds(1);
+  // For the input that the kernel holds at a close: more than the 6 MiB that Linux allows a socket by default.
+  static constexpr std::size_t kReadsAtClose = 512;
   // The least time between two checks of all deadlines.
   static constexpr Nanoseconds kSweepInterval = std::chrono::milliseconds(250);
   // A client with a longer keep-alive, or none, is probed by TCP.
@@ -177,6 +181,18 @@ void ListenerServer::Loop::run() {
   }
 }
 
+void ListenerServer::Loop::finish() {
+  take_outcomes();
+  for (const Queued& message : queued_) {
+    if (message.connection && message.receipt.qos == 0) message.connection->client.settle(message.receipt, {});
+  }
+  while (!connections_.empty()) {
+    const Shared connection = connections_.begin()->second;
+    close(*connection);
+  }
+  context_.sessions.save_at_stop(now_);
+}
+
 // Returns whether every connection with input is known, so that none can be taken for silent.
 bool ListenerServer::Loop::wait_for_events() {
   const Nanoseconds until = std::min(
@@ -276,6 +292,7 @@ void ListenerServer::Loop::receive(const Shared& connection) {
   Connection& one = *connection;
   if (!one.readable) return;
   const std::optional<std::size_t> size = one.socket->read(buffer_);
+  one.client.note_input({buffer_.data(), size.value_or(0)});
   if (one.is_draining()) {
     if (!size) return close(one);
     one.readable = *size > 0;
@@ -421,7 +438,12 @@ void ListenerServer::Loop::write(Connection& connection) {
 
 // The caller holds a reference. Messages in the inbox keep the rest of the connection until their outcomes.
 void ListenerServer::Loop::close(Connection& connection) {
-  connection.client.end();
+  for (std::size_t reads = 0; connection.client.is_logged_in() && reads < kReadsAtClose; ++reads) {
+    const std::size_t size = connection.socket->read(buffer_).value_or(0);
+    if (size == 0) break;
+    connection.client.note_input({buffer_.data(), size});
+  }
+  connection.client.close();
   connection.socket.reset();
   connection.reader = MqttReader(MqttLimits{});
   std::string().swap(connection.unread);
@@ -525,10 +547,14 @@ ListenerServer::ListenerServer(std::unique_ptr<Loop> loop)
         ::pthread_setname_np(::pthread_self(), "mqtt");
         block_broken_pipe_signal();
         loop_->run();
+        is_destroyed_.wait(false);
+        loop_->finish();
       }) {}
 
 ListenerServer::~ListenerServer() {
   loop_->stop();
+  is_destroyed_ = true;
+  is_destroyed_.notify_one();
   thread_.join();
 }
 

@@ -6,6 +6,7 @@
 // thread wakes only for input, outcomes and the nearest deadline.
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <thread>
 
@@ -26,6 +27,7 @@ class ListenerServer {
   explicit ListenerServer(std::unique_ptr<Loop> loop);
 
   std::unique_ptr<Loop> loop_;
+  std::atomic<bool> is_destroyed_ = false;  // until then, the intake may still post outcomes
   std::thread thread_;
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "appliance/sources/mqtt/qos0_losses.h"
 #include "crypto/digest.h"
 #include "crypto/text.h"
 
@@ -29,6 +30,11 @@ ListenerSessions::ListenerSessions(SourceStateFile file, Nanoseconds now) : file
     return;
   }
   for (const std::string_view entry : *entries) {
+    if (const auto dropped = parse_stop_loss_entry(entry)) {
+      dropped_by_last_stop_ = *dropped;
+      unsaved_ = true;  // so that it is reported once
+      continue;
+    }
     if (entry.size() <= kListenerKeyLength) continue;
     const std::uint32_t expiry = parse_decimal<std::uint32_t>(entry.substr(kListenerKeyLength)).value_or(0);
     if (expiry > 0) sessions_[std::string(entry.substr(0, kListenerKeyLength))] = {++last_number_, 0, now, expiry};
@@ -125,6 +131,7 @@ void ListenerSessions::save(Nanoseconds now) {
     if (next->second.expiry_seconds > 0) entries.push_back(next->first + std::to_string(next->second.expiry_seconds));
     ++next;
   }
+  if (dropped_by_stop_ > 0) entries.push_back(stop_loss_entry(dropped_by_stop_));
   const auto saved = file_.save(entries);
   unsaved_ = !saved;
   retry_at_ = saved ? Nanoseconds(0) : now + kListenerSaveRetry;
@@ -132,10 +139,20 @@ void ListenerSessions::save(Nanoseconds now) {
   save_error_ = saved ? "" : saved.error().text;
 }
 
+void ListenerSessions::save_at_stop(Nanoseconds now) {
+  unsaved_ = unsaved_ || dropped_by_stop_ > 0;
+  retry_at_ = now;
+  save(now);
+}
+
 void ListenerSessions::report(SourceStatus& status) const {
   status.counters["connections"] = connected_;
   status.counters["lasting_sessions"] = lasting_;
   status.counters["sessions_forgotten"] = forgotten_;
+  if (dropped_by_last_stop_ > 0) {
+    status.finds = 1;
+    status.last_find = stop_loss_text(dropped_by_last_stop_);
+  }
   if (!load_error_.empty()) {
     status.finds = 1;
     status.last_find =

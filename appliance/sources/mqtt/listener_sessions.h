@@ -57,6 +57,12 @@ class ListenerSessions {
   void add_unreleased(const MessageId& id, std::size_t digest);
   void release(const MessageId& id) { unreleased_.erase(id); }
 
+  // QoS 0 messages. Those of this stop are saved for the next start.
+  std::uint64_t dropped_by_last_stop() const { return dropped_by_last_stop_; }
+  void note_dropped_by_stop(std::uint64_t messages) { dropped_by_stop_ += messages; }
+  // Call it last. It makes one attempt, whenever the previous one was.
+  void save_at_stop(Nanoseconds now);
+
   // Syncs the file if the lasting sessions have changed. A failure raises an alert; call it again at next_save().
   void save(Nanoseconds now);
   Nanoseconds next_save() const { return unsaved_ ? retry_at_ : Nanoseconds::max(); }
@@ -86,7 +92,10 @@ class ListenerSessions {
   std::atomic<std::size_t> connected_ = 0, lasting_ = 0, forgotten_ = 0;
   bool unsaved_ = false;
   Nanoseconds retry_at_{0};
-  std::string load_error_;  // set by the constructor
+  std::uint64_t dropped_by_stop_ = 0;
+  // Set by the constructor.
+  std::string load_error_;
+  std::uint64_t dropped_by_last_stop_ = 0;
 
   mutable std::mutex mutex_;
   std::string save_error_;  // guarded by mutex_

@@ -50,6 +50,8 @@ SourceStatus MqttListener::status() const {
                      {"bridge_notices", context_.bridge_notices}};
   context_.sessions.report(status);
   context_.gate.report(status);
+  const std::lock_guard lock(context_.losses_mutex);
+  context_.losses.report(status, Progress::now());
   return status;
 }
 

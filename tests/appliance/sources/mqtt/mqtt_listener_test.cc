@@ -14,8 +14,12 @@
 #include "appliance/intake/intake.h"
 #include "appliance/sources/mqtt/listener_options.h"
 #include "appliance/sources/mqtt/listener_sessions.h"
+#include "appliance/sources/mqtt/mqtt_own_output.h"
+#include "appliance/sources/mqtt/qos0_scanner.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
+#include "forwarder/targets/mqtt/mqtt_target.h"
 #include "tests/support/mosquitto.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/mqtt_socket.h"
 #include "tests/support/paths.h"
@@ -61,8 +65,9 @@ class MqttListenerTest : public ::testing::Test {
     const SourceConfig& config = loaded.config.sources.front();
     source_ = config.factory->create(config, *world_.spool);
     router_ = Router({{{routed}, world_.route, kNormalPriority}});
-    intake_ = std::make_unique<Intake>(*source_, *world_.spool, router_, dead_letters_,
-                                       IntakeRules{"s", config.identity, config.batch, config.on_conflict}, progress_);
+    IntakeRules rules{"s", config.identity, config.batch, config.on_conflict};
+    rules.own_output = &own_output_;
+    intake_ = std::make_unique<Intake>(*source_, *world_.spool, router_, dead_letters_, rules, progress_);
   }
   // Without this, nothing is committed unless the test steps the intake.
   void run_intake() {
@@ -114,6 +119,30 @@ class MqttListenerTest : public ::testing::Test {
   bool has_alert(std::string_view code) const {
     return std::ranges::count(source_->status().alerts, code, &Alert::code) > 0;
   }
+  // Whether `status` would exit with 1 for so many dropped messages.
+  bool reports_dropped(std::uint64_t count) const {
+    if (!eventually([&] { return counter("qos0_dropped") >= count; }, kLongWait)) return false;
+    return counter("qos0_dropped") == count && std::ranges::any_of(source_->status().alerts, [](const Alert& alert) {
+             return alert.code == "mqtt_messages_dropped" && alert.on_hold;
+           });
+  }
+  // Publishes a record with a real MQTT target, as the forwarder would.
+  OutcomeKind publish_own_record(int port, const std::string& key) {
+    DueRecord record;
+    record.key = key;
+    record.envelope.subject = "pump.7";
+    record.envelope.payload = {'1'};
+    own_output_.note(record);
+    MqttTargetOptions options;
+    options.site = "s";
+    options.client.url = {false, "127.0.0.1", static_cast<std::uint16_t>(port)};
+    options.client.client_id = "any";
+    const Delivery delivery{&record, wire_key(key)};
+    OutcomeKind kind = OutcomeKind::retry;
+    MqttTarget target(options);
+    EXPECT_TRUE(target.deliver({&delivery, 1}, [&](std::size_t, const Outcome& outcome) { kind = outcome.kind; }).ok());
+    return kind;
+  }
 
   SpoolWorld world_;
   TemporaryDirectory directory_;
@@ -121,6 +150,7 @@ class MqttListenerTest : public ::testing::Test {
   Router router_{{}};
   DeadLetters dead_letters_{nullptr, ""};
   Progress progress_;
+  MqttOwnOutput own_output_;
   std::unique_ptr<Source> source_;
   std::unique_ptr<Intake> intake_;
   std::jthread stepper_;
@@ -302,6 +332,107 @@ TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichOnl
   EXPECT_EQ(records_of_reconnect(identity), 0U);
 }
 
+TEST_F(MqttListenerTest, OwnTarget_IsNotAcknowledged_SoItKeepsItsRecord) {
+  run();
+  for (int attempt = 0; attempt < 2; ++attempt) EXPECT_EQ(publish_own_record(port_, "gen:s:1"), OutcomeKind::hold_lane);
+  EXPECT_EQ(payloads(), Texts{});
+  EXPECT_EQ(refused("own_output"), 2U);
+  SourceStatus status;
+  intake_->report_loop(status, 1h);
+  EXPECT_NE(status.alerts.at(0).action.find("`url`"), std::string::npos);
+}
+
+TEST_F(MqttListenerTest, OwnOutputThroughABridge_IsDeliveredAndSkipped_AndBlocksNoOtherMessage) {
+  constexpr std::uint64_t kRecords = 30;  // more than the bridge keeps in flight
+  run();
+  const Mosquitto broker(bridge("mqttv50"));
+  ASSERT_TRUE(eventually([&] { return counter("bridge_notices") > 0; }, kLongWait));
+  ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "pump/7", "-m", "first"}), 0);
+  ASSERT_TRUE(has_taken(1));
+  for (std::uint64_t number = 0; number < kRecords; ++number)
+    EXPECT_EQ(publish_own_record(broker.port(), fmt::format("gen:s:{}", number)), OutcomeKind::delivered);
+  ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "pump/7", "-m", "last"}), 0);
+  ASSERT_TRUE(has_taken(2)) << broker.log();
+  EXPECT_EQ(payloads(), (Texts{"first", "last"}));
+  EXPECT_TRUE(eventually([&] { return refused("own_output") == kRecords; }, kLongWait));
+}
+
+TEST_F(MqttListenerTest, Qos0Message_ThatIsOversizeUnroutableOrIncomplete_IsReportedAsDropped) {
+  world_.options.limits.quarantine_max_bytes = 1;
+  run("max_body_bytes = 1024", "pump.>");
+  MqttSocket client = logged_in();
+  client.publish(reading(0, 0), std::string(1025, 'x'));
+  EXPECT_TRUE(reports_dropped(1));
+  client.publish({.topic = "valve/1"}, "a");
+  EXPECT_TRUE(reports_dropped(2));
+  logged_in().send(client.encode(reading(0, 0), "half").substr(0, 8));
+  EXPECT_TRUE(reports_dropped(3));
+}
+
+TEST_F(MqttListenerTest, Qos0Messages_OnAConnectionThatIsClosing_AreReportedAsDropped) {
+  start();
+  source_->pause(true);
+  MqttSocket client = logged_in();
+  const std::string lost = client.encode(reading(0, 0), "lost");
+  client.send(client.encode(reading(1), "resent") + lost + client.encode(reading(2), "resent") + lost);
+  ASSERT_TRUE(client.is_closed_next());
+  EXPECT_TRUE(reports_dropped(2));
+}
+
+TEST_F(MqttListenerTest, Qos0Message_ThatFollowsTheEndOfATlsConnection_IsReportedAsDropped) {
+  CertificateAuthority authority;
+  const auto pair = authority.issue("device", "IP:127.0.0.1");
+  start(fmt::format("tls_cert = \"{}\"\ntls_key = \"{}\"", pair.certificate, pair.key));
+  source_->pause(true);
+  MqttClientOptions options;
+  options.url = {true, "127.0.0.1", static_cast<std::uint16_t>(port_)};
+  options.tls_ca = authority.ca();
+  MqttConnection client(options);
+  ASSERT_TRUE(client.connect().ok());
+  // The second is too large for the read that brings the first, so the third is read after the output has ended.
+  append_mqtt(client.output(), client.version(), reading(1), as_bytes("resent"));
+  append_mqtt(client.output(), client.version(), reading(2), as_bytes(std::string(40'000, 'x')));
+  append_mqtt(client.output(), client.version(), reading(0, 0), as_bytes("lost"));
+  ASSERT_TRUE(client.flush().ok());
+  EXPECT_TRUE(reports_dropped(1));
+}
+
+TEST_F(MqttListenerTest, Qos0Messages_ThatAStopDiscards_AreReportedOnceAtTheNextStart) {
+  constexpr std::uint64_t kCount = 3 * std::uint64_t{kListenerReceiveMaximum};  // some are queued, and some unread
+  start();
+  MqttSocket client = logged_in();
+  std::string flood;
+  for (std::uint64_t i = 0; i < kCount; ++i) flood += client.encode(reading(0, 0), "a");
+  client.send(flood);
+  const std::vector<Incoming> committed = *source_->pull(10, kLongWait);
+  ASSERT_EQ(source_->pull(1, kLongWait)->size(), 1U);
+  source_->interrupt();
+  ASSERT_TRUE(source_->acknowledge(committed).ok());
+  start();
+  EXPECT_TRUE(reports_dropped(kCount - committed.size()));
+  EXPECT_EQ(source_->status().finds, 1U);
+  start();
+  EXPECT_EQ(counter("qos0_dropped"), 0U);
+}
+
+TEST(Qos0Scanner, PacketsInPiecesOfAnySize_AreCountedOnce) {
+  std::string bytes;
+  append_mqtt(bytes, MqttConnect{});
+  for (const int qos : {0, 1, 0, 2, 0}) {
+    MqttPublish packet = reading(1, static_cast<std::uint8_t>(qos));
+    packet.retain = bytes.size() > 400;
+    append_mqtt(bytes, MqttVersion::v5, packet, as_bytes(std::string(200, '0')));  // '0' is also a PUBLISH's first byte
+    append_mqtt(bytes, MqttVersion::v5, MqttPingreq{});
+  }
+  for (std::size_t piece = 1; piece <= bytes.size(); ++piece) {
+    Qos0Scanner scanner;
+    std::uint64_t count = 0;
+    for (std::size_t at = 0; at < bytes.size(); at += piece) count += scanner.scan(bytes.substr(at, piece));
+    ASSERT_EQ(count, 3U) << piece;
+  }
+  EXPECT_EQ(Qos0Scanner().scan("\xc0\x80\x80\x80\x80" + bytes), 0U);
+}
+
 TEST_F(MqttListenerTest, Acknowledgements_ComeOnlyAfterTheCommit_InOrder_AndShareOneSync) {
   start();
   MqttSocket first = logged_in(), second = logged_in({}, MqttVersion::v3_1_1);
@@ -462,7 +593,7 @@ TEST_F(MqttListenerTest, FullSpool_AcknowledgesWhatIsStored_ThenClosesWithoutACo
   client = logged_in();
   for (int i = 0; i < 3; ++i) client.publish(reading(0, 0), "lost");
   EXPECT_TRUE(eventually([&] { return refused("dropped") == 3; }, kLongWait));
-  EXPECT_TRUE(has_alert("source_requests_refused"));
+  EXPECT_TRUE(reports_dropped(3));
   stop_intake();
   EXPECT_EQ(world_.deliver(world_.hub), accepted);
   ASSERT_TRUE(world_.settle_down());

@@ -1,0 +1,66 @@
+#include "appliance/sources/mqtt/qos0_losses.h"
+
+#include <fmt/format.h>
+
+#include "crypto/text.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kQos0AlertLasts = std::chrono::minutes(10);
+constexpr char kStopLossMark = '!';
+
+struct Qos0LossText {
+  const char* cause;
+  const char* action;
+};
+
+Qos0LossText qos0_loss_text(Qos0Loss cause) {
+  switch (cause) {
+    case Qos0Loss::not_accepted:
+      return {"holdfast could not accept them", "publish at QoS 1, and resolve any other alert"};
+    case Qos0Loss::too_large:
+      return {"they were too large", "send smaller messages, or raise the limit"};
+    case Qos0Loss::disconnect:
+      return {"their connection ended", "publish at QoS 1, and see the source's refused requests for the cause"};
+    case Qos0Loss::last_stop:
+      break;
+  }
+  return {"holdfast stopped or reloaded", "publish at QoS 1"};
+}
+
+}  // namespace
+
+void Qos0Losses::note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now) {
+  if (messages == 0) return;
+  count_ += messages;
+  cause_ = cause;
+  alert_until_ = now + kQos0AlertLasts;
+}
+
+void Qos0Losses::report(SourceStatus& status, Nanoseconds now) const {
+  status.counters["qos0_dropped"] = count_;
+  if (now >= alert_until_) return;
+  const Qos0LossText text = qos0_loss_text(cause_);
+  status.alerts.push_back(
+      {"mqtt_messages_dropped", "",
+       fmt::format("QoS 0 messages were dropped ({} so far), most recently because {}", count_text(count_), text.cause),
+       text.action, Health::attention, true});
+}
+
+std::string stop_loss_entry(std::uint64_t messages) {
+  return kStopLossMark + std::to_string(messages);
+}
+
+std::optional<std::uint64_t> parse_stop_loss_entry(std::string_view entry) {
+  if (!entry.starts_with(kStopLossMark)) return std::nullopt;
+  return parse_decimal<std::uint64_t>(entry.substr(1)).value_or(0);
+}
+
+std::string stop_loss_text(std::uint64_t messages) {
+  return fmt::format("the last stop or reload dropped QoS 0 messages that were not stored yet ({})",
+                     count_text(messages));
+}
+
+}  // namespace holdfast
