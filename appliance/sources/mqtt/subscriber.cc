@@ -57,7 +57,7 @@ MqttSubscriber::MqttSubscriber(SubscriberOptions options)
       pulled_at_(subscriber_now()) {
   if (!session_.load_error().empty()) health_.note_unreadable_state(session_.load_error());
   if (const std::uint64_t count = session_.discarded_by_last_stop(); count > 0)
-    health_.note_discarded_by_last_stop(count);
+    health_.note_discarded_by_last_stop(count, subscriber_now());
   thread_ = std::thread([this] { run(); });
 }
 
@@ -71,7 +71,7 @@ MqttSubscriber::~MqttSubscriber() {
   connection_.interrupt();
   thread_.join();
   // Nothing can be reported any more, so the next start does that.
-  if (const std::size_t count = inbox_.qos0_count(); count > 0) {
+  if (const std::uint64_t count = inbox_.unstored_qos0() + qos0_after_close_; count > 0) {
     session_.note_discarded(count);
     (void)session_.save();
   }
@@ -87,6 +87,7 @@ void MqttSubscriber::run() {
       if (subscriber_now() - began >= SubscriberHealth::kSteadyAfter) backoff.reset();
       const std::lock_guard lock(mutex_);
       if (!served) health_.note_disconnected(served.error(), connection_.disconnect_reason(), subscriber_now());
+      if (connection_.disconnect_reason() == MqttReason::protocol_error) inbox_.note_protocol_error();
       connected_ = false;
       changed_.notify_all();
     }
@@ -105,7 +106,7 @@ bool MqttSubscriber::connect() {
   const std::lock_guard lock(mutex_);
   if (!connack)
     health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
-  if (!connack || closing_) return false;
+  if (!connack) return false;
   connected_ = true;
   link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
   inbox_.begin_connection();
@@ -137,8 +138,23 @@ Result<void> MqttSubscriber::serve() {
     if (closing) break;
     HOLDFAST_TRY(exchange(packets, may_read));
   }
-  connection_.disconnect(kSubscriberCloseLimit);
+  disconnect();
   return {};
+}
+
+// Reads until the broker closes, so that it has read the last acknowledgements. It will not resend what it sends at
+// QoS 0 meanwhile.
+void MqttSubscriber::disconnect() {
+  append_mqtt(connection_.output(), connection_.version(), MqttDisconnect{});
+  const Nanoseconds until = subscriber_now() + kSubscriberCloseLimit;
+  for (bool is_open = true; is_open && subscriber_now() < until;) {
+    std::vector<MqttPacket> packets;
+    is_open = connection_.poll(packets, kSubscriberCheck).ok();
+    for (const MqttPacket& packet : packets) {
+      const auto* publish = std::get_if<MqttPublish>(&packet);
+      if (publish != nullptr && publish->qos == 0 && !is_retained_repeat(*publish)) ++qos0_after_close_;
+    }
+  }
 }
 
 Result<void> MqttSubscriber::exchange(std::vector<MqttPacket>& packets, bool may_read) {
@@ -153,7 +169,10 @@ Result<void> MqttSubscriber::exchange(std::vector<MqttPacket>& packets, bool may
   if (!link_.subscribing.empty()) wait = kSubscriberCheck;
   const Result<void> polled = connection_.poll(packets, wait);
   Result<void> handled;
-  for (auto packet = packets.begin(); handled && packet != packets.end(); ++packet) handled = handle(*packet);
+  // Also those behind an unexpected packet: a message at QoS 0 does not come again.
+  for (MqttPacket& packet : packets) {
+    if (const Result<void> result = handle(packet); !result) handled = result;
+  }
   if (!packets.empty()) arrived_.notify_one();
   if (!polled) return polled.error();
   if (handled && !link_.subscribing.empty() && connection_.is_stalled(0))
@@ -178,14 +197,17 @@ Result<void> MqttSubscriber::handle(MqttPacket& packet) {
   return {};
 }
 
+bool MqttSubscriber::is_retained_repeat(const MqttPublish& publish) const {
+  return publish.retain && !publish.dup && link_.skips_retained && session_.was_subscribed_to(publish.topic);
+}
+
 void MqttSubscriber::receive(MqttPublish publish) {
   // Under 3.1.1, each SUBSCRIBE repeats the retained messages. One that precedes the SUBACK is left from an earlier
   // connection, and more may be queued behind it. Those cannot be told from repeats, so all are kept.
   if (publish.retain && !link_.has_suback) link_.skips_retained = false;
   if (publish.qos > 0 && !link_.has_suback) link_.has_backlog = true;
   if (publish.retain && session_.note_retained(publish.topic)) save_session();
-  const bool is_repeat =
-      publish.retain && !publish.dup && link_.skips_retained && session_.was_subscribed_to(publish.topic);
+  const bool is_repeat = is_retained_repeat(publish);
   const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
   const Nanoseconds now = subscriber_now();
 
@@ -196,8 +218,10 @@ void MqttSubscriber::receive(MqttPublish publish) {
     inbox_.skip(ticket);
     health_.note_retained_skipped();
   } else if (ticket.qos == 0 && inbox_.is_qos0_full() && is_intake_stalled()) {
-    health_.note_dropped(now);
+    health_.note_dropped(Qos0Loss::not_accepted, now);
   } else {
+    // The quarantine gets it without its payload.
+    if (ticket.qos == 0 && publish.oversize) health_.note_dropped(Qos0Loss::too_large, now);
     inbox_.add(ticket, incoming_of(std::move(publish), options_.name, "", origins_));
   }
 }
@@ -291,6 +315,14 @@ Result<void> MqttSubscriber::acknowledge(std::span<const Incoming> committed) {
   changed_.notify_all();
   connection_.wake();
   return {};
+}
+
+bool MqttSubscriber::decline(std::span<const Incoming> messages, std::string_view /*why*/) {
+  const std::lock_guard lock(mutex_);
+  for (const Incoming& message : messages) {
+    if (!message.verdict.taken()) inbox_.mark_blocked(message);
+  }
+  return false;
 }
 
 void MqttSubscriber::pause(bool paused) {

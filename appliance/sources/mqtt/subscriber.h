@@ -28,6 +28,8 @@ class MqttSubscriber final : public Source {
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
+  // Never takes a message back. It learns which ones a full quarantine blocks, so that later ones do not wait for them.
+  bool decline(std::span<const Incoming> messages, std::string_view why) override;
   void pause(bool paused) override;
   void keep_alive() override {}
   SourceStatus status() const override;
@@ -49,8 +51,10 @@ class MqttSubscriber final : public Source {
   void run();
   bool connect();
   Result<void> serve();
+  void disconnect();
   Result<void> exchange(std::vector<MqttPacket>& packets, bool may_read);
   Result<void> handle(MqttPacket& packet);
+  bool is_retained_repeat(const MqttPublish& publish) const;
   void receive(MqttPublish publish);
   void subscribe(std::vector<std::size_t> filters);
   Result<void> finish_subscribe(const MqttSuback& suback);
@@ -67,6 +71,7 @@ class MqttSubscriber final : public Source {
   MqttConnection connection_;
   OriginCounter origins_;
   Link link_;
+  std::uint64_t qos0_after_close_ = 0;
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;  // for pull()

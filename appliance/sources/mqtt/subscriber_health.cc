@@ -19,12 +19,18 @@ constexpr std::uint32_t kShortSessionSeconds = 3600;
 
 Alert session_loss_alert(SubscriberSession::Loss loss) {
   if (loss == SubscriberSession::Loss::abandoned)
-    return {"mqtt_session_lost", "",
+    return {"mqtt_session_lost",
+            "",
             "url or client_id has changed, so the previous session's messages are not received",
-            "to collect them, restore the previous settings for a while"};
-  return {"mqtt_session_lost", "",
+            "to collect them, restore the previous settings for a while",
+            Health::attention,
+            true};
+  return {"mqtt_session_lost",
+          "",
           "the broker has forgotten the session, so messages that it had queued or received since are lost",
-          "turn on the broker's persistence, and stop it cleanly"};
+          "turn on the broker's persistence, and stop it cleanly",
+          Health::attention,
+          true};
 }
 
 }  // namespace
@@ -62,7 +68,8 @@ void SubscriberHealth::note_disconnected(const Error& error, std::optional<MqttR
   connected_at_.reset();
   blocked_at_.reset();
   subscribed_ = false;
-  why_ = detail_of(error);
+  // The alert for the conflict has the remedy.
+  why_ = reason == MqttReason::session_taken_over ? "another client took over the session" : detail_of(error);
 }
 
 void SubscriberHealth::note_message(std::string_view topic, Nanoseconds now) {
@@ -73,20 +80,13 @@ void SubscriberHealth::note_message(std::string_view topic, Nanoseconds now) {
   }
 }
 
-void SubscriberHealth::note_dropped(Nanoseconds now) {
-  ++dropped_;
-  drop_alert_until_ = now + kSubscriberAlertLasts;
-}
-
 void SubscriberHealth::note_unreadable_state(const std::string& error) {
   note_find("cannot read the saved session, so filters that were removed may stay subscribed: " + error);
 }
 
-void SubscriberHealth::note_discarded_by_last_stop(std::uint64_t messages) {
-  dropped_ += messages;
-  note_find(
-      fmt::format("the last stop or reload dropped QoS 0 messages that were not stored yet ({}); publish at QoS 1",
-                  count_text(messages)));
+void SubscriberHealth::note_discarded_by_last_stop(std::uint64_t messages, Nanoseconds now) {
+  losses_.note(Qos0Loss::last_stop, messages, now);
+  note_find(stop_loss_text(messages));
 }
 
 void SubscriberHealth::note_blocked(bool blocked, Nanoseconds now) {
@@ -113,11 +113,6 @@ std::string SubscriberHealth::weakness() const {
 
 void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) const {
   if (now < loss_alert_until_) alerts.push_back(session_loss_alert(loss_));
-  if (now < drop_alert_until_)
-    alerts.push_back({"mqtt_messages_dropped", "",
-                      fmt::format("QoS 0 messages were dropped because the spool could not take them ({} so far)",
-                                  count_text(dropped_)),
-                      "publish at QoS 1, or make space in the spool", Health::attention, true});
   const auto refused = std::ranges::find_if(filters_, [](const Filter& one) { return is_failure(one.suback); });
   if (refused != filters_.end())
     alerts.push_back(
@@ -145,15 +140,16 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   }
   if (subscribed_ && now - blocked_at_.value_or(now) >= kBlockedAcksHoldAfter) {
     status.state = SourceState::held;
-    status.why = "acknowledgements wait behind a message that is not stored yet, which stops the broker's deliveries";
+    status.why =
+        "acknowledgements wait behind a message that is not stored yet, which stops the broker's deliveries; "
+        "make space in the quarantine or the spool";
   }
   status.finds = finds_;
   status.last_find = last_find_;
+  losses_.report(status, now);
   add_alerts(status.alerts, now);
-  status.counters.insert({{"connections", connections_},
-                          {"sessions_lost", sessions_lost_},
-                          {"retained_skipped", retained_skipped_},
-                          {"qos0_dropped", dropped_}});
+  status.counters.insert(
+      {{"connections", connections_}, {"sessions_lost", sessions_lost_}, {"retained_skipped", retained_skipped_}});
   status.labels["client_id"] = client_id_;
   std::string& topics = status.labels["topics"];
   for (const Filter& filter : filters_) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "appliance/intake/source.h"
+#include "appliance/sources/mqtt/qos0_losses.h"
 #include "appliance/sources/mqtt/subscriber_session.h"
 #include "forwarder/clients/mqtt/mqtt_packet.h"
 
@@ -31,8 +32,8 @@ class SubscriberHealth {
 
   void note_message(std::string_view topic, Nanoseconds now);
   void note_retained_skipped() { ++retained_skipped_; }
-  void note_dropped(Nanoseconds now);
-  void note_discarded_by_last_stop(std::uint64_t messages);
+  void note_dropped(Qos0Loss cause, Nanoseconds now) { losses_.note(cause, 1, now); }
+  void note_discarded_by_last_stop(std::uint64_t messages, Nanoseconds now);
   // Whether acknowledgements wait behind a message that the intake has not stored.
   void note_blocked(bool blocked, Nanoseconds now);
   void note_unreadable_state(const std::string& error);
@@ -60,9 +61,10 @@ class SubscriberHealth {
   std::optional<std::uint32_t> session_expiry_seconds_;
   std::string why_, last_find_, save_error_;
   SubscriberSession::Loss loss_ = SubscriberSession::Loss::none;  // the latest
-  Nanoseconds loss_alert_until_ = Nanoseconds::min(), drop_alert_until_ = Nanoseconds::min();
+  Nanoseconds loss_alert_until_ = Nanoseconds::min();
+  Qos0Losses losses_;
   int quick_disconnects_ = 0;  // in a row
-  std::uint64_t connections_ = 0, sessions_lost_ = 0, retained_skipped_ = 0, dropped_ = 0, finds_ = 0;
+  std::uint64_t connections_ = 0, sessions_lost_ = 0, retained_skipped_ = 0, finds_ = 0;
 };
 
 }  // namespace holdfast

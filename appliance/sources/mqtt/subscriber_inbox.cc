@@ -2,11 +2,19 @@
 
 #include <algorithm>
 #include <functional>
+#include <iterator>
 #include <utility>
 
 #include "crypto/text.h"
 
 namespace holdfast {
+namespace {
+
+bool is_whole_qos0(const Incoming& message) {
+  return message.receipt.empty() && message.unreadable == Reason::none;
+}
+
+}  // namespace
 
 SubscriberInbox::Ticket SubscriberInbox::ticket_of(const MqttPublish& publish) {
   if (publish.qos == 0) return {};
@@ -17,6 +25,7 @@ SubscriberInbox::Ticket SubscriberInbox::ticket_of(const MqttPublish& publish) {
 void SubscriberInbox::begin_connection() {
   first_owed_ += owed_.size();
   owed_.clear();
+  passed_.clear();
   contents_.clear();
   for (Waiting& one : waiting_) one.is_from_earlier_connection = true;
 }
@@ -36,9 +45,16 @@ bool SubscriberInbox::is_blocked() const {
   return !has_acks() && std::ranges::any_of(owed_, &Owed::stored);
 }
 
-std::size_t SubscriberInbox::qos0_count() const {
-  return static_cast<std::size_t>(
-      std::ranges::count_if(waiting_, [](const Waiting& one) { return one.ticket.qos == 0; }));
+// Mosquitto reuses a packet id that is still in flight, and would take this acknowledgement for the blocked message's.
+bool SubscriberInbox::may_acknowledge(const Owed& owed) const {
+  return owed.stored && std::ranges::none_of(passed_, [&](const auto& entry) {
+           return !entry.second.stored && entry.second.packet_id == owed.packet_id;
+         });
+}
+
+bool SubscriberInbox::has_acks() const {
+  if (!owed_.empty() && (owed_.front().stored || owed_.front().blocked)) return true;
+  return std::ranges::any_of(passed_, [this](const auto& entry) { return may_acknowledge(entry.second); });
 }
 
 bool SubscriberInbox::is_resend(const Ticket& ticket) const {
@@ -54,6 +70,7 @@ std::string SubscriberInbox::owe(const Ticket& ticket, bool stored) {
 
 void SubscriberInbox::add(const Ticket& ticket, Incoming message) {
   if (ticket.qos > 0) message.receipt = owe(ticket, false);
+  if (is_whole_qos0(message)) ++unstored_qos0_;
   const Envelope& envelope = message.envelope;
   const std::size_t bytes = sizeof(Waiting) + envelope.headers.size() * sizeof(Header) + encoded_size("", envelope);
   bytes_of(message) += bytes;
@@ -75,18 +92,40 @@ std::vector<Incoming> SubscriberInbox::take(std::size_t max) {
   return batch;
 }
 
-void SubscriberInbox::mark_stored(const Incoming& message) {
+SubscriberInbox::Owed* SubscriberInbox::find_owed(const Incoming& message) {
   const auto number = parse_decimal<std::uint64_t>(message.receipt);
-  if (!number || *number < first_owed_ || *number - first_owed_ >= owed_.size()) return;
-  owed_[static_cast<std::size_t>(*number - first_owed_)].stored = true;
+  if (!number) return nullptr;
+  if (const auto passed = passed_.find(*number); passed != passed_.end()) return &passed->second;
+  if (*number < first_owed_ || *number - first_owed_ >= owed_.size()) return nullptr;
+  return &owed_[static_cast<std::size_t>(*number - first_owed_)];
+}
+
+void SubscriberInbox::mark_stored(const Incoming& message) {
+  if (is_whole_qos0(message)) --unstored_qos0_;
+  if (Owed* owed = find_owed(message)) owed->stored = true;
+}
+
+// Brokers do insist on the order at QoS 2.
+void SubscriberInbox::mark_blocked(const Incoming& message) {
+  Owed* owed = find_owed(message);
+  if (owed != nullptr && owed->type == MqttAckType::puback && !keeps_order_) owed->blocked = true;
 }
 
 std::vector<MqttAck> SubscriberInbox::take_acks(bool closing) {
   std::vector<MqttAck> acks;
-  for (; !owed_.empty() && (closing || owed_.front().stored); ++first_owed_) {
+  const auto acknowledge = [&](const Owed& owed) {
+    if (!may_acknowledge(owed)) return false;
+    acks.push_back({.type = owed.type, .packet_id = owed.packet_id});
+    contents_.erase(owed.packet_id);
+    return true;
+  };
+  for (auto next = passed_.begin(); next != passed_.end();)
+    next = acknowledge(next->second) ? passed_.erase(next) : std::next(next);
+  for (; !owed_.empty(); ++first_owed_) {
     const Owed& next = owed_.front();
-    if (next.stored) acks.push_back({.type = next.type, .packet_id = next.packet_id});
-    contents_.erase(next.packet_id);
+    const bool has_outcome = next.stored || next.blocked;
+    if (!has_outcome && !closing) break;
+    if (has_outcome && !acknowledge(next)) passed_.emplace(first_owed_, next);
     owed_.pop_front();
   }
   return acks;

@@ -2,11 +2,15 @@
 //
 // A packet id means something only on the connection that brought it. So a receipt is a number that is never used
 // again, and a new connection forgets what the previous one owed: the broker sends those messages again.
+//
+// Acknowledgements keep the order of arrival, as MQTT requires, with one exception: they pass a message that a full
+// quarantine blocks. Waiting for it would stop the broker's deliveries until its queue overflows.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -43,15 +47,20 @@ class SubscriberInbox {
   std::vector<Incoming> take(std::size_t max);
   // Ignores a message of an earlier connection.
   void mark_stored(const Incoming& message);
+  // Lets later acknowledgements pass this message. Its own follows mark_stored().
+  void mark_blocked(const Incoming& message);
+  // The broker has ended the connection for a protocol error. If a message was passed, none will be again.
+  void note_protocol_error() { keeps_order_ = keeps_order_ || !passed_.empty(); }
 
-  bool has_acks() const { return !owed_.empty() && owed_.front().stored; }
+  bool has_acks() const;
   // Whether a stored message waits for its acknowledgement behind one that is not stored.
   bool is_blocked() const;
-  // In the order of arrival, up to the first message that is not stored. When `closing`, also those behind it.
+  // In the order of arrival, up to the first that is neither stored nor blocked. When `closing`, also those behind it.
   std::vector<MqttAck> take_acks(bool closing);
 
   std::size_t size() const { return waiting_.size(); }
-  std::size_t qos0_count() const;
+  // Those that wait here, and those that were taken and are not stored. An oversize one is lost already.
+  std::uint64_t unstored_qos0() const { return unstored_qos0_; }
   bool is_qos0_full() const { return qos0_bytes_ >= kBufferBytes; }
   bool is_qos1_full() const { return qos1_bytes_ >= kBufferBytes || owed_.size() > kMqttDefaultReceiveMaximum; }
 
@@ -66,17 +75,24 @@ class SubscriberInbox {
     MqttAckType type;
     std::uint16_t packet_id;
     bool stored;
+    bool blocked = false;
   };
 
   // Returns the receipt.
   std::string owe(const Ticket& ticket, bool stored);
+  // Null if this connection does not owe it.
+  Owed* find_owed(const Incoming& message);
+  bool may_acknowledge(const Owed& owed) const;
   std::size_t& bytes_of(const Incoming& message) { return message.receipt.empty() ? qos0_bytes_ : qos1_bytes_; }
 
   std::deque<Waiting> waiting_;
   std::size_t qos0_bytes_ = 0, qos1_bytes_ = 0;
   std::deque<Owed> owed_;
   std::uint64_t first_owed_ = 0;                             // the receipt of owed_.front()
-  std::unordered_map<std::uint16_t, std::size_t> contents_;  // of owed_, by packet id
+  std::unordered_map<std::uint16_t, std::size_t> contents_;  // of owed_ and passed_, by packet id
+  std::map<std::uint64_t, Owed> passed_;  // by receipt; the intake bounds the number of blocked messages
+  bool keeps_order_ = false;
+  std::uint64_t unstored_qos0_ = 0;
 };
 
 }  // namespace holdfast

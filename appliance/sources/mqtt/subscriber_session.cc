@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "crypto/text.h"
+#include "appliance/sources/mqtt/qos0_losses.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 
 namespace holdfast {
@@ -24,8 +24,8 @@ SubscriberSession::SubscriberSession(SourceStateFile file, Settings settings)
   known_client_id_ = saved_[1];
   if (settings_.is_default_id && saved_[2] == kDefaultIdMark) settings_.client_id = known_client_id_;
   for (const std::string& entry : std::span(saved_).subspan(kEntriesBeforeFilters)) {
-    if (entry.starts_with('!')) {
-      discarded_by_last_stop_ = parse_decimal<std::uint64_t>(std::string_view(entry).substr(1)).value_or(0);
+    if (const auto discarded = parse_stop_loss_entry(entry)) {
+      discarded_by_last_stop_ = *discarded;
     } else if (entry.size() > 1) {
       filters_[entry.substr(1)] = static_cast<Mark>(entry.front());
     }
@@ -92,7 +92,7 @@ Result<void> SubscriberSession::save() {
                                    settings_.is_default_id ? kDefaultIdMark : "configured"};
   entries.reserve(entries.size() + filters_.size());
   for (const auto& [filter, mark] : filters_) entries.push_back(static_cast<char>(mark) + filter);
-  if (discarded_ > 0) entries.push_back('!' + std::to_string(discarded_));
+  if (discarded_ > 0) entries.push_back(stop_loss_entry(discarded_));
   if (entries == saved_) return {};
   saved_.clear();  // after a failure, the file may have either list
   HOLDFAST_TRY(file_.save(entries));

@@ -12,6 +12,7 @@
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
+#include "appliance/sources/mqtt/subscriber_inbox.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/producer_request.h"
 #include "tests/support/document.h"
@@ -110,6 +111,10 @@ class Subscriber : public testing::Test {
       if (one.code == code) return one.text();
     }
     return "";
+  }
+  bool fails_status(std::string_view code) const {
+    return std::ranges::any_of(source_->status().alerts,
+                               [&](const Alert& one) { return one.code == code && one.on_hold; });
   }
   bool logs(const std::string& text) const {
     return eventually([&] { return broker_->log().find(text) != std::string::npos; }, kLongWait);
@@ -293,12 +298,98 @@ TEST_F(Subscriber, Qos0MessagesThatAStopDiscards_AreReportedOnceAtTheNextStart) 
   start_broker();
   start();
   publish("sensors/a", "1", {"-q", "0", "--repeat", "3"});
-  ASSERT_TRUE(reaches("buffered", 3));
+  publish("sensors/a", "2", {"-q", "0"});
+  ASSERT_TRUE(reaches("buffered", 4));
+  acknowledge(pull(2).at(0));  // the intake keeps the second, as it does when the spool is full
   start();
   EXPECT_EQ(counter("qos0_dropped"), 3U);
+  EXPECT_TRUE(fails_status("mqtt_messages_dropped"));
   EXPECT_EQ(source_->status().finds, 1U);
   start();
   EXPECT_EQ(counter("qos0_dropped"), 0U);
+}
+
+TEST_F(Subscriber, Qos0MessagesThatAreUnreadAtAStop_AreCounted) {
+  start_broker({.extra = kLogPackets});
+  start();
+  source_->pause(true);
+  publish("sensors/a", std::string(kMebibyte, 'x'), {"--repeat", "15"});
+  publish("sensors/a", std::string(2 * kMebibyte, 'x'));
+  ASSERT_TRUE(reaches("buffered", 16));  // nothing more is read
+  publish("sensors/a", "unread", {"-q", "0"});
+  ASSERT_TRUE(logs("Sending PUBLISH to holdfast-s-site (d0, q0"));
+  start();
+  EXPECT_EQ(counter("qos0_dropped"), 1U);
+}
+
+TEST_F(Subscriber, OversizeQos0Message_IsReportedAsDropped) {
+  start_broker();
+  start();
+  publish("sensors/photo", std::string(3 * kMebibyte, 'x'), {"-q", "0"});
+  EXPECT_EQ(pull(1).at(0).unreadable, Reason::too_large);
+  EXPECT_EQ(counter("qos0_dropped"), 1U);
+  EXPECT_TRUE(fails_status("mqtt_messages_dropped"));
+}
+
+TEST_F(Subscriber, MessageThatAFullQuarantineBlocks_StaysAtTheBroker_AndStallsNoOther) {
+  constexpr std::uint64_t kCount = 600;  // more than the broker sends without an acknowledgement
+  ASSERT_TRUE(world_.close());
+  world_.forget();
+  world_.options.limits.quarantine_max_bytes = 1;
+  ASSERT_TRUE(world_.open()) << world_.last_error;
+  const Router router({{{"sensors.n"}, world_.route, kNormalPriority}});
+  DeadLetters dead_letters(nullptr, "");
+  Progress progress;
+  for (const std::string protocol : {"", kOldProtocol}) {
+    source_.reset();
+    start_broker();
+    start(kSensors + protocol);
+    publish("sensors/unrouted", "blocked");
+    publish_numbers(kCount);
+    Intake intake(*source_, *world_.spool, router, dead_letters, {"s", {Strategy::request}}, progress);
+    ASSERT_TRUE(eventually([&] { return intake.step(1h, 100ms).ok() && source_->status().acknowledged == kCount; },
+                           kLongWait, 0s));
+    EXPECT_EQ(intake.shut_out(), 1U);
+    start(kSensors + protocol);
+    EXPECT_EQ(drain(), Texts{"blocked"}) << protocol;
+  }
+}
+
+std::vector<Incoming> receive_with_ids(SubscriberInbox& inbox, const std::vector<std::uint16_t>& ids) {
+  for (const std::uint16_t id : ids) inbox.add({1, id, 0}, {});
+  return inbox.take(ids.size());
+}
+
+std::vector<int> acknowledged_ids(SubscriberInbox& inbox, bool closing = false) {
+  std::vector<int> ids;
+  for (const MqttAck& ack : inbox.take_acks(closing)) ids.push_back(ack.packet_id);
+  return ids;
+}
+
+TEST(SubscriberInbox, PacketIdOfABlockedMessage_IsNotAcknowledgedForAnother) {
+  SubscriberInbox inbox;
+  const auto messages = receive_with_ids(inbox, {1, 2, 1, 3});
+  inbox.mark_blocked(messages.at(0));
+  for (const std::size_t index : {1U, 2U, 3U}) inbox.mark_stored(messages.at(index));
+  EXPECT_EQ(acknowledged_ids(inbox), (std::vector{2, 3}));
+  EXPECT_FALSE(inbox.has_acks());
+  EXPECT_TRUE(acknowledged_ids(inbox, true).empty());
+  inbox.mark_stored(messages.at(0));
+  EXPECT_TRUE(inbox.has_acks());
+  EXPECT_EQ(acknowledged_ids(inbox), (std::vector{1, 1}));
+}
+
+TEST(SubscriberInbox, BrokerThatRefusesAcknowledgementsOutOfOrder_GetsThemInOrder) {
+  SubscriberInbox inbox;
+  for (const bool passes : {true, false}) {
+    inbox.begin_connection();
+    const auto messages = receive_with_ids(inbox, {1, 2});
+    inbox.mark_blocked(messages.at(0));
+    inbox.mark_stored(messages.at(1));
+    EXPECT_EQ(acknowledged_ids(inbox).size(), passes ? 1U : 0U);
+    EXPECT_EQ(inbox.is_blocked(), !passes);
+    inbox.note_protocol_error();
+  }
 }
 
 TEST_F(Subscriber, LargeProperties_DoNotCostThePayload) {
@@ -409,6 +500,7 @@ TEST_F(Subscriber, ForgottenSession_RaisesAnAlert_AlsoAfterARestart) {
   broker.start();
   ASSERT_TRUE(flows(2));
   EXPECT_NE(alert("mqtt_session_lost").find("forgotten"), std::string::npos);
+  EXPECT_TRUE(fails_status("mqtt_session_lost"));
   start();
   EXPECT_EQ(alert("mqtt_session_lost"), "");
   source_.reset();
