@@ -102,7 +102,7 @@ std::string source_line(const Json& source) {
 }
 
 // What was not simply taken, for each way of naming messages.
-void add_source_details(const Json& source, std::vector<std::string>& out) {
+void add_source_details(const Json& source, const Json& alerts, std::vector<std::string>& out) {
   if (!source["last_received_s"].is_null())
     out.push_back(fmt::format("  last message {} ago", seconds_text(source["last_received_s"])));
   for (const std::string& note : source_notes(source["topics"].text(), source["waiting"].text()))
@@ -127,9 +127,13 @@ void add_source_details(const Json& source, std::vector<std::string>& out) {
   }
   for (const Json& refused : source["refused_requests"].list()) {
     if (refused["from"].text().empty()) continue;  // each was repeated with a login
-    out.push_back(fmt::format("  {} refused, last {} ago, from {}: {}; {}",
+    const std::string& action = refused["action"].text();
+    const bool is_in_alert = std::ranges::any_of(alerts.list(), [&](const Json& alert) {
+      return alert["about"].text() == source["name"].text() && alert["action"].text() == action;
+    });
+    out.push_back(fmt::format("  {} refused, last {} ago, from {}: {}{}",
                               counted(refused["count"].count(), "request"), seconds_text(refused["last_s"]),
-                              refused["from"].text(), refused["problem"].text(), refused["action"].text()));
+                              refused["from"].text(), refused["problem"].text(), is_in_alert ? "" : "; " + action));
   }
   if (!source["last_find"].text().empty()) out.push_back("  detected: " + source["last_find"].text());
   const Json& letters = source["dead_letters"];
@@ -240,7 +244,7 @@ std::string sources_block(const Json& status) {
   std::vector<std::string> lines;
   for (const Json& source : status["sources"].list()) {
     lines.push_back(source_line(source));
-    add_source_details(source, lines);
+    add_source_details(source, status["attention"], lines);
   }
   return block("sources", lines);
 }

@@ -41,12 +41,17 @@ EndpointHealth named_after(Health health) {
   return {health, health_text(health)};
 }
 
+// A source that has lost messages still accepts new ones, so the device stays ready.
+bool stops_intake(const Alert& alert) {
+  return alert.on_hold && alert.code != "mqtt_session_lost" && alert.code != "mqtt_messages_dropped";
+}
+
 EndpointHealth source_condition(const SourceView& view, bool intake_paused) {
   const SourceStatus& status = view.status;
   if (view.hung) return {Health::attention, "hung"};
   if (status.state == SourceState::connecting && status.why.empty()) return named_after(Health::waiting);
   if (status.state != SourceState::flowing || view.held_by_quarantine ||
-      std::ranges::any_of(status.alerts, &Alert::on_hold))
+      std::ranges::any_of(status.alerts, stops_intake))
     return named_after(Health::attention);
   if (intake_paused) return {Health::attention, "paused"};
   return {Health::ok, "flowing"};

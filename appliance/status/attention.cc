@@ -41,9 +41,10 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   if (status.state == SourceState::no_stream) add(blocking({"source_no_stream", "", " has no stream" + why}));
   if (status.state == SourceState::connecting && why.empty())
     add(blocking({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting}));
+  // An error gives its own remedy after a semicolon.
   if (status.state == SourceState::connecting && !why.empty())
     add(blocking({"source_not_connected", "", " is not connected" + why,
-                  "check the source's server, address and credentials"}));
+                  why.find("; ") == std::string::npos ? "check the source's server, address and credentials" : ""}));
   const std::string make_room =
       fmt::format("requeue or drop quarantined records, or {}",
                   spool.quarantine_lacks_space ? "give the spool more space" : "raise spool.quarantine_max_bytes");
@@ -90,12 +91,17 @@ std::string pause_remedy(const SpoolStatus& spool) {
   return more_space;
 }
 
+// Only some types of source can tell how much waits, so each count names its source if there are several.
 std::string paused_text(const ApplianceStatus& status) {
-  std::uint64_t pending = 0;
-  for (const SourceView& source : status.sources) pending += source.status.pending;
-  return fmt::format("intake is paused{}: {}",
-                     pending == 0 ? "" : ", with " + counted(pending, "message") + " waiting at the source",
-                     pressure_text(status.spool.pressure.kind));
+  std::string waiting;
+  for (const SourceView& view : status.sources) {
+    const SourceStatus& source = view.status;
+    if (source.pending == 0) continue;
+    waiting += fmt::format("{} {} waiting at {}", waiting.empty() ? ", with" : " and",
+                           counted(source.pending, source.labels.contains("directory") ? "file" : "message"),
+                           status.sources.size() == 1 ? "the source" : "source " + source.name);
+  }
+  return fmt::format("intake is paused{}: {}", waiting, pressure_text(status.spool.pressure.kind));
 }
 
 void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {

@@ -167,6 +167,44 @@ TEST(Report, ShortenedLedger_SaysHowLongDuplicatesAreRecognised) {
   EXPECT_NE(text.find("duplicates are recognised for only 5 h"), std::string::npos) << text;
 }
 
+TEST(Report, PausedIntakeWithSeveralSources_SaysWhatWaitsWhere) {
+  ApplianceStatus status = good_status();
+  status.spool.pressure.kind = PressureKind::max_bytes;
+  status.sources.push_back(good_source());
+  SourceStatus& camera = status.sources.back().status;
+  camera.name = "camera";
+  camera.labels["directory"] = "/srv/drop";
+  camera.pending = 3;
+  EXPECT_EQ(attentions(status).at(0).problem,
+            "intake is paused, with 3 files waiting at source camera: spool.max_bytes is reached");
+}
+
+TEST(Report, SourceRemedy_IsGivenOnce) {
+  ApplianceStatus status = good_status();
+  SourceStatus& source = status.sources[0].status;
+  source.state = SourceState::connecting;
+  source.why = "refused; check password_file";
+  EXPECT_EQ(attentions(status).at(0).text(), "source local is not connected: refused; check password_file");
+  source.why = "refused";
+  EXPECT_NE(attentions(status).at(0).action, "");
+
+  source.refused_requests = {{"too_large", 0, 1, 4999s, "too large", "shrink", {{"", "192.0.2.7", 1, 4999s}}}};
+  EXPECT_NE(status_text(status).find("shrink"), std::string::npos);
+  source.alerts = {{"source_requests_refused", "", "requests were refused", "shrink"}};
+  const std::string text = status_text(status);
+  EXPECT_NE(text.find("shrink"), std::string::npos) << text;
+  EXPECT_EQ(text.find("shrink"), text.rfind("shrink")) << text;
+}
+
+TEST(Report, SourceThatHasLostMessages_FailsTheStatus_ButStillFlows) {
+  for (const char* code : {"mqtt_session_lost", "mqtt_messages_dropped"}) {
+    ApplianceStatus status = good_status();
+    status.sources[0].status.alerts = {{code, "", "messages were lost", "", Health::attention, true}};
+    EXPECT_TRUE(status_answer(status)["on_hold"].flag());
+    EXPECT_NE(status_text(status).find("local          flowing"), std::string::npos) << code;
+  }
+}
+
 TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
   const std::string text = status_text(bad_status());
   expect_fits(text);
