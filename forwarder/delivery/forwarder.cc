@@ -363,8 +363,8 @@ void Forwarder::publish() {
   if (options_.by_stick_only) link.wait = LinkWait::stick;
   const bool troubled = state == ForwarderState::retrying || state == ForwarderState::holding;
   const bool rests = state == ForwarderState::idle || state == ForwarderState::waiting;
-  // A trouble lasts through the tries in it, until something is settled.
-  if (settled_ || (rests && window.refused == 0)) trouble_began_.reset();
+  // A trouble lasts through the tries in it, until something is settled. A held lane outlasts other lanes' deliveries.
+  if (window.lanes_held == 0 && (settled_ || (rests && window.refused == 0))) trouble_began_.reset();
   if (troubled && !trouble_began_) trouble_began_ = now;
   const auto detail = details_.find(*window.code != '\0' || heartbeat_.has_reached() ? window.code : heartbeat_.code());
   const Nanoseconds next = plan_.first != nullptr ? now : std::max(plan_.until, now);

@@ -349,6 +349,26 @@ TEST(Forwarder, ALaneOnHold_WaitsOutside_AndComesBackWhole) {
   expect_all_upstream(box, box.upstream);
 }
 
+TEST(Forwarder, HeldLane_KeepsItsStartTime_ThroughRetriesAndOtherDeliveries) {
+  Box box;
+  box.start({.records = 8});
+  const std::string lane = box.world.message(3).envelope.subject;
+  box.upstream.script([lane](const Delivery& delivery) -> std::optional<Outcome> {
+    if (delivery.record->envelope.subject != lane) return std::nullopt;
+    return say(OutcomeKind::hold_lane, "no_stream");
+  });
+  const auto run_with = [&](std::uint64_t first) {
+    EXPECT_TRUE(box.world.put(first, 70));
+    for (int turn = 0; turn < 100; ++turn) box.world.clock.advance(box.step(*box.hub));
+    return box.hub->status();
+  };
+  const ForwarderStatus before = run_with(1), after = run_with(71);
+  ASSERT_EQ(before.state, ForwarderState::holding);
+  ASSERT_EQ(after.state, ForwarderState::holding);
+  EXPECT_GT(after.window.fates.delivered, before.window.fates.delivered);
+  EXPECT_EQ(after.since, before.since);
+}
+
 TEST(Forwarder, ALaneThatIsWellAgain_IsReadAtOnce) {
   Box box;
   box.start({.records = 8});
