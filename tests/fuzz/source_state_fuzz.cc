@@ -1,0 +1,59 @@
+// Any bytes, with a valid checksum, as a source's state file. What can be read is written back as the same bytes. The
+// MQTT subscriber and listener start with any list, and can read what they save after it.
+#include "appliance/intake/source_state.h"
+
+#include "appliance/sources/mqtt/listener_sessions.h"
+#include "appliance/sources/mqtt/subscriber_session.h"
+#include "crypto/digest.h"
+#include "spool/base/check.h"
+#include "tests/fuzz/fuzz_case.h"
+#include "tests/support/sim/simulated_file_system.h"
+
+namespace holdfast {
+namespace {
+
+void start_subscriber(const SourceStateFile& file) {
+  const SubscriberSession::Settings settings{"mqtt://broker.example:1883", "id", true, {"sensors/#"}};
+  SubscriberSession session(file, settings);
+  session.begin_connection(true);
+  session.note_retained("sensors/a");
+  for (const std::string& filter : session.removed_filters()) session.note_unsubscribed(filter);
+  session.note_granted("sensors/#", false);
+  CHECK(session.save().ok());
+  const SubscriberSession next(file, settings);
+  CHECK(next.load_error().empty() && next.has_subscribed() && next.removed_filters().empty());
+  CHECK(next.client_id() == session.client_id() && next.discarded_by_last_stop() == 0);
+}
+
+void start_listener(const SourceStateFile& file) {
+  const Nanoseconds now = std::chrono::hours(1);
+  const std::string key(24, 'a');
+  const MqttConnect request{.clean_start = false, .session_expiry_seconds = 60};
+  ListenerSessions sessions(file, now);
+  sessions.open(key, request, 1, now);
+  sessions.save(now);
+  ListenerSessions next(file, now);
+  CHECK(next.open(key, request, 1, now).present && next.dropped_by_last_stop() == 0);
+}
+
+}  // namespace
+}  // namespace holdfast
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  Bytes bytes;
+  ByteWriter out(bytes);
+  out.u32(crc32c(ByteView(data, size)));
+  out.raw(ByteView(data, size));
+  const std::string name = source_state_name("a");
+  for (const bool is_subscriber : {true, false}) {
+    SimulatedFileSystem files;
+    files.plant(name, bytes);
+    const SourceStateFile file(files, "a", is_subscriber ? kSubscriberStateKind : "mqtt listener");
+    const auto entries = file.load();
+    CHECK(entries.ok() || entries.error().kind == ErrorKind::corrupt);
+    if (entries.ok() && !entries->empty()) CHECK(file.save(*entries).ok() && files.bytes(name) == bytes);
+    (is_subscriber ? start_subscriber : start_listener)(file);
+  }
+  return 0;
+}
