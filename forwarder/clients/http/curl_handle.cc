@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/net/ca_file.h"
 #include "forwarder/net/socket_set.h"
 
 namespace holdfast {
@@ -101,7 +102,7 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   to.set(CURLOPT_SSLVERSION, static_cast<long>(CURL_SSLVERSION_TLSv1_2));
   to.set(CURLOPT_SSL_VERIFYPEER, 1L);
   to.set(CURLOPT_SSL_VERIFYHOST, 2L);
-  if (!options.tls_ca.empty()) to.set(CURLOPT_CAINFO, options.tls_ca.c_str());
+  if (const std::string file = ca_file(options.tls_ca, ""); !file.empty()) to.set(CURLOPT_CAINFO, file.c_str());
   to.text(CURLOPT_SSLCERT, options.tls_cert);
   to.text(CURLOPT_SSLKEY, options.tls_key);
   return to.good();

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "crypto/text.h"
+#include "forwarder/net/ca_file.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_session.h"
 
@@ -223,7 +224,7 @@ void set_options(MYSQL* connection, const SqlServer& server, Nanoseconds time_le
   set(MYSQL_SET_CHARSET_NAME, "utf8mb4");
   set(MYSQL_OPT_SSL_ENFORCE, &verify);
   set(MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
-  if (tls) set(MYSQL_OPT_SSL_CA, server.tls_ca.empty() ? kSystemCertificates : server.tls_ca.c_str());
+  if (tls) set(MYSQL_OPT_SSL_CA, ca_file(server.tls_ca, kSystemCertificates).c_str());
   if (tls && !server.tls_cert.empty()) set(MYSQL_OPT_SSL_CERT, server.tls_cert.c_str());
   if (tls && !server.tls_key.empty()) set(MYSQL_OPT_SSL_KEY, server.tls_key.c_str());
   ::mysql_options4(connection, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", server.client_name.c_str());

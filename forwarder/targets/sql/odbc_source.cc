@@ -8,6 +8,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/net/ca_file.h"
 #include "forwarder/targets/sql/odbc_driver.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/ascii.h"
@@ -96,7 +97,7 @@ OdbcAttributes postgres_attributes(const SqlServer& server) {
   const SqlPlace place = place_of(server);
   const bool tls = server.tls == SqlTls::verify_full;
   std::string more = "gssencmode=disable application_name=" + libpq_value(server.client_name);
-  if (tls) more += " sslrootcert=" + libpq_value(server.tls_ca.empty() ? kSystemCertificates : server.tls_ca);
+  if (tls) more += " sslrootcert=" + libpq_value(ca_file(server.tls_ca, kSystemCertificates));
   // Without these, libpq looks in the user's home directory, and fails if the service may not enter it.
   const auto file = [](const std::string& path) { return libpq_value(path.empty() ? "/nonexistent" : path); };
   if (tls) more += " sslcert=" + file(server.tls_cert) + " sslkey=" + file(server.tls_key);
@@ -122,7 +123,7 @@ OdbcAttributes mysql_attributes(const SqlServer& server) {
     all.insert(all.end(), {{"SERVER", place.host}, {"PORT", std::to_string(place.port)}});
   }
   if (server.tls == SqlTls::off) return all;
-  all.insert(all.end(), {{"SSLCA", server.tls_ca.empty() ? kSystemCertificates : server.tls_ca},
+  all.insert(all.end(), {{"SSLCA", ca_file(server.tls_ca, kSystemCertificates)},
                          {"SSLMODE", "VERIFY_IDENTITY"},
                          {"FORCETLS", "1"},
                          {"SSLVERIFY", "1"}});

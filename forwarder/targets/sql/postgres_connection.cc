@@ -12,6 +12,7 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/net/bounded_call.h"
+#include "forwarder/net/ca_file.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_session.h"
@@ -251,7 +252,7 @@ std::vector<std::pair<const char*, std::string>> parameters(const SqlServer& ser
       {"user", server.user},
       {"passfile", "/nonexistent"},  // of /dev/null the library would complain on the standard error
       {"sslmode", tls ? "verify-full" : "disable"},
-      {"sslrootcert", server.tls_ca.empty() ? kSystemCertificates : server.tls_ca},
+      {"sslrootcert", ca_file(server.tls_ca, kSystemCertificates)},
       {"sslcert", server.tls_cert.empty() ? "/nonexistent" : server.tls_cert},
       {"sslkey", server.tls_key.empty() ? "/nonexistent" : server.tls_key},
       {"gssencmode", "disable"},
