@@ -13,6 +13,7 @@
 #include <cerrno>
 #include <cstdlib>
 #include <cstring>
+#include <string_view>
 
 namespace holdfast {
 namespace {
@@ -23,13 +24,32 @@ int exit_code(int status) {
   return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
+// The launcher of the portable build (packaging/portable/launcher.c) puts settings for the bundled libraries in front
+// of the environment. The last of them holds the launcher's path.
+constexpr std::string_view kLauncherSetting = "HOLDFAST_LAUNCHER=";
+
+// Null unless the launcher started this process.
+char** launcher_setting() {
+  for (char** entry = environ; *entry != nullptr; ++entry)
+    if (std::string_view(*entry).starts_with(kLauncherSetting)) return entry;
+  return nullptr;
+}
+
 }  // namespace
+
+std::string own_program() {
+  char** const setting = launcher_setting();
+  // In the portable build, /proc/self/exe is the dynamic loader.
+  return setting == nullptr ? "/proc/self/exe" : *setting + kLauncherSetting.size();
+}
 
 Result<void> ChildProcess::start(const std::vector<std::string>& argv, const std::string& output_file) {
   CHECK(pid_ < 0 && !argv.empty());
   std::vector<char*> raw;
   for (const auto& word : argv) raw.push_back(const_cast<char*>(word.c_str()));
   raw.push_back(nullptr);
+  char** const setting = launcher_setting();
+  char** const environment = setting == nullptr ? environ : setting + 1;
   const int out = ::open(output_file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   if (out < 0) return Error{ErrorKind::unavailable, "cannot write " + output_file + ": " + std::strerror(errno)};
   const pid_t parent = ::getpid();
@@ -39,7 +59,7 @@ Result<void> ChildProcess::start(const std::vector<std::string>& argv, const std
     if (::getppid() != parent) ::_exit(kNotStarted);
     const int in = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     if (in < 0 || ::dup2(in, 0) < 0 || ::dup2(out, 1) < 0 || ::dup2(out, 2) < 0) ::_exit(kNotStarted);
-    ::execvp(raw[0], raw.data());
+    ::execvpe(raw[0], raw.data(), environment);
     ::_exit(kNotStarted);
   }
   ::close(out);

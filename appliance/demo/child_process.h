@@ -18,7 +18,7 @@ class ChildProcess {
   ChildProcess(const ChildProcess&) = delete;
   ChildProcess& operator=(const ChildProcess&) = delete;
 
-  // `argv[0]` is looked for in PATH when it has no slash.
+  // `argv[0]` is looked for in PATH when it has no slash. The child gets the environment that the user gave holdfast.
   Result<void> start(const std::vector<std::string>& argv, const std::string& output_file);
   bool running();
   // SIGTERM; waits for the end. The exit code, 128 + signal when a signal ended it.
@@ -29,6 +29,9 @@ class ChildProcess {
   int end(int signal);
   pid_t pid_ = -1;
 };
+
+// The path that starts this holdfast again.
+std::string own_program();
 
 // Where a program is: in PATH, or where Debian keeps what only root needs. Empty: nowhere.
 std::string find_program(const std::string& name);

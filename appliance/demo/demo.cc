@@ -143,7 +143,7 @@ Result<void> Demo::open_hub() {
 
 Result<void> Demo::start_appliance() {
   const std::string log = directory_ + "/holdfast.log";
-  HOLDFAST_TRY(appliance_.start({"/proc/self/exe", "run", "--config", directory_ + "/holdfast.toml"}, log));
+  HOLDFAST_TRY(appliance_.start({own_program(), "run", "--config", directory_ + "/holdfast.toml"}, log));
   const auto ready = [&] {
     return !appliance_.running() || ControlClient::connect(directory_ + "/run/control.sock").ok();
   };
@@ -207,7 +207,7 @@ Result<void> Demo::set_the_stage() {
   std::filesystem::create_directories(directory_ + "/state");
   std::filesystem::create_directories(directory_ + "/run");
   ChildProcess keygen;  // this very program, as a user would run it
-  HOLDFAST_TRY(keygen.start({"/proc/self/exe", "keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
+  HOLDFAST_TRY(keygen.start({own_program(), "keygen", directory_ + "/spool.key"}, directory_ + "/keygen.log"));
   HOLDFAST_TRY(wait_for("keygen", [&] { return !keygen.running(); }));
   // The demo kills processes, not power, so any file system will do. A short ack_wait: what a kill leaves
   // unacknowledged comes again soon.

@@ -102,7 +102,7 @@ class GatewayDemo {
     return status ? (*status)["accounting"][name].count() : 0;
   }
   Result<void> keygen(std::vector<std::string> arguments) const {
-    arguments.insert(arguments.begin(), {"/proc/self/exe", "keygen"});
+    arguments.insert(arguments.begin(), {own_program(), "keygen"});
     ChildProcess process;
     HOLDFAST_TRY(process.start(arguments, path("keygen.log")));
     return await("keygen", [&] { return !process.running(); });
@@ -149,7 +149,7 @@ class GatewayDemo {
         "[gateway]\nurl = \"{0}\"\nkey_files = [\"gateway.key\"]\ndevices = \"devices\"\n\n"
         "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"{0}\"\nsubject = \"bundled.{{subject}}\"\n",
         url_of(hub_port_));
-    return gateway_.start({"/proc/self/exe", "gateway", "--config", path("gateway.toml")}, path("gateway.log"));
+    return gateway_.start({own_program(), "gateway", "--config", path("gateway.toml")}, path("gateway.log"));
   }
 
   // The demo's data is disposable, so any file system will do.
@@ -165,7 +165,7 @@ class GatewayDemo {
         "gateway_key = \"gateway.key.pub\"\nkey_file = \"device.key\"\n\n"
         "[control]\nsocket = \"control.sock\"\n",
         url_of(edge_port_), direct_link_->address(), bundle_link_->address());
-    HOLDFAST_TRY(device_.start({"/proc/self/exe", "run", "--config", path("holdfast.toml")}, path("holdfast.log")));
+    HOLDFAST_TRY(device_.start({own_program(), "run", "--config", path("holdfast.toml")}, path("holdfast.log")));
     HOLDFAST_TRY(await("holdfast to start", [&] { return !device_.running() || ask("status", {}).ok(); }));
     if (device_.running() && gateway_.running()) return {};
     return Error{ErrorKind::unavailable, "holdfast exited during startup; see the logs in " + directory_};

@@ -96,9 +96,9 @@ class WebDemo {
     const std::string log = directory_ + "/holdfast.log";
     write_config(page);
     ChildProcess keygen;
-    HOLDFAST_TRY(keygen.start({"/proc/self/exe", "keygen", directory_ + "/spool.key"}, log));
+    HOLDFAST_TRY(keygen.start({own_program(), "keygen", directory_ + "/spool.key"}, log));
     (void)wait_until([&] { return !keygen.running(); }, kWebDemoLimit);
-    HOLDFAST_TRY(holdfast_.start({"/proc/self/exe", "run", "--config", config_path()}, log));
+    HOLDFAST_TRY(holdfast_.start({own_program(), "run", "--config", config_path()}, log));
     const bool ended = wait_until([&] { return !holdfast_.running() || ask("status", {}).ok(); }, kWebDemoLimit);
     const LoadedConfig loaded = load_config(config_path());
     if (!ended || !holdfast_.running() || !loaded.ok())
