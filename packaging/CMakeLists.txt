@@ -65,7 +65,8 @@ forwards them to upstream targets whenever the uplink is available.
 An acknowledged message survives a power cut, reaches every required target at
 least once under one stable key, and is never dropped silently.")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd | systemd-standalone-sysusers | systemd-sysusers")
+# apt installs the first alternative only if none is installed. So a container gets no systemd, and a host keeps its own.
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd-standalone-sysusers | systemd | systemd-sysusers")
 # Of public upstreams: without them no certificate is believed, where a target names no `tls_ca`.
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 # unixODBC is loaded only by an odbc target.

@@ -1,14 +1,52 @@
 # shellcheck shell=bash
-# What holdfast needs from Debian, by purpose, and how it gets there. Sourced by try.sh, build_deb.sh and tests/run.sh.
+# What holdfast needs from Debian, by purpose, and how it gets there. Sourced by the build and test scripts.
 #
 #     install_packages PURPOSE...    purposes: see packages_for
 #
 # Says what is missing before it installs it, asks nothing, removes nothing, and does nothing when nothing is missing.
 # A service that a package brings along is neither started nor left enabled; what was there before is not touched.
-# Works as root and with sudo, on Debian 12 and 13.
+# Works as root and with sudo, on Debian and its relatives. Elsewhere it lists what is needed.
+
+# Every script that installs packages takes --no-install. The arguments are those of the script that sources this file.
+without_installing="$0 --no-install${*:+ $*}"
+os_release_file=/etc/os-release
+[ -e "$os_release_file" ] || os_release_file=/usr/lib/os-release
 
 say() { printf 'holdfast: %s\n' "$*"; }
 die() { printf 'holdfast: %s\n' "$*" >&2; exit 1; }
+
+# os_release FIELD: empty if the system does not set it.
+os_release() (
+  unset "$1"
+  # shellcheck source=/dev/null
+  [ ! -r "$os_release_file" ] || . "$os_release_file"
+  echo "${!1:-}"
+)
+
+system_name() {
+  local id version
+  id=$(os_release ID) version=$(os_release VERSION_ID)
+  echo "${id:-this system}${version:+ $version}"
+}
+
+is_debian_relative() {
+  [[ " $(os_release ID) $(os_release ID_LIKE) " =~ \ (debian|ubuntu|raspbian)\  ]] && command -v apt-get >/dev/null
+}
+
+# What a package's version ends with, such as deb12 or ubuntu24.04. A later release of a distribution sorts higher.
+release_suffix() {
+  local id version
+  id=$(os_release ID) version=$(os_release VERSION_ID)
+  [ "$id" != debian ] || id=deb
+  # Debian testing has only the name of the next release, and must sort just below it.
+  case "$version/$(os_release VERSION_CODENAME)" in
+    /trixie) version=13~testing ;;
+    /forky) version=14~testing ;;
+    /duke) version=15~testing ;;
+    /?*) version=.$(os_release VERSION_CODENAME) ;;
+  esac
+  echo "${id:-linux}$version" | LC_ALL=C tr -cd 'A-Za-z0-9.~\n'
+}
 
 # Downloads that are shared between clones. Not under root's home: test servers that drop privileges must read them.
 cache_dir() {
@@ -56,6 +94,7 @@ promtool_package() {
 # The GNU name of an architecture that holdfast can be cross-built for. Fails for any other.
 cross_triplet() {
   case "$1" in
+    amd64) echo x86_64-linux-gnu ;;
     arm64) echo aarch64-linux-gnu ;;
     armhf) echo arm-linux-gnueabihf ;;
     *) return 1 ;;
@@ -67,7 +106,8 @@ packages_for() {
   for purpose in "$@"; do
     case "$purpose" in
       build) echo g++ cmake ninja-build pkg-config "$(packages_for libraries)" ;;
-      cross-arm64 | cross-armhf) echo "g++-$(cross_triplet "${purpose#cross-}")" cmake ninja-build pkg-config ;;
+      cross-amd64 | cross-arm64 | cross-armhf)
+        echo "g++-$(cross_triplet "${purpose#cross-}" | tr _ -)" cmake ninja-build pkg-config ;;
       libraries)
         boost=$(boost_version)
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
@@ -87,11 +127,15 @@ packages_for() {
         # Not every Debian release has these. The tests of a missing one are skipped.
         apt-cache show clickhouse-server influxdb victoria-metrics python3-influxdb-client 2>/dev/null |
           sed -n 's/^Package: //p' || true ;;
-      deb) echo dpkg-dev fakeroot lintian ;;
+      pack-deb) echo dpkg-dev file ;;
+      pack-portable) echo ca-certificates tzdata ;;
+      # To test the package and the portable archives.
+      deb) echo "$(packages_for pack-deb pack-portable)" fakeroot lintian umoci skopeo ;;
       lint) echo clang-format shellcheck mypy ;;
       clang-tidy) echo clang-tidy ;;
       fuzz) echo clang llvm ;;
-      emulate) echo qemu-user ;;
+      # The portable archive is tested in an empty root, which takes a static emulator.
+      emulate) echo qemu-user qemu-user-static ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
       *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;
     esac
@@ -105,22 +149,82 @@ missing_packages() {
   done
 }
 
-require_debian() {
-  local id='' version=''
-  if [ -r /etc/os-release ]; then
-    # shellcheck source=/dev/null
-    id=$(. /etc/os-release && echo "${ID:-}")
-    # shellcheck source=/dev/null
-    version=$(. /etc/os-release && echo "${VERSION_ID:-}")
-  fi
-  case "$id-$version" in
-    debian-12 | debian-13) ;;
-    *) die "cannot install packages on '${id:-unknown} ${version}': only Debian 12 and 13 are supported." \
-      "Install the packages listed in packaging/packages.sh yourself, then run tests/run.sh --no-install." ;;
-  esac
-  if [ "$(id -u)" -ne 0 ] && ! command -v sudo >/dev/null; then
-    die "cannot install the missing packages without root; run as root or install sudo"
-  fi
+# The oldest versions that holdfast has been built with: Debian's package, its version, and the software in it.
+minimum_versions='
+g++                   12      GCC
+cmake                 3.25    CMake
+libboost*-dev         1.81    Boost, with Boost.JSON
+libcli11-dev          2.1     CLI11
+libcurl4-openssl-dev  7.88    libcurl, built with OpenSSL
+libfmt-dev            9.1     fmt
+libmariadb-dev        10.11   MariaDB, or Connector/C 3.3
+libnats-dev           3.4     nats.c, built with TLS
+libnghttp2-dev        1.52    nghttp2
+libpq-dev             15      libpq
+libprotozero-dev      1.7     protozero
+libsodium-dev         1.0.18  libsodium
+libspdlog-dev         1.10    spdlog, built with the same fmt
+libsqlite3-dev        3.40    SQLite
+libssl-dev            3.0     OpenSSL
+libsystemd-dev        252     libsystemd
+libtomlplusplus-dev   3.3     toml++
+libzstd-dev           1.5     zstd
+prometheus-cpp-dev    1.0     prometheus-cpp
+unixodbc-dev          2.3.11  unixODBC, headers only
+zlib1g-dev            1.2.13  zlib'
+
+# requirement_of PACKAGE: its minimum version and the software's name, or nothing.
+requirement_of() {
+  local pattern version software
+  while read -r pattern version software; do
+    # shellcheck disable=SC2053  # a pattern
+    if [[ $1 == $pattern ]]; then echo "$version $software"; fi
+  done <<<"$minimum_versions"
+}
+
+# list_requirements PURPOSE...
+list_requirements() {
+  local package version software
+  for package in $(packages_for "$@" | tr ' ' '\n' | sort -u); do
+    read -r version software <<<"$(requirement_of "$package")"
+    if [ -z "$version" ]; then echo "  $package"; else printf '  %-24s%s: %s or later\n' "$package" "$software" "$version"; fi
+  done
+}
+
+# unusable_packages PURPOSE...: a line for each package that apt does not have, or has only in too old a version.
+unusable_packages() {
+  local packages policy package version minimum
+  mapfile -t packages < <(packages_for "$@" | tr ' ' '\n' | sort -u)
+  policy=$(LC_ALL=C apt-cache policy "${packages[@]}" 2>/dev/null)
+  for package in "${packages[@]}"; do
+    # The installed version counts, because install_packages does not upgrade.
+    version=$(awk -v title="$package:" '/^[^ ]/ { here = $1 == title }
+      here && /^  (Installed|Candidate):/ && $2 != "(none)" { sub(/^[0-9]+:/, "", $2); print $2; exit }' <<<"$policy")
+    read -r minimum _ <<<"$(requirement_of "$package")"
+    if [ -z "$version" ]; then
+      # Another package may provide it.
+      apt-get --simulate install "$package" >/dev/null 2>&1 || echo "  $package is not available"
+    elif [ -n "$minimum" ] && dpkg --compare-versions "$version" lt "$minimum~"; then
+      echo "  $package is $version, but $minimum or later is needed"
+    fi
+  done
+}
+
+# require_apt PURPOSE...
+require_apt() {
+  is_debian_relative ||
+    die "cannot install packages on $(system_name), which is not Debian or a relative of it." \
+      "Install the equivalents of these Debian packages:"$'\n'"$(list_requirements "$@")"$'\n'"Then run: $without_installing"
+}
+
+# require_usable_packages PURPOSE...
+require_usable_packages() {
+  local unusable
+  unusable=$(unusable_packages "$@")
+  [ -z "$unusable" ] ||
+    die "$(system_name) lacks packages that holdfast needs:"$'\n'"$unusable"$'\n'"Check apt's sources (Ubuntu needs universe)," \
+      "or build the portable archive on Debian 12 or later: see docs/portable.md." \
+      "If you install them another way, run: $without_installing"
 }
 
 installed_packages() {
@@ -170,12 +274,16 @@ apt_get() {
 
 install_packages() {
   local missing packages_before enabled_before new
+  require_apt "$@"
   if [ -z "$(missing_packages "$@")" ]; then
     say "all required packages are already installed"
     return
   fi
-  require_debian
+  if [ "$(id -u)" -ne 0 ] && ! command -v sudo >/dev/null; then
+    die "cannot install the missing packages without root; run as root or install sudo"
+  fi
   apt_get update
+  require_usable_packages "$@"
   mapfile -t missing < <(missing_packages "$@")
   say "installing these packages and their dependencies: ${missing[*]}"
   packages_before=$(installed_packages)

@@ -4,8 +4,9 @@
 
 # sysroot_directory ARCH
 sysroot_directory() {
-  # shellcheck source=/dev/null
-  echo "$(cache_dir)/sysroot/$(. /etc/os-release && echo "${VERSION_CODENAME:-unknown}")-$1"
+  local release
+  release=$(os_release VERSION_CODENAME)
+  echo "$(cache_dir)/sysroot/${release:-unknown}-$1"
 }
 
 # This machine's Debian sources, without third-party ones.
@@ -46,18 +47,21 @@ END
 
 # unpack_into_sysroot SYSROOT PACKAGE_FILE...
 unpack_into_sysroot() {
-  local root=$1 package file link
-  mkdir -p "$root/usr/lib" "$root/DEBIAN"
+  local root=$1 database=$1/var/lib/dpkg package file link
+  mkdir -p "$root/usr/lib" "$root/DEBIAN" "$database/info"
   ln -s usr/lib "$root/lib"
   for package in "${@:2}"; do
     # --touch, so that existing build directories notice new headers.
-    dpkg-deb --fsys-tarfile "$package" | tar -xC "$root" --keep-directory-symlink --touch --no-same-owner \
-      --exclude=./usr/share/{doc,man,locale} --exclude=./{,usr/}{,s}bin
+    dpkg-deb --fsys-tarfile "$package" | tar -xvC "$root" --keep-directory-symlink --touch --no-same-owner \
+      --exclude=./usr/share/{man,locale} --exclude=./{,usr/}{,s}bin |
+      sed 's,^\.,,; s,/$,,; /^$/d' >"$database/info/$(dpkg-deb -f "$package" Package).list"
     # dpkg-shlibdeps derives the Depends field from these.
     dpkg-deb --control "$package" "$root/control"
     for file in symbols shlibs; do
       if [ -e "$root/control/$file" ]; then cat "$root/control/$file" >>"$root/DEBIAN/$file"; fi
     done
+    # With the list above, this lets dpkg-query name a library's package, for the portable archive's licences.
+    { cat "$root/control/control"; printf 'Status: install ok installed\n\n'; } >>"$database/status"
     rm -r "$root/control"
   done
   # An absolute link would lead to the build machine's files.
@@ -74,7 +78,7 @@ prepare_sysroot() (
   mkdir -p "$(dirname "$root")"
   exec 9>"$root.lock"
   flock 9
-  [ "$(cat "$root/packages" 2>/dev/null)" != "${packages[*]}" ] || return 0
+  if [ "$(cat "$root/packages" 2>/dev/null)" = "${packages[*]}" ] && [ -e "$root/var/lib/dpkg/status" ]; then return; fi
   say "unpacking these $1 packages and their dependencies into $root: ${packages[*]}"
   rm -rf "$root"
   configure_sysroot_apt "$1" "$root/apt"

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# A fresh Debian 12 or 13 machine to holdfast's main job done before your eyes, in one command: installs what is needed (and says
-# what), builds a release into build/try, runs `holdfast demo`. Arguments go to the demo. Run it again as often as you like.
+# Installs the missing packages, builds holdfast into build/try, and runs `holdfast demo`.
+#
+#     packaging/try.sh [--no-install] [ARGUMENT OF THE DEMO]...
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . packaging/packages.sh
 
-install_packages build demo
+if [ "${1:-}" = --no-install ]; then shift; else install_packages build demo; fi
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
 

@@ -6,6 +6,8 @@ build=$1
 tree=$(realpath "$(dirname "$0")/../..")
 # Debian keeps what only root needs in sbin.
 export PATH="$PATH:/usr/sbin:/sbin"
+# shellcheck source=packaging/packages.sh
+. "$tree/packaging/packages.sh"
 
 fail() { echo "FAIL: $*"; exit 1; }
 skip() { echo "SKIP: deb: $*"; exit 77; }
@@ -65,8 +67,11 @@ LINES
   for wanted in libmariadb3 libnats libpq5 libsodium23 libsqlite3-0 libsystemd0 systemd-sysusers; do
     [[ "$depends" == *"$wanted"* ]] || fail "Depends does not name $wanted: $depends"
   done
-  [ "$(dpkg-deb -f "$deb" Version)" = "$(dpkg-parsechangelog -l "$tree/packaging/debian/changelog" -S Version)" ] ||
-    fail "packaging/debian/changelog and CMakeLists.txt name different versions"
+  local version
+  version=$(dpkg-parsechangelog -l "$tree/packaging/debian/changelog" -S Version)+$(release_suffix)
+  [ "$(dpkg-deb -f "$deb" Version)" = "$version" ] ||
+    fail "the version is not $version; packaging/debian/changelog and CMakeLists.txt must agree"
+  [[ $deb == */holdfast_"$version"_*.deb ]] || fail "the file name lacks the version $version"
   echo "complete; depends on $depends"
 }
 
@@ -84,6 +89,30 @@ program_matches_architecture() {
   [[ $description == *$expected*', stripped' ]] || fail "the program is not a stripped $arch program: $description"
   if readelf -d "$scratch/files/usr/bin/holdfast" | grep -E 'RPATH|RUNPATH'; then fail "the program has a library search path"; fi
   echo "the program is for $arch, and stripped"
+}
+
+# plan STATUS_FILE PACKAGE...: what apt would do on a system with that dpkg status.
+plan() {
+  apt-get --simulate --no-install-recommends -o Dir::State::status="$1" -o Dir::State::extended_states=/dev/null \
+    -o Dir::Cache::pkgcache= install "${@:2}" >"$scratch/plan" 2>&1 || fail "apt cannot install ${*:2}: $(cat "$scratch/plan")"
+}
+
+# systemd conflicts with systemd-standalone-sysusers, which is the first alternative in Depends.
+systemd_is_neither_added_nor_removed() {
+  [ "$(dpkg-deb -f "$deb" Architecture)" = "$(dpkg --print-architecture)" ] || return 0
+  if ! is_installed systemd || ! is_available systemd-standalone-sysusers; then
+    echo "SKIP: deb: apt's choice of systemd-sysusers needs systemd and apt's package lists"
+    return
+  fi
+  plan /var/lib/dpkg/status "$deb"
+  if grep -E '^Remv|^Inst systemd-standalone' "$scratch/plan"; then fail "apt would replace systemd"; fi
+  : >"$scratch/no_packages"
+  plan "$scratch/no_packages" "$deb"
+  if grep '^Inst systemd ' "$scratch/plan"; then fail "a container would get systemd"; fi
+  # As when an image is built in one step.
+  plan "$scratch/no_packages" "$deb" systemd-sysv
+  grep -q '^Inst systemd ' "$scratch/plan" || fail "a new system that asks for systemd would not get it"
+  echo "apt keeps an installed systemd, and installs it only on request"
 }
 
 # Each shell loads the packaged file as it does at the first Tab, and completes `holdfast quar`.
@@ -157,5 +186,6 @@ equal_twice
 clean_by_lintian
 complete
 program_matches_architecture
+systemd_is_neither_added_nor_removed
 completion_works
 lives_and_goes
