@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Tests a cross-built package under qemu-user. tests/interop/run.sh builds what this needs, and calls it.
+# Tests a cross-built package and its portable archives under qemu-user. tests/interop/run.sh builds what this needs, and calls it.
 #
 #     tests/interop/emulate.sh PACKAGE CROSS_BUILD NATIVE_BUILD
 #
@@ -31,9 +31,14 @@ chmod +x "$work/holdfast"
 status=0
 # step NAME COMMAND...
 step() {
-  local began=$SECONDS result='      OK'
+  local began=$SECONDS result='      OK' code=0
   echo "[ RUN      ] $1"
-  "${@:2}" || { result=' FAILED '; status=1; }
+  "${@:2}" || code=$?
+  case "$code" in
+    0) ;;
+    77) result=' SKIPPED' ;;
+    *) result=' FAILED ' status=1 ;;
+  esac
   echo "[ $result ] $1 ($(((SECONDS - began) * 1000)) ms)"
 }
 
@@ -44,6 +49,7 @@ drain() {
 
 step Package.IsComplete tests/packaging/check_deb.sh "$cross"
 step Package.DependenciesCanBeInstalled sysroot_apt "$arch" install --simulate "$package"
+step Portable.RunsInAnEmptyRoot tests/packaging/check_portable.sh "$cross" "${emulator[0]}-static"
 # The random and exhaustive cases beside the vectors would take minutes under emulation.
 "${emulator[@]}" "$cross/tests/interop/portability_tests" --gtest_filter='-*Mutated*:*AtAny*:Identity.NoTwo*' || status=1
 

@@ -10,7 +10,7 @@
 #     coherence                Oracle Coherence CE from Maven Central; needs Maven and JDK 17 or later
 #     hivemq                   the MQTT broker HiveMQ CE, likewise
 #     oracle-nosql             no server: compares holdfast's codec with Oracle's SDK; needs node and npm
-#     arm64, armhf             cross-builds the package and tests it under qemu-user
+#     arm64, armhf             cross-builds the package and the portable archives, and tests them under qemu-user
 #
 # The servers are unpacked into a cache; delete its directory to get newer versions. --no-install leaves system packages
 # alone. HOLDFAST_CMAKE_ARGS holds further arguments for CMake. The exit status is 0 only if every name could be tested

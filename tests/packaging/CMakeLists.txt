@@ -4,9 +4,11 @@ add_test(NAME packaging_unit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_unit.sh $
 foreach(check image private_tmp)
   add_test(NAME packaging_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
 endforeach()
+add_test(NAME packaging_scripts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_scripts.sh)
 # The package of a sanitized build would be no package.
 if(NOT HOLDFAST_SANITIZE)
   add_test(NAME packaging_deb COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_deb.sh ${CMAKE_BINARY_DIR})
+  add_test(NAME packaging_portable COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_portable.sh ${CMAKE_BINARY_DIR})
   # Beside the kernel of the power cuts. An emulated machine takes both processors.
   add_test(NAME packaging_boot
            COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_boot.sh $<TARGET_FILE:holdfast> ${CMAKE_BINARY_DIR}/powercut)
@@ -28,5 +30,5 @@ get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS packaging SKIP_RETURN_CODE 77 TIMEOUT 600)
 if(TEST packaging_boot)
   set_property(TEST packaging_boot APPEND PROPERTY LABELS vm)
-  set_property(TEST packaging_deb APPEND PROPERTY LABELS repeat)
+  set_property(TEST packaging_deb packaging_portable APPEND PROPERTY LABELS repeat)
 endif()
