@@ -134,8 +134,7 @@ packages_for() {
       lint) echo clang-format shellcheck mypy ;;
       clang-tidy) echo clang-tidy ;;
       fuzz) echo clang llvm ;;
-      # The portable archive is tested in an empty root, which takes a static emulator.
-      emulate) echo qemu-user qemu-user-static ;;
+      emulate) echo qemu-user ;;
       powercut) echo qemu-system-x86 busybox-static cpio xz-utils e2fsprogs xfsprogs btrfs-progs ;;
       *) die "unknown package group '$purpose'; see packaging/packages.sh" ;;
     esac

@@ -30,9 +30,10 @@ read_build_options() {
 # Packing reads dpkg's database, so other distributions cannot do it even with --no-install.
 require_dpkg() {
   if is_debian_relative || { [ "$install" = no ] && command -v dpkg >/dev/null; }; then return; fi
+  local command='cmake --preset release -DHOLDFAST_TESTS=OFF && cmake --build build/release' needed
+  needed=$(list_requirements build)
   die "packaging/${0##*/} needs Debian or a relative of it, not $(system_name); a container is enough." \
-    "To build only the program here, install the equivalents of these Debian packages:"$'\n'"$(
-      list_requirements build)"$'\n'"Then run: cmake --preset release -DHOLDFAST_TESTS=OFF && cmake --build build/release"
+    "To build only the program here, install the equivalents of these packages:"$'\n'"$needed"$'\n'"Then run: $command"
 }
 
 # build_release PURPOSE ARGUMENT...: builds as the script's arguments say, and sets `build` to the directory. PURPOSE

@@ -63,8 +63,8 @@ copy_needed_libraries() {
 compile_launcher() {
   local compile=("${tools}gcc" -std=c11 -Os -s -Wall -Wextra -Wconversion -D_FILE_OFFSET_BITS=64 '-Wl,-z,relro,-z,now')
   "${compile[@]}" -static -o "$bundle/holdfast" packaging/portable/launcher.c
-  "${compile[@]}" -shared -fPIC -nostdlib -ffreestanding -fno-stack-protector -Wl,--no-undefined \
-    -o "$bundle/lib/library_filter.so" packaging/portable/library_filter.c
+  "${compile[@]}" -shared -fPIC -nostdlib -ffreestanding -fno-stack-protector -fno-asynchronous-unwind-tables \
+    -Wl,--no-undefined -o "$bundle/lib/library_filter.so" packaging/portable/library_filter.c
 }
 
 # These files are the same on every architecture, so they come from the build machine.
@@ -102,7 +102,8 @@ copy_licences_of() {
   sources=$(dpkg-query --admindir="$1/var/lib/dpkg" -W -f '${Package} ${source:Package} ${source:Version}\n' "${@:2}")
   while read -r package source version; do
     text=$1/usr/share/doc/$package/copyright
-    [ -e "$text" ] || die "cannot pack the licence of $package: $text is missing. Let dpkg install it, and reinstall the package."
+    [ -e "$text" ] ||
+      die "cannot pack the licence of $package: $text is missing. Let dpkg install it, and reinstall the package."
     install -m 644 "$text" "$bundle/licenses/$source.txt"
     echo "$source=$version"
   done <<<"$sources"

@@ -61,7 +61,8 @@ image_config() {
     "Cmd": ["run"],
     "WorkingDir": "$image_volume",
     "Volumes": {"$image_volume": {}},
-    "Healthcheck": {"Test": ["CMD", "/usr/bin/holdfast", "status"], "Interval": 60000000000, "StartPeriod": 900000000000},
+    "Healthcheck": {"Test": ["CMD", "/usr/bin/holdfast", "status"],
+                    "Interval": 60000000000, "StartPeriod": 900000000000},
     "Labels": {"org.opencontainers.image.title": "holdfast", "org.opencontainers.image.version": "$1"}
   },
   "rootfs": {"type": "layers", "diff_ids": ["sha256:$3"]},

@@ -11,6 +11,7 @@ native=$(realpath "$3")
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh
 . packaging/sysroot.sh
+. tests/interop/servers.sh
 
 arch=$(dpkg-deb -f "$package" Architecture)
 # The oldest processors that the architectures commonly run on, so that a newer instruction fails here too.
@@ -47,9 +48,17 @@ drain() {
   env HOLDFAST_BINARY="$1" ${2:+HOLDFAST_FIXTURE="$2"} "$native/tests/integration_format_v1_test" || status=1
 }
 
+# An empty root takes a static emulator. Debian 13's qemu-user is one; installing qemu-user-static would register it.
+# shellcheck disable=SC2317  # step calls it
+check_portable() {
+  local directory
+  directory=$(unpack_from_debian trixie qemu-user) || return
+  tests/packaging/check_portable.sh "$cross" "$directory/usr/bin/${emulator[0]}"
+}
+
 step Package.IsComplete tests/packaging/check_deb.sh "$cross"
 step Package.DependenciesCanBeInstalled sysroot_apt "$arch" install --simulate "$package"
-step Portable.RunsInAnEmptyRoot tests/packaging/check_portable.sh "$cross" "${emulator[0]}-static"
+step Portable.RunsInAnEmptyRoot check_portable
 # The random and exhaustive cases beside the vectors would take minutes under emulation.
 "${emulator[@]}" "$cross/tests/interop/portability_tests" --gtest_filter='-*Mutated*:*AtAny*:Identity.NoTwo*' || status=1
 

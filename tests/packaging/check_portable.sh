@@ -3,7 +3,8 @@
 #
 #     check_portable.sh BUILD_DIR [EMULATOR]       77 = skipped
 #
-# EMULATOR is a static qemu-user for a cross build. The scenarios have their own mounts, network and processes.
+# EMULATOR is the absolute path of a static qemu-user for a cross build.
+# The scenarios have their own mounts, network and processes.
 set -euo pipefail
 build=$(realpath "$1")
 emulator=${2:-}
@@ -13,8 +14,8 @@ export PATH="$PATH:/usr/sbin:/sbin"
 fail() { echo "FAIL: $*"; exit 1; }
 skip() { echo "SKIP: portable: $*"; exit 77; }
 [ "$(id -u)" -eq 0 ] || skip "an empty root takes root"
-for tool in dpkg-query umoci skopeo nats-server openssl curl ip python3 ${emulator:+"$emulator"}; do
-  command -v "$tool" >/dev/null || skip "$tool is not installed (packaging/packages.sh, test, deb and emulate)"
+for tool in dpkg-query umoci skopeo nats-server openssl curl ip python3; do
+  command -v "$tool" >/dev/null || skip "$tool is not installed (packaging/packages.sh, test and deb)"
 done
 isolate=(unshare --mount --net --pid --fork --kill-child --mount-proc)
 "${isolate[@]}" true || skip "this machine does not allow namespaces"
@@ -40,7 +41,7 @@ archive_is_small_and_complete() {
     [ -s "bundle/licenses/$source.txt" ] || fail "the licence of $source is missing"
   done
   grep -q '^glibc=[0-9]' bundle/licenses/SOURCES || fail "SOURCES lacks the version of glibc"
-  [ "$(grep -c 'BEGIN CERT' bundle/share/ca-certificates.crt)" -eq "$(find /usr/share/ca-certificates/mozilla -type f | wc -l)" ] ||
+  awk 1 /usr/share/ca-certificates/mozilla/* | sort | cmp - <(sort bundle/share/ca-certificates.crt) ||
     fail "the CA certificates are not exactly Mozilla's"
   [ -z "$(find bundle -lname '/*')" ] || fail "a symbolic link leads out of the archive"
   echo "$(basename "$archive"): $size bytes"

@@ -26,7 +26,9 @@ stand_in bin/apt-get '[[ $* != --simulate* ]]'
 stand_in bin/apt-cache 'if [ "$1" = show ]; then echo "Package: $2"; exit; fi
 declare -A versions
 while read -r package version; do versions[$package]=$version; done <versions
-for package in "${@:2}"; do printf "%s:\n  Installed: (none)\n  Candidate: %s\n" "$package" "${versions[$package]:-9999}"; done'
+for package in "${@:2}"; do
+  printf "%s:\n  Installed: (none)\n  Candidate: %s\n" "$package" "${versions[$package]:-9999}"
+done'
 cat >>packaging/packages.sh <<'END'
 os_release_file=os-release
 policy_file=$PWD/policy-rc.d
@@ -76,7 +78,8 @@ only_what_is_needed_is_installed() {
 
 missing_and_old_packages_are_named() {
   system ID=ubuntu ID_LIKE=debian VERSION_ID=22.04
-  printf '%s\n' 'libnats-dev 3.2.0-1' 'libboost-json1.81-dev (none)' 'g++ 4:11.2.0-1ubuntu1' 'zlib1g-dev 1:1.2.13.dfsg-1' >versions
+  printf '%s\n' 'libnats-dev 3.2.0-1' 'libboost-json1.81-dev (none)' 'g++ 4:11.2.0-1ubuntu1' \
+    'zlib1g-dev 1:1.2.13.dfsg-1' >versions
   expect 1 packaging/build_deb.sh
   has output 'ubuntu 22.04 lacks'
   has output 'libnats-dev is 3.2.0-1, but 3.4 or later'

@@ -11,16 +11,15 @@ export no_proxy='*'
 
 fail() { echo "FAIL: $*"; tail -n 20 service.log servers.log; exit 1; }
 
-# Both ways of running holdfast set these: its root, its working directory in there, and the command up to its arguments.
-root='' home='' enter=() program=()
-# holdfast ARGUMENT...: with no environment but `variables`.
-variables=()
+# use_archive and use_image set these. `home` and `installed` are paths in `root`; `variables` is the whole environment.
+root='' home='' installed='' enter=() program=() variables=()
 holdfast() { env -i "${variables[@]}" "${enter[@]}" "${program[@]}" "$@"; }
 
 # start ARGUMENT...: the service is the first process of a PID namespace, as in a container.
 start() {
   : >service.log
-  env -i "${variables[@]}" "${enter[@]}" --pid --fork --kill-child --mount-proc "${program[@]}" "$@" >>service.log 2>&1 &
+  env -i "${variables[@]}" "${enter[@]}" --pid --fork --kill-child --mount-proc "${program[@]}" "$@" \
+    >>service.log 2>&1 &
   supervisor=$!
   eventually ready_or_gone
   grep -q ' ready site=' service.log || fail "the service did not start"
@@ -47,7 +46,7 @@ register_emulator() {
   local machine
   machine=$(od -An -tx1 -j18 -N2 bundle/holdfast | sed 's/ /\\x/g')
   mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
-  printf ':holdfast:M:18:%s::%s:F' "$machine" "$(command -v "$emulator")" >/proc/sys/fs/binfmt_misc/register
+  printf ':holdfast:M:18:%s::%s:F' "$machine" "$emulator" >/proc/sys/fs/binfmt_misc/register
 }
 
 start_servers() {
@@ -122,7 +121,8 @@ every_client_trusts_the_bundled_store() {
   cat hub.pem >>"$root$installed/share/ca-certificates.crt"
   configure clients '[[target]]' 'name = "nats"' 'type = "nats"' 'url = "tls://hub.test:4222"' \
     '[[target]]' 'name = "mqtt"' 'type = "mqtt"' 'url = "mqtts://hub.test:8883"' \
-    '[[target]]' 'name = "postgres"' 'type = "postgres"' "${sql[@]}" '[[target]]' 'name = "mysql"' 'type = "mysql"' "${sql[@]}"
+    '[[target]]' 'name = "postgres"' 'type = "postgres"' "${sql[@]}" \
+    '[[target]]' 'name = "mysql"' 'type = "mysql"' "${sql[@]}"
   cp -p "$root$home/clients/spool.key" "$root$home/clients/password"
   echo secret >"$root$home/clients/password"
   start run -c "$config"
@@ -231,8 +231,8 @@ web_demo() {
 demos_with_a_server() {
   mkdir bin
   # shellcheck disable=SC2016  # the script expands the variables
-  printf '#!/bin/sh\ntr "\\0" "\\n" </proc/$$/environ >%q\nexec %q "$@"\n' "$PWD/environment" "$(command -v nats-server)" \
-    >bin/nats-server
+  printf '#!/bin/sh\ntr "\\0" "\\n" </proc/$$/environ >%q\nexec %q "$@"\n' \
+    "$PWD/environment" "$(command -v nats-server)" >bin/nats-server
   chmod +x bin/nats-server
   local given=("PATH=$PWD/bin:$PATH" OPENSSL_CONF=/mine) mode
   for mode in --json --gateway; do

@@ -91,7 +91,8 @@ def dns_response(query: bytes) -> bytes:
     known = query[12:end] == b"\x03hub\x04test\0"
     has_address = known and query[end:end + 2] == b"\0\x01"
     answer = struct.pack(">HHHIH4B", 0xC00C, 1, 1, 60, 4, 127, 0, 0, 2) if has_address else b""
-    return query[:2] + struct.pack(">5H", 0x8180 if known else 0x8183, 1, has_address, 0, 0) + query[12:end + 4] + answer
+    header = query[:2] + struct.pack(">5H", 0x8180 if known else 0x8183, 1, has_address, 0, 0)
+    return header + query[12:end + 4] + answer
 
 
 def main() -> None:
