@@ -117,6 +117,8 @@ def clang_tidy(cache: Path) -> bool:
     sources, headers = new_files(".cc"), set(new_files(".h"))
     unvisited = headers.difference(*map(with_includes, sources))
     version = subprocess.check_output(["clang-tidy", "--version"])
+    # clang-tidy follows pointers through a large heap, which is faster in huge pages.
+    os.environ["GLIBC_TUNABLES"] = "glibc.malloc.hugetlb=1"
 
     def check(files: list[str]) -> bool:
         options = ["--quiet", "--warnings-as-errors=*", "--header-filter=.*"]
