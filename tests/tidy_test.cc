@@ -282,7 +282,7 @@ TEST(Tidy, EveryRuleOfTheSpoolIsCitedByCode_AndNamesATestThatThereIs) {
 // What a target says of a lane or of itself: an operator meets it in `status`, and looks it up.
 TEST(Tidy, EveryCodeOfATarget_HasItsText_AndItsRowInTheTable) {
   std::string texts, table;
-  for (const auto& file : files_under("forwarder", {"code.cc", "_factory.cc"})) texts += content(file);
+  for (const auto& file : files_under("forwarder", {"general_codes.h", "_factory.cc"})) texts += content(file);
   for (const auto& file : files_under("docs/targets", {".md"})) table += content(file);
   const std::regex said("\\b(retry|hold_lane|hold_target)\\(\"([a-z_]+)\"");
   std::size_t codes = 0;
