@@ -33,6 +33,7 @@ constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
     {"slow_disk", "its disk is slow"},
     {"source_differs", "a source's stream has changed"},
     {"source_file_blocked", "a dropped file cannot be taken"},
+    {"source_file_lost", "another program removed a dropped file before it was stored"},
     {"source_file_too_large", "a dropped file is too large"},
     {"source_hung", "a source hangs"},
     {"source_no_stream", "a source's stream is missing"},

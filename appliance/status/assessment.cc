@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "appliance/status/loss_alerts.h"
 #include "appliance/status/target_alerts.h"
 #include "appliance/status/uplink_answer.h"
 #include "appliance/status/uplink_text.h"
@@ -39,11 +40,6 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
 
 EndpointHealth named_after(Health health) {
   return {health, health_text(health)};
-}
-
-// A source that has lost messages still accepts new ones, so the device stays ready.
-bool stops_intake(const Alert& alert) {
-  return alert.on_hold && alert.code != "mqtt_session_lost" && alert.code != "mqtt_messages_dropped";
 }
 
 EndpointHealth source_condition(const SourceView& view, bool intake_paused) {

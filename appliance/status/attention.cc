@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/loss_alerts.h"
 #include "appliance/status/spool_use.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/target_alerts.h"
@@ -41,10 +42,11 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   if (status.state == SourceState::no_stream) add(blocking({"source_no_stream", "", " has no stream" + why}));
   if (status.state == SourceState::connecting && why.empty())
     add(blocking({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting}));
-  // An error gives its own remedy after a semicolon.
+  // An error gives its own remedy after a semicolon, and so does an alert that blocks the source.
+  const bool has_remedy = why.find("; ") != std::string::npos || std::ranges::any_of(status.alerts, stops_intake);
   if (status.state == SourceState::connecting && !why.empty())
     add(blocking({"source_not_connected", "", " is not connected" + why,
-                  why.find("; ") == std::string::npos ? "check the source's server, address and credentials" : ""}));
+                  has_remedy ? "" : "check the source's server, address and credentials"}));
   const std::string make_room =
       fmt::format("requeue or drop quarantined records, or {}",
                   spool.quarantine_lacks_space ? "give the spool more space" : "raise spool.quarantine_max_bytes");

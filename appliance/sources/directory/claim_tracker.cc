@@ -101,8 +101,16 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
     tracked.delete_at = tracked.lingers ? now + kClaimLingers : now;
     if (tracked.lingers) store_->note_commit(*tracked.file.claim, now);
   }
+  only_in_memory_.erase(receipt);
   set_state(tracked, State::kept);
   schedule(receipt, tracked);
+}
+
+std::vector<std::string> ClaimTracker::only_in_memory() const {
+  std::vector<std::string> paths;
+  paths.reserve(only_in_memory_.size());
+  for (const std::uint64_t receipt : only_in_memory_) paths.push_back(files_.at(receipt).file.path);
+  return paths;
 }
 
 void ClaimTracker::check() {
@@ -135,7 +143,10 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
     schedule_at(receipt, tracked, now + kRetryBlockedClaim);
   };
   const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
-  if (!stamp && stamp.error().kind == ErrorKind::not_found) return vanished(receipt);
+  if (!stamp && stamp.error().kind == ErrorKind::not_found) {
+    if (tracked.state != State::committing) return vanished(receipt);
+    only_in_memory_.insert(receipt);
+  }
   if (tracked.state == State::unread || tracked.state == State::committing) return schedule(receipt, tracked);
   if (!stamp) return try_later("inspect", stamp.error());
   if (tracked.state != State::blocked) unblock(tracked);
@@ -207,6 +218,7 @@ void ClaimTracker::erase(std::uint64_t receipt) {
   unschedule(tracked);
   unblock(tracked);
   set_state(tracked, State::unread);
+  only_in_memory_.erase(receipt);
   files_.erase(receipt);
 }
 

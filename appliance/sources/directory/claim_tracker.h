@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "appliance/intake/source.h"
@@ -56,6 +57,8 @@ class ClaimTracker {
   bool take_carriage_return() { return std::exchange(saw_carriage_return_, false); }
   // Where the files were dropped that have vanished before their commit, since the previous call.
   std::vector<std::string> take_lost() { return std::exchange(lost_, {}); }
+  // Those that vanished after they were read. They are lost only if their commit never comes.
+  std::vector<std::string> only_in_memory() const;
   // Looks for such files now, for about a second at most. For a tracker that is about to be destroyed.
   void look_for_lost();
 
@@ -102,6 +105,7 @@ class ClaimTracker {
   std::optional<Reading> reading_;
   Checks checks_;  // one for each file
   std::vector<std::string> lost_;
+  std::set<std::uint64_t> only_in_memory_;
   BlockedFiles blocked_;
   std::size_t kept_ = 0, changing_ = 0;
   bool saw_carriage_return_ = false;

@@ -210,7 +210,9 @@ void DirectorySource::publish_status() {
   if (claims_) all_blocked.push_back(&claims_->blocked());
   status.alerts = BlockedFiles::alerts(all_blocked, options_.max_record_bytes);
   if (claims_) lost_.note(claims_->take_lost(), clock_.monotonic());
-  if (auto alert = lost_.alert(clock_.monotonic())) status.alerts.push_back(*std::move(alert));
+  LostFiles lost = lost_;
+  if (claims_) lost.note(claims_->only_in_memory(), clock_.monotonic());
+  if (auto alert = lost.alert(clock_.monotonic())) status.alerts.push_back(*std::move(alert));
   if (clock_.monotonic() < line_alert_until_)
     status.alerts.push_back(
         {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});

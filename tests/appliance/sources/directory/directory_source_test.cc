@@ -16,6 +16,7 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/intake.h"
 #include "appliance/sources/directory/directory_sender.h"
+#include "appliance/status/loss_alerts.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/percent_decoding.h"
 #include "forwarder/targets/file/file_factory.h"
@@ -409,14 +410,34 @@ TEST(DirectoryLoss, ClaimsRemovedWhileTheSpoolIsFull_AreNamedForADay_AndLaterFil
       << drop.alerts();
   EXPECT_TRUE(has(drop.alerts(), "drop each file again"));
   EXPECT_TRUE(drop.source->status().alerts.at(0).on_hold);
-  EXPECT_EQ(drop.source->status().pending, 0U);
+  EXPECT_FALSE(stops_intake(drop.source->status().alerts.at(0)));
 
   ASSERT_TRUE(drop.source->acknowledge(batch).ok());
   std::ofstream(directory / "c") << "3\n";
   drop.after(23h);
   EXPECT_EQ(drop.records(), (Files{{"c", "3"}}));
-  EXPECT_TRUE(has(drop.alerts(), "source_file_lost"));
+  EXPECT_TRUE(has(drop.alerts(), "removed a from") || has(drop.alerts(), "removed b from")) << drop.alerts();
   drop.after(1h);
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectoryLoss, ClaimRemovedAfterItWasRead_IsStoredWhole_AndTheAlertEnds) {
+  const TemporaryDirectory directory;
+  Drop drop(Ready::renamed);
+  drop.real_directory = directory.path();
+  drop.options.split_lines = true;
+  std::ofstream(directory / "a") << "1\n2\n3\n";
+  drop.start();
+  const std::vector<Incoming> first = *drop.source->pull(1, 0s);
+  ASSERT_EQ(first.size(), 1U);
+  remove_claims(directory);
+  drop.clock.advance(2s);
+  drop.source->pause(true);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost"));
+
+  ASSERT_TRUE(drop.source->acknowledge(first).ok());
+  drop.after(1s);
+  EXPECT_EQ(drop.records(), (Files{{"a", "2"}, {"a", "3"}}));
   EXPECT_EQ(drop.alerts(), "");
 }
 
