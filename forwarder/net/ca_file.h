@@ -5,8 +5,8 @@
 
 namespace holdfast {
 
-// `tls_ca` if it is set, else the file that SSL_CERT_FILE names, else `fallback`. Of the client libraries, only libnats
-// reads that variable itself. The portable build's launcher sets it.
+// `tls_ca` if it is set, else `fallback`. In the portable build, whose host may keep its certificates anywhere, the
+// file that the launcher names in SSL_CERT_FILE replaces `fallback`.
 std::string ca_file(const std::string& tls_ca, const char* fallback);
 
 }  // namespace holdfast

@@ -103,6 +103,7 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   to.set(CURLOPT_SSL_VERIFYPEER, 1L);
   to.set(CURLOPT_SSL_VERIFYHOST, 2L);
   if (const std::string file = ca_file(options.tls_ca, ""); !file.empty()) to.set(CURLOPT_CAINFO, file.c_str());
+  if (const std::string file = ca_file("", ""); !file.empty()) to.set(CURLOPT_PROXY_CAINFO, file.c_str());
   to.text(CURLOPT_SSLCERT, options.tls_cert);
   to.text(CURLOPT_SSLKEY, options.tls_key);
   return to.good();

@@ -13,6 +13,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "forwarder/portable.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 
@@ -98,6 +99,8 @@ Handle allocate(const DriverManager& api, SQLSMALLINT type, SQLHANDLE parent) {
 
 Result<Handle> open_environment() {
   const DriverManager* const api = driver_manager();
+  if (api == nullptr && is_portable())
+    return Error{ErrorKind::unavailable, "the portable build cannot load ODBC drivers; install the Debian package"};
   if (api == nullptr)
     return Error{ErrorKind::unavailable, "the ODBC driver manager libodbc.so.2 is not installed; install libodbc2"};
   Handle environment = allocate(*api, SQL_HANDLE_ENV, nullptr);
