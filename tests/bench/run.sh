@@ -53,7 +53,7 @@ while [ $# -gt 0 ]; do
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
     intake_mqtt) names+=("$1") ;;
-    stick_parts) names+=("$1") ;;
+    drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
