@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 
-#include "forwarder/portable.h"
+#include "spool/base/portable.h"
 
 namespace holdfast {
 

@@ -13,8 +13,8 @@
 #include <type_traits>
 #include <utility>
 
-#include "forwarder/portable.h"
 #include "spool/base/ascii.h"
+#include "spool/base/portable.h"
 #include "spool/base/text_encoding.h"
 
 namespace holdfast {

@@ -1,10 +1,10 @@
+// Detects the portable archive and the container image, whose launcher sets HOLDFAST_LAUNCHER.
 #pragma once
 
 #include <cstdlib>
 
 namespace holdfast {
 
-// Whether the launcher of the portable archive or the container image started this process.
 inline bool is_portable() { return std::getenv("HOLDFAST_LAUNCHER") != nullptr; }
 
 }  // namespace holdfast
