@@ -5,6 +5,8 @@
 
 namespace holdfast {
 
-inline bool is_portable() { return std::getenv("HOLDFAST_LAUNCHER") != nullptr; }
+inline bool is_portable() {
+  return std::getenv("HOLDFAST_LAUNCHER") != nullptr;
+}
 
 }  // namespace holdfast

@@ -37,6 +37,7 @@ struct DriverManager {
   }
   bool complete = true;
 
+// NOLINTNEXTLINE(bugprone-macro-parentheses): the argument is a name
 #define HOLDFAST_ODBC_FUNCTION(name) decltype(&::SQL##name) name = find<decltype(&::SQL##name)>("SQL" #name)
   HOLDFAST_ODBC_FUNCTION(AllocHandle);
   HOLDFAST_ODBC_FUNCTION(BindParameter);
@@ -241,7 +242,7 @@ class ManagedDriver final : public OdbcDriver {
   bool bind(const Handle& statement, SQLUSMALLINT number, OdbcParameter& parameter) {
     const bool binary = parameter.type == OdbcParameter::Type::binary;
     const bool wide = parameter.type == OdbcParameter::Type::utf16;
-    const SQLSMALLINT from = binary ? SQL_C_BINARY : wide ? SQL_C_WCHAR : SQL_C_CHAR;
+    const auto from = static_cast<SQLSMALLINT>(binary ? SQL_C_BINARY : wide ? SQL_C_WCHAR : SQL_C_CHAR);
     const SQLSMALLINT as_short = binary ? SQL_VARBINARY : SQL_VARCHAR;
     const SQLSMALLINT as_long = binary ? SQL_LONGVARBINARY : SQL_LONGVARCHAR;
     const std::size_t size = std::max<std::size_t>(1, parameter.stride / (wide ? sizeof(SQLWCHAR) : 1) - 1);
