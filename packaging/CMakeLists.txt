@@ -19,7 +19,7 @@ endforeach()
 get_property(compressed GLOBAL PROPERTY holdfast_compressed)
 add_custom_target(package_documents ALL DEPENDS ${compressed})
 
-install(FILES holdfast.toml DESTINATION /etc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES reference.toml DESTINATION share/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-gateway.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-first-boot.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
