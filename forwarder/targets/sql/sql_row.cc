@@ -107,6 +107,10 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
       return sql_text(delivery.wire_key);
     case ColumnSource::subject:
       return text_value(envelope.subject);
+    case ColumnSource::from_template: {
+      const auto text = column.text_template.render(delivery, site);
+      return text ? text_value(*text) : Value(sql_null());
+    }
     case ColumnSource::site:
       return text_value(delivery.site_or(site));
     case ColumnSource::source:

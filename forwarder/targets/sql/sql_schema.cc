@@ -35,6 +35,7 @@ std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
     case ColumnSource::priority:
       return types.smallint;
     case ColumnSource::subject:
+    case ColumnSource::from_template:
       return types.subject;
     case ColumnSource::site:
     case ColumnSource::source:
