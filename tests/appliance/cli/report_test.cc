@@ -217,7 +217,8 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
             "    somebody else and filters other subjects\n"
             "  - target hub: unrecognised failure (no_connection). It has accepted nothing\n"
             "    for 1 h 6 min, with 1,234,560 records queued, next retry in 23 s; fix the\n"
-            "    cause, and delivery resumes by itself\n"
+            "    cause, and delivery resumes by itself. `holdfast target kick hub` retries at\n"
+            "    once\n"
             "  - 1 acknowledged record lost (missing or corrupt); check the disk and run\n"
             "    `holdfast audit`\n"
             "  - target old-hub is no longer configured but has 7 records queued; restore it,\n"
@@ -575,6 +576,13 @@ TEST(Report, Lists_AreRowsThatFit) {
             "id                            accepted  priority       size  reason\n"
             "ab00000000000000  2026-09-21 14:13:20Z  flash         100 B\n"
             "            exists_otherwise by hub\n");
+  Json decrypted = quarantined_answer(aside, target_name);
+  decrypted.set("subject", "pump.\x1b");
+  decrypted.set("target_said", "no such\ncolumn");
+  answer.set("records", Json::List{decrypted});
+  const std::string with_cause = report_text("quarantine list", answer);
+  EXPECT_NE(with_cause.find("            subject: pump.\\x1b\n            target_said: no such\\"), std::string::npos)
+      << with_cause;
   // Every reason, the largest of sizes and the longest of names.
   const auto long_name = [](TargetNumber) { return std::string(64, 't'); };
   aside.size = (1024ull << 30) - 1;
