@@ -1,6 +1,7 @@
 #include "appliance/cli/verbs.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -22,6 +23,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/gateway/gateway_check.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
@@ -110,14 +112,34 @@ Result<bool> confirm_deletion(Respondent& respondent, const std::string& command
                                              command == "spool discard" ? "queue" : "quarantine"));
 }
 
-Result<Json> carry_out(Respondent& respondent, const std::string& command, const Json& arguments) {
+// Asking the service instead would log a denied command for each list by a member of its group.
+bool may_decrypt(const Respondent& respondent, const Config& config) {
+  struct stat facts {};
+  if (!respondent.is_running()) return true;
+  return ::stat(config.control.socket.c_str(), &facts) == 0 && may(Right::change, ::geteuid(), facts.st_uid);
+}
+
+// `search` is `list` with subjects.
+Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
+                          const Json& arguments) {
+  const std::string search = command.substr(0, command.find(' ')) + " search";
+  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
+  if (std::ranges::any_of(arguments["filter"].list(), is_subject))
+    return ask_with_progress(respondent, "Searching", search, arguments);
+  if (!may_decrypt(respondent, config)) return respondent.ask(command, arguments);
+  Result<Json> answer = respondent.ask(search, arguments);
+  if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
+  return respondent.ask(command, arguments);  // a service of an earlier release
+}
+
+Result<Json> carry_out(Respondent& respondent, const Config& config, const std::string& command,
+                       const Json& arguments) {
   if (command == "audit") return ask_with_progress(respondent, "Auditing", command, arguments);
   if (command == "quarantine requeue") return ask_with_progress(respondent, "Requeuing", command, arguments);
   if (command == "spool discard" || command == "quarantine drop")
     return ask_with_progress(respondent, arguments["dry_run"].flag() ? "Counting" : "Deleting", command, arguments);
-  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
-  if (command.ends_with(" list") && std::ranges::any_of(arguments["filter"].list(), is_subject))
-    return ask_with_progress(respondent, "Searching", command.substr(0, command.find(' ')) + " search", arguments);
+  if (command == "spool list" || command == "quarantine list")
+    return ask_for_list(respondent, config, command, arguments);
   return respondent.ask(command, arguments);
 }
 
@@ -220,7 +242,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
       if (!*agreed) return fail({ErrorKind::invalid, "cancelled; nothing was deleted"}, kExitFailed);
     }
     const bool running = respondent.is_running();
-    const auto answer = carry_out(respondent, command, confirmed);
+    const auto answer = carry_out(respondent, config, command, confirmed);
     if (answer.ok() && !running) note_offline(command, arguments, *answer);
     if (answer.ok() && command.ends_with(" show")) {
       const auto fits = check_standard_output(respondent, config, json_text(*answer).size());
