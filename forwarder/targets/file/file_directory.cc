@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "forwarder/code.h"
+#include "forwarder/targets/file/file_permissions.h"
 #include "spool/fs/transient_path.h"
 
 namespace holdfast {
@@ -29,6 +30,8 @@ std::optional<Outcome> outcome_of_disk(const Error& error) {
       return hold_target("directory_missing");
     case ErrorKind::invalid:
       if (has_code(error, "directory_transient")) return hold_target("directory_transient");
+      if (const char* code = permissions_code(error))
+        return with_detail(hold_target(code), std::string(detail_of(error)));
       return hold_target("directory_refused");
     default:
       return std::nullopt;
@@ -56,7 +59,14 @@ Result<void> contact_directory(const OpenDirectory& open) {
 }
 
 void check_file_system(FileSystem& directory, RetentionCheck& retention) {
-  (void)retention.verify("", system_clock(), [&] { return findings_of(directory.space()); });
+  (void)retention.verify("", system_clock(), [&] {
+    std::vector<RetentionFinding> findings = findings_of(directory.space());
+    if (has_hidden_group(directory))
+      findings.push_back({Risk::note, "file_group",
+                          "files inherit the directory's group, which PrivateUsers hides from the service; `ls -ld` "
+                          "shows whether it is the configured one"});
+    return findings;
+  });
 }
 
 }  // namespace holdfast

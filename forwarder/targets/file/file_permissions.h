@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 
+#include "forwarder/settings/config_finding.h"
 #include "forwarder/targets/file/file_target.h"
 
 namespace holdfast {
@@ -27,5 +28,16 @@ struct FilePermissions {
 // creating something in it fails as `invalid`, with the code `group_refused` or `mode_refused`, if these cannot be
 // applied.
 OpenDirectory directory_at(std::string path, FilePermissions permissions, std::string writer);
+
+// One of those two codes, or null for any other error.
+const char* permissions_code(const Error& error);
+
+// Whether the directory passes on a group that this process cannot compare with the configured one, because its user
+// namespace (PrivateUsers=) maps neither. Files then get the directory's group.
+bool has_hidden_group(const FileSystem& directory);
+
+// Warns if the directory, as it is, would keep files from getting their group or readers from reaching them.
+void check_permissions(const std::string& path, const FilePermissions& permissions, const FileTargetOptions& options,
+                       const KeyLines& lines, Findings& findings);
 
 }  // namespace holdfast
