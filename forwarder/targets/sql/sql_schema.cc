@@ -15,6 +15,7 @@ namespace {
 
 std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
   if (!column.type.empty()) return column.type;
+  if (column.time_unit) return types.timestamp;
   switch (column.source) {
     case ColumnSource::payload:
       return types.bytes;
