@@ -18,10 +18,8 @@
 #include "appliance/cli/terminal.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/config_file.h"
-#include "appliance/config/packaged_unit.h"
-#include "appliance/config/surroundings.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
-#include "appliance/gateway/gateway_check.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/error_code.h"
 
@@ -30,10 +28,6 @@ namespace {
 
 // The bad records that one answer of `spool verify --json` lists; the rest are counted.
 constexpr std::size_t kMostBad = 10'000;
-
-Json finding_fields(const Finding& finding) {
-  return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
-}
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
   put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
@@ -163,44 +157,6 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
 }
 
 }  // namespace
-
-int check(const CommonOptions& options) {
-  std::optional<GatewayConfig> gateway;
-  LoadedConfig loaded = load_any_config(options.config, gateway);
-  std::size_t devices = 0;
-  if (loaded.ok()) {
-    Findings around;
-    if (!guard_secrets()) return kExitTemporary;
-    if (gateway) {
-      devices = check_gateway_environment(*gateway, around);
-    } else {
-      check_surroundings(loaded.config, around);
-    }
-    check_against_packaged_unit(options.config, around);
-    loaded.errors = around.errors();
-    for (Finding& finding : around.warnings()) loaded.warnings.push_back(std::move(finding));
-  }
-  if (options.json) {
-    Json answer;
-    answer.set("good", loaded.ok());
-    answer.set("errors", json_list(loaded.errors, finding_fields));
-    answer.set("warnings", json_list(loaded.warnings, finding_fields));
-    put(pretty_json_text(answer) + '\n');
-    return loaded.ok() ? kExitGood : kExitUsage;
-  }
-  tell_errors(options.config, loaded);
-  for (const Finding& finding : loaded.warnings) say(finding_text(options.config, finding) + " (warning)");
-  if (!loaded.ok()) return kExitUsage;
-  if (gateway) {
-    put(fmt::format("{}: valid gateway; devices {}, targets {}, routes {}\n", options.config, devices,
-                    gateway->targets.size(), gateway->routes.size()));
-    return kExitGood;
-  }
-  put(fmt::format("{}: valid; sources {}, targets {}, routes {}{}\n", options.config, loaded.config.sources.size(),
-                  loaded.config.targets.size(), loaded.config.routes.size(),
-                  loaded.config.uplinks.empty() ? "" : fmt::format(", uplinks {}", loaded.config.uplinks.size())));
-  return kExitGood;
-}
 
 int target_schema(const CommonOptions& options, const std::string& name) {
   std::optional<GatewayConfig> gateway;
