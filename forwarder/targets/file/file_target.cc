@@ -444,8 +444,9 @@ Result<void> fail_window(const char* verb, const Error& error, std::size_t recor
 
 OpenDirectory directory_at(std::string path) {
   return [path = std::move(path)]() -> Result<std::unique_ptr<FileSystem>> {
-    if (::access(path.c_str(), W_OK) != 0 && errno == EROFS)
-      return Error{ErrorKind::invalid, "cannot write to " + path + ": read-only file system"};
+    if (const int cause = ::access(path.c_str(), W_OK) == 0 ? 0 : errno; cause == EROFS || cause == EACCES)
+      return Error{ErrorKind::invalid,
+                   "cannot write to " + path + (cause == EROFS ? ": read-only file system" : ": Permission denied")};
     HOLDFAST_TRY(refuse_transient(path));
     return open_posix_file_system(path);
   };
