@@ -76,7 +76,7 @@ is_selected() { [[ " ${names[*]} " == *" $1 "* || $((${#names[@]} + ${#quick[@]}
 if is_selected wire_bytes && unpacked=$(unpack_from_debian trixie nats-server); then
   export HOLDFAST_LEAF_NATS_SERVER=$unpacked/usr/sbin/nats-server
 fi
-if is_selected coherence && unpacked=$(install_coherence); then
+if is_selected coherence && unpacked=$(install_from_maven coherence); then
   export HOLDFAST_COHERENCE=$unpacked
 fi
 exec build/release/tests/bench/holdfast_bench "${quick[@]}" "$directory" "${names[@]}"

@@ -92,10 +92,17 @@ Aftermath roll_back_store(Stage& stage) {
   stage.edge.start();
   stage.tell_new_events(kLost);
   stage.soon_at_rest();
-  stage.soon("the consumer is saved", [&] { return saved_ack_floor(stage.edge, kEdge, kConsumer) == kMany + kLost; });
+  // The server rewrites the consumer's file in place, even while it shuts down, and can leave it empty. So it is killed
+  // at a moment when the file is complete.
+  stage.soon("the consumer is saved", [&] {
+    stage.edge.freeze();
+    if (saved_ack_floor(stage.edge, kEdge, kConsumer) == kMany + kLost) return true;
+    stage.edge.thaw();
+    return false;
+  });
 
   stage.box.freeze();  // so that the new ones are there before it looks
-  stage.edge.stop();
+  stage.edge.kill();
   fs::remove_all(messages);
   fs::copy(copy, messages, fs::copy_options::recursive);
   stage.edge.start();

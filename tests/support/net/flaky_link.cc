@@ -31,14 +31,16 @@ struct FlakyConnection {
   int client = -1, server = -1;
   bool is_over = false;
 
-  // Returns the number of bytes that it has passed on.
-  std::size_t carry(int from, int to, std::size_t most) {
+  // Returns the number of bytes that it has passed on. They are added to `total` before the receiver can react to them.
+  std::size_t carry(int from, int to, std::size_t most, std::atomic<std::uint64_t>& total) {
     if (is_over || most == 0) return 0;
     std::array<char, kFlakyChunk> buffer{};
     const ssize_t got = ::recv(from, buffer.data(), std::min(most, buffer.size()), MSG_DONTWAIT);
     if (got < 0 && errno == EAGAIN) return 0;
-    is_over = got <= 0 || ::send(to, buffer.data(), static_cast<std::size_t>(got), MSG_NOSIGNAL) != got;
-    return got > 0 ? static_cast<std::size_t>(got) : 0;
+    const std::size_t size = got > 0 ? static_cast<std::size_t>(got) : 0;
+    total += size;
+    is_over = got <= 0 || ::send(to, buffer.data(), size, MSG_NOSIGNAL) != got;
+    return size;
   }
   void close() const {
     ::close(client);
@@ -98,8 +100,9 @@ void FlakyLink::run(const std::stop_token& stop) {
     if (!connections.empty()) std::rotate(connections.begin(), connections.begin() + 1, connections.end());
     for (FlakyConnection& connection : connections) {
       const std::uint64_t most = std::min(until_cut, rate == 0 ? kFlakyChunk : static_cast<std::uint64_t>(credit));
-      const std::size_t up = connection.carry(connection.client, connection.server, static_cast<std::size_t>(most));
-      bytes_ += up + connection.carry(connection.server, connection.client, kFlakyChunk);
+      const std::size_t up =
+          connection.carry(connection.client, connection.server, static_cast<std::size_t>(most), bytes_);
+      connection.carry(connection.server, connection.client, kFlakyChunk, bytes_);
       credit = std::max(credit - static_cast<double>(up), 0.0);
       until_cut -= up;
     }
