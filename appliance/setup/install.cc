@@ -224,7 +224,8 @@ class ServiceInstaller {
     }
     const fs::path config = staged_files_ / plan_.config_name();
     HOLDFAST_TRY(created_.add_file(config, plan_.config_text, 0600));
-    return set_access_of(config, 0, group_, plan_.config_mode);
+    HOLDFAST_TRY(set_access_of(config, 0, group_, plan_.config_mode));
+    return verify_service_paths(plan_, config);
   }
 
   Result<void> hand_over_directories() {

@@ -12,6 +12,7 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/key_file.h"
+#include "appliance/config/packaged_unit.h"
 #include "appliance/gateway/gateway_socket.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/setup/config_lines.h"
@@ -56,16 +57,16 @@ Result<fs::path> find_trial_file(const std::string& typed) {
                                    : " has no holdfast.toml or gateway.toml; create one with `holdfast init`")};
 }
 
-struct Trial {
+struct LoadedTrial {
   ConfigText file;
   Config config;  // of a gateway, with its state directory in `appliance`
   bool is_gateway = false;
 };
 
-Result<Trial> read_trial(const std::string& path) {
+Result<LoadedTrial> read_trial(const std::string& path) {
   auto file = read_config_text(path);
   if (!file) return Error{ErrorKind::invalid, path + ": " + file.error().text};
-  Trial trial;
+  LoadedTrial trial;
   trial.file = *std::move(file);
   trial.is_gateway = is_gateway_config(path);
   std::vector<Finding> errors;
@@ -83,40 +84,6 @@ Result<Trial> read_trial(const std::string& path) {
   return Error{ErrorKind::invalid, finding_text(path, errors.front())};
 }
 
-// parse_config() collects the paths for itself, so the tables are read again here.
-void read_device_paths(ConfigTable& top, const Config& config) {
-  const auto read_paths = [&](const char* section, std::initializer_list<const char*> keys) {
-    top.section(section, false, [&](ConfigTable& in) {
-      std::string ignored;
-      for (const char* key : keys) in.text(key, ignored, path_rule);
-    });
-  };
-  read_paths("appliance", {"state_dir", "site_file"});
-  read_paths("spool", {"key_file"});
-  read_paths("control", {"socket"});
-  std::size_t next = 0;
-  top.each("source", [&](ConfigTable& in) {
-    SourceTraits ignored;
-    if (next < config.sources.size()) (void)config.sources[next++].type->parse(in, ignored);
-  });
-  top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });
-}
-
-// `text` is the trial's configuration, or an edited copy.
-std::vector<ConfiguredPath> paths_named_in(const std::string& text, const std::string& directory, const Trial& trial) {
-  ConfiguredPaths collected;
-  if (trial.is_gateway) {
-    (void)parse_gateway_config(text, directory, {});
-  } else {
-    Findings ignored;
-    const auto read = [&](ConfigTable& top) { read_device_paths(top, trial.config); };
-    (void)ConfigTable::parse(text, ignored, read, directory);
-  }
-  std::vector<ConfiguredPath> paths = collected.all();
-  std::erase_if(paths, [](const ConfiguredPath& named) { return !named.certain; });
-  return paths;
-}
-
 Result<void> check_trial_key(const std::string& path, const Config& config) {
   struct stat facts {};
   const auto key = read_key({path, ""}, ::stat(path.c_str(), &facts) == 0 ? facts.st_uid : 0);
@@ -131,17 +98,16 @@ Result<void> check_trial_key(const std::string& path, const Config& config) {
 // Decides where each path of the trial goes, and edits the configuration accordingly.
 class TrialConverter {
  public:
-  TrialConverter(const Trial& trial, ServicePlan& plan)
+  TrialConverter(const LoadedTrial& trial, ServicePlan& plan)
       : trial_(trial), plan_(plan), lines_(trial.file.text, trial.file.directory) {}
 
-  Result<void> run() {
+  Result<void> run(const std::vector<ConfiguredPath>& paths) {
     HOLDFAST_TRY(plan_state());
     if (const std::string& credential = trial_.config.key.credential; !credential.empty())
       HOLDFAST_TRY(take_spool_key(resolve_path(credential, trial_.file.directory), "credential"));
-    for (const ConfiguredPath& named : paths_named_in(trial_.file.text, trial_.file.directory, trial_))
-      HOLDFAST_TRY(convert(named));
+    for (const ConfiguredPath& named : paths) HOLDFAST_TRY(convert(named));
     plan_.config_text = lines_.text();
-    return verify_edits();
+    return {};
   }
 
  private:
@@ -182,8 +148,7 @@ class TrialConverter {
 
   Result<void> point_to(const ConfiguredPath& named, const std::string& value) {
     lines_.replace_path(named, value);
-    expected_.push_back(named);
-    expected_.back().path = resolve_path(value, kServiceConfigDirectory);
+    plan_.paths.push_back({named.key, named.line, value, true});
     return {};
   }
 
@@ -247,21 +212,9 @@ class TrialConverter {
     return {};
   }
 
-  Result<void> verify_edits() const {
-    const std::vector<ConfiguredPath> found = paths_named_in(plan_.config_text, kServiceConfigDirectory, trial_);
-    for (std::size_t index = 0; index < std::max(found.size(), expected_.size()); ++index) {
-      const bool in_both = index < found.size() && index < expected_.size();
-      if (in_both && found[index].key == expected_[index].key && found[index].path == expected_[index].path) continue;
-      return refusal(index < expected_.size() ? expected_[index] : found[index],
-                     "cannot be rewritten; write it on one line, without variables or escapes");
-    }
-    return {};
-  }
-
-  const Trial& trial_;
+  const LoadedTrial& trial_;
   ServicePlan& plan_;
   ConfigLines lines_;
-  std::vector<ConfiguredPath> expected_;  // what the edited text must name
 };
 
 }  // namespace
@@ -294,8 +247,23 @@ Result<ServicePlan> plan_service(const std::string& trial) {
   plan.unit_state = "/var/lib/" + plan.unit();
   if (struct stat facts{}; ::stat(readable.c_str(), &facts) == 0 && (facts.st_mode & S_IROTH) == 0)
     plan.config_mode = 0640;
-  HOLDFAST_TRY(TrialConverter(*loaded, plan).run());
+  HOLDFAST_TRY(TrialConverter(*loaded, plan).run(configured_paths(readable)));
   return plan;
+}
+
+Result<void> verify_service_paths(const ServicePlan& plan, const std::filesystem::path& file) {
+  std::error_code ignored;
+  const std::string directory = fs::canonical(file.parent_path(), ignored).string();
+  const std::vector<ConfiguredPath> found = configured_paths(file.string());
+  const auto agree = [&](const ConfiguredPath& planned, const ConfiguredPath& read) {
+    return planned.key == read.key && resolve_path(planned.path, directory) == read.path;
+  };
+  const auto first = std::ranges::mismatch(plan.paths, found, agree);
+  if (first.in1 == plan.paths.end() && first.in2 == found.end()) return {};
+  const ConfiguredPath& wrong = first.in1 != plan.paths.end() ? *first.in1 : *first.in2;
+  const Finding finding{wrong.line, wrong.key,
+                        "cannot be rewritten; write it on one line, without variables or escapes"};
+  return Error{ErrorKind::invalid, finding_text(plan.trial_file.string(), finding)};
 }
 
 }  // namespace holdfast

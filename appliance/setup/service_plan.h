@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/settings/config_paths.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -35,7 +36,8 @@ struct ServicePlan {
   std::filesystem::path unit_state;  // the state directory that the unit provides
   bool moves_state = false;
 
-  std::string config_text;  // line for line the trial's
+  std::string config_text;            // line for line the trial's
+  std::vector<ConfiguredPath> paths;  // that the text must name; they may be relative
   mode_t config_mode = 0644;
   std::vector<ServiceFile> files;
   std::vector<std::filesystem::path> own_directories;  // missing or empty; the service's user will own them
@@ -48,5 +50,8 @@ struct ServicePlan {
 // `trial` is the directory or its configuration file. Errors: `invalid` if the trial cannot become a service, `exists`
 // if it has become one already. Needs root, a process without other threads, and init_crypto().
 Result<ServicePlan> plan_service(const std::string& trial);
+
+// `file` holds `config_text`. `invalid` if an edit has missed a path, so that the service would use the trial's.
+Result<void> verify_service_paths(const ServicePlan& plan, const std::filesystem::path& file);
 
 }  // namespace holdfast

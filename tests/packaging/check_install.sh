@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # `holdfast install` keeps records, keys and edits, and changes nothing when it refuses.
 #     check_install.sh PROGRAM        77 = skipped
+# shellcheck disable=SC2033  # after sudo, holdfast is the program and not the function
 set -euo pipefail
 # shellcheck source=tests/packaging/private_machine.sh
 . "$(dirname "$0")/private_machine.sh"
@@ -68,6 +69,12 @@ refused 2 "could not use this configuration" box WINDOW=64
 # shellcheck disable=SC2016
 edited 's,^token_file.*,token_file = "${PLACE}/devices.token",'
 refused 2 "source.token_file: cannot be rewritten" box "PLACE=$PWD/box"
+install -m 600 box/devices.token /etc/private.token
+edited 's,^token_file.*,token_file = "/etc/private.token",'
+refused 2 "the user holdfast cannot read /etc/private.token" box
+install -d -o holdfast /var/lib/other
+edited 's,^directory.*,directory = "/var/lib/other",'
+refused 2 ReadWritePaths box
 mkdir /srv/taken && touch /srv/taken/file
 edited 's,^directory.*,directory = "/srv/taken",'
 refused 2 "the user holdfast cannot" box

@@ -43,6 +43,7 @@ mount -t overlay -o "lowerdir=/etc,upperdir=$scratch/etc,workdir=$scratch/etc.wo
   skip "/etc cannot be overlaid"
 systemd-sysusers /run/test/sysusers.conf >/dev/null 2>&1
 mkdir -p /etc/holdfast
+install -D -m 644 -t /etc/systemd/system /run/test/*.service  # for `holdfast check`
 PATH=/run/test/bin:$PATH
 
 # machine NAME: switches to that machine's disk and to its user's home. Running services keep their own.
