@@ -40,6 +40,7 @@ constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
     {"source_not_connected", "a source is not connected"},
     {"source_on_hold", "a source is blocked"},
     {"source_requests_refused", "it refuses a producer's requests"},
+    {"source_state_unsaved", "a source cannot save its state"},
     {"spool_nearly_full", "its spool is nearly full"},
     {"target_at_risk", "a target may lose records"},
     {"target_gone", "records wait for a target that was removed"},
