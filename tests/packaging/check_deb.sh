@@ -139,10 +139,11 @@ completion_works() {
   echo "bash and zsh complete commands"
 }
 
-# The scripts respect DPKG_ROOT, so the whole life of the package can pass in a directory. Without input, a question is an error.
+# The scripts respect DPKG_ROOT, so the whole life of the package can pass in a directory.
+# Without input, a question is an error, even if this machine's dpkg.cfg has an answer.
 try_dpkg() {
-  "${root[@]}" env LC_ALL=C dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends,architecture "$@" \
-    </dev/null >>"$scratch/dpkg.log" 2>&1
+  "${root[@]}" env LC_ALL=C dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends,architecture \
+    --refuse-confold,confnew,confdef "$@" </dev/null >>"$scratch/dpkg.log" 2>&1
 }
 as_dpkg() { try_dpkg "$@" || fail "dpkg $*: $(cat "$scratch/dpkg.log")"; }
 

@@ -23,9 +23,9 @@ recorded() { "$@" </dev/null >$output 2>&1; }
 fails() { ! recorded "$@"; }
 said() { grep -qF -- "$1" $output; }
 logged() { journalctl -t holdfast -p err -o cat | grep -qF -- "$1"; }
-# Without a terminal or --force-conf options, a question is an error. The libraries are not in dpkg's database here.
+# Without input or a default answer, a question is an error. The libraries are not in dpkg's database here.
 install_package() {
-  recorded dpkg --force-depends --install "/root/$1.deb" &&
+  recorded dpkg --force-depends --refuse-confold,confnew,confdef --install "/root/$1.deb" &&
     [ "$(dpkg-query -W -f '${Status}' holdfast)" = "install ok installed" ]
 }
 pid_of() { systemctl show --value -p MainPID "$1"; }
@@ -36,7 +36,7 @@ kept() { [ "$(pid_of "$1")" = "$2" ] && systemctl is-active --quiet "$1" && ! ru
 refused() { fails $checked_restart "$1" && said "$3" && kept "$1" "$2"; }
 remember_files() { sha256sum /etc/holdfast/* >/root/sums; }
 files_are_unchanged() { sha256sum /etc/holdfast/* | cmp -s - /root/sums; }
-send() { sent=$((sent + 1)) && echo "reading $sent" | recorded holdfast send pump.7 --id "$sent"; }
+send() { sent=$((sent + 1)) && echo "reading $sent" | holdfast send pump.7 --id "$sent" >$output 2>&1; }
 arrived() { grep -rqxF --exclude='.*' "reading $sent" /srv/hub; }
 delivers() { eventually send && eventually arrived; }
 nothing_is_left() {
@@ -105,7 +105,7 @@ upgrade_from_second_release_with_invalid_files() {
   holds "the control socket has survived the checks" recorded holdfast audit
 }
 
-# Each of these would pass a plain check of the file by root.
+# In each case the file is valid, but the service could not work with it.
 check_sees_what_the_service_sees() {
   mv /etc/holdfast/spool.key /root/spool.key
   holds "a missing credential keeps the device" refused holdfast "$device" "is missing or not a key"
@@ -118,6 +118,9 @@ check_sees_what_the_service_sees() {
   sed -i 's,/srv/hub,/var/tmp,' $gateway_config
   holds "a target in the private /var/tmp keeps the gateway" refused holdfast-gateway "$gateway" "(PrivateTmp)"
   sed -i 's,/var/tmp,/srv/hub,' $gateway_config
+  chmod 0600 /etc/holdfast/office.key
+  holds "so does a key that only root can read" refused holdfast-gateway "$gateway" gateway.key_files
+  chmod 0640 /etc/holdfast/office.key
 }
 
 drop_ins_are_followed() {
