@@ -5,6 +5,7 @@
 #include <system_error>
 
 #include "forwarder/code.h"
+#include "forwarder/lane_finding.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/sql_inspection.h"
@@ -465,7 +466,10 @@ Result<std::optional<Outcome>> SqlTarget::check_tables() {
   for (const SqlTable& table : options_.tables) {
     const auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
     if (!inspection.ok()) return inspection.error();
-    if (inspection->hold) return inspection->hold;
+    if (const std::optional<Outcome>& hold = inspection->hold) {
+      if (hold->kind == OutcomeKind::hold_target || is_lane_finding(hold->state)) return hold;
+      continue;  // a lock timeout, for example, which must not count as a failure of the whole target
+    }
     const auto missing = missing_privilege(dialect_, *connection_, delivery_needs(table));
     if (!missing.ok()) return missing.error();
     if (!missing->empty()) return std::optional(explained(hold_lane("no_privilege"), "the user lacks " + *missing));
