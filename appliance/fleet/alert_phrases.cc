@@ -48,6 +48,7 @@ constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
     {"target_hung", "a target hangs"},
     {"target_left_behind", "an optional target has missed records"},
     {"target_not_reached", "a target has not been reached"},
+    {"target_not_ready", "a target lacks a usable table or stream"},
     {"target_on_hold", "delivery to a target fails"},
     {"target_rejects_all", "a target rejects all records"},
     {"unsafe_file_system", "its file system can lose records"},

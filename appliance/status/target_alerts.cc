@@ -9,6 +9,7 @@
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/former_site.h"
+#include "forwarder/lane_finding.h"
 #include "forwarder/partly_delivered.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
@@ -284,6 +285,11 @@ class TargetAlerts {
     const std::string_view code = target_.contact_code;
     if (code.empty())
       return add("target_not_reached", name_ + " has not been contacted yet", "wait a moment", Health::waiting, false);
+    if (is_lane_finding(code))
+      return add("target_not_ready",
+                 cause_and_subject(code) + " is reachable, but may hold the records that this affects",
+                 fmt::format("after a repair, `holdfast target kick {}` checks again", target_.target),
+                 Health::attention, false);
     add("target_not_reached", cause_and_subject(code) + " has not been reached since holdfast started",
         general_action(severity_of(code)), severity_of(code), !queue_.optional);
   }
@@ -320,7 +326,8 @@ void add_target_alerts(const ApplianceStatus& status, const TargetView& target, 
 
 bool stops_delivery(const Alert& alert) {
   constexpr std::string_view kDeliveryAlerts[] = {"target_on_hold",     "lane_on_hold",          "target_not_reached",
-                                                  "target_rejects_all", "record_exceeds_budget", "budget_wasted"};
+                                                  "target_rejects_all", "record_exceeds_budget", "budget_wasted",
+                                                  "target_not_ready"};
   return std::ranges::count(kDeliveryAlerts, alert.code) > 0;
 }
 

@@ -85,7 +85,7 @@ Result<std::string> NatsUpstream::why_no_stream() {
   std::string why;
   if (response->not_found) {
     why = options_.to.bucket ? "bucket " + options_.to.bucket->name : "stream " + named_;
-    why += " does not exist; create it";
+    why += " does not exist in this account; create it, unless the account imports its subjects";
   } else if (response->json.empty()) {
     if (response->transient || response->denied || !domain.empty()) return why;
   } else {
@@ -93,7 +93,7 @@ Result<std::string> NatsUpstream::why_no_stream() {
     const auto reply = parse_stream_names(response->json);
     const auto* names = std::get_if<std::vector<std::string>>(&reply);
     if (names == nullptr || !names->empty()) return why;
-    why = "the server has no stream for this user; create one for the records' subjects";
+    why = "the server has no stream for this user; create one for the records' subjects, unless they are imported";
   }
   if (!domain.empty()) return why;
 

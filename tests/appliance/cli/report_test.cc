@@ -763,6 +763,28 @@ TEST(UplinkReport, TargetWithUplinks_RaisesAnAlertOnlyIfItFailsWhileItMaySend) {
   EXPECT_EQ(alert_codes(status), "target_on_hold ");
 }
 
+TEST(FirstContactReport, MissingTableOrStream_IsAWarningThatNamesIt_UnlikeAFailedConnection) {
+  ApplianceStatus status = good_status();
+  ForwarderStatus& target = status.targets[0].status;
+  target.state = ForwarderState::idle;
+  target.reached = false;
+  target.detail = "readings is missing";
+  for (const char* code : {"no_table", "no_privilege", "no_column", "no_stream"}) {
+    target.contact_code = code;
+    EXPECT_EQ(alert_codes(status), "target_not_ready ");
+    const Json answer = status_answer(status);
+    EXPECT_FALSE(answer["on_hold"].flag());
+    const std::string text = report_text("status", answer);
+    EXPECT_NE(text.find("NEEDS ATTENTION"), std::string::npos) << text;
+    const std::string problem = answer["attention"].list().at(0)["problem"].text();
+    EXPECT_NE(problem.find("readings is missing"), std::string::npos) << problem;
+    EXPECT_EQ(problem.find("not been reached"), std::string::npos) << problem;
+  }
+  target.contact_code = "credentials_refused";
+  EXPECT_EQ(alert_codes(status), "target_not_reached ");
+  EXPECT_TRUE(status_answer(status)["on_hold"].flag());
+}
+
 TEST(UplinkReport, Faults_AreAlerts) {
   ApplianceStatus status = closed_uplink_status();
   status.targets[0].status.link.record_exceeds_budget = status.uplinks[0].needs_clock = true;
