@@ -13,7 +13,8 @@ namespace holdfast {
 // The reason string of a listener's PUBACK for a record of its own device that came by another way, such as a gateway.
 inline constexpr std::string_view kMqttOwnOutputReason = "holdfast: own output";
 
-// Exists while a target connects.
+// Exists from the moment a target's link is open until its CONNACK. No earlier: on a dead uplink, DNS, TCP and TLS take
+// seconds at each attempt, and a sensor with the same id would be refused during the outage.
 class ConnectingMqttTarget {
  public:
   explicit ConnectingMqttTarget(std::string client_id);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -281,11 +282,11 @@ Result<void> MqttTarget::ensure_connected() {
 }
 
 Result<void> MqttTarget::connect() {
-  ConnectingMqttTarget connecting(options_.client.client_id);
-  const Result<MqttConnack> connack = connection_.connect();
+  std::optional<ConnectingMqttTarget> connecting;
+  const Result<MqttConnack> connack = connection_.connect({}, [&] { connecting.emplace(options_.client.client_id); });
   if (!connack.ok()) {
     HOLDFAST_TRY(take_interruption());
-    if (connecting.was_recognised() && has_code(connack.error(), kMqttClientIdRefused.code))
+    if (connecting && connecting->was_recognised() && has_code(connack.error(), kMqttClientIdRefused.code))
       return coded_error(ErrorKind::unavailable, kMqttLoopsBack.code, kMqttLoopsBack.text);
     return connack.error();
   }

@@ -23,6 +23,7 @@
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/mqtt_socket.h"
+#include "tests/support/net/odd_peer.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
@@ -373,6 +374,23 @@ TEST_F(MqttListenerTest, ClientWithTheIdOfATargetThatGoesElsewhere_IsAccepted) {
   MqttTarget target(options);
   ASSERT_TRUE(target.probe().ok());
   EXPECT_EQ(MqttSocket(port_).log_in({.client_id = "shared"}).reason, MqttReason::success);
+}
+
+TEST_F(MqttListenerTest, ClientWithTheIdOfATargetThatCannotOpenItsLink_IsAccepted) {
+  run();
+  const OddPeer silent("");  // never answers the TLS handshake
+  const std::string url = silent.url();
+  MqttTargetOptions options;
+  options.client.url = {true, "127.0.0.1", static_cast<std::uint16_t>(std::stoi(url.substr(url.rfind(':') + 1)))};
+  options.client.client_id = "shared";
+  options.client.connect_timeout = kLongWait;
+  MqttTarget target(options);
+  auto probed = std::async(std::launch::async, [&] { return target.probe().ok(); });
+  EXPECT_TRUE(eventually([&] { return silent.accepted() > 0; }));
+  EXPECT_EQ(MqttSocket(port_).log_in({.client_id = "shared"}).reason, MqttReason::success);
+  EXPECT_EQ(probed.wait_for(0s), std::future_status::timeout);
+  target.interrupt();
+  EXPECT_FALSE(probed.get());
 }
 
 TEST_F(MqttListenerTest, OwnOutputFromAGateway_IsNotAcknowledged_SoItsTargetKeepsItAndNamesTheLoop) {
