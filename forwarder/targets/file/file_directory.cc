@@ -1,6 +1,10 @@
 #include "forwarder/targets/file/file_directory.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
 
 #include "forwarder/code.h"
 #include "forwarder/targets/file/file_permissions.h"
@@ -56,6 +60,16 @@ Result<void> contact_directory(const OpenDirectory& open) {
   const auto outcome = outcome_of_disk(directory.error());
   return coded_error(ErrorKind::unavailable, outcome ? outcome->state : "",
                      disk_failed("open", directory.error()).text);
+}
+
+int write_access_error(const std::string& path) {
+  return ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0 ? 0 : errno;
+}
+
+Result<void> check_write_permission(const std::string& path) {
+  if (write_access_error(path) != EACCES) return {};
+  return coded_error(ErrorKind::unavailable, "directory_refused",
+                     "cannot write to the target's directory: Permission denied");
 }
 
 void check_file_system(FileSystem& directory, RetentionCheck& retention) {

@@ -5,6 +5,7 @@
 #include "forwarder/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_readback.h"
 #include "spool/fs/transient_path.h"
 
@@ -112,8 +113,8 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::unique_ptr<Target> FileTargetFactory::create() const {
   OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
-  if (archive_) return std::make_unique<ArchiveTarget>(std::move(open), *archive_);
-  return std::make_unique<FileTarget>(std::move(open), options_);
+  if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
+  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
 }
 
 CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subject*/) const {

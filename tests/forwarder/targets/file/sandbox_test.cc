@@ -1,6 +1,8 @@
 // The file target in the sandbox of the packaged units: openat2 and chown are refused, the umask is 077, other groups
 // are hidden, and some directories do not outlive a stop.
+#include <fcntl.h>
 #include <gtest/gtest.h>
+#include <linux/capability.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <sched.h>
@@ -21,6 +23,7 @@
 
 #include "forwarder/targets/file/archive_segment.h"
 #include "forwarder/targets/file/archive_target.h"
+#include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_permissions.h"
 #include "forwarder/targets/file/file_target.h"
 #include "spool/base/error_code.h"
@@ -288,6 +291,40 @@ TEST_F(FilePermissionsInSandbox, WithPrivateUsers_AHiddenGroupIsInherited_AndNot
     EXPECT_EQ(status, 0);
     expect_all(out, 0640, 0750, group_);
   }
+}
+
+// As AmbientCapabilities=CAP_DAC_OVERRIDE does.
+bool override_file_permissions() {
+  __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
+  std::array<__user_cap_data_struct, 2> sets{};
+  sets[0].effective = sets[0].permitted = 1U << CAP_DAC_OVERRIDE;
+  return ::syscall(SYS_capset, &header, sets.data()) == 0;
+}
+
+TEST_F(FilePermissionsInSandbox, DirectoryOfAnotherUser_FailsTheContact_UnlessACapabilityAllowsWriting) {
+  if (::geteuid() != 0) GTEST_SKIP() << "needs a second user";
+  constexpr int kNoCapability = 77;
+  constexpr uid_t kNobody = 65534;
+  const TemporaryDirectory out;
+  ASSERT_EQ(::chmod(out.path().c_str(), 0755), 0);
+  const pid_t child = ::fork();
+  ASSERT_GE(child, 0);
+  if (child == 0) {
+    if (::prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0) != 0 || ::setresuid(kNobody, kNobody, kNobody) != 0)
+      ::_exit(kNoCapability);
+    WithWriteCheck<FileTarget> target(out.path(), directory_at(out.path()), FileTargetOptions{.writer = "w"});
+    const Result<void> refused = target.contact();
+    EXPECT_TRUE(!refused.ok() && has_code(refused.error(), "directory_refused"));
+    if (!override_file_permissions()) ::_exit(HasFailure() ? 1 : kNoCapability);
+    const bool has_faccessat2 = ::syscall(SYS_faccessat2, AT_FDCWD, "/", F_OK, AT_EACCESS) == 0;
+    EXPECT_EQ(target.contact().ok(), has_faccessat2);
+    EXPECT_TRUE(delivers_two_windows(target));
+    ::_exit(HasFailure() ? 1 : 0);
+  }
+  int status = 0;
+  ASSERT_EQ(::waitpid(child, &status, 0), child);
+  if (WIFEXITED(status) && WEXITSTATUS(status) == kNoCapability) GTEST_SKIP() << "may not keep a capability";
+  EXPECT_EQ(status, 0);
 }
 
 TEST_F(FilePermissionsInSandbox, Check_NamesTheCommandsThatPrepareTheDirectory) {
