@@ -618,6 +618,7 @@ TEST(DirectorySource, OversizedFile_StaysAndRaisesAnAlert_UntilItIsRemoved) {
   drop.after(0s);
   EXPECT_EQ(drop.left(), Texts{"big\x1b[2J"});
   EXPECT_TRUE(has(drop.alerts(), "source_file_too_large: big%1B[2J stays")) << drop.alerts();
+  EXPECT_FALSE(has(drop.alerts(), "source_file_lost")) << drop.alerts();
   EXPECT_TRUE(drop.source->status().alerts.at(0).on_hold);
   EXPECT_EQ(drop.source->status().labels.at("waiting"), "1 blocked");
   drop.disk.erase("big\x1b[2J");
@@ -649,6 +650,22 @@ TEST(DirectorySource, ClaimThatGrowsBeyondTheLimit_IsKept) {
   drop.start();
   drop.after(0s);
   EXPECT_EQ(drop.records().size(), 2U);
+}
+
+TEST(DirectorySource, OversizedClaim_AdviceAnnouncesTheNoticeThatItsRemovalRaises) {
+  Drop drop(Ready::quiet);
+  drop.options.max_record_bytes = 4096;
+  drop.put("a", "start");
+  drop.after(0s);
+  drop.after(30s);
+  drop.append(drop.claims().at(0), std::string(5000, 'x'));
+  for (int hour = 0; hour < 3; ++hour) drop.after(1h);
+  EXPECT_TRUE(has(drop.alerts(), "removing it raises source_file_lost; then clear that notice")) << drop.alerts();
+  drop.disk.erase(drop.claims().at(0));
+  drop.after(2s);
+  EXPECT_FALSE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "to clear this alert, delete")) << drop.alerts();
 }
 
 TEST(DirectorySource, UnreadableFileOrDirectory_StaysAndRaisesAnAlert_WhileOthersPass) {
