@@ -113,27 +113,27 @@ bool may_decrypt(const Respondent& respondent, const Config& config) {
   return ::stat(config.control.socket.c_str(), &facts) == 0 && may(Right::change, ::geteuid(), facts.st_uid);
 }
 
-// `search` is `list` with subjects.
+// `search` is `list` with subjects. It decrypts and is logged, so a script that polls with --json does not get it.
 Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
-                          const Json& arguments) {
+                          const Json& arguments, bool json) {
   const std::string search = command.substr(0, command.find(' ')) + " search";
   const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
   if (std::ranges::any_of(arguments["filter"].list(), is_subject))
     return ask_with_progress(respondent, "Searching", search, arguments);
-  if (!may_decrypt(respondent, config)) return respondent.ask(command, arguments);
+  if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
   Result<Json> answer = respondent.ask(search, arguments);
   if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
   return respondent.ask(command, arguments);  // a service of an earlier release
 }
 
 Result<Json> carry_out(Respondent& respondent, const Config& config, const std::string& command,
-                       const Json& arguments) {
+                       const Json& arguments, bool json) {
   if (command == "audit") return ask_with_progress(respondent, "Auditing", command, arguments);
   if (command == "quarantine requeue") return ask_with_progress(respondent, "Requeuing", command, arguments);
   if (command == "spool discard" || command == "quarantine drop")
     return ask_with_progress(respondent, arguments["dry_run"].flag() ? "Counting" : "Deleting", command, arguments);
   if (command == "spool list" || command == "quarantine list")
-    return ask_for_list(respondent, config, command, arguments);
+    return ask_for_list(respondent, config, command, arguments, json);
   return respondent.ask(command, arguments);
 }
 
@@ -198,7 +198,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
       if (!*agreed) return fail({ErrorKind::invalid, "cancelled; nothing was deleted"}, kExitFailed);
     }
     const bool running = respondent.is_running();
-    const auto answer = carry_out(respondent, config, command, confirmed);
+    const auto answer = carry_out(respondent, config, command, confirmed, options.json);
     if (answer.ok() && !running) note_offline(command, arguments, *answer);
     if (answer.ok() && command.ends_with(" show")) {
       const auto fits = check_standard_output(respondent, config, json_text(*answer).size());

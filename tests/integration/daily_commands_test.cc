@@ -104,6 +104,11 @@ TEST_F(Backlog, ExportAndRawShow_GiveExactPayloads_WithAndWithoutTheService) {
     EXPECT_FALSE(has(listed.out, ids[0]));
     EXPECT_TRUE(has(box.command({"spool", "list"}).out, "subject: telemetry.3\n"));
     EXPECT_TRUE(has(box.command({"quarantine", "list"}).out, "subject: odd.one\n"));
+    for (const char* place : {"spool", "quarantine"}) {
+      const std::string polled = box.command({place, "list", "--json"}).out;
+      EXPECT_TRUE(has(polled, "\"sequence\"")) << polled;
+      EXPECT_FALSE(has(polled, "\"subject\"")) << "--json decrypts nothing";
+    }
     const Json aside = json_lines(box.command({"quarantine", "export", "reason=no_route"}).out).at(0);
     EXPECT_EQ(box.command({"quarantine", "show", "--raw", aside["id"].text()}).out, "unrouted");
     const Json target =
