@@ -111,14 +111,14 @@ class ServiceInstaller {
   Result<void> prepare(const CheckConfig& is_valid) {
     HOLDFAST_TRY(take_locks());
     HOLDFAST_TRY(check_no_file_is_replaced());
-    if (!plan_.resumes) HOLDFAST_TRY(check_no_other_service());
     HOLDFAST_TRY(stage_files());
+    HOLDFAST_TRY(check_no_other_service());
     HOLDFAST_TRY(hand_over_directories());
     if (!is_valid((staged_files_ / plan_.config_name()).string()))
       return Error{ErrorKind::invalid,
                    "the service could not use this configuration; correct the lines named above in " +
                        plan_.trial_file.string()};
-    if (has_state_to_move()) HOLDFAST_TRY(stage_state());
+    if (has_state_to_move() && !spool_has_arrived_) HOLDFAST_TRY(stage_state());
     return sync_disk_of(directory_);
   }
 
@@ -129,11 +129,14 @@ class ServiceInstaller {
     handed_over_.clear();
     for (const ServiceFile& file : plan_.files)
       HOLDFAST_TRY(rename_entry(staged_files_ / file.name, directory_ / file.name));
-    if (has_state_to_move()) HOLDFAST_TRY(commit_state());
+    if (has_state_to_move() && !spool_has_arrived_) HOLDFAST_TRY(commit_state());
+    if (spool_has_arrived_) staging_.push_back(staged_state_);  // the interrupted run may have left it
     HOLDFAST_TRY(keep_old_config());
     HOLDFAST_TRY(sync_disk_of(directory_));
     HOLDFAST_TRY(rename_durably(staged_files_ / plan_.config_name(), config_file_));
-    return rename_durably(trial + kInstallingSuffix, trial + kInstalledSuffix);
+    HOLDFAST_TRY(rename_durably(trial + kInstallingSuffix, trial + kInstalledSuffix));
+    (void)::unlink(spool_mark_.c_str());
+    return {};
   }
 
   InstalledService result() const {
@@ -165,6 +168,12 @@ class ServiceInstaller {
     auto spool = lock_if_present(plan_.trial_state / "spool/LOCK", running);
     if (!spool) return spool.error();
     spool_lock_ = std::move(*spool);
+    if (!plan_.resumes || is_same_place(plan_.unit_state, plan_.trial_state)) return {};
+    auto copy = lock_if_present(plan_.unit_state / "spool/LOCK",
+                                "the service is running; stop it first with `systemctl stop " + plan_.unit() + '`');
+    if (!copy) return copy.error();
+    copy_lock_ = std::move(*copy);
+    spool_has_arrived_ = is_same_place(spool_mark_, plan_.unit_state / "spool/LOCK");
     return {};
   }
 
@@ -185,23 +194,34 @@ class ServiceInstaller {
   }
 
   // With a new configuration, the records in another spool would never be delivered.
+  // An enabled service may also have created one since an interrupted run.
   Result<void> check_no_other_service() const {
+    // The configuration arrives last. A spool that the service has created with it displaces none of the trial's.
+    const bool config_has_arrived =
+        plan_.resumes && have_same_content(config_file_, staged_files_ / plan_.config_name());
+    if (config_has_arrived && !name_exists(plan_.trial_state / "spool")) return {};
     if (plan_.is_gateway && name_exists(config_file_)) return in_the_way(config_file_);
     if (!plan_.is_gateway) {
       const fs::path configured = load_config(config_file_.string()).config.appliance.state_dir;
       for (const fs::path& state : {plan_.unit_state, configured}) {
         if (!name_exists(state / "spool") || is_same_place(state, plan_.trial_state)) continue;
+        if (spool_has_arrived_ && is_same_place(state, plan_.unit_state)) continue;
         return Error{ErrorKind::exists,
                      fmt::format("the service has a spool already, in {}; edit {} instead, or let the service deliver "
                                  "its records, stop it, and move that directory's content away",
                                  state.string(), config_file_.string())};
       }
     }
-    if (!has_state_to_move()) return {};
+    if (!has_state_to_move() || spool_has_arrived_) return {};
     const auto names = names_below(plan_.trial_state);
     if (!names) return names.error();
     for (const std::string& name : *names) {
-      if (name != "lost+found" && name_exists(plan_.unit_state / name)) return in_the_way(plan_.unit_state / name);
+      const fs::path path = plan_.unit_state / name;
+      if (name == "lost+found" || !name_exists(path)) continue;
+      std::error_code ignored;
+      const bool is_own_copy =
+          plan_.resumes && (fs::is_directory(path, ignored) || have_same_content(path, plan_.trial_state / name));
+      if (!is_own_copy) return in_the_way(path);
     }
     return {};
   }
@@ -251,16 +271,22 @@ class ServiceInstaller {
   }
 
   // Each entry arrives whole, so one that exists is from the interrupted run. The spool comes last, because
-  // whoever finds it takes the rest for granted.
+  // whoever finds it takes the rest for granted. If the service has created a spool just now, the rename fails.
   Result<void> commit_state() const {
+    HOLDFAST_TRY(set_access_of(plan_.unit_state, user_, group_, 0700));
+    if (name_exists(staged_state_ / "spool/LOCK")) {
+      (void)::unlink(spool_mark_.c_str());
+      if (::link((staged_state_ / "spool/LOCK").c_str(), spool_mark_.c_str()) != 0)
+        return install_error("create", spool_mark_);
+      HOLDFAST_TRY(sync_disk_of(plan_.unit_state));
+    }
     auto names = names_below(staged_state_);
     if (!names) return names.error();
     std::ranges::partition(*names, [](const std::string& name) { return name != "spool"; });
     for (const std::string& name : *names) {
-      if (!name_exists(plan_.unit_state / name))
+      if (name == "spool" || !name_exists(plan_.unit_state / name))
         HOLDFAST_TRY(rename_durably(staged_state_ / name, plan_.unit_state / name));
     }
-    HOLDFAST_TRY(set_access_of(plan_.unit_state, user_, group_, 0700));
     return sync_disk_of(plan_.unit_state);
   }
 
@@ -281,7 +307,10 @@ class ServiceInstaller {
   const fs::path config_file_ = directory_ / plan_.config_name();
   const fs::path staged_files_ = directory_ / kInstallingSuffix;
   const fs::path staged_state_ = plan_.unit_state / kInstallingSuffix;
-  Descriptor install_lock_, spool_lock_;
+  // A hard link to the copy's lock file. It identifies the copy after an interruption, even if the service has used it.
+  const fs::path spool_mark_ = plan_.unit_state / ".installing-spool";
+  bool spool_has_arrived_ = false;
+  Descriptor install_lock_, spool_lock_, copy_lock_;
   NewFiles created_;
   std::vector<fs::path> staging_;
   std::vector<std::pair<fs::path, struct stat>> handed_over_;

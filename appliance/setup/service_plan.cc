@@ -29,7 +29,11 @@ namespace fs = std::filesystem;
 // By ProtectHome=, PrivateTmp= and RemoveIPC=.
 constexpr std::array<const char*, 6> kHiddenFromService = {"/home", "/root",    "/run/user",
                                                            "/tmp",  "/var/tmp", "/dev/shm"};
-constexpr const char* kServedDirectory = "/srv";  // the units may write below it
+constexpr const char* kServedDirectory = "/srv/holdfast";  // the units may write below it
+
+bool is_strictly_below(const std::string& path, const std::string& directory) {
+  return resolves_into(path, directory) && !resolves_into(directory, path);
+}
 
 bool is_hidden_from_service(const std::string& path) {
   return std::ranges::any_of(kHiddenFromService, [&](const char* place) { return resolves_into(path, place); });
@@ -155,17 +159,31 @@ class TrialConverter {
   Result<void> keep_directory(const ConfiguredPath& named, const std::string& directory) {
     if (is_hidden_from_service(directory))
       return refusal(named, "the service cannot see " + directory + "; use a directory below /srv, /mnt or /media");
-    // An empty directory elsewhere may be a mount point, which only its permissions protect.
-    std::error_code ignored;
-    const bool is_unused = !is_present(directory) || fs::is_empty(directory, ignored);
-    if (named.key == "target.directory" && is_unused && resolves_into(directory, kServedDirectory) &&
-        !resolves_into(kServedDirectory, directory)) {
+    const bool is_output = named.key == "target.directory";
+    if (is_output && may_hand_over(directory)) {
       plan_.own_directories.emplace_back(directory);
-    } else if (is_present(directory)) {
-      if (const auto why = why_user_cannot_take_files(directory, kInstalledUser))
-        return refusal(named, fmt::format("the user {} {}", kInstalledUser, *why));
+      plan_.notes.push_back(
+          fmt::format("Gave the directory {} to the user {}.", shell_word(directory), kInstalledUser));
+      return point_to(named, directory);
     }
-    return point_to(named, directory);
+    std::optional<std::string> why = why_user_cannot_take_files(directory, kInstalledUser);
+    if (is_output && !is_present(directory)) why = "cannot write to " + directory + ", which does not exist";
+    if (!why) return point_to(named, directory);
+    std::string text =
+        fmt::format("the user {} {}. If it belongs on another disk, mount that disk first", kInstalledUser, *why);
+    if (is_output)
+      text += fmt::format("; then run `install -d -o {0} -g {0} {1}`", kInstalledUser, shell_word(directory));
+    return refusal(named, text);
+  }
+
+  // An empty directory elsewhere may be another user's, or a mount point, which only its permissions protect.
+  bool may_hand_over(const std::string& directory) const {
+    std::error_code ignored;
+    if (is_present(directory) && !fs::is_empty(directory, ignored)) return false;
+    // A configuration directly in /srv or /mnt does not make all that is there the trial's.
+    const std::string& trial = trial_.file.directory;
+    const bool has_own_directory = fs::path(trial).parent_path().has_relative_path();
+    return is_strictly_below(directory, kServedDirectory) || (has_own_directory && is_strictly_below(directory, trial));
   }
 
   Result<void> convert_output(const ConfiguredPath& named) {
@@ -173,7 +191,7 @@ class TrialConverter {
     const auto target = std::ranges::find_if(trial_.config.targets, is_its_target);
     if (!is_hidden_from_service(named.path) || target == trial_.config.targets.end() || target->name.starts_with('.'))
       return keep_directory(named, named.path);
-    const std::string directory = fmt::format("{}/holdfast/{}", kServedDirectory, target->name);
+    const std::string directory = fmt::format("{}/{}", kServedDirectory, target->name);
     plan_.notes.push_back(fmt::format("Target {} now writes to {}, because the service cannot see {}. Its files stay.",
                                       target->name, directory, shell_word(named.path)));
     return keep_directory(named, directory);

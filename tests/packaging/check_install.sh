@@ -78,6 +78,11 @@ refused 2 ReadWritePaths box
 mkdir /srv/taken && touch /srv/taken/file
 edited 's,^directory.*,directory = "/srv/taken",'
 refused 2 "the user holdfast cannot" box
+mkdir /srv/unmounted && install -d -o nobody /srv/theirs
+for directory in /srv/unmounted /srv/unmounted/out /srv/theirs /srv/holdfast; do
+  edited "s,^directory.*,directory = '$directory',"
+  refused 2 "mount that disk first; then run \`install -d -o holdfast -g holdfast $directory\`" box
+done
 edited "\$a [[source]]\\nname = 'drop'\\ntype = 'directory'\\ndirectory = '../drop'"
 refused 2 "the service cannot see" box
 edited ''
@@ -93,6 +98,14 @@ expect 1 "unfinished" sudo holdfast install box
 expect 2 "holdfast.toml" holdfast run -c box/holdfast.toml
 expect 2 "appliance.site" sudo holdfast check
 umount /etc/holdfast/holdfast.toml
+
+echo "It is not finished over a spool that is in use, or that the service has created meanwhile"
+expect 75 "the service is running" flock /var/lib/holdfast/spool/LOCK holdfast install box
+mv /var/lib/holdfast/spool /var/lib/copied-spool
+install -d -o holdfast /var/lib/holdfast/spool && touch /var/lib/holdfast/spool/LOCK
+refused 1 "has a spool already" box
+rm -r /var/lib/holdfast/spool
+mv /var/lib/copied-spool /var/lib/holdfast/spool
 expect 0 "now writes to /srv/holdfast/out" sudo holdfast install box --no-start
 
 echo "Files, owners and records have arrived"
@@ -103,7 +116,7 @@ cmp box/spool.key /etc/holdfast/spool.key
 has_access /etc/holdfast/spool.key 'root:holdfast 600'
 has_access /etc/holdfast/devices.token 'root:holdfast 640'
 has_access /var/lib/holdfast 'holdfast:holdfast 700'
-[ -z "$(find /var/lib/holdfast -not -user holdfast)$(find /etc/holdfast /var/lib -name .installing)" ] ||
+[ -z "$(find /var/lib/holdfast -not -user holdfast)$(find /etc/holdfast /var/lib -name '.installing*')" ] ||
   fail "a file is left over or has the wrong owner"
 diff -r box/state/spool /var/lib/holdfast/spool
 diff <(link_counts box/state/spool) <(link_counts /var/lib/holdfast/spool)
@@ -118,6 +131,16 @@ holdfast init second --to ./out2 >/dev/null
 refused 1 "spool.key already exists" second
 mv /etc/holdfast/spool.key /etc/holdfast/kept.key
 refused 1 "has a spool already" second
+
+echo "Only the trial's own directories are handed over, with a note"
+machine server
+install -d -o nobody /srv/trial /srv/trial/out
+install -d -m 777 /srv/shared
+holdfast init /srv/trial --to /srv/trial/out >/dev/null
+printf '%s\n' '[[target]]' 'name = "shared"' 'type = "file"' 'directory = "/srv/shared"' >>/srv/trial/holdfast.toml
+expect 0 "Gave the directory /srv/trial/out to the user holdfast." sudo holdfast install /srv/trial --no-start
+has_access /srv/trial/out 'holdfast:root 755'
+has_access /srv/shared 'root:root 777'
 
 echo "A gateway keeps its key, its devices and its tokens"
 machine hub
