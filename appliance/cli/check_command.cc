@@ -53,6 +53,13 @@ int check(const CommonOptions& options) {
   std::string user;
   if (loaded.ok()) {
     if (!guard_secrets()) return kExitTemporary;
+    if (gateway != nullptr && !options.key_file.empty())
+      return fail({ErrorKind::invalid, "a gateway has no spool key; leave out --key-file"}, kExitUsage);
+    if (!options.key_file.empty()) {
+      loaded.config.key = {options.key_file, ""};
+    } else if (unit) {
+      loaded.config.key = key_of_service(*unit, loaded.config.key);
+    }
     Findings findings;
     const auto check_files = [&] {
       if (gateway == nullptr) return check_surroundings(loaded.config, findings);

@@ -79,14 +79,20 @@ bool is_prepared_at_start(const ServiceUnit& unit, const ServiceUser& user, cons
          std::ranges::any_of(unit.runtime_directories(), prepares);
 }
 
+// While its disk is absent, only its permissions keep the service from writing to the disk below.
+std::string mount_first_advice(const std::filesystem::path& directory) {
+  return fmt::format("if {} is a mount point, mount its disk first", directory.string());
+}
+
 // The functions from here on act as the user.
 std::optional<std::string> why_not_entered(const ServiceUser& user, const std::filesystem::path& path) {
   std::filesystem::path above;
   for (const std::filesystem::path& name : path.parent_path()) {
     above /= name;
     if (::access(above.c_str(), X_OK) == 0 || errno != EACCES) continue;
-    return fmt::format("the user {0} cannot enter {1}; run `chgrp {2} {1} && chmod g+rx {1}`, or move {3}", user.name,
-                       above.string(), user.group_name, path.string());
+    return fmt::format(
+        "the user {0} cannot enter {1}; {4}; if the error remains, run `chgrp {2} {1} && chmod g+rx {1}`, or move {3}",
+        user.name, above.string(), user.group_name, path.string(), mount_first_advice(above));
   }
   return std::nullopt;
 }
@@ -114,9 +120,10 @@ std::optional<std::string> why_not_writable(const ServiceUser& user, const std::
     if (cause == EROFS) return directory.string() + " is read-only; check its mount and the unit's ReadWritePaths";
     if (cause != EACCES) return std::nullopt;
     if (nearest == directory)
-      return fmt::format("the user {0} cannot write to {1}; run `chown {0} {1}`", user.name, directory.string());
-    return fmt::format("the user {0} cannot create {1}; run `install -d -o {0} -g {2} {1}`", user.name,
-                       directory.string(), user.group_name);
+      return fmt::format("the user {0} cannot write to {1}; {2}; if the error remains, run `chown {0} {1}`", user.name,
+                         directory.string(), mount_first_advice(directory));
+    return fmt::format("the user {0} cannot create {1}; {3}; if the error remains, run `install -d -o {0} -g {2} {1}`",
+                       user.name, directory.string(), user.group_name, mount_first_advice(nearest));
   }
 }
 
@@ -127,7 +134,8 @@ std::optional<std::string> why_user_is_refused(const ServiceUser& user, const Co
     case PathUse::read:
       return why_not_readable(user, configured);
     case PathUse::take_files:
-      if (const auto why = why_files_cannot_be_taken(configured.path)) return "the user " + user.name + ' ' + *why;
+      if (const auto why = why_files_cannot_be_taken(configured.path))
+        return fmt::format("the user {} {}; but {}", user.name, *why, mount_first_advice(path));
       return std::nullopt;
     case PathUse::deliver:
       return why_not_writable(user, path, false);
@@ -143,15 +151,25 @@ std::optional<std::string> why_user_is_refused(const ServiceUser& user, const Co
 }
 
 // `user` is null if this process does not act as it.
-void check_unit_paths(const ServiceUnit& unit, const ServiceUser* user, const std::vector<ConfiguredPath>& paths,
-                      Findings& findings) {
+void check_unit_paths(const ServiceUnit& unit, const ServiceUser* user, bool in_unit,
+                      const std::vector<ConfiguredPath>& paths, Findings& findings) {
   for (const ConfiguredPath& path : paths) {
     const auto is_about_it = [&](const Finding& one) { return one.key == path.key && one.line == path.line; };
     if (is_provided_by_unit(unit, path.path) || std::ranges::any_of(findings.errors(), is_about_it)) continue;
-    std::optional<std::string> why = why_sandbox_refuses(unit, path);
-    if (!why && user != nullptr && !is_prepared_at_start(unit, *user, path.path))
-      why = why_user_is_refused(*user, path);
-    if (why) findings.error(path.line, path.key, *why);
+    if (const auto why = why_sandbox_refuses(unit, path)) {
+      findings.error(path.line, path.key, *why);
+      continue;
+    }
+    if (user == nullptr || is_prepared_at_start(unit, *user, path.path)) continue;
+    const auto why = why_user_is_refused(*user, path);
+    if (!why) continue;
+    // The service runs without these directories and waits for their disks, so they must not prevent its start.
+    const PathUse use = use_of_path(path);
+    if ((use == PathUse::deliver || use == PathUse::take_files) && in_unit) {
+      findings.warning(path.line, path.key, *why);
+    } else {
+      findings.error(path.line, path.key, *why);
+    }
   }
 }
 
@@ -184,6 +202,14 @@ void adopt_unit_environment(const ServiceUnit& unit, const std::string& config_f
   for (const auto& [name, value] : unit.environment()) environment.set(name, value.c_str());
 }
 
+KeyPlace key_of_service(const ServiceUnit& unit, const KeyPlace& configured) {
+  const std::filesystem::path file = unit.key_file();
+  if (file.empty()) return configured;
+  // That directory exists only for the service.
+  if (file.parent_path() == unit.credentials_directory()) return {"", file.filename().string()};
+  return {file.string(), ""};
+}
+
 std::string check_as_service(const ServiceUnit& unit, const std::string& config_file, const Config& config,
                              const GatewayConfig* gateway, const std::function<void()>& check_files,
                              Findings& findings) {
@@ -191,11 +217,17 @@ std::string check_as_service(const ServiceUnit& unit, const std::string& config_
   std::error_code ignored;
   const std::filesystem::path absolute = std::filesystem::absolute(config_file, ignored).lexically_normal();
   paths.push_back({"", 1, absolute.string(), true});
+  // --key-file may have replaced the configured key.
+  std::erase_if(paths, [](const ConfiguredPath& path) { return path.key == "spool.key_file"; });
+  if (gateway == nullptr && !config.key.file.empty())
+    paths.push_back({"spool.key_file", std::max(config.spool_lines.of("key_file"), 1),
+                     std::filesystem::absolute(config.key.file, ignored).string(), true});
   check_unit_credential(unit, absolute.parent_path(), config, findings);
   check_unit_ports(unit, config, gateway, findings);
 
   TemporaryEnvironment environment;
-  if (!is_started_by_unit(unit)) environment.set(kCredentialsVariable, nullptr);  // it exists only for the service
+  const bool in_unit = is_started_by_unit(unit);                 // asked before root acts as the user
+  if (!in_unit) environment.set(kCredentialsVariable, nullptr);  // it exists only for the service
   const std::optional<ServiceUser> found = user_of_unit(unit);
   const ServiceUser* user = found ? &*found : nullptr;
   std::optional<ActingAsUser> acting;
@@ -208,7 +240,7 @@ std::string check_as_service(const ServiceUnit& unit, const std::string& config_
     user = nullptr;
   }
   check_files();
-  check_unit_paths(unit, user, paths, findings);
+  check_unit_paths(unit, user, in_unit, paths, findings);
   return user == nullptr ? "" : user->name;
 }
 

@@ -31,6 +31,9 @@ class TemporaryEnvironment {
 // also removes the others that the file mentions.
 void adopt_unit_environment(const ServiceUnit& unit, const std::string& config_file, TemporaryEnvironment& environment);
 
+// The key that the service uses: --key-file in the unit's ExecStart overrides the configured one.
+KeyPlace key_of_service(const ServiceUnit& unit, const KeyPlace& configured);
+
 // `config` is from that file and has no errors; `gateway` is null for a device. `check_files` makes the checks that
 // need no unit, and is called as the unit's user if possible. Returns that user's name, or else warns and returns an
 // empty one.

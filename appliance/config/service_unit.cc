@@ -97,6 +97,37 @@ std::vector<std::string> unit_directories_below(const char* parent, std::vector<
   return entries;
 }
 
+// systemd replaces $NAME as a whole word with any number of words, and ${NAME} anywhere in a word.
+std::vector<std::string> expanded_unit_command(const ServiceUnit& unit) {
+  std::map<std::string, std::string> variables = unit.environment();
+  std::vector<std::string> command;
+  for (std::string word : unit.words("ExecStart")) {
+    if (word.starts_with('$') && !word.starts_with("${")) {
+      append_unit_words(variables[word.substr(1)], command);
+      continue;
+    }
+    for (std::size_t at = word.find("${"); at != std::string::npos; at = word.find("${", at)) {
+      const std::size_t end = word.find('}', at);
+      if (end == std::string::npos) break;
+      const std::string& value = variables[word.substr(at + 2, end - at - 2)];
+      word.replace(at, end + 1 - at, value);
+      at += value.size();
+    }
+    command.push_back(std::move(word));
+  }
+  return command;
+}
+
+std::string option_of_unit_command(const ServiceUnit& unit, const std::string& option) {
+  const std::string joined = option + '=';
+  const std::vector<std::string> command = expanded_unit_command(unit);
+  for (std::size_t at = 1; at < command.size(); ++at) {
+    if (command[at].starts_with(joined)) return command[at].substr(joined.size());
+    if (command[at - 1] == option) return command[at];
+  }
+  return "";
+}
+
 }  // namespace
 
 std::optional<ServiceUnit> ServiceUnit::find(const std::string& name) {
@@ -187,13 +218,16 @@ std::vector<std::string> ServiceUnit::words(std::string_view key) const {
 }
 
 std::string ServiceUnit::config_file() const {
-  constexpr std::string_view kJoined = "--config=";
-  const std::vector<std::string> command = words("ExecStart");
-  for (std::size_t at = 1; at < command.size(); ++at) {
-    if (command[at].starts_with(kJoined)) return command[at].substr(kJoined.size());
-    if (command[at - 1] == "--config" || command[at - 1] == "-c") return command[at];
-  }
-  return "";
+  const std::string file = option_of_unit_command(*this, "--config");
+  return file.empty() ? option_of_unit_command(*this, "-c") : file;
+}
+
+std::string ServiceUnit::key_file() const {
+  const std::string file = option_of_unit_command(*this, "--key-file");
+  if (file.empty()) return "";
+  std::string directory = value("WorkingDirectory");
+  if (directory.starts_with('-')) directory.erase(0, 1);
+  return (std::filesystem::path("/") / directory / file).string();
 }
 
 std::vector<std::string> ServiceUnit::state_directories() const {

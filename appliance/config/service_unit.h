@@ -31,6 +31,8 @@ class ServiceUnit {
 
   // Empty if ExecStart names none.
   std::string config_file() const;
+  // The absolute path of ExecStart's --key-file; empty if it has none.
+  std::string key_file() const;
   // The directories that systemd creates for the service and gives to its user.
   std::vector<std::string> state_directories() const;
   std::vector<std::string> runtime_directories() const;

@@ -21,7 +21,7 @@ print_check_unit() {
     /^\s*\[/h
     G
     /\n\s*\[Service\]/!d
-    s/^\s*ExecStart\s*=\s*-?(\S*holdfast)\s+(run|gateway)\b/ExecStart=\1 check/
+    s/^\s*ExecStart\s*=\s*-?(\S*holdfast)(\s+(-c\s*|--config[= ]\s*)\S+)?\s+(run|gateway)\b/ExecStart=\1 check\2/
     P'
   cat <<UNIT
 

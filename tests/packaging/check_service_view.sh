@@ -56,6 +56,18 @@ if [ "$(cat /proc/sys/net/ipv4/ip_unprivileged_port_start 2>/dev/null || echo 0)
   expect 2 "source.listen: the packaged unit cannot listen" holdfast check "$device"
 fi
 
+echo "An upgrade can turn any command of a unit into a check"
+for option in $(holdfast run --help | grep -oE -- '--[a-z-]+'); do expect 0 "$option" holdfast check --help; done
+# check_for COMMAND
+check_for() {
+  printf '%s\n' '[Service]' "ExecStart=$1" | unit=holdfast findings=none bash -c "systemctl() { cat; }
+    $(sed -n '/^print_check_unit/,/^}/p' "$sources/packaging/debian/checked_restart.sh")
+    print_check_unit" | sed -n 's/^ExecStart=//p'
+}
+for command in 'run --config F --key-file K' '--config F run --key-file K'; do
+  expect 0 "/usr/bin/holdfast check --config F --key-file K" check_for "/usr/bin/holdfast $command"
+done
+
 if [ "$(id -u)" -ne 0 ] || ! setpriv --reuid nobody --regid nogroup --clear-groups test -x "$scratch"; then
   echo "SKIP: service_view: acting as another user takes root"
   exit 77
@@ -72,6 +84,22 @@ follow_advice() {
 echo "So is what the user cannot read or write, and the advice repairs it"
 device_with "" /srv/no-such-disk
 follow_advice "$device" "appliance.state_dir: the user nobody cannot create"
+device_with "" "$scratch/var/out"
+expect 2 "if $scratch/var/out is a mount point, mount its disk first" holdfast check "$device"
+
+echo "In an upgrade, the mount point of an absent disk is only a warning"
+cp "$program" var/holdfast
+mkdir var/credentials var/drop
+install -o nobody -m 400 etc/spool.key var/credentials
+cp -r "$sources/systemd" packaged
+check_in_unit() {
+  INVOCATION_ID=1 CREDENTIALS_DIRECTORY=$scratch/var/credentials SYSTEMD_UNIT_PATH=$scratch/units:$scratch/packaged \
+    setpriv --reuid nobody --regid nogroup --clear-groups var/holdfast check --config "$device" "$@"
+}
+printf '%s\n' '[[source]]' 'name = "drop"' 'type = "directory"' "directory = '$scratch/var/drop'" >>"$device"
+expect 2 "if $scratch/var/drop is a mount point" holdfast check "$device"
+expect 2 "target.directory" env INVOCATION_ID=1 "$program" check "$device"  # root, in some other service
+for directory in out drop; do expect 0 "if $scratch/var/$directory is a mount point" check_in_unit; done
 device_with "" "$scratch/var/out"
 follow_advice "$device" "target.directory: the user nobody cannot write to"
 mkdir etc/secrets
@@ -102,6 +130,21 @@ valid "$device"
 echo "The credential and the variables are the unit's, not the shell's"
 mv etc/spool.key etc/away.key
 expect 2 "spool.credential: cannot open key file $scratch/etc/spool.key" holdfast check "$device"
+
+echo "A key file in the unit's command replaces the configured key"
+run_with() { drop_in holdfast 25-key "${@:2}" ExecStart= "ExecStart=/usr/bin/holdfast run --config $device $1"; }
+run_with "--key-file $scratch/etc/none.key"
+expect 2 "cannot open key file $scratch/etc/none.key" holdfast check "$device"
+run_with "--key-file=away.key" "WorkingDirectory=$scratch/etc"
+follow_advice "$device" "the user nobody cannot read $scratch/etc/away.key"
+# shellcheck disable=SC2016  # systemd expands them
+run_with '$OPTION ${PLACE}/away.key' "Environment=OPTION=--key-file PLACE=$scratch/etc"
+valid "$device"
+run_with "--key-file %d/other" "LoadCredential=other:$scratch/etc/away.key"
+valid "$device"
+expect 0 "valid" check_in_unit --key-file "$scratch/etc/away.key"
+expect 2 "cannot open key file" check_in_unit --key-file "$scratch/etc/none.key"
+rm units/holdfast.service.d/25-key.conf
 mv etc/away.key etc/spool.key
 # shellcheck disable=SC2016  # holdfast expands it
 site='${TRUCK}' device_with "" "$scratch/var/out"
