@@ -53,7 +53,8 @@ UNIT
 
 # If it fails, the reasons are in $findings.
 configuration_is_accepted() {
-  print_check_unit >"$check_file" && systemctl daemon-reload 2>"$findings" || return 1
+  # Until a reload, `systemctl cat` omits new drop-ins. The new unit needs none: systemd loads it on demand.
+  { systemctl daemon-reload && print_check_unit >"$check_file"; } 2>"$findings" || return 1
   # Any other command could start a second service.
   if ! systemctl show --value -p ExecStart "$check_unit" | grep -qE 'argv\[\]=\S*holdfast check '; then
     echo "Cannot derive a check from the unit: it is invalid, or its ExecStart is not holdfast itself." >"$findings"
@@ -80,8 +81,6 @@ check_file=/run/systemd/system/$check_unit
 findings=$(mktemp /run/holdfast-check.XXXXXX)
 trap 'rm -f "$check_file" "$findings"' EXIT
 trap 'exit 1' HUP INT TERM
-# A drop-in may hold secrets in Environment=.
-umask 077
 
 configuration_is_accepted ||
   fail "holdfast: $unit was NOT restarted, because the check of its configuration failed:" \

@@ -32,5 +32,7 @@ get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS packaging SKIP_RETURN_CODE 77 TIMEOUT 600)
 if(TEST packaging_boot)
   set_property(TEST packaging_boot packaging_boot_upgrade APPEND PROPERTY LABELS vm)
+  # dpkg unpacks the program five times on an emulated processor.
+  set_tests_properties(packaging_boot_upgrade PROPERTIES TIMEOUT 1200 ENVIRONMENT HOLDFAST_BOOT_SECONDS=1080)
   set_property(TEST packaging_deb packaging_portable APPEND PROPERTY LABELS repeat)
 endif()
