@@ -3,11 +3,14 @@
 #include <fmt/format.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
 
 #include <cstdint>
+#include <map>
 #include <mutex>
+#include <utility>
 
 #include "spool/base/check.h"
 
@@ -42,12 +45,20 @@ bool is_unused_port(int port) {
   return bound;
 }
 
+ino_t network_of_this_thread() {
+  struct stat facts {};
+  return ::stat("/proc/thread-self/ns/net", &facts) == 0 ? facts.st_ino : 0;
+}
+
 }  // namespace
 
 int free_port() {
   static std::mutex mutex;
-  static int blocks_tried = 0, next = 0, end = 0;
+  static int blocks_tried = 0;
+  // A claim counts only in the network namespace in which it was made.
+  static std::map<ino_t, std::pair<int, int>> unused_by_network;
   const std::lock_guard lock(mutex);
+  auto& [next, end] = unused_by_network[network_of_this_thread()];
   for (;;) {
     while (next < end) {
       if (const int port = next++; is_unused_port(port)) return port;
