@@ -53,8 +53,8 @@ UNIT
 
 # If it fails, the reasons are in $findings.
 configuration_is_accepted() {
-  # Until a reload, `systemctl cat` omits new drop-ins. The new unit needs none: systemd loads it on demand.
-  { systemctl daemon-reload && print_check_unit >"$check_file"; } 2>"$findings" || return 1
+  # Until a reload, `systemctl cat` omits new drop-ins.
+  { systemctl daemon-reload && print_check_unit >"$check_file" && systemctl daemon-reload; } 2>"$findings" || return 1
   # Any other command could start a second service.
   if ! systemctl show --value -p ExecStart "$check_unit" | grep -qE 'argv\[\]=\S*holdfast check '; then
     echo "Cannot derive a check from the unit: it is invalid, or its ExecStart is not holdfast itself." >"$findings"
