@@ -5,10 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "appliance/cli/config_path.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/record_filter.h"
-#include "appliance/setup/init_plan.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -116,7 +114,7 @@ class Completer {
   }
 
   void note_value(const CLI::Option& option, const std::string& value) {
-    if (option.check_name("--config")) config_ = config_file_at(value, kInitConfigFile, kGatewayConfigFile);
+    if (option.check_name("--config")) config_ = value;
   }
 
   const CLI::Option* next_positional() const {

@@ -158,43 +158,37 @@ void DropScanner::finish_scan() {
   next_scan_ = clock_.monotonic() + std::max(kShortestScanPause, std::exchange(pause_, {}));
 }
 
-std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t files, std::size_t records,
-                                                 std::uint64_t bytes) {
+std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t files, std::uint64_t bytes) {
   const Nanoseconds until = clock_.monotonic() + kScanSlice;
   std::vector<std::string> taken;
-  std::uint64_t taken_records = 0, taken_bytes = 0;
-  const auto wants_more = [&] { return taken.size() < files && taken_records < records && taken_bytes < bytes; };
-  while (!ready_.empty() && wants_more() && clock_.monotonic() < until) {
+  for (std::uint64_t sum = 0; !ready_.empty() && taken.size() < files && sum < bytes && clock_.monotonic() < until;) {
     std::string path = std::move(ready_.front());
     ready_.pop_front();
     // Again, because a full spool may have kept it waiting for days.
     Entry* entry = observe(fs, path);
-    if (entry == nullptr) continue;
-    const std::optional<std::size_t> count = count_records(fs, path, *entry);
-    if (!count) continue;
+    if (entry == nullptr || !can_read(fs, path, *entry)) continue;
     entry->state = State::waiting;
-    taken_records += *count;
-    taken_bytes += entry->stamp.size;
+    sum += entry->stamp.size;
     taken.push_back(std::move(path));
   }
   return taken;
 }
 
 // Tried before the claim, so that a file which cannot be sent stays where its producer put it.
-std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std::string& path, Entry& entry) {
+bool DropScanner::can_read(FileSystem& fs, const std::string& path, Entry& entry) {
   Bytes content;
   const auto read =
       read_range(fs, path, 0, options_.split_lines ? static_cast<std::size_t>(entry.stamp.size) : 1, content);
   if (!read) {
     block(path, "read", read.error());
-    return std::nullopt;
+    return false;
   }
   const auto lines = options_.split_lines ? count_lines(content) : std::size_t{1};
-  if (lines) return *lines;
+  if (lines) return true;
   entry.state = State::blocked;
   entry.ready_at = Nanoseconds::max();
   blocked_files_.note_not_text(path, lines.error());
-  return std::nullopt;
+  return false;
 }
 
 void DropScanner::forget(const std::string& path) {

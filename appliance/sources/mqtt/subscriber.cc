@@ -103,18 +103,14 @@ bool MqttSubscriber::connect() {
       {.lasting = true,
        .receive_maximum = static_cast<std::uint16_t>(std::min<std::size_t>(2 * options_.batch, UINT16_MAX)),
        .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}});
-  if (!connack) {
-    const std::lock_guard lock(mutex_);
-    health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
-    return false;
-  }
-  const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
-  session_losses_.note(loss);
   const std::lock_guard lock(mutex_);
+  if (!connack)
+    health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
+  if (!connack) return false;
   connected_ = true;
   link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
   inbox_.begin_connection();
-  health_.note_connected(*connack, loss, subscriber_now());
+  health_.note_connected(*connack, session_.begin_connection(connack->session_present), subscriber_now());
   if (session_.was_complete()) health_.note_subscribed();
   return true;
 }
@@ -344,13 +340,11 @@ SourceStatus MqttSubscriber::status() const {
   SourceStatus status;
   status.name = options_.name;
   status.labels = {{"protocol", mqtt_version_text(options_.client.protocol)}};
-  std::unique_lock lock(mutex_);
+  const std::lock_guard lock(mutex_);
   status.pulled = pulled_;
   status.acknowledged = acknowledged_;
   status.counters = {{"buffered", inbox_.size()}, {"batches", batches_}};
   health_.report(status, subscriber_now());
-  lock.unlock();
-  session_losses_.report(status);
   return status;
 }
 

@@ -7,7 +7,6 @@
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
-#include "forwarder/targets/mqtt/mqtt_wire.h"
 
 namespace holdfast {
 namespace {
@@ -18,7 +17,6 @@ constexpr Code kMqttCodes[] = {
      CodeKind::unfit},
     {"qos_unsupported", "the broker allows only QoS 0, which has no acknowledgement; allow QoS 1"},
     kMqttClientIdRefused,
-    kMqttLoopsBack,
     kMqttProtocolRefused,
 };
 
