@@ -346,6 +346,7 @@ TEST_P(GatewayTransport, Health_IsSentUntilItArrives_ThenOncePerInterval) {
   // Over HTTP, the bundles of one delivery arrive in any order.
   const auto requests = world.requests();
   EXPECT_TRUE(requests.at(0).bundle.origin.health.has_value());
+  EXPECT_TRUE(GetParam() == Transport::http || requests.at(1).bundle.origin.health.has_value());
   for (std::size_t index = 1; index < requests.size(); ++index) {
     const BundleOrigin& origin = requests[index].bundle.origin;
     if (!origin.health) continue;
