@@ -115,7 +115,8 @@ void NatsSource::give_back(NatsConnection& connection) {
 }
 
 // Until all that the server has handed out is here, and all that was acknowledged has been taken off: it sends
-// messages beside its answers, so that no answer says that those before it have come.
+// messages beside its answers, so that no answer says that those before it have come. The answer can also overtake a
+// pull request, so an open request must first be served, or have nothing left to take.
 void NatsSource::await_handed_out(NatsConnection& connection, Moment deadline) {
   std::string name;
   {
@@ -126,7 +127,9 @@ void NatsSource::await_handed_out(NatsConnection& connection, Moment deadline) {
     const auto told = consumer_binding_.consumer_info(connection, name);
     const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
     std::unique_lock lock(mutex_);
-    if (consumer == nullptr || consumer->unacknowledged <= in_hand_.count_since(Moment::max())) return;
+    if (consumer == nullptr) return;
+    const bool more_may_come = credit_.open() > 0 && consumer->pending > 0;
+    if (!more_may_come && consumer->unacknowledged <= in_hand_.count_since(Moment::max())) return;
     attention_.wait_for(lock, kPauseForArrival);
   }
 }
