@@ -19,7 +19,10 @@ endforeach()
 get_property(compressed GLOBAL PROPERTY holdfast_compressed)
 add_custom_target(package_documents ALL DEPENDS ${compressed})
 
-install(FILES holdfast.toml DESTINATION /etc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+# postinst copies holdfast.toml into /etc/holdfast. The package has no file in /etc, so dpkg has no question to ask.
+install(DIRECTORY DESTINATION /etc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES debian/holdfast.toml reference.toml DESTINATION share/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
+install(PROGRAMS debian/checked_restart.sh DESTINATION libexec/holdfast RENAME checked-restart COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-gateway.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-first-boot.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
@@ -49,7 +52,7 @@ set(CPACK_PACKAGE_CONTACT "holdfast maintainers <maintainers@holdfast.invalid>")
 set(CPACK_PACKAGE_DIRECTORY ${CMAKE_BINARY_DIR}/package)
 # The program, and the component above.
 set(CPACK_INSTALL_CMAKE_PROJECTS "${CMAKE_BINARY_DIR};holdfast;Unspecified;/;${CMAKE_BINARY_DIR};holdfast;debian;/")
-# The example configuration lies in /etc and all else in /usr; only a staged install keeps both where they belong.
+# The configuration's directory is in /etc and all else in /usr; only a staged install keeps both where they belong.
 set(CPACK_SET_DESTDIR ON)
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
@@ -71,7 +74,7 @@ set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd-standalone-sysusers | systemd | system
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 # unixODBC is loaded only by an odbc target.
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "nats-server, libodbc2, odbc-postgresql, odbc-mariadb")
-set(control_files postinst prerm postrm conffiles)
+set(control_files postinst prerm postrm)
 list(TRANSFORM control_files PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA ${control_files})
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)

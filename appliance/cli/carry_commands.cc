@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <csignal>
-#include <cstdlib>
 #include <memory>
 
 #include "appliance/carry/stick_inventory.h"
@@ -250,13 +249,10 @@ void add_sites_of_config(const std::string& file, SitesByKey& sites) {
 }
 
 // Unless a configuration is named, the host may be a device, the hub or neither.
-SitesByKey sites_known_here(CommandTree& tree, const CLI::App& command) {
+SitesByKey sites_known_here(CommandTree& tree) {
   SitesByKey sites;
   add_sites_of_config(tree.common().config, sites);
-  const char* variable = std::getenv("HOLDFAST_CONFIG");
-  const bool is_named =
-      command.count("--config") + tree.root().count("--config") > 0 || (variable != nullptr && *variable != '\0');
-  if (!is_named) add_sites_of_config(std::string(kServiceConfigDirectory) + '/' + kGatewayConfigFile, sites);
+  if (!tree.named_config()) add_sites_of_config(std::string(kServiceConfigDirectory) + '/' + kGatewayConfigFile, sites);
   return sites;
 }
 
@@ -282,13 +278,12 @@ std::string stick_files_total(const Json& report) {
                      bytes_text(report["bytes"].count()));
 }
 
-int carry_list_stick(CommandTree& tree, const CLI::App& command, const std::string& directory) {
+int carry_list_stick(CommandTree& tree, const std::string& directory) {
   if (!guard_secrets()) return kExitTemporary;
-  return print_carry_report(tree.common(), list_stick(directory, sites_known_here(tree, command)),
-                            [](const Json& report) {
-                              if (!report["findings"].list().empty()) return std::string();
-                              return stick_files_table(report) + stick_files_total(report) + " on the stick.\n";
-                            });
+  return print_carry_report(tree.common(), list_stick(directory, sites_known_here(tree)), [](const Json& report) {
+    if (!report["findings"].list().empty()) return std::string();
+    return stick_files_table(report) + stick_files_total(report) + " on the stick.\n";
+  });
 }
 
 int carry_remove(CommandTree& tree, const CLI::App& command, const CarryArguments& arguments) {
@@ -301,8 +296,7 @@ int carry_remove(CommandTree& tree, const CLI::App& command, const CarryArgument
   if (command.count("--device") > 0 && removal.device.empty())
     return fail({ErrorKind::invalid, "--device is empty; give a key id or a site"}, kExitUsage);
   if (!guard_secrets()) return kExitTemporary;
-  const CarryReport removed =
-      remove_from_stick(arguments.directory, sites_known_here(tree, command), removal, system_clock());
+  const CarryReport removed = remove_from_stick(arguments.directory, sites_known_here(tree), removal, system_clock());
   return print_carry_report(tree.common(), removed, [](const Json& report) {
     return fmt::format("{}{} {}.\n", stick_files_table(report), report["dry_run"].flag() ? "Would remove" : "Removed",
                        stick_files_total(report));
@@ -346,8 +340,7 @@ void add_carry_commands(CommandTree& tree) {
                        "  holdfast carry list /media/stick\n  holdfast carry list");
   tree.add_key_file(list);
   tree.on_run(list, [&tree, arguments, list] {
-    return list->count("directory") > 0 ? carry_list_stick(tree, *list, arguments->directory)
-                                        : carry_list(tree.common());
+    return list->count("directory") > 0 ? carry_list_stick(tree, arguments->directory) : carry_list(tree.common());
   });
   CLI::App* remove = add("remove", "Remove old files from a stick",
                          "  holdfast carry remove /media/stick --older-than 90d --dry-run\n"

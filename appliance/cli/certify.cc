@@ -12,11 +12,14 @@
 #include "appliance/cli/report.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/respondent.h"
+#include "appliance/cli/terminal.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/interruptible.h"
 #include "crypto/secret.h"
 #include "forwarder/certify/certification_checks.h"
+#include "forwarder/removal_forecast.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/subscriber_readback.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
 #include "spool/record/subject.h"
@@ -138,6 +141,24 @@ std::size_t steps_of(const CertifiedTarget& target, const CertificationOptions& 
          (target.conditions ? 1u : 0u) + (target.readback && !options.keep ? 1u : 0u);
 }
 
+std::string why_test_records_stay(const CertifiedTarget& target, const CertificationOptions& options) {
+  Readback* readback = target.readback.get();
+  if (readback == nullptr) return "it has no read-back";
+  if (dynamic_cast<SubscriberReadback*>(readback) != nullptr) return "the broker passes them on to its subscribers";
+  auto* forecast = dynamic_cast<RemovalForecast*>(readback);
+  return forecast == nullptr ? "" : forecast->why_records_would_stay(options.subject, options.payload.has_value());
+}
+
+// Says so before anything is sent. Only a terminal is asked, so that scripts keep working.
+bool may_send_test_records(const std::string& name, const CertifiedTarget& target,
+                           const CertificationOptions& options) {
+  if (options.keep || !target.unsafe.empty()) return true;
+  const std::string why = why_test_records_stay(target, options);
+  if (why.empty()) return true;
+  say(fmt::format("holdfast: warning: the test records cannot be removed from {}: {}", name, why));
+  return !can_confirm() || confirm("Send up to about sixty test records, and leave them there?");
+}
+
 int exit_code(Safety safety) {
   switch (safety) {
     case Safety::safe:
@@ -204,6 +225,8 @@ int run_certify(const CertifyOptions& options) {
   std::stop_source stop;
   meant->stop = stop.get_token();
   CertifiedTarget certified = make_certified_target(*target, meant->subject);
+  if (!may_send_test_records(options.target, certified, *meant))
+    return fail({ErrorKind::invalid, "cancelled; nothing was sent"}, kExitTemporary);
   meant->on_begin = [steps = steps_of(certified, *meant), step = std::size_t{0}](std::string_view property) mutable {
     // A failed delivery or the time limit skips steps, but removal is always the last one.
     step = property == "removal" ? steps : step + 1;

@@ -118,6 +118,9 @@ void CommandLine::add_check() {
   CLI::App* checking = add_configured(root(), "check", "Validate the configuration",
                                       "  holdfast check\n  holdfast check ./holdfast.toml --json");
   checking->add_option("file", common().config, "Configuration file");
+  // An upgrade checks by passing on the unit's arguments, so this needs every option of `run`.
+  checking->add_option("--key-file", common().key_file, "Key file to use instead of the configured key")
+      ->type_name("FILE");
   add_json(checking);
   on_run(checking, [this] { return check(common()); });
 }

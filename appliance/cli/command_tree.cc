@@ -6,14 +6,23 @@
 
 #include "appliance/base/build_commit.h"
 #include "appliance/cli/completion.h"
+#include "appliance/cli/config_path.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/usage_error.h"
+#include "appliance/setup/init_plan.h"
 
 namespace holdfast {
+namespace {
+
+// No argument can have this value. An empty one can, and must not select the default.
+constexpr std::string_view kConfigNotNamed("\0", 1);
+
+}  // namespace
 
 CommandTree::CommandTree()
     : app_("holdfast: stores messages on disk and forwards them when the uplink is available", "holdfast") {
-  if (const char* file = std::getenv("HOLDFAST_CONFIG"); file != nullptr && *file != '\0') common_.config = file;
+  if (const char* file = std::getenv("HOLDFAST_CONFIG"); file != nullptr && *file != '\0') named_config_ = file;
+  if (named_config_) common_.config = *named_config_;
   add_config(app_);
   app_.get_formatter()->column_width(26);
   app_.require_subcommand(0, 1);
@@ -26,7 +35,22 @@ CommandTree::CommandTree()
 }
 
 void CommandTree::add_config(CLI::App& command) {
-  command.add_option("-c,--config", common_.config, "Configuration file")->type_name("FILE")->capture_default_str();
+  command.add_option("-c,--config", common_.config, "Configuration file, or its directory")
+      ->type_name("FILE")
+      ->capture_default_str();
+}
+
+void CommandTree::choose_config(const CLI::App& command) {
+  if (common_.config != kConfigNotNamed) named_config_ = common_.config;
+  if (named_config_) {
+    common_.config = config_file_at(*named_config_, kInitConfigFile, kGatewayConfigFile);
+    return;
+  }
+  common_.config = CommonOptions().config;
+  // A gateway's command has another default.
+  const CLI::Option* option = command.get_option_no_throw("--config");
+  if (option != nullptr && option->get_default_str() == common_.config)
+    common_.config = default_device_config(common_.config);
 }
 
 CLI::App* CommandTree::add(CLI::App& parent, const std::string& name, const std::string& what,
@@ -46,6 +70,7 @@ CLI::App* CommandTree::add_configured(CLI::App& parent, const std::string& name,
 CLI::App& CommandTree::add_group(const std::string& name, const std::string& what) {
   CLI::App* group = app_.add_subcommand(name, what);
   group->require_subcommand(0, 1);
+  add_config(*group);
   return *group;
 }
 
@@ -69,6 +94,7 @@ int CommandTree::run(int argc, char** argv) {
     put(complete_words(*this, std::vector<std::string>(argv + 2, argv + argc)));
     return kExitGood;
   }
+  common_.config = kConfigNotNamed;
   try {
     app_.parse(argc, argv);
   } catch (const CLI::ParseError& error) {
@@ -76,10 +102,14 @@ int CommandTree::run(int argc, char** argv) {
     if (unexpected) return fail({ErrorKind::invalid, *unexpected}, kExitUsage);
     return app_.exit(error) == 0 ? kExitGood : kExitUsage;
   }
-  if (chosen_) return chosen_();
-  // No command was named: list those of the group that was.
   const CLI::App* named = &app_;
   while (!named->get_subcommands().empty()) named = named->get_subcommands().front();
+  if (chosen_) {
+    choose_config(*named);
+    return chosen_();
+  }
+  // No command was named: list those of the group that was.
+  if (named != &app_) say("holdfast: `" + command_path(*named) + "` needs one of the subcommands below");
   std::fputs(named->help().c_str(), stderr);
   return kExitUsage;
 }

@@ -3,6 +3,7 @@
 
 #include <CLI/CLI.hpp>
 #include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,8 @@ class CommandTree {
   CLI::App& root() { return app_; }
   // Filled in when the arguments are parsed.
   CommonOptions& common() { return common_; }
+  // The file or directory that an argument or HOLDFAST_CONFIG names. `common().config` is a device's file for it.
+  const std::optional<std::string>& named_config() const { return named_config_; }
 
   CLI::App* add(CLI::App& parent, const std::string& name, const std::string& what, const std::string& examples);
   // A command that reads the configuration.
@@ -33,10 +36,12 @@ class CommandTree {
 
  private:
   void add_config(CLI::App& command);
+  void choose_config(const CLI::App& command);
 
   CLI::App app_;
   std::function<int()> chosen_;
   CommonOptions common_;
+  std::optional<std::string> named_config_;
 };
 
 // The commands of `parent` that its help lists.

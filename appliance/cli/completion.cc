@@ -5,8 +5,10 @@
 #include <utility>
 #include <vector>
 
+#include "appliance/cli/config_path.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/record_filter.h"
+#include "appliance/setup/init_plan.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -114,7 +116,7 @@ class Completer {
   }
 
   void note_value(const CLI::Option& option, const std::string& value) {
-    if (option.check_name("--config")) config_ = value;
+    if (option.check_name("--config")) config_ = config_file_at(value, kInitConfigFile, kGatewayConfigFile);
   }
 
   const CLI::Option* next_positional() const {

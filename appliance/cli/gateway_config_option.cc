@@ -1,6 +1,5 @@
 #include "appliance/cli/gateway_config_option.h"
 
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -9,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/cli/config_path.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/setup/init_plan.h"
@@ -23,12 +23,6 @@ bool has_config_variable() {
 
 std::string packaged_gateway_config() {
   return std::string(kServiceConfigDirectory) + '/' + kGatewayConfigFile;
-}
-
-// In a shared directory such as /tmp, another user could otherwise choose what the command reads and writes.
-bool belongs_to_caller(const std::filesystem::path& path) {
-  struct stat facts {};
-  return ::lstat(path.c_str(), &facts) == 0 && facts.st_uid == ::geteuid();
 }
 
 std::vector<std::string> nearby_gateway_configs() {
@@ -49,13 +43,12 @@ void default_to_gateway_config(CLI::App& command) {
   if (!has_config_variable()) command.get_option("--config")->default_str(packaged_gateway_config());
 }
 
-CommonOptions gateway_options(CommandTree& tree, const CLI::App& command) {
+CommonOptions gateway_options(CommandTree& tree, const CLI::App& /*command*/) {
   CommonOptions options = tree.common();
-  for (const CLI::App* level = &command; level != nullptr; level = level->get_parent()) {
-    const CLI::Option* option = level->get_option_no_throw("--config");
-    if (option != nullptr && option->count() > 0) return options;
+  if (const std::optional<std::string>& named = tree.named_config()) {
+    options.config = config_file_at(*named, kGatewayConfigFile, kInitConfigFile);
+    return options;
   }
-  if (has_config_variable()) return options;
   options.config = packaged_gateway_config();
   if (::access(options.config.c_str(), F_OK) == 0 || errno != ENOENT) return options;
   const std::vector<std::string> nearby = nearby_gateway_configs();

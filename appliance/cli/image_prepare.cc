@@ -8,6 +8,7 @@
 
 #include "appliance/cli/respondent.h"
 #include "appliance/cli/terminal.h"
+#include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source_state.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
@@ -58,8 +59,10 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});
   for (const TargetConfig& target : config.targets)
     places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
-  for (const SourceConfig& source : config.sources)
+  for (const SourceConfig& source : config.sources) {
     places.push_back({state, source_state_name(source.name), config.appliance.state_dir});
+    places.push_back({state, loss_notice_name(source.name), config.appliance.state_dir});
+  }
   std::erase_if(places, [](const FilePlace& place) { return !place_is_taken(place); });
   return places;
 }

@@ -1,13 +1,23 @@
 // Commands for the spool's encryption key, and for the key pairs of devices and gateways.
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
 #include <memory>
 
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/console.h"
 #include "appliance/cli/key_rotate.h"
 #include "appliance/config/key_file.h"
+#include "appliance/config/service_user.h"
+#include "spool/fs/path.h"
+#include "spool/fs/posix_file.h"
+#include "spool/fs/transient_path.h"
 
 namespace holdfast {
 namespace {
@@ -26,10 +36,35 @@ int keygen(const std::string& path, bool json) {
   return kExitGood;
 }
 
+// The service reads a key pair itself, as a member of its group. The spool's key reaches it as a credential instead.
+std::optional<ServiceUser> service_user_for_key(const std::string& path) {
+  if (::geteuid() != 0) return std::nullopt;
+  std::error_code error;
+  const std::string absolute = std::filesystem::absolute(path, error);
+  for (const ServiceUnit& unit : installed_units()) {
+    const std::string directory = parent_path(unit.config_file());
+    if (!directory.empty() && resolves_into(absolute, directory)) return user_of_unit(unit);
+  }
+  return std::nullopt;
+}
+
+void share_key_with_group(const std::string& path, mode_t mode, const ServiceUser& user) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+  if (file && ::fchown(file.get(), 0, user.group) == 0 && ::fchmod(file.get(), mode) == 0 && ::fsync(file.get()) == 0)
+    return;
+  const int cause = errno;
+  say(fmt::format("holdfast: cannot give {} to the group {}: {}; the service needs to read it", path, user.group_name,
+                  std::strerror(cause)));
+}
+
 int keygen_pair(const std::string& path, bool json) {
   if (!guard_secrets()) return kExitTemporary;
   const auto key = make_key_pair_files(path);
   if (!key) return fail(key.error(), kExitFailed);
+  if (const auto user = service_user_for_key(path)) {
+    share_key_with_group(path, 0640, *user);
+    share_key_with_group(path + ".pub", 0644, *user);
+  }
   const Json answer = Json::Fields{
       {"fingerprint", key->fingerprint()}, {"public_key", key->text()}, {"path", path}, {"public_path", path + ".pub"}};
   put(json ? pretty_json_text(answer) + '\n' : fmt::format("fingerprint {}\n", key->fingerprint()));

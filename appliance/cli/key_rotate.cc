@@ -12,6 +12,7 @@
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/console.h"
+#include "appliance/cli/session.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "spool/fs/posix_file.h"
@@ -77,10 +78,10 @@ bool is_present(const std::string& path) {
   return ::access(path.c_str(), F_OK) == 0 || errno != ENOENT;
 }
 
-// The file from which the service gets its key. The packaged unit loads a credential from beside the configuration.
+// The file from which the service gets its key.
 Result<std::string> installed_key_file(const Config& config, const CommonOptions& common) {
   if (config.key.credential.empty()) return config.key.file;
-  const std::string plain = std::filesystem::path(common.config).replace_filename(config.key.credential);
+  const std::string plain = credential_file(config, common.config);
   if (is_present(plain + ".cred"))
     return Error{ErrorKind::invalid, fmt::format("the key is sealed in {}.cred, which holdfast cannot replace; {}",
                                                  plain, kManualRotation)};

@@ -71,6 +71,12 @@ const std::string& condition_word(const Json& one) {
   return one[one["condition"].is_null() ? "state" : "condition"].text();
 }
 
+// The headline alone would suggest another exit status.
+const char* warnings_note(const Json& status) {
+  const bool only_warns = std::string_view(health_word(status)) == "NEEDS ATTENTION" && !status["on_hold"].flag();
+  return only_warns ? "  (only warnings, so the exit status is 0)\n" : "";
+}
+
 std::string headline(const Json& status) {
   const char* word = health_word(status);
   std::string out = fmt::format("holdfast at {}: {}\n", status["site"].text(), word);
@@ -80,7 +86,7 @@ std::string headline(const Json& status) {
   for (const Json& one : status["waits"].list()) {
     if (one["severity"].text() != "ok") out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   }
-  return out + '\n';
+  return out + warnings_note(status) + '\n';
 }
 
 std::string source_line(const Json& source) {
@@ -297,6 +303,7 @@ std::string gateway_status_report(const Json& status) {
   std::string out = fmt::format("holdfast gateway {}: {}\n", status["site"].text(), health_word(status));
   for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   if (!status["running"].flag()) return out;
+  out += warnings_note(status);
   std::vector<std::string> transports, targets;
   transports.reserve(status["transports"].list().size());
   for (const Json& one : status["transports"].list())
@@ -380,8 +387,12 @@ std::string record_row(const std::string& id, const std::string& accepted, const
 }
 
 std::string record_row(const Json& one, const std::string& last) {
-  return record_row(one["id"].text(), one["accepted"].text(), one["priority"].text(), bytes_text(one["bytes"].count()),
-                    last);
+  std::string out = record_row(one["id"].text(), one["accepted"].text(), one["priority"].text(),
+                               bytes_text(one["bytes"].count()), last);
+  for (const char* name : {"subject", "target_said"}) {
+    if (!one[name].text().empty()) out += line("", fmt::format("{}: {}", name, escape_line(one[name].text())));
+  }
+  return out;
 }
 
 std::string record_rows(const Json& records) {

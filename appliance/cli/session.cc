@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <future>
@@ -77,11 +78,23 @@ std::optional<CommandConfig> config_for_command(const std::string& file) {
   return CommandConfig{std::move(config), true};
 }
 
+std::string credential_file(const Config& config, const std::string& config_file) {
+  return std::filesystem::path(config_file).replace_filename(config.key.credential).string();
+}
+
+std::string offline_key_file(const Config& config, const CommonOptions& options) {
+  if (!options.key_file.empty() || config.key.credential.empty() || std::getenv("CREDENTIALS_DIRECTORY") != nullptr)
+    return options.key_file;
+  std::string plain = credential_file(config, options.config);
+  if (::access(plain.c_str(), R_OK) != 0 || ::access((plain + ".cred").c_str(), F_OK) == 0) return "";
+  return plain;
+}
+
 int with_respondent(const CommonOptions& options, const std::function<int(Respondent&, const Config&)>& command) {
   const auto loaded = config_for_command(options.config);
   if (!loaded) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
-  const auto respondent = Respondent::find(loaded->config, options.key_file);
+  const auto respondent = Respondent::find(loaded->config, offline_key_file(loaded->config, options));
   if (!respondent) return fail(respondent.error(), exit_code(respondent.error()));
   // The service has just stopped, and a configuration with errors must not open the spool.
   if (loaded->has_errors && !(*respondent)->is_running()) return kExitUsage;

@@ -28,6 +28,12 @@ struct CommandConfig {
 // Prints the file's errors. Nothing if there are any and the service is not running.
 std::optional<CommandConfig> config_for_command(const std::string& file);
 
+// The file from which the packaged unit loads the credential: beside the configuration.
+std::string credential_file(const Config& config, const std::string& config_file);
+// --key-file, or else that file if the key is a credential, it is not sealed, and the caller may read it. Empty for the
+// configured key.
+std::string offline_key_file(const Config& config, const CommonOptions& options);
+
 // Calls `command` and returns its exit code, or prints why it cannot be called.
 int with_respondent(const CommonOptions& options, const std::function<int(Respondent&, const Config&)>& command);
 

@@ -63,13 +63,30 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   return fail(*failure, exit_code(*failure) == kExitTemporary ? kExitTemporary : kExitFailed);
 }
 
+// Returns --to.
+CLI::Option* add_target_options(CLI::App& init, InitOptions& options) {
+  CLI::Option* to = init.add_option("--to", options.to,
+                                    "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt://, "
+                                    "mqtts://, postgres://, mysql:// or\ns3:// URL");
+  init.add_option("--table", options.table, "The database's table (default: records)");
+  init.add_option("--column", options.columns,
+                  "NAME[:TYPE][=SOURCE]: a column, by default for the JSON\nfield NAME; can be repeated")
+      ->allow_extra_args(false);
+  init.add_option("--endpoint", options.endpoint, "URL of the S3 server");
+  init.add_option("--region", options.region, "The bucket's region (default: us-east-1)");
+  init.add_option("--tls-ca", options.tls_ca, "The CA certificate of the target, if it is private");
+  return to;
+}
+
 void add_init_command(CommandTree& tree) {
   const auto options = std::make_shared<InitOptions>();
   CLI::App* init =
       tree.add(tree.root(), "init", "Create a key and a configuration in a directory",
                "  holdfast init box --to ./out\n"
                "  holdfast init box --to https://ingest.example/v1/events --listen 0.0.0.0:8080\n"
-               "  holdfast init box --gateway https://hub.example:8443 --gateway-key holdfast-public-1:...\n"
+               "  holdfast init box --to postgres://user:password@db.example/plant --column temp:real\n"
+               "  holdfast init box --to s3://KEY_ID:SECRET@bucket/prefix --endpoint https://s3.example\n"
+               "  holdfast init box --to https://hub.example:8443 --gateway-key holdfast-public-1:...\n"
                "  holdfast init box --from mqtt://127.0.0.1 --topics 'sensors/#' --to mqtts://broker.example\n"
                "  holdfast init box --listen mqtt://0.0.0.0:1883 --to ./out\n"
                "  holdfast init box --from ./drop --to ./out\n"
@@ -78,15 +95,14 @@ void add_init_command(CommandTree& tree) {
                "Overwrites nothing. A login in a URL is moved to a file that only you can read.");
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the spool")
       ->required();
-  CLI::Option* to = init->add_option(
-      "--to", options->to, "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt:// or mqtts:// URL");
+  CLI::Option* to = add_target_options(*init, *options);
   CLI::Option* gateway =
       init->add_option("--gateway", options->gateway, "Instead of --to: a gateway's URL, or `stick`")->excludes(to);
-  gateway->needs(
-      init->add_option("--gateway-key", options->gateway_key, "The gateway's public key, or its file")->needs(gateway));
+  CLI::Option* gateway_key = init->add_option("--gateway-key", options->gateway_key,
+                                              "A gateway's public key, or its file; --to is then\nthat gateway's URL");
+  gateway->needs(gateway_key);
   init->add_option("--enrolment-token", options->enrolment_token, "A token from `holdfast gateway token`, or its file")
-      ->needs(gateway);
-  init->add_option("--tls-ca", options->tls_ca, "The CA certificate of the gateway, if it is private")->needs(gateway);
+      ->needs(gateway_key);
   init->add_option(
       "--listen", options->listen,
       "Address of the HTTP source (default: 127.0.0.1:8080,\nor none with --from); mqtt://ADDRESS for MQTT instead");
@@ -104,7 +120,12 @@ void add_init_command(CommandTree& tree) {
                    "Subjects of a new stream, or to send to the gateway,\nseparated by commas")
       ->delimiter(',')
       ->allow_extra_args(false);
-  tree.on_run(init, [options, to, gateway] {
+  tree.on_run(init, [options, to, gateway, gateway_key] {
+    if (to->count() > 0 && gateway_key->count() > 0) {
+      // Without the key, the gateway's URL would be taken for an ordinary endpoint.
+      if (options->gateway_key.empty()) return fail({ErrorKind::invalid, "--gateway-key is empty"}, kExitUsage);
+      options->gateway.swap(options->to);
+    }
     if (to->count() + gateway->count() > 0) return run_init(*options, initialize);
     return fail({ErrorKind::invalid, "--to or --gateway is required; see `holdfast init --help`"}, kExitUsage);
   });
@@ -141,9 +162,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
                             "records are encrypted either way.");
   init->add_option("directory", options->directory, "Directory for the key, the configuration and the devices")
       ->required();
-  init->add_option("--to", options->to,
-                   "Where to deliver: a directory, or an https://, nats://,\ntls://, mqtt:// or mqtts:// URL")
-      ->required();
+  add_target_options(*init, *options)->required();
   init->add_option("--listen", options->listen, "Address for the devices (default: 0.0.0.0:8443)");
   CLI::Option* certificate =
       init->add_option("--tls-cert", options->tls_cert, "Certificate chain, to listen for HTTPS");
@@ -158,6 +177,7 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
 
 void add_setup_commands(CommandTree& tree) {
   add_init_command(tree);
+  add_install_command(tree);
   add_send_command(tree);
 }
 

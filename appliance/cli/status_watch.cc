@@ -47,25 +47,22 @@ std::string screen_text(std::string_view report, const std::string& footer, Term
   return out + "\x1b[K\n" + footer.substr(0, size.columns - 1) + "\x1b[K\n\x1b[J";
 }
 
-}  // namespace
+[[noreturn]] void end_watch(int /*signal*/) {
+  restore_terminal();
+  ::_exit(kExitGood);
+}
 
-int watch_status(const CommonOptions& options, const std::string& interval) {
-  const auto pause = parse_interval(interval);
-  if (!pause) return fail({ErrorKind::invalid, "--interval must be from 100ms to 1h"}, kExitUsage);
-  const auto gateway = find_gateway_socket(options.config);
-  const auto loaded = gateway ? CommandConfig() : config_for_command(options.config);
-  if (!loaded) return kExitUsage;
-  const SocketAddress socket(gateway.value_or(loaded->config.control.socket));
-  for (const int signal : {SIGINT, SIGTERM}) (void)std::signal(signal, [](int) { ::_exit(kExitGood); });
-  const bool redraws = !options.json && can_redraw(STDOUT_FILENO);
-  std::string footer = fmt::format("Every {}. Press Ctrl-C to stop.", interval);
-  if (loaded->has_errors) footer += " The configuration file has errors.";
-  for (;; std::this_thread::sleep_for(*pause)) {
+// Returns the exit code.
+int repeat_status(const SocketAddress& socket, bool json, const std::string& footer, Nanoseconds pause) {
+  const bool redraws = !json && can_redraw(STDOUT_FILENO);
+  for (;;) {
+    // Each time, because the shell resets the terminal when it suspends a job.
+    if (redraws) read_single_keys();
     const auto status = ask_service(socket.text(), "status", Json(), kStatusLimit);
     if (!status && status.error().kind != ErrorKind::unavailable)
       return fail(status.error(), exit_code(status.error()));
     std::string text;
-    if (options.json) {
+    if (json) {
       text =
           json_text(status ? *status : Json(Json::Fields{{"running", false}, {"error", status.error().text}})) + '\n';
     } else {
@@ -77,7 +74,29 @@ int watch_status(const CommonOptions& options, const std::string& interval) {
       }
     }
     if (std::fwrite(text.data(), 1, text.size(), stdout) != text.size() || std::fflush(stdout) != 0) return kExitFailed;
+    if (!redraws) {
+      std::this_thread::sleep_for(pause);
+    } else if (quit_key_within(pause)) {
+      return kExitGood;
+    }
   }
+}
+
+}  // namespace
+
+int watch_status(const CommonOptions& options, const std::string& interval) {
+  const auto pause = parse_interval(interval);
+  if (!pause) return fail({ErrorKind::invalid, "--interval must be from 100ms to 1h"}, kExitUsage);
+  const auto gateway = find_gateway_socket(options.config);
+  const auto loaded = gateway ? CommandConfig() : config_for_command(options.config);
+  if (!loaded) return kExitUsage;
+  const SocketAddress socket(gateway.value_or(loaded->config.control.socket));
+  for (const int signal : {SIGINT, SIGTERM}) (void)std::signal(signal, end_watch);
+  std::string footer = fmt::format("Every {}. Press q or Ctrl-C to stop.", interval);
+  if (loaded->has_errors) footer += " The configuration file has errors.";
+  const int code = repeat_status(socket, options.json, footer, *pause);
+  restore_terminal();
+  return code;
 }
 
 }  // namespace holdfast

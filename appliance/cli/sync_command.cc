@@ -123,7 +123,7 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
                            errno == ENOENT && !ControlClient::connect(config.control.socket).ok())
     return sync_without_spool(config, options);
-  SyncBackend backend(loaded, common.key_file, options.target.value_or(""));
+  SyncBackend backend(loaded, offline_key_file(loaded.config, common), options.target.value_or(""));
   const std::stop_source stop;
   Result<Json> result = Json();
   run_interruptible(stop, std::string(can_draw_progress() ? "\r\x1b[K" : "") + "holdfast: stopping",

@@ -1,6 +1,7 @@
 #include "appliance/cli/verbs.h"
 
 #include <fmt/format.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -17,21 +18,16 @@
 #include "appliance/cli/terminal.h"
 #include "appliance/cli/terminal_text.h"
 #include "appliance/config/config_file.h"
-#include "appliance/config/packaged_unit.h"
-#include "appliance/config/surroundings.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
-#include "appliance/gateway/gateway_check.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 
 namespace holdfast {
 namespace {
 
 // The bad records that one answer of `spool verify --json` lists; the rest are counted.
 constexpr std::size_t kMostBad = 10'000;
-
-Json finding_fields(const Finding& finding) {
-  return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
-}
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
   put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
@@ -110,14 +106,34 @@ Result<bool> confirm_deletion(Respondent& respondent, const std::string& command
                                              command == "spool discard" ? "queue" : "quarantine"));
 }
 
-Result<Json> carry_out(Respondent& respondent, const std::string& command, const Json& arguments) {
+// Asking the service instead would log a denied command for each list by a member of its group.
+bool may_decrypt(const Respondent& respondent, const Config& config) {
+  struct stat facts {};
+  if (!respondent.is_running()) return true;
+  return ::stat(config.control.socket.c_str(), &facts) == 0 && may(Right::change, ::geteuid(), facts.st_uid);
+}
+
+// `search` is `list` with subjects. It decrypts and is logged, so a script that polls with --json does not get it.
+Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
+                          const Json& arguments, bool json) {
+  const std::string search = command.substr(0, command.find(' ')) + " search";
+  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
+  if (std::ranges::any_of(arguments["filter"].list(), is_subject))
+    return ask_with_progress(respondent, "Searching", search, arguments);
+  if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
+  Result<Json> answer = respondent.ask(search, arguments);
+  if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
+  return respondent.ask(command, arguments);  // a service of an earlier release
+}
+
+Result<Json> carry_out(Respondent& respondent, const Config& config, const std::string& command,
+                       const Json& arguments, bool json) {
   if (command == "audit") return ask_with_progress(respondent, "Auditing", command, arguments);
   if (command == "quarantine requeue") return ask_with_progress(respondent, "Requeuing", command, arguments);
   if (command == "spool discard" || command == "quarantine drop")
     return ask_with_progress(respondent, arguments["dry_run"].flag() ? "Counting" : "Deleting", command, arguments);
-  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
-  if (command.ends_with(" list") && std::ranges::any_of(arguments["filter"].list(), is_subject))
-    return ask_with_progress(respondent, "Searching", command.substr(0, command.find(' ')) + " search", arguments);
+  if (command == "spool list" || command == "quarantine list")
+    return ask_for_list(respondent, config, command, arguments, json);
   return respondent.ask(command, arguments);
 }
 
@@ -141,44 +157,6 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
 }
 
 }  // namespace
-
-int check(const CommonOptions& options) {
-  std::optional<GatewayConfig> gateway;
-  LoadedConfig loaded = load_any_config(options.config, gateway);
-  std::size_t devices = 0;
-  if (loaded.ok()) {
-    Findings around;
-    if (!guard_secrets()) return kExitTemporary;
-    if (gateway) {
-      devices = check_gateway_environment(*gateway, around);
-    } else {
-      check_surroundings(loaded.config, around);
-    }
-    check_against_packaged_unit(options.config, around);
-    loaded.errors = around.errors();
-    for (Finding& finding : around.warnings()) loaded.warnings.push_back(std::move(finding));
-  }
-  if (options.json) {
-    Json answer;
-    answer.set("good", loaded.ok());
-    answer.set("errors", json_list(loaded.errors, finding_fields));
-    answer.set("warnings", json_list(loaded.warnings, finding_fields));
-    put(pretty_json_text(answer) + '\n');
-    return loaded.ok() ? kExitGood : kExitUsage;
-  }
-  tell_errors(options.config, loaded);
-  for (const Finding& finding : loaded.warnings) say(finding_text(options.config, finding) + " (warning)");
-  if (!loaded.ok()) return kExitUsage;
-  if (gateway) {
-    put(fmt::format("{}: valid gateway; devices {}, targets {}, routes {}\n", options.config, devices,
-                    gateway->targets.size(), gateway->routes.size()));
-    return kExitGood;
-  }
-  put(fmt::format("{}: valid; sources {}, targets {}, routes {}{}\n", options.config, loaded.config.sources.size(),
-                  loaded.config.targets.size(), loaded.config.routes.size(),
-                  loaded.config.uplinks.empty() ? "" : fmt::format(", uplinks {}", loaded.config.uplinks.size())));
-  return kExitGood;
-}
 
 int target_schema(const CommonOptions& options, const std::string& name) {
   std::optional<GatewayConfig> gateway;
@@ -220,7 +198,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
       if (!*agreed) return fail({ErrorKind::invalid, "cancelled; nothing was deleted"}, kExitFailed);
     }
     const bool running = respondent.is_running();
-    const auto answer = carry_out(respondent, command, confirmed);
+    const auto answer = carry_out(respondent, config, command, confirmed, options.json);
     if (answer.ok() && !running) note_offline(command, arguments, *answer);
     if (answer.ok() && command.ends_with(" show")) {
       const auto fits = check_standard_output(respondent, config, json_text(*answer).size());

@@ -17,28 +17,6 @@
 namespace holdfast {
 namespace {
 
-void check_key(const Config& config, Findings& findings) {
-  const bool elsewhere = !config.key.credential.empty() && std::getenv("CREDENTIALS_DIRECTORY") == nullptr;
-  if (elsewhere) return;  // only the service is given it
-  const std::string spool = spool_directory(config);
-  struct stat facts {};
-  const uid_t owner = ::stat(spool.c_str(), &facts) == 0 ? facts.st_uid : ::geteuid();
-  const auto key = read_key(config.key, owner);
-  const char* name = config.key.file.empty() ? "credential" : "key_file";
-  if (key.ok()) {
-    const auto files = open_posix_file_system(spool);
-    // Other failures mean that there is no spool yet, or that this user cannot read it.
-    if (!files || !stored_site(**files)) return;
-    if (const auto opens = check_spool_key(**files, *key); !opens)
-      findings.error(config.spool_lines, name, spool + ": " + opens.error().text);
-    return;
-  }
-  // Another user's to read, perhaps: this one cannot tell.
-  const bool hidden = !config.key.file.empty() && ::access(config.key.file.c_str(), R_OK) != 0 && errno == EACCES;
-  if (hidden) return findings.warning(config.spool_lines, name, key.error().text);
-  findings.error(config.spool_lines, name, key.error().text);
-}
-
 // holdfast creates a directory, but not its parents: a missing parent is often a disk that is not mounted.
 std::optional<std::string> why_not_creatable(std::string directory) {
   while (directory.ends_with('/')) directory.pop_back();
@@ -64,6 +42,28 @@ void check_directories(const Config& config, Findings& findings) {
 }
 
 }  // namespace
+
+void check_key(const Config& config, Findings& findings) {
+  const bool elsewhere = !config.key.credential.empty() && std::getenv("CREDENTIALS_DIRECTORY") == nullptr;
+  if (elsewhere) return;  // only the service is given it
+  const std::string spool = spool_directory(config);
+  struct stat facts {};
+  const uid_t owner = ::stat(spool.c_str(), &facts) == 0 ? facts.st_uid : ::geteuid();
+  const auto key = read_key(config.key, owner);
+  const char* name = config.key.file.empty() ? "credential" : "key_file";
+  if (key.ok()) {
+    const auto files = open_posix_file_system(spool);
+    // Other failures mean that there is no spool yet, or that this user cannot read it.
+    if (!files || !stored_site(**files)) return;
+    if (const auto opens = check_spool_key(**files, *key); !opens)
+      findings.error(config.spool_lines, name, spool + ": " + opens.error().text);
+    return;
+  }
+  // Another user's to read, perhaps: this one cannot tell.
+  const bool hidden = !config.key.file.empty() && ::access(config.key.file.c_str(), R_OK) != 0 && errno == EACCES;
+  if (hidden) return findings.warning(config.spool_lines, name, key.error().text);
+  findings.error(config.spool_lines, name, key.error().text);
+}
 
 void check_surroundings(const Config& config, Findings& findings) {
   check_key(config, findings);

@@ -14,6 +14,8 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kUsuallyListed = 100;
+// What one page decrypts only to show subjects. A page of large records would otherwise take minutes.
+constexpr std::uint64_t kBytesReadForSubjects = std::uint64_t{64} << 20;
 
 TargetNames names_of(const Spool& spool) {
   return [&spool](TargetNumber target) { return spool.target_name(target); };
@@ -91,17 +93,25 @@ Result<ScannedPage> scan_page(Spool& spool, Place place, Sequence after, std::si
   return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
 }
 
-Result<Json> matching_rows(Spool& spool, const Json& arguments, Place place, const RecordFilter& filter) {
+// Decrypts nothing unless the filter has a subject or `bytes_for_subjects` allows it.
+Result<Json> matching_rows(Spool& spool, const Json& arguments, Place place, const RecordFilter& filter,
+                           std::uint64_t bytes_for_subjects) {
   const std::size_t limit = limit_of(arguments);
   Json::List rows;
   const auto add = [&](const auto& record) -> Result<void> {
-    if (filter.subject) {
-      const auto read = spool.read(record);
-      if (!read) return read.error();
-      const auto* opened = std::get_if<OpenedRecord>(&*read);
-      if (opened == nullptr || !has_wanted_subject(filter, *opened)) return {};
+    if (!filter.subject && record.size >= bytes_for_subjects) {
+      rows.push_back(row_answer(record, spool));
+      return {};
     }
-    rows.push_back(row_answer(record, spool));
+    if (!filter.subject) bytes_for_subjects -= record.size;
+    const auto read = spool.read(record);
+    // Without a subject filter, a record that cannot be read is still listed.
+    if (!read && filter.subject) return read.error();
+    const OpenedRecord* opened = read ? std::get_if<OpenedRecord>(&*read) : nullptr;
+    if (filter.subject && (opened == nullptr || !has_wanted_subject(filter, *opened))) return {};
+    Json& row = rows.emplace_back(row_answer(record, spool));
+    if (opened != nullptr && opened->readable) row.set("subject", opened->body.envelope.subject);
+    if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
     return {};
   };
   const auto full = [&] { return rows.size() >= limit; };
@@ -140,13 +150,13 @@ Result<Json> list_records(const Premises& premises, const Json& arguments, Place
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
   if (filter->subject) return Error{ErrorKind::invalid, "subject= decrypts records; use the command `search`"};
-  return matching_rows(premises.spool, arguments, place, *filter);
+  return matching_rows(premises.spool, arguments, place, *filter, 0);
 }
 
 Result<Json> search_records(const Premises& premises, const Json& arguments, Place place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
-  return matching_rows(premises.spool, arguments, place, *filter);
+  return matching_rows(premises.spool, arguments, place, *filter, kBytesReadForSubjects);
 }
 
 Result<Json> show_record(const Premises& premises, const Json& arguments, Place place) {

@@ -40,6 +40,7 @@ constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
     {"source_not_connected", "a source is not connected"},
     {"source_on_hold", "a source is blocked"},
     {"source_requests_refused", "it refuses a producer's requests"},
+    {"source_state_unsaved", "a source cannot save its state"},
     {"spool_nearly_full", "its spool is nearly full"},
     {"target_at_risk", "a target may lose records"},
     {"target_gone", "records wait for a target that was removed"},
@@ -47,6 +48,7 @@ constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
     {"target_hung", "a target hangs"},
     {"target_left_behind", "an optional target has missed records"},
     {"target_not_reached", "a target has not been reached"},
+    {"target_not_ready", "a target lacks a usable table or stream"},
     {"target_on_hold", "delivery to a target fails"},
     {"target_rejects_all", "a target rejects all records"},
     {"unsafe_file_system", "its file system can lose records"},
@@ -95,6 +97,9 @@ std::string detail_beyond_code(std::string_view code, std::string detail) {
   for (const std::string& repeat : {", " + text, ": " + text, " (" + text + ')', text}) {
     if (const std::size_t at = detail.find(repeat); at != std::string::npos) detail.erase(at, repeat.size());
   }
+  // Another cause can have the same remedy.
+  const std::string remedy = text.substr(std::min(text.find("; "), text.size()));
+  if (detail.ends_with(remedy)) detail.erase(detail.size() - remedy.size());
   return detail;
 }
 

@@ -19,7 +19,7 @@ Alert explain_refusal(std::string_view code);
 // Moves the remedy of "cause; remedy" into `action`, unless that is set.
 Alert with_separate_action(Alert alert);
 
-// A target's detail may repeat the text of its code. Returns what it adds to that.
+// A target's detail may repeat the text of its code, or the remedy in that text. Returns what it adds to that.
 std::string detail_beyond_code(std::string_view code, std::string detail);
 
 }  // namespace holdfast

@@ -184,7 +184,7 @@ std::string_view reason_phrase(Reason reason) {
   return found == kPhrases.end() ? "for an unknown reason" : found->second;
 }
 
-std::vector<Alert> fleet_alerts(const FleetView& view) {
+std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
   std::map<std::string_view, HeldSites> refused;  // by the gateway's own codes
   HeldSites held;
   SiteList late, failing;
@@ -202,9 +202,15 @@ std::vector<Alert> fleet_alerts(const FleetView& view) {
     if (sites.on_stick.count > 0)
       alert.action += alert.action.empty() ? "unload the stick again" : ", then unload the stick again";
   }
-  if (held.by_link.count > 0)
+  if (held.by_link.count > 0 && target_fails)
     alerts.push_back({kDevicesHeld, "", fmt::format("a target has not taken records of {}", held.by_link.text()),
                       "repair the target, and the records are sent again", held.severity});
+  if (held.by_link.count > 0 && !target_fails)
+    alerts.push_back({kDevicesHeld, "",
+                      fmt::format("records of {} wait for a retry after a target failed, and no target of this gateway "
+                                  "reports a failure now",
+                                  held.by_link.text()),
+                      "wait, or run `holdfast target kick NAME` on the device to retry at once", held.severity});
   if (held.on_stick.count > 0)
     alerts.push_back(
         {kDevicesHeld, "",

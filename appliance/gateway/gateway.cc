@@ -27,8 +27,10 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
     alerts.push_back({code, target.name, effect + cause, "", severity_of(code)});
   };
   if (*target.code != '\0') add(target.code, "", target.error);
-  for (const HoldCause& hold : target.holds)
-    add(hold.code, fmt::format("records are held ({}): ", hold.code), hold.detail);
+  for (const HoldCause& hold : target.holds) {
+    if (std::string_view(hold.code) != target.code)
+      add(hold.code, fmt::format("records are held ({}): ", hold.code), hold.detail);
+  }
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak) alerts.push_back({finding.code, target.name, finding.text});
   }

@@ -54,6 +54,11 @@ Json transport_fields(const RequestServer::State& transport) {
 
 }  // namespace
 
+bool any_target_fails(const GatewayStatus& status) {
+  return std::ranges::any_of(status.targets,
+                             [](const RelayTargetStatus& one) { return *one.code != '\0' || !one.holds.empty(); });
+}
+
 Json gateway_status_answer(const GatewayStatus& status, const std::string& name, const std::vector<Alert>& more,
                            std::uint64_t pending_claims) {
   std::vector<Alert> alerts;

@@ -9,6 +9,7 @@
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/gateway_answer.h"
 #include "appliance/web/page_summary.h"
 #include "appliance/web/read_only_server.h"
 #include "crypto/text.h"
@@ -61,7 +62,7 @@ Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
   std::vector<Alert> alerts = status.alerts;
   const bool target_fails = std::ranges::any_of(alerts, [](const Alert& alert) { return !alert.about.empty(); });
   const bool needs_unload = std::ranges::any_of(fleet.rows, [](const FleetRow& row) { return !row.on_stick.empty(); });
-  for (Alert& alert : fleet_alerts(fleet)) {
+  for (Alert& alert : fleet_alerts(fleet, any_target_fails(status))) {
     // The target's own alert has the cause, and the fleet's list has the devices. But a stick has its own remedy.
     if (!target_fails || needs_unload || alert.code != kDevicesHeld) alerts.push_back(std::move(alert));
   }
@@ -77,7 +78,7 @@ Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
     return summary_card(Health::ok, "All is well", gateway_list({summary_entry(well)}));
   }
   const Health health = status.is_ready() ? alerts.front().severity : Health::attention;
-  const bool only_targets = std::ranges::all_of(alerts, is_about_target);
+  const bool only_targets = target_fails && std::ranges::all_of(alerts, is_about_target);
   const char* headline = health != Health::waiting ? "Needs attention"
                          : only_targets            ? "Waiting for a target"
                                                    : "Waiting";

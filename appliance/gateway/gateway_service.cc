@@ -23,6 +23,7 @@
 #include "appliance/gateway/gateway_reload.h"
 #include "appliance/gateway/gateway_socket.h"
 #include "appliance/gateway/gateway_web.h"
+#include "appliance/status/status_text.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/read_only_server.h"
 
@@ -101,19 +102,18 @@ class GatewayProcess {
 
  private:
   Json status() {
-    std::vector<Alert> alerts = fleet_alerts(gateway_.fleet_view());
+    const GatewayStatus current = gateway_.status();
+    std::vector<Alert> alerts = fleet_alerts(gateway_.fleet_view(), any_target_fails(current));
     const ConfigValues in_file = read_config_values(file_);
     {
       const std::lock_guard lock(values_mutex_);
-      if (in_file != values_)
-        alerts.push_back({"config_changed", "", "the configuration file differs from the running configuration",
-                          fmt::format("run `holdfast reload --config {}`", shell_word(file_))});
+      if (in_file != values_) alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
       if (!needs_restart_.empty())
         alerts.push_back({"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
     }
     const GatewayConfig& config = configs_.at_start().loaded.config;
     const auto claims = PendingClaims(config.state_dir).read(*authenticator_.devices());
-    return gateway_status_answer(gateway_.status(), config.appliance.site, alerts, claims ? claims->size() : 0);
+    return gateway_status_answer(current, config.appliance.site, alerts, claims ? claims->size() : 0);
   }
 
   Result<Json> reload() {

@@ -7,6 +7,7 @@
 
 #include "appliance/base/progress.h"
 #include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/lane_finding.h"
 #include "forwarder/net/backoff.h"
 
 namespace holdfast {
@@ -214,8 +215,13 @@ void RelayTarget::set_failure(const char* code, std::string error) {
 
 void RelayTarget::contact() {
   if (const Result<void> reached = target_->contact(); !reached) {
-    set_failure(code_of(reached.error()), reached.error().text);
-    gate_.note_failed_contact(own_hold(code_of(reached.error())), Progress::now());
+    const char* code = code_of(reached.error());
+    if (is_lane_finding(code)) {
+      gate_.note_contact();
+    } else {
+      gate_.note_failed_contact(own_hold(code), Progress::now());
+    }
+    set_failure(code, reached.error().text);
     failure_stands_until_ = Nanoseconds(0);
     contact_at_ = Progress::now() + kIdleContactInterval;
     return;

@@ -26,14 +26,19 @@ namespace {
 // Reports an error in the generated configuration as one in the option that it came from.
 Error option_error(const InitPlan& plan, const Finding& finding) {
   if (finding.key == "appliance.site") return {ErrorKind::invalid, "--site " + finding.text};
-  const char* option = finding.key.starts_with("target.")       ? (plan.gateway ? "--gateway" : "--to")
-                       : finding.key.starts_with("gateway.tls") ? "--tls-cert and --tls-key"
-                       : finding.key == "gateway.listen"        ? "--listen"
-                       : finding.key == "source.listen"         ? "--listen"
-                       : finding.key == "source.topics"         ? "--topics"
-                       : finding.key.starts_with("source.")     ? "--from"
-                       : finding.key.starts_with("web.")        ? "--web"
-                                                                : "the directory";
+  const char* option = finding.key == "target.table.table"       ? "--table"
+                       : finding.key.starts_with("target.table") ? "--column"
+                       : finding.key == "target.endpoint"        ? "--endpoint"
+                       : finding.key == "target.region"          ? "--region"
+                       : finding.key == "target.tls_ca"          ? "--tls-ca"
+                       : finding.key.starts_with("target.")      ? (plan.gateway ? "--gateway" : "--to")
+                       : finding.key.starts_with("gateway.tls")  ? "--tls-cert and --tls-key"
+                       : finding.key == "gateway.listen"         ? "--listen"
+                       : finding.key == "source.listen"          ? "--listen"
+                       : finding.key == "source.topics"          ? "--topics"
+                       : finding.key.starts_with("source.")      ? "--from"
+                       : finding.key.starts_with("web.")         ? "--web"
+                                                                 : "the directory";
   return {ErrorKind::invalid, fmt::format("{} cannot be used: {} {}", option, finding.key, finding.text)};
 }
 

@@ -61,7 +61,12 @@ void write_spool(const InitPlan& plan, ConfigWriter& out) {
   out.line("allow_unsafe_fs = true");
 }
 
-void write_server(const ServerUrl& url, const std::string& owner, ConfigWriter& out) {
+void write_authority(const std::string& tls_ca, ConfigWriter& out) {
+  out.set(tls_ca.empty() ? "#tls_ca" : "tls_ca", tls_ca.empty() ? "ca.pem" : tls_ca,
+          "if the server's certificate is from a private CA");
+}
+
+void write_server(const ServerUrl& url, const std::string& owner, const std::string& tls_ca, ConfigWriter& out) {
   out.set("url", url.address);
   if (url.is_plain_http) out.entry("allow_plain_http = true", "records travel unencrypted");
   if (!url.user.empty()) out.set("user", url.user);
@@ -74,11 +79,11 @@ void write_server(const ServerUrl& url, const std::string& owner, ConfigWriter& 
   } else {
     out.set("#bearer_file", owner + ".token", "or basic_file, which contains user:password");
   }
-  out.set("#tls_ca", "ca.pem", "if the server's certificate is from a private CA");
+  write_authority(tls_ca, out);
 }
 
-void write_broker(const ServerUrl& url, const std::string& owner, ConfigWriter& out) {
-  write_server(url, owner, out);
+void write_broker(const ServerUrl& url, const std::string& owner, const std::string& tls_ca, ConfigWriter& out) {
+  write_server(url, owner, tls_ca, out);
   out.set("#tls_cert", "client.pem", "with tls_key, if the broker asks for a certificate");
   out.set("#tls_key", "client.key");
   out.set("#protocol", "3.1.1", R"(for a broker without MQTT 5; default: "5")");
@@ -95,7 +100,7 @@ void write_mqtt_subscriber(const ServerUrl& from, const std::vector<std::string>
   quoted.reserve(topics.size());
   for (const std::string& filter : topics) quoted.push_back(config_string(filter));
   out.entry(fmt::format("topics = [{}]", fmt::join(quoted, ", ")), "filters, which must not overlap");
-  write_broker(from, kInitMqttSource, out);
+  write_broker(from, kInitMqttSource, "", out);
 }
 
 void write_mqtt_listener(const ListenAddress& listen, ConfigWriter& out) {
@@ -130,31 +135,81 @@ void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
 void write_nats_source(const ServerUrl& from, const std::string& stream, ConfigWriter& out) {
   out.line("\n# Pulls from a JetStream stream, and acknowledges each message after the sync to disk.");
   out.begin("[[source]]", kInitNatsSource, "nats");
-  write_server(from, kInitNatsSource, out);
+  write_server(from, kInitNatsSource, "", out);
   out.set("stream", stream);
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
 }
 
-void write_gateway_target(const GatewayAccess& gateway, ConfigWriter& out) {
+void write_gateway_target(const GatewayAccess& gateway, const std::string& tls_ca, ConfigWriter& out) {
   out.line("\n# Sends encrypted bundles. A record stays queued until the gateway's own targets have confirmed it.");
   out.begin("[[target]]", kInitGatewayTarget, "gateway");
   if (const std::optional<ServerUrl>& url = gateway.url) {
     out.set("url", url->address);
     if (!url->user.empty()) out.set("user", url->user);
     if (!url->secret.empty()) out.set(url->secret_key(), url->secret_file(kInitGatewayTarget));
-    if (gateway.tls_ca.empty()) out.set("#tls_ca", "ca.pem", "if the server's certificate is from a private CA");
   } else {
     out.set("#url", "https://hub.example:8443", "without it, records travel only by `holdfast carry`");
   }
-  if (!gateway.tls_ca.empty()) out.set("tls_ca", gateway.tls_ca);
+  write_authority(tls_ca, out);
   out.set("gateway_key", std::string(kInitGatewayKeyFile) + ".pub");
   out.set("key_file", kInitDeviceKeyFile, "it never leaves this device");
+}
+
+// An inline table of the columns that have `value`.
+std::string column_table(const std::vector<PlannedColumn>& columns, std::string PlannedColumn::*value) {
+  constexpr std::string_view kBareKey = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+  std::string text;
+  for (const PlannedColumn& column : columns) {
+    if (value == &PlannedColumn::type && column.type.empty()) continue;
+    const bool is_bare = column.name.find_first_not_of(kBareKey) == std::string::npos;
+    text += fmt::format("{} {} = {}", text.empty() ? "{" : ",", is_bare ? column.name : config_string(column.name),
+                        config_string(column.*value));
+  }
+  return text.empty() ? text : text + " }";
+}
+
+void write_database_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
+  const std::string name = plan.target_name();
+  out.line("\n# Writes one row per message. An inbox table of keys prevents duplicates.");
+  out.begin("[[target]]", name, url.protocol == ServerUrl::Protocol::postgres ? "postgres" : "mysql");
+  out.set("host", url.host);
+  if (url.port != 0) out.entry(fmt::format("port = {}", url.port), "");
+  out.set("database", url.database);
+  out.set("user", url.user);
+  out.set(url.secret.empty() ? "#password_file" : "password_file", url.secret_file(name));
+  out.set(url.tls.empty() ? "#tls" : "tls", url.tls.empty() ? "off" : url.tls,
+          R"(default: "verify-full", or "off" on this machine)");
+  write_authority(plan.tls_ca, out);
+  out.line(fmt::format("\n# `holdfast target schema {}` prints these tables and their grants.", name));
+  out.line("[[target.table]]");
+  out.set("table", plan.table);
+  out.line(R"(# Only these values are stored. "field:a.b" reads a JSON payload, and "payload" keeps all of it.)");
+  out.line("columns = " + column_table(plan.columns, &PlannedColumn::source));
+  if (const std::string types = column_table(plan.columns, &PlannedColumn::type); !types.empty())
+    out.line("types = " + types);
+}
+
+void write_bucket_target(const InitPlan& plan, const ServerUrl& url, ConfigWriter& out) {
+  const std::string name = plan.target_name();
+  out.line("\n# Stores one object per message, and never overwrites one.");
+  out.begin("[[target]]", name, "s3");
+  out.set("endpoint", plan.endpoint);
+  out.set(plan.region.empty() ? "#region" : "region", plan.region.empty() ? "us-east-1" : plan.region);
+  out.set("bucket", url.bucket);
+  if (!url.prefix.empty()) out.set("prefix", url.prefix);
+  out.set(url.secret_key(), url.secret_file(name), "in the format of AWS's tools");
+  write_authority(plan.tls_ca, out);
+  if (plan.has_only_files()) {
+    out.set("layout", "path", "objects keep the files' names");
+  } else {
+    out.set("#format", "json", R"(adds the subject and headers; default: "raw")");
+  }
 }
 
 void write_target(const InitPlan& plan, ConfigWriter& out) {
   const std::string name = plan.target_name();
   if (plan.gateway) {
-    write_gateway_target(*plan.gateway, out);
+    write_gateway_target(*plan.gateway, plan.tls_ca, out);
   } else if (!plan.to && plan.has_only_files()) {
     out.line("\n# Writes each file to SITE/PATH, with its modification time.");
     out.begin("[[target]]", name, "file");
@@ -167,16 +222,20 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.set("format", "raw", R"(only the payload; "json" adds the subject and headers)");
     out.set("layout", "subject", R"(pump.7 goes to pump/7/; or "flat", "date")");
     out.entry("keep_case = true", "Pump.7 goes to Pump/7/, unless the file system ignores case");
+  } else if (plan.delivers_to_database()) {
+    write_database_target(plan, *plan.to, out);
+  } else if (plan.delivers_to_s3()) {
+    write_bucket_target(plan, *plan.to, out);
   } else if (plan.delivers_to_nats()) {
     out.line("\n# Publishes to JetStream. A record stays queued until a stream on this server has confirmed it.");
     out.begin("[[target]]", name, "nats");
-    write_server(*plan.to, name, out);
+    write_server(*plan.to, name, plan.tls_ca, out);
     out.set(plan.subject_prefix.empty() ? "#subject" : "subject", plan.subject_prefix + "{subject}",
             "the subject on this server; may also use {site}");
   } else if (plan.delivers_to_mqtt()) {
     out.line("\n# Publishes at QoS 1. A record stays queued until the broker has acknowledged it.");
     out.begin("[[target]]", name, "mqtt");
-    write_broker(*plan.to, name, out);
+    write_broker(*plan.to, name, plan.tls_ca, out);
     if (plan.topic_prefix.empty()) {
       out.set("#topic", "{site}/{topic}", R"(default: "{topic}")");
     } else {
@@ -187,7 +246,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");
     out.line("# End the URL with {path}{query} to pass on the path and query of the producer's request.");
     out.begin("[[target]]", name, "http");
-    write_server(*plan.to, name, out);
+    write_server(*plan.to, name, plan.tls_ca, out);
     out.entry(R"(keep_headers = ["Content-Type"])", "the producer's headers to send unchanged");
     out.set("#body", "envelope", R"(JSON with the subject and headers; or "lines"; default: "raw")");
     out.set("#compression", "gzip", R"(or "zstd", if the endpoint accepts it)");

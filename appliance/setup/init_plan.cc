@@ -47,6 +47,10 @@ Result<void> check_options(const InitOptions& options) {
   HOLDFAST_TRY(check_text("--to", options.to));
   HOLDFAST_TRY(check_text("--from", options.from));
   HOLDFAST_TRY(check_text("--site", options.site));
+  HOLDFAST_TRY(check_text("--table", options.table));
+  for (const std::string& column : options.columns) HOLDFAST_TRY(check_text("--column", column));
+  HOLDFAST_TRY(check_text("--endpoint", options.endpoint));
+  HOLDFAST_TRY(check_text("--region", options.region));
   if (options.directory.empty()) return bad_option("the directory", "is empty; use . for the current directory");
   HOLDFAST_TRY(check_text("--gateway", options.gateway));
   if (options.gateway.empty() != options.gateway_key.empty())
@@ -121,7 +125,9 @@ Result<void> plan_target(const std::string& to, InitPlan& plan) {
     return {};
   }
   if (looks_like_server(to))
-    return bad_option("--to", "needs a scheme, such as https://, nats:// or mqtts://; for a directory, begin with ./");
+    return bad_option("--to",
+                      "needs a scheme, such as https://, nats:// or postgres://; for a directory, begin with ./; "
+                      "for a gateway, give its URL and --gateway-key");
   const auto directory = resolve_directory("--to", to);
   if (!directory) return directory.error();
   HOLDFAST_TRY(check_text("the full path of --to", directory->string()));
@@ -155,10 +161,11 @@ Result<std::string> resolve_enrolment_token(const std::string& typed) {
 Result<void> plan_gateway_access(const InitOptions& options, InitPlan& plan) {
   GatewayAccess access;
   if (options.gateway != "stick") {
-    if (options.gateway.find("://") == std::string::npos || is_mqtt_url(options.gateway))
+    const std::string typed = in_lower_case(trim_blanks(options.gateway));
+    const bool is_http = typed.starts_with("http://") || typed.starts_with("https://");
+    if (!is_http && !typed.starts_with("nats://") && !typed.starts_with("tls://"))
       return bad_option("--gateway", "must be a URL like https://hub.example:8443 or nats://hub.example, or `stick`");
     auto url = parse_server_url(options.gateway);
-    const bool is_http = in_lower_case(options.gateway).starts_with("http");
     if (is_http && options.gateway.find_first_of("@{?#") != std::string::npos)
       return bad_option("--gateway", "takes no login, query or template; the device's key identifies it");
     if (!url) return bad_option("--gateway", url.error().text);
@@ -170,11 +177,49 @@ Result<void> plan_gateway_access(const InitOptions& options, InitPlan& plan) {
   const auto token = resolve_enrolment_token(options.enrolment_token);
   if (!token) return token.error();
   access.token = *token;
-  const auto authority = resolve_file("--tls-ca", options.tls_ca);
-  if (!authority) return authority.error();
-  access.tls_ca = *authority;
   plan.gateway = std::move(access);
   plan.key_pair = std::make_shared<const KeyPair>(KeyPair::random());
+  return {};
+}
+
+// The configuration's reader judges the names, types and sources.
+Result<void> plan_table(const InitOptions& options, InitPlan& plan) {
+  plan.table = options.table.empty() ? "records" : options.table;
+  plan.columns = {{"site", "site"}, {"subject", "subject"}, {"recorded_at", "timestamp"}};
+  if (options.columns.empty())
+    plan.columns.push_back({"payload", plan.drop_directory.empty() ? "payload:text" : "payload"});
+  for (const std::string& typed : options.columns) {
+    const std::size_t sign = typed.find('=');
+    const std::string declared = typed.substr(0, sign);
+    const std::size_t colon = declared.find(':');
+    PlannedColumn column;
+    column.name = declared.substr(0, colon);
+    if (colon != std::string::npos) column.type = declared.substr(colon + 1);
+    column.source = sign == std::string::npos ? "field:" + column.name : typed.substr(sign + 1);
+    if (column.name.empty()) return bad_option("--column", "must be NAME[:TYPE][=SOURCE], like temp:real");
+    std::erase_if(plan.columns, [&](const PlannedColumn& earlier) { return earlier.name == column.name; });
+    plan.columns.push_back(std::move(column));
+  }
+  return {};
+}
+
+// The options that only some types of target have.
+Result<void> plan_target_details(const InitOptions& options, InitPlan& plan) {
+  if (!plan.delivers_to_database() && (!options.table.empty() || !options.columns.empty()))
+    return bad_option("--table and --column", "need a postgres:// or mysql:// URL in --to");
+  if (!plan.delivers_to_s3() && (!options.endpoint.empty() || !options.region.empty()))
+    return bad_option("--endpoint and --region", "need an s3:// URL in --to");
+  if (plan.writes_files() && !options.tls_ca.empty()) return bad_option("--tls-ca", "needs a URL in --to");
+  const auto authority = resolve_file("--tls-ca", options.tls_ca);
+  if (!authority) return authority.error();
+  plan.tls_ca = *authority;
+  if (plan.delivers_to_database()) return plan_table(options, plan);
+  if (!plan.delivers_to_s3()) return {};
+  if (options.endpoint.empty()) return bad_option("--to", "needs --endpoint, the URL of the S3 server");
+  if (options.endpoint.find('@') != std::string::npos)
+    return bad_option("--endpoint", "takes no login; put it in --to, like s3://KEY_ID:SECRET@bucket");
+  plan.endpoint = options.endpoint;
+  plan.region = options.region;
   return {};
 }
 
@@ -224,7 +269,7 @@ Result<void> plan_from(const InitOptions& options, InitPlan& plan) {
     return plan_drop_directory(options.from, plan);
   auto url = parse_server_url(options.from);
   if (!url) return bad_option("--from", url.error().text);
-  if (url->protocol == ServerUrl::Protocol::http)
+  if (url->protocol != ServerUrl::Protocol::nats && url->protocol != ServerUrl::Protocol::mqtt)
     return bad_option("--from",
                       "must be a NATS server, an MQTT broker or a directory; to receive over HTTP, use --listen");
   plan.from = *std::move(url);
@@ -350,6 +395,7 @@ Result<InitPlan> plan_installation(const InitOptions& options) {
   plan.web = *web;
   HOLDFAST_TRY(plan_sources(options, plan));
   HOLDFAST_TRY(options.gateway.empty() ? plan_target(options.to, plan) : plan_gateway_access(options, plan));
+  HOLDFAST_TRY(plan_target_details(options, plan));
   if (!plan.reads_nats() && !plan.gateway && !plan.delivers_to_nats() && !options.subjects.empty())
     return bad_option("--subjects", "applies to a NATS stream, but neither --from nor --to is a NATS server");
   // On the source's own server, unchanged subjects would return to the source stream.
@@ -384,6 +430,7 @@ Result<InitPlan> plan_gateway(const InitOptions& options) {
   plan.tls_cert = *certificate;
   plan.tls_key = *key;
   HOLDFAST_TRY(plan_target(options.to, plan));
+  HOLDFAST_TRY(plan_target_details(options, plan));
   if (!plan.delivers_to_nats() && !options.subjects.empty())
     return bad_option("--subjects", "applies to a NATS stream, but --to is not a NATS server");
   plan.key_pair = std::make_shared<const KeyPair>(KeyPair::random());

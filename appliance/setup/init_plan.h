@@ -44,9 +44,18 @@ struct InitOptions {
   std::string web;
   std::string site;
   bool create_stream = false;
-  std::string gateway{}, gateway_key{}, enrolment_token{}, tls_ca{};  // of a device that delivers to a gateway
-  std::string tls_cert{}, tls_key{};                                  // of a gateway
+  std::string gateway{}, gateway_key{}, enrolment_token{};  // of a device that delivers to a gateway
+  std::string tls_ca{};                                     // of the target
+  std::string tls_cert{}, tls_key{};                        // of a gateway
   std::vector<std::string> topics{};
+  std::string table{};                 // of a database target
+  std::vector<std::string> columns{};  // each NAME[:TYPE][=SOURCE]
+  std::string endpoint{}, region{};    // of an S3 target
+};
+
+struct PlannedColumn {
+  std::string name, source;
+  std::string type{};  // empty: the default for the source
 };
 
 // How a device reaches its gateway.
@@ -54,7 +63,6 @@ struct GatewayAccess {
   std::optional<ServerUrl> url;  // none: by stick only
   PublicKey key;
   std::string token{};  // a secret; empty if there is none
-  std::string tls_ca{};
 };
 
 struct InitPlan {
@@ -78,6 +86,10 @@ struct InitPlan {
   std::filesystem::path out_directory;
   std::string subject_prefix;  // such as "out."; a NATS target adds it to every subject
   std::string topic_prefix;    // likewise for an MQTT target
+  std::string tls_ca;          // of `to` or `gateway`
+  std::string table;           // of a database, with `columns`
+  std::vector<PlannedColumn> columns;
+  std::string endpoint, region;  // of an object store
 
   std::shared_ptr<const KeyPair> key_pair;  // of a gateway, or of a device that has one
   // Of a gateway, whose `listen` is for devices.
@@ -88,11 +100,15 @@ struct InitPlan {
   bool needs_token() const { return listen && !listen->is_loopback(); }
   bool delivers_to_nats() const { return to && to->protocol == ServerUrl::Protocol::nats; }
   bool delivers_to_mqtt() const { return to && to->protocol == ServerUrl::Protocol::mqtt; }
+  bool delivers_to_database() const { return to && to->is_database(); }
+  bool delivers_to_s3() const { return to && to->protocol == ServerUrl::Protocol::s3; }
   bool reads_nats() const { return from && from->protocol == ServerUrl::Protocol::nats; }
   bool reads_mqtt() const { return from && from->protocol == ServerUrl::Protocol::mqtt; }
   bool has_only_files() const { return !drop_directory.empty() && !listen; }
   std::string from_name() const { return reads_mqtt() ? kInitMqttSource : kInitNatsSource; }
   std::string target_name() const {
+    if (delivers_to_database()) return "db";
+    if (delivers_to_s3()) return "store";
     return !to ? "out" : delivers_to_nats() ? "hub" : delivers_to_mqtt() ? "cloud" : "api";
   }
   // Patterns for all that an MQTT subscriber or a drop directory produces; empty for the other sources.

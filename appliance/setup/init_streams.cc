@@ -53,7 +53,10 @@ class Surveyor {
   }
 
   Result<StreamSurvey> run() {
-    if (plan_.from && plan_.reads_nats()) HOLDFAST_TRY(survey_source(*plan_.from));
+    if (plan_.from && plan_.reads_nats()) {
+      HOLDFAST_TRY(survey_source(*plan_.from));
+      survey_.source_subjects = subjects_;
+    }
     const std::vector<std::string> produced = plan_.source_subjects();
     const auto has_fixed_start = [](const std::string& pattern) { return pattern.find_first_of("*>") != 0; };
     if (subjects_.empty() && std::ranges::all_of(produced, has_fixed_start)) subjects_ = produced;

@@ -22,9 +22,10 @@ struct MissingStream {
 
 struct StreamSurvey {
   std::vector<MissingStream> missing;
-  std::string subject_prefix;   // for the target
-  std::string example_subject;  // a message with this subject can pass through both streams
-  std::string target_stream;    // where that message arrives
+  std::string subject_prefix;                // for the target
+  std::string example_subject;               // a message with this subject can pass through both streams
+  std::string target_stream;                 // where that message arrives
+  std::vector<std::string> source_subjects;  // of the NATS source's stream
 };
 
 // The error for a server that refuses to create a stream.

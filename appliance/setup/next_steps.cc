@@ -9,6 +9,7 @@
 #include "forwarder/bundle/claim.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -53,6 +54,17 @@ std::string created_for_target_text(const Installation& made) {
   return text;
 }
 
+// nats-server acknowledges an MQTT message even if no stream takes it.
+std::string source_topics_text(const Installation& made) {
+  const std::vector<std::string>& subjects = made.streams.source_subjects;
+  if (subjects.empty()) return "";
+  std::string filters = fmt::format("{}", fmt::join(subjects, ", "));
+  for (char& c : filters) c = c == '.' ? '/' : c == '*' ? '+' : c == '>' ? '#' : c;
+  return fmt::format(
+      "Stream {} takes only {}, which in MQTT is {}. The server drops other topics, even after a PUBACK.\n",
+      made.plan.stream, fmt::join(subjects, ", "), filters);
+}
+
 std::string created_text(const Installation& made) {
   const InitPlan& plan = made.plan;
   std::string text = fmt::format("Created {} for site {}.\n", file_in_directory(made, kInitConfigFile), plan.site);
@@ -61,7 +73,7 @@ std::string created_text(const Installation& made) {
   if (plan.needs_token())
     text += fmt::format("Created {}. Devices must send it as {}.\n", file_in_directory(made, kInitTokenFile),
                         plan.listens_for_mqtt ? "their password" : "a bearer token");
-  text += created_login_text(made, plan.from, plan.from_name());
+  text += created_login_text(made, plan.from, plan.from_name()) + source_topics_text(made);
   if (plan.gateway) {
     text += fmt::format("Created {} with fingerprint {}.\n", file_in_directory(made, kInitDeviceKeyFile),
                         plan.key_pair->public_key().fingerprint());
@@ -102,13 +114,6 @@ std::string stream_step(const MissingStream& stream) {
                                    request.retention == "workqueue" ? "--retention work" : "--dupe-window 24h"));
 }
 
-std::string mqtt_publish_command(const Installation& made, const ListenAddress& listen) {
-  const MqttUrl url = *parse_mqtt_url(listen.local_text());
-  const std::string login = fmt::format(" -u device -P \"$(cat {})\"", file_in_directory(made, kInitTokenFile));
-  return fmt::format("mosquitto_pub -h {} -p {}{} -q 1 -t {} -m 21.5", url.host, url.port,
-                     made.plan.needs_token() ? login : "", shell_word(topic_of_subject(made.streams.example_subject)));
-}
-
 std::string mqtt_read_command(const Installation& made, const ServerUrl& broker) {
   const MqttUrl url = *parse_mqtt_url(broker.address);
   std::string command = fmt::format("mosquitto_sub -h {} -p {}", shell_word(url.host), url.port);
@@ -120,15 +125,75 @@ std::string mqtt_read_command(const Installation& made, const ServerUrl& broker)
          shell_word(made.plan.topic_prefix + topic_of_subject(made.streams.example_subject));
 }
 
+// The client's command for an administrator. On this machine, Debian's servers know one by the system user.
+std::string database_client(const ServerUrl& url) {
+  const bool is_local = url.host == "localhost" || url.host == "127.0.0.1" || url.host == "::1";
+  const std::string host = shell_word(url.host), database = shell_word(url.database);
+  if (url.protocol == ServerUrl::Protocol::postgres) {
+    const std::string port = url.port == 0 ? std::string() : fmt::format(" -p {}", url.port);
+    return is_local ? fmt::format("sudo -u postgres psql{} -d {}", port, database)
+                    : fmt::format("psql -h {}{} -U postgres -d {}", host, port, database);
+  }
+  if (is_local && url.port == 0) return "sudo mysql -D " + database;
+  return fmt::format("mysql -h {}{} -u root -p -D {}", host,
+                     url.port == 0 ? std::string() : fmt::format(" -P {}", url.port), database);
+}
+
+// What a database or an object store needs before the first record.
+std::string target_steps(const Installation& made, const char* config_file) {
+  const InitPlan& plan = made.plan;
+  if (!plan.to) return "";
+  const ServerUrl& url = *plan.to;
+  if (url.is_database())
+    return step(fmt::format("As the database's administrator, create the tables and grant {} access to them", url.user),
+                fmt::format("{} target schema {} -c {} | {}", shell_word(made.program), plan.target_name(),
+                            file_in_directory(made, config_file), database_client(url)));
+  if (!plan.delivers_to_s3()) return "";
+  std::string text =
+      fmt::format("\nBucket {} must exist, and the key needs s3:PutObject and s3:GetObject.\n", url.bucket);
+  if (url.secret.empty())
+    text += step("Provide the key, in a file with the profile [default]",
+                 "install -m 0600 ~/.aws/credentials " + file_in_directory(made, url.secret_file(plan.target_name())));
+  return text;
+}
+
+// A table with fields would quarantine a bare number.
+std::string example_payload(const InitPlan& plan) {
+  constexpr std::string_view kField = "field:";
+  for (const PlannedColumn& column : plan.columns) {
+    if (!column.source.starts_with(kField)) continue;
+    const std::string type = in_lower_case(column.type);
+    const char* value = type.starts_with("bool")                                    ? "true"
+                        : type.starts_with("date") || type.starts_with("timestamp") ? R"("2026-01-02T00:00:00Z")"
+                                                                                    : "21";
+    std::string opening = "{\"", closing = "}";
+    for (const char c : column.source.substr(kField.size())) {
+      opening += c == '.' ? std::string("\":{\"") : std::string(1, c);
+      if (c == '.') closing += '}';
+    }
+    return shell_word(fmt::format("{}\":{}{}", opening, value, closing));
+  }
+  return "21.5";
+}
+
+std::string mqtt_publish_command(const Installation& made, const ListenAddress& listen) {
+  const MqttUrl url = *parse_mqtt_url(listen.local_text());
+  const std::string login = fmt::format(" -u device -P \"$(cat {})\"", file_in_directory(made, kInitTokenFile));
+  return fmt::format("mosquitto_pub -h {} -p {}{} -q 1 -t {} -m {}", url.host, url.port,
+                     made.plan.needs_token() ? login : "", shell_word(topic_of_subject(made.streams.example_subject)),
+                     example_payload(made.plan));
+}
+
 std::string submit_command(const Installation& made) {
+  const std::string payload = example_payload(made.plan);
   if (made.plan.has_only_files())
-    return "echo 21.5 > " + as_argument(std::filesystem::path(made.options.from) / "reading.txt");
+    return fmt::format("echo {} > {}", payload, as_argument(std::filesystem::path(made.options.from) / "reading.txt"));
   std::string path = made.streams.example_subject;
   const std::optional<ListenAddress>& listen = made.plan.listen;
-  if (!listen) return "echo 21.5 | " + holdfast_command(made, "send --lines " + shell_word(path));
+  if (!listen) return fmt::format("echo {} | {}", payload, holdfast_command(made, "send --lines " + shell_word(path)));
   if (made.plan.listens_for_mqtt) return mqtt_publish_command(made, *listen);
   std::ranges::replace(path, '.', '/');
-  std::string command = "curl -d 21.5 ";
+  std::string command = fmt::format("curl -d {} ", payload);
   if (made.plan.needs_token())
     command += fmt::format("-H \"Authorization: Bearer $(cat {})\" ", file_in_directory(made, kInitTokenFile));
   return command + shell_word(fmt::format("http://{}/{}", listen->local_text(), path));
@@ -143,6 +208,12 @@ std::string arrival_step(const Installation& made) {
               fmt::format("nats --server {} stream get {} --last-for {}", shell_word(plan.to->address),
                           shell_word(made.streams.target_stream),
                           shell_word(plan.subject_prefix + made.streams.example_subject)));
+}
+
+std::string service_hint(const Installation& made) {
+  if (made.plan.is_service) return "";
+  return fmt::format("\nTo make it a service that starts at boot, stop it and run `sudo holdfast install {}`.\n",
+                     as_argument(made.options.directory));
 }
 
 std::string stream_steps(const Installation& made) {
@@ -182,7 +253,7 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
     text +=
         "\nThe gateway listens for plain HTTP. Records are encrypted anyway, but key ids and sizes are visible.\n"
         "For HTTPS, set tls_cert and tls_key, or put a reverse proxy in front.\n";
-  text += warnings_text(made, kGatewayConfigFile) + stream_steps(made);
+  text += warnings_text(made, kGatewayConfigFile) + stream_steps(made) + target_steps(made, kGatewayConfigFile);
   text +=
       step("Start the gateway", plan.is_service ? "systemctl enable --now holdfast-gateway"
                                                 : fmt::format("{} gateway -c {}", shell_word(made.program), config));
@@ -192,12 +263,15 @@ std::string next_gateway_steps(const Installation& made, const std::string& host
                                       by_name ? fmt::format("{}:{}", host, listen.port) : listen.text());
   text += step("On each device, with the address under which it reaches this host",
                fmt::format("holdfast init box --gateway {} --gateway-key {}", shell_word(url), key));
-  return text + fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
-                            plan.web.local_text());
+  return text +
+         fmt::format("\nThat prints the command that enrols the device here. See the fleet at http://{}/\n",
+                     plan.web.local_text()) +
+         service_hint(made);
 }
 
 std::string next_steps(const Installation& made) {
   std::string text = created_text(made) + warnings_text(made, kInitConfigFile) + stream_steps(made);
+  text += target_steps(made, kInitConfigFile);
   if (made.plan.gateway) text += enrolment_step(made, *made.plan.gateway);
   text += step("Start the service", holdfast_command(made, "run"));
   text +=
@@ -205,8 +279,10 @@ std::string next_steps(const Installation& made) {
                                       : "In another terminal, send a message",
            submit_command(made));
   text += arrival_step(made);
-  return text + step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),
-                     holdfast_command(made, "status"));
+  return text +
+         step(fmt::format("See the status at http://{}/ or with", made.plan.web.local_text()),
+              holdfast_command(made, "status")) +
+         service_hint(made);
 }
 
 }  // namespace holdfast

@@ -1,5 +1,7 @@
 #include "appliance/setup/server_url.h"
 
+#include <fmt/format.h>
+
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/mqtt/mqtt_config.h"
 #include "forwarder/net/nats_url.h"
@@ -76,6 +78,73 @@ Result<ServerUrl> parse_mqtt_server(const std::string& text) {
   return url;
 }
 
+// holdfast never encrypts without verifying, so libpq's weaker modes become the strict one.
+Result<std::string> database_tls_of(const std::string& query) {
+  if (query.empty()) return std::string();
+  if (query == "tls=off" || query == "sslmode=disable") return std::string("off");
+  for (const char* strict : {"tls=verify-full", "sslmode=verify-full", "sslmode=verify-ca", "sslmode=require"}) {
+    if (query == strict) return std::string("verify-full");
+  }
+  return Error{ErrorKind::invalid, "has an unsupported query; only ?tls=off and ?tls=verify-full are known"};
+}
+
+Result<ServerUrl> parse_database_server(const std::string& text, ServerUrl::Protocol protocol) {
+  const std::string scheme = text.substr(0, text.find("://"));
+  const auto malformed = [&](const std::string& why) {
+    return Error{ErrorKind::invalid, fmt::format("{}; write it like {}://user:password@host/database", why, scheme)};
+  };
+  const auto parts = split_url(text, UrlLogin::allowed);
+  if (!parts) return malformed(parts.error().text);
+  ServerUrl url;
+  url.protocol = protocol;
+  url.with_login = text;
+  url.host = parts->host;
+  url.port = parts->port;
+  const std::size_t colon = parts->login.find(':');
+  url.user = decode_login(parts->login.substr(0, colon));
+  if (colon != std::string::npos) url.secret = decode_login(parts->login.substr(colon + 1));
+  if (url.user.empty()) return malformed("names no user");
+  const std::size_t mark = parts->rest.find('?');
+  std::string path = parts->rest.substr(0, mark);
+  if (path.ends_with('/')) path.pop_back();
+  if (!path.starts_with('/')) return malformed("names no database");
+  if (path.find_first_of("/#", 1) != std::string::npos)
+    return malformed("has more than a database in its path (give the table with --table)");
+  url.database = decode_login(path.substr(1));
+  const auto tls = database_tls_of(mark == std::string::npos ? "" : parts->rest.substr(mark + 1));
+  if (!tls) return tls.error();
+  url.tls = *tls;
+  url.address = fmt::format("{}://{}{}{}", scheme, parts->bracketed ? '[' + url.host + ']' : url.host,
+                            url.port == 0 ? std::string() : fmt::format(":{}", url.port), path);
+  return url;
+}
+
+Result<ServerUrl> parse_bucket_url(const std::string& text) {
+  const auto malformed = [](const std::string& why) {
+    return Error{ErrorKind::invalid,
+                 why + "; write it like s3://KEY_ID:SECRET@bucket/prefix, and give the server with --endpoint"};
+  };
+  const auto parts = split_url(text, UrlLogin::allowed);
+  if (!parts) return malformed(parts.error().text);
+  if (parts->port != 0 || parts->rest.find_first_of("?#") != std::string::npos)
+    return malformed("has a port or a query");
+  ServerUrl url;
+  url.protocol = ServerUrl::Protocol::s3;
+  url.with_login = text;
+  url.bucket = parts->host;
+  if (!parts->rest.empty()) url.prefix = parts->rest.substr(1);
+  if (!url.prefix.empty() && !url.prefix.ends_with('/')) url.prefix += '/';
+  url.address = "s3://" + url.bucket;
+  const std::string& login = parts->login;
+  if (login.empty()) return url;
+  const std::size_t colon = login.find(':');
+  if (colon == std::string::npos || colon == 0 || colon + 1 == login.size())
+    return malformed("lacks the key's id or its secret");
+  url.secret = fmt::format("[default]\naws_access_key_id = {}\naws_secret_access_key = {}",
+                           decode_login(login.substr(0, colon)), decode_login(login.substr(colon + 1)));
+  return url;
+}
+
 }  // namespace
 
 bool is_mqtt_url(std::string_view text) {
@@ -85,11 +154,13 @@ bool is_mqtt_url(std::string_view text) {
 
 const char* ServerUrl::secret_key() const {
   if (protocol == Protocol::http) return "basic_file";
+  if (protocol == Protocol::s3) return "credentials_file";
   return user.empty() ? "token_file" : "password_file";
 }
 
 std::string ServerUrl::secret_file(const std::string& owner) const {
   if (protocol == Protocol::http) return owner + ".login";
+  if (protocol == Protocol::s3) return owner + ".credentials";
   return owner + (user.empty() ? ".token" : ".password");
 }
 
@@ -99,9 +170,10 @@ Result<ServerUrl> parse_server_url(std::string_view text) {
   if (scheme == "nats" || scheme == "tls") return parse_nats_server(url);
   if (scheme == "http" || scheme == "https") return parse_http_server(url);
   if (is_mqtt_url(url)) return parse_mqtt_server(url);
-  return Error{ErrorKind::invalid,
-               "has an unsupported scheme; use https://, nats://, tls://, mqtt:// or mqtts://. To add an S3 or "
-               "database target, edit the configuration afterwards"};
+  if (scheme == "postgres" || scheme == "postgresql") return parse_database_server(url, ServerUrl::Protocol::postgres);
+  if (scheme == "mysql" || scheme == "mariadb") return parse_database_server(url, ServerUrl::Protocol::mysql);
+  if (scheme == "s3") return parse_bucket_url(url);
+  return Error{ErrorKind::invalid, "has an unsupported scheme; `holdfast init --help` lists the supported ones"};
 }
 
 }  // namespace holdfast

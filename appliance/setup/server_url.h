@@ -1,6 +1,7 @@
 // A server's URL as given to `holdfast init`, split into the address and the login. Pure.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -9,7 +10,7 @@
 namespace holdfast {
 
 struct ServerUrl {
-  enum class Protocol : std::uint8_t { nats, http, mqtt };
+  enum class Protocol : std::uint8_t { nats, http, mqtt, postgres, mysql, s3 };
   Protocol protocol = Protocol::nats;
   std::string address;         // without the login, so it may be shown
   std::string with_login;      // a secret
@@ -17,6 +18,14 @@ struct ServerUrl {
   std::string secret;          // the content of the login file; empty without a login
   bool is_plain_http = false;  // to another machine
 
+  // Of a database.
+  std::string host{}, database{};
+  std::uint16_t port = 0;  // 0: the default
+  std::string tls{};       // the value of that key; empty: the default
+  // Of an object store.
+  std::string bucket{}, prefix{};
+
+  bool is_database() const { return protocol == Protocol::postgres || protocol == Protocol::mysql; }
   // The configuration key that names the login file.
   const char* secret_key() const;
   // That file's name, for the source or target `owner`.

@@ -179,9 +179,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
   look_at_records(status.spool, out);
-  if (status.config_changed)
-    out.push_back({"config_changed", "", "the configuration file differs from the running configuration",
-                   "run `holdfast reload` to apply it"});
+  if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
   return out;
 }
 

@@ -6,6 +6,7 @@
 
 #include "appliance/status/assessment.h"
 #include "appliance/status/spool_use.h"
+#include "appliance/status/target_alerts.h"
 #include "appliance/status/uplink_answer.h"
 #include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
@@ -167,7 +168,7 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   json.set("address", view.address);
   json.set("state", forwarder_state_text(status.state));
   json.set("code", status.window.code);
-  json.set("detail", status.detail);
+  json.set("detail", failure_detail(status));
   json.set("reached", status.reached);
   json.set("retention", json_list(status.retention, retention_fields));
   json.set("state_for_s", seconds(now - status.since));

@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "appliance/base/alert.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -14,5 +15,8 @@ std::string counted(std::uint64_t count, std::string_view noun);
 
 // In one unit, for an estimate or an age: "40 s", "26 h", "4 months".
 std::string rounded_duration_text(Nanoseconds duration);
+
+// For a device or a gateway. It also stays after a refused reload, so its advice covers that.
+Alert config_changed_alert(std::string_view reload_command);
 
 }  // namespace holdfast

@@ -9,8 +9,10 @@
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
 #include "forwarder/former_site.h"
+#include "forwarder/lane_finding.h"
 #include "forwarder/partly_delivered.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/send_queue.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/size_holds.h"
 
@@ -20,6 +22,7 @@ namespace {
 constexpr Nanoseconds kBlip = std::chrono::seconds(30);  // a target that fails for no longer raises no alert
 constexpr std::uint64_t kOtherRecordsBytes = 100'000;    // an opening also sends the small records that have gathered
 constexpr std::uint64_t kWastedShare = 5;  // a budget counts as spent on deliveries if failures took at most a fifth
+constexpr std::string_view kRelayedMark = "at the gateway";  // begins the detail of a failure behind a gateway
 
 const char* general_action(Health severity) {
   return severity == Health::waiting ? "no action is needed if the outage is expected"
@@ -46,6 +49,12 @@ bool contact_is_due(const ForwarderStatus& status) {
          status.state != ForwarderState::waiting;
 }
 
+// No attempt is made meanwhile, so nothing is known about the target now.
+bool lacks_uplink(const ForwarderStatus& status) {
+  return status.state == ForwarderState::waiting &&
+         (status.link.wait == LinkWait::closed || status.link.wait == LinkWait::no_route);
+}
+
 bool lacks_budget(const LinkStatus& link, const UplinkStatus& uplink) {
   if (link.wait == LinkWait::budget || link.needed_bytes > 0) return link.uplink.empty() || link.uplink == uplink.name;
   return link.wait == LinkWait::closed && uplink.reason == UplinkReason::budget_spent;
@@ -59,6 +68,7 @@ class TargetAlerts {
         target_(view.status),
         window_(view.status.window),
         queue_(queue_of(status, view.status)),
+        detail_(failure_detail(view.status)),
         name_("target " + view.status.target),
         out_(out) {}
 
@@ -88,7 +98,8 @@ class TargetAlerts {
   // The subject of a sentence, after the cause. Several alerts can have the same cause, and only one explains it.
   std::string cause_and_subject(std::string_view code) {
     if (code.empty() || std::exchange(explained_, code) == code) return name_;
-    return fmt::format("{}: {}. It", name_, cause_text(code, code == failure_code(target_) ? target_.detail : ""));
+    return fmt::format("{}{}: {}. It", name_, lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "",
+                       cause_text(code, code == failure_code(target_) ? detail_ : std::string_view()));
   }
 
   Nanoseconds lasted() const { return status_.monotonic - target_.since; }
@@ -105,6 +116,13 @@ class TargetAlerts {
     if (!at) return "";
     const Nanoseconds wait = *at - status_.monotonic;
     return wait < std::chrono::seconds(1) ? ", retrying now" : ", next retry in " + duration_text(wait);
+  }
+
+  // The cause may have ended during the backoff. Only the first alert says so.
+  std::string kick_advice() {
+    const std::optional<Nanoseconds>& next = target_.next_attempt;
+    if (!next || *next - status_.monotonic < std::chrono::seconds(1) || std::exchange(names_kick_, true)) return "";
+    return fmt::format(". `holdfast target kick {}` retries at once", target_.target);
   }
 
   // Not while the whole target fails: its response then says nothing about a record.
@@ -169,22 +187,31 @@ class TargetAlerts {
     if (record) {
       problem += record_text(*record, window_.stuck <= 1);
       action = record_action(*record);
+      names_kick_ = true;
       if (needs_operator(*record)) severity = Health::attention;
-    } else if (window_.stuck > 0 && !action.empty()) {
-      action += rejection_advice(code);
+    } else if (!action.empty()) {
+      action += kick_advice();
+      if (window_.stuck > 0) action += rejection_advice(code);
     }
     add("target_on_hold", std::move(problem), std::move(action), severity);
+  }
+
+  // A link that cuts every large record holds a class of sizes instead of a subject.
+  bool link_may_cut_large_records() const {
+    if (detail_.starts_with(kRelayedMark)) return false;
+    const std::uint64_t average = queue_.waiting_bytes / std::max<std::uint64_t>(queue_.waiting_records, 1);
+    return average >= kLargeRecordBytes || (window_.costliest && window_.costliest->bytes >= kLargeRecordBytes);
   }
 
   std::string lanes_text() const {
     const std::string_view code = window_.code;
     const std::size_t blocked = std::min(window_.subjects_blocked, window_.lanes_held);
-    if (blocked == 0 && target_.detail.starts_with(kPartlyDeliveredMark)) return "delivers to its other targets";
+    if (blocked == 0 && detail_.starts_with(kPartlyDeliveredMark)) return "delivers to its other targets";
     std::string text;
     if (const std::size_t held = window_.lanes_held - blocked; held > 0) {
-      // A link that cuts every large record holds a class of sizes instead of a subject.
       const bool by_link = code == "unreachable" || code == "no_answer";
-      text = by_link ? "does not receive some subjects or large records" : "refuses " + counted(held, "subject");
+      text = by_link ? "does not receive some records" : "refuses " + counted(held, "subject");
+      if (by_link && link_may_cut_large_records()) text = "does not receive some subjects or large records";
       if (is_size_hold(code)) text = "refuses large records";
     }
     if (blocked == 0) return text;
@@ -200,9 +227,9 @@ class TargetAlerts {
     if (code == kSiteRefused)
       return add("lane_on_hold", subject + " refuses the records of a former site", general_action(severity), severity);
     add("lane_on_hold",
-        fmt::format("{} {}, with {} queued (see `holdfast spool list target={}`, then `spool show ID`)", subject,
-                    lanes_text(), counted(window_.lane_records, "record"), target_.target),
-        general_action(severity) + rejection_advice(code), severity);
+        fmt::format("{} {}, with {} queued (see `holdfast spool list target={}`)", subject, lanes_text(),
+                    counted(window_.lane_records, "record"), target_.target),
+        general_action(severity) + kick_advice() + rejection_advice(code), severity);
   }
 
   // What is rejected before anything was accepted may be the target's fault, so it is not quarantined yet.
@@ -258,6 +285,11 @@ class TargetAlerts {
     const std::string_view code = target_.contact_code;
     if (code.empty())
       return add("target_not_reached", name_ + " has not been contacted yet", "wait a moment", Health::waiting, false);
+    if (is_lane_finding(code))
+      return add("target_not_ready",
+                 cause_and_subject(code) + " is reachable, but may hold the records that this affects",
+                 fmt::format("after a repair, `holdfast target kick {}` checks again", target_.target),
+                 Health::attention, false);
     add("target_not_reached", cause_and_subject(code) + " has not been reached since holdfast started",
         general_action(severity_of(code)), severity_of(code), !queue_.optional);
   }
@@ -279,9 +311,11 @@ class TargetAlerts {
   const ForwarderStatus& target_;
   const WindowStatus& window_;
   const TargetStatus& queue_;
+  const std::string_view detail_;
   const std::string name_;
   std::vector<Alert>& out_;
   std::string_view explained_;  // the code of the last cause that was given
+  bool names_kick_ = false;
 };
 
 }  // namespace
@@ -292,7 +326,8 @@ void add_target_alerts(const ApplianceStatus& status, const TargetView& target, 
 
 bool stops_delivery(const Alert& alert) {
   constexpr std::string_view kDeliveryAlerts[] = {"target_on_hold",     "lane_on_hold",          "target_not_reached",
-                                                  "target_rejects_all", "record_exceeds_budget", "budget_wasted"};
+                                                  "target_rejects_all", "record_exceeds_budget", "budget_wasted",
+                                                  "target_not_ready"};
   return std::ranges::count(kDeliveryAlerts, alert.code) > 0;
 }
 
@@ -302,6 +337,14 @@ bool needs_operator(const FailingRecord& record) {
 
 std::string_view failure_code(const ForwarderStatus& target) {
   return *target.window.code != '\0' || target.reached ? target.window.code : target.contact_code;
+}
+
+// A gateway's failure to reach its target and the device's failure to reach the gateway have the same codes.
+std::string_view failure_detail(const ForwarderStatus& target) {
+  const std::string_view detail = target.detail;
+  if (!detail.starts_with(kRelayedMark) || target.last_error.empty()) return detail;
+  const std::string_view latest = code_of({ErrorKind::unavailable, "", target.last_error_code});
+  return latest == failure_code(target) && !target.last_error.ends_with(detail) ? std::string_view() : detail;
 }
 
 const TargetStatus& queue_of(const ApplianceStatus& status, const ForwarderStatus& target) {

@@ -5,6 +5,7 @@
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 #include "forwarder/delivery/waiting_report.h"
+#include "forwarder/lane_finding.h"
 
 namespace holdfast {
 namespace {
@@ -318,8 +319,8 @@ void Forwarder::note_target_error(const Error& error) {
   const std::string_view code = code_of(error);
   // The link's status explains a connection that holdfast itself refused or ended. The error would blame the target.
   if (code == "unreachable" && options_.link && options_.link->denied_connection()) return;
-  // Only the error knows whether the certificate failed on its dates, or names the device's site.
-  if (code == kCertificateRefused || awaits_enrolment(code)) details_[code] = detail_of(error);
+  // Only the error knows whether the certificate failed on its dates, or names the device's site, a table or a stream.
+  if (code == kCertificateRefused || awaits_enrolment(code) || is_lane_finding(code)) details_[code] = detail_of(error);
   note_error(error);
 }
 

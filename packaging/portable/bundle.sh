@@ -5,7 +5,7 @@
 #     lib/holdfast           the dynamic loader
 #     lib/holdfast.bin       the program, unchanged but stripped
 #     lib/*.so*              its libraries, those that they open at run time, and library_filter.c
-#     share/                 CA certificates, time zones and manual pages
+#     share/                 CA certificates, time zones, manual pages and the reference configuration
 #     licenses/              a text for each source package that the files come from
 #
 # The functions below make_bundle use its variables `bundle`, `sysroot` (empty in a native build), `tools` (the prefix
@@ -79,6 +79,7 @@ copy_data() {
   tar -cC /usr/share/zoneinfo --exclude=./{localtime,posix,right} . | tar -xC "$bundle/share/zoneinfo" --no-same-owner
   install -D -m 644 -t "$bundle/share/man/man1" packaging/man/*.1
   install -D -m 644 -t "$bundle/share/man/man5" packaging/man/*.5
+  install -m 644 packaging/reference.toml "$bundle/share"
   install -m 644 docs/portable.md "$bundle/README.md"
 }
 

@@ -1,7 +1,9 @@
 // Any bytes, with a valid checksum, as a source's state file. What can be read is written back as the same bytes. The
-// MQTT subscriber and listener start with any list, and can read what they save after it.
+// MQTT subscriber, the listener and a directory source start with any list or loss notice, and can read what they save
+// after it.
 #include "appliance/intake/source_state.h"
 
+#include "appliance/sources/directory/unstored_claims.h"
 #include "appliance/sources/mqtt/listener_sessions.h"
 #include "appliance/sources/mqtt/subscriber_session.h"
 #include "crypto/digest.h"
@@ -36,6 +38,23 @@ void start_listener(const SourceStateFile& file) {
   CHECK(next.open(key, request, 1, now).present && next.dropped_by_last_stop() == 0);
 }
 
+// `bytes` are both the list and the notice. Each file is empty if they are of the other kind.
+void start_directory(const Bytes& bytes) {
+  SimulatedFileSystem files, drop;
+  files.plant(source_state_name("a"), bytes);
+  files.plant(loss_notice_name("a"), bytes);
+  UnstoredClaims claims(files, "a");
+  SourceStatus before, after;
+  claims.look_for_lost(drop);
+  claims.report(before);
+  claims.note_stored(".holdfast/id/lost");
+  claims.add(".holdfast/id/lost");
+  claims.note_vanished(".holdfast/id/lost");
+  claims.save(Nanoseconds(0));
+  UnstoredClaims(files, "a").report(after);
+  CHECK(after.alerts.size() == 1 && after.alerts.front().code == "source_file_lost" && after.finds == 0);
+}
+
 }  // namespace
 }  // namespace holdfast
 
@@ -55,5 +74,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (entries.ok() && !entries->empty()) CHECK(file.save(*entries).ok() && files.bytes(name) == bytes);
     (is_subscriber ? start_subscriber : start_listener)(file);
   }
+  start_directory(bytes);
   return 0;
 }

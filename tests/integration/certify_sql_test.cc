@@ -186,6 +186,18 @@ TEST_P(CertifySql, ATableThatKeepsSomethingElse_IsNotSafe) {
   EXPECT_EQ(rows("altered"), "0\n");
 }
 
+TEST_P(CertifySql, RowsThatCannotBeRemoved_AreAnnouncedBeforeAnyIsSent) {
+  const auto warns_first = [&](const std::string& name, const std::string& columns) {
+    const std::string keys = fmt::format("inbox = \"{}\"\ncolumns = {}", table(name + "_inbox"), columns);
+    const Configuration one = ledger(name, keys);
+    query(schema(one));
+    const std::string talk = one.certify({"--target", "ledger", "--timeout", "1s"}).talk;
+    return talk.find("cannot be removed from ledger: no column of table " + table(name)) < talk.find("checking:");
+  };
+  EXPECT_TRUE(warns_first("anonymous", "{ topic = \"subject\" }"));
+  EXPECT_FALSE(warns_first("keyed", "{ topic = \"subject\", id = \"key\" }"));
+}
+
 TEST_P(CertifySql, WithoutItsTables_ItIsNotProven) {
   const Configuration missing = ledger(
       "missing", fmt::format("subjects = [\"telemetry.a.>\"]\ninbox = \"{}\"\ncolumns = {{ body = \"payload\" }}",

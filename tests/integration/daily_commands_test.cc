@@ -102,6 +102,13 @@ TEST_F(Backlog, ExportAndRawShow_GiveExactPayloads_WithAndWithoutTheService) {
     const ProgramAnswer listed = box.command({"spool", "list", "subject=*.1"});
     EXPECT_TRUE(has(listed.out, ids[1]));
     EXPECT_FALSE(has(listed.out, ids[0]));
+    EXPECT_TRUE(has(box.command({"spool", "list"}).out, "subject: telemetry.3\n"));
+    EXPECT_TRUE(has(box.command({"quarantine", "list"}).out, "subject: odd.one\n"));
+    for (const char* place : {"spool", "quarantine"}) {
+      const std::string polled = box.command({place, "list", "--json"}).out;
+      EXPECT_TRUE(has(polled, "\"sequence\"")) << polled;
+      EXPECT_FALSE(has(polled, "\"subject\"")) << "--json decrypts nothing";
+    }
     const Json aside = json_lines(box.command({"quarantine", "export", "reason=no_route"}).out).at(0);
     EXPECT_EQ(box.command({"quarantine", "show", "--raw", aside["id"].text()}).out, "unrouted");
     const Json target =
@@ -193,6 +200,16 @@ TEST_F(Backlog, StatusWatch_FollowsTheServiceThroughARestart) {
   EXPECT_EQ(box.command({"status", "--watch", "--interval", "0s"}).code, 2);
 }
 
+TEST_F(Backlog, StatusWatch_EndsOnQ_AndRestoresTheTerminal) {
+  for (const char* keys : {"xq", "\x03"}) {
+    PseudoTerminal screen(in_shell("trap : INT; before=$(stty -g); \"$@\" && test \"$(stty -g)\" = \"$before\"",
+                                   {"status", "--watch", "--interval", "1h"}));
+    ASSERT_TRUE(screen.shows("Press q")) << screen.output();
+    screen.type(keys);
+    EXPECT_EQ(screen.end(), 0) << screen.output();
+  }
+}
+
 TEST_F(Backlog, MistakeInTheConfiguration_StopsCommandsOnlyWithoutTheService) {
   const std::string good = file_text(box.config_file());
   for (const char* mistake : {"colour = \"red\"\n", "site = truck-07\n", "[appliance\n"}) {
@@ -231,6 +248,28 @@ TEST(CommandLine, Configuration_IsNamedByOptionArgumentOrEnvironment) {
   EXPECT_TRUE(has(box.command({"target", "list"}).out, "hub   nats"));
 }
 
+TEST(CommandLine, Configuration_IsFoundInANamedOrTheCurrentDirectory) {
+  const Appliance box(holdfast_binary(),
+                      {nats_source("nats://127.0.0.1:1", kEdgeStream) + nats_target("hub", "nats://127.0.0.1:2")});
+  EXPECT_TRUE(has(run_holdfast({"check", box.directory()}).out, box.config_file() + ": valid"));
+  EXPECT_TRUE(has(run_holdfast({"target", "-c", box.directory(), "list"}).out, "hub   nats"));
+  std::ofstream(box.directory() + "/gateway.toml") << "[gateway\n";
+  EXPECT_EQ(run_holdfast({"check", "-c", box.directory()}).code, 0);
+  EXPECT_TRUE(has(run_holdfast({"fleet", "-c", box.directory()}).err, "/gateway.toml:1"));
+
+  const auto inside = [&](Words words) {
+    words.insert(words.begin(), {"env", "-C", box.directory(), "HOLDFAST_CONFIG=", holdfast_binary()});
+    return run_program(words);
+  };
+  EXPECT_EQ(inside({"version"}).err, "");
+  EXPECT_EQ(inside({"check", "-c", ""}).code, 2);
+  if (std::filesystem::exists("/etc/holdfast/holdfast.toml")) GTEST_SKIP() << "this host has a configuration";
+  const ProgramAnswer checked = inside({"check"});
+  EXPECT_EQ(checked.code, 0);
+  EXPECT_TRUE(has(checked.err, "using ./holdfast.toml"));
+  EXPECT_EQ(inside({"check", "-c", "/etc/holdfast/holdfast.toml"}).code, 2);
+}
+
 TEST(CommandLine, HelpAndVersion_AreCommands) {
   EXPECT_EQ(run_holdfast({"help"}).out, run_holdfast({"--help"}).out);
   const ProgramAnswer help = run_holdfast({"help", "spool", "export"});
@@ -263,6 +302,7 @@ TEST(CommandLine, UnknownWord_GetsASuggestion) {
       {{"status", "--jsno"}, "unknown option --jsno for `holdfast status`. Did you mean --json?"},
       {{"spool", "discard", "all", "--raeson=x"}, "Did you mean --reason?"},
       {{"audit", "one", "two"}, "unexpected argument \"one\""},
+      {{"uplink", "-c", "F"}, "`holdfast uplink` needs one of the subcommands"},
       {{"xyzzy"}, "Run `holdfast --help`"},
       {{"completion", "fish"}, "bash"}};
   for (const auto& [words, text] : cases) {

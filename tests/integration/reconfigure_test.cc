@@ -391,6 +391,15 @@ TEST_F(KeyRotate, KeyFile_IsReplaced_AndTheBacklogIsDelivered) {
   EXPECT_TRUE(box_.log_has("key_id=" + parse_json(answer.out).value_or(Json())["key_id"].text()));
 }
 
+TEST_F(KeyRotate, Credential_IsFoundBesideTheConfiguration_UnlessItIsSealed) {
+  use_credential();
+  const ProgramAnswer status = box_.command({"status"});
+  EXPECT_TRUE(has(status.out, "20 records")) << status.out << status.err;
+  EXPECT_EQ(box_.command({"audit"}).code, 0);
+  fs::copy_file(old_key_, box_.key_file() + ".cred");
+  EXPECT_TRUE(has(box_.command({"audit"}).err, "--key-file"));
+}
+
 TEST_F(KeyRotate, Credential_IsReplacedBesideTheConfiguration_AndACopyIsLeftAlone) {
   use_credential();
   ASSERT_EQ(run_program({box_.program(), "keygen", new_key_}).code, 0);

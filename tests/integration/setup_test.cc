@@ -152,7 +152,26 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
   for (const auto& [options, complaint] : Replacements{
            {"", "--to"},
            {"--to ''", "--to is empty"},
-           {"--to s3://bucket", "--to has an unsupported scheme"},
+           {"--to ftp://hub.example", "--to has an unsupported scheme"},
+           {"--to s3://bucket", "--to needs --endpoint"},
+           {"--to s3://id:secret@Bucket --endpoint https://s3.example", "target.bucket must be"},
+           {"--to s3://secret@bucket --endpoint https://s3.example", "lacks the key's id"},
+           {"--to s3://bucket --endpoint http://s3.example", "--endpoint cannot be used"},
+           {"--to s3://bucket --endpoint https://id:secret@s3.example", "--endpoint takes no login"},
+           {"--to postgres://db.example/plant", "--to names no user"},
+           {"--to postgres://u:secret@db.example", "--to names no database"},
+           {"--to mysql://u:secret@db.example/plant/readings", "with --table"},
+           {"--to 'postgres://u@db.example/plant?password=secret'", "unsupported query"},
+           {"--to postgres://u:secret@db.example/plant --table 'a b'", "--table cannot be used"},
+           {"--to postgres://u:secret@db.example/plant --column 'a\"b'", "--column cannot be used"},
+           {"--to postgres://u:secret@db.example/plant --column 'a:int;'", "--column cannot be used"},
+           {"--to postgres://u:secret@db.example/plant --column a=nothing", "--column cannot be used"},
+           {"--to postgres://u:secret@db.example/plant --column :real", "--column must be"},
+           {"--to out --column a", "need a postgres://"},
+           {"--to out --region north", "need an s3://"},
+           {"--to out --from postgres://u:secret@db.example/plant", "--from must be"},
+           {"--to https://hub.example --gateway-key ''", "--gateway-key"},
+           {"--to postgres://u:secret@db.example/plant --gateway-key k", "must be a URL like"},
            {"--to hub.example:4222", "--to needs a scheme"},
            {"--to http://u:secret@api.example/", "--to must use https://"},
            {"--to nats://u:secret@hub.example:99999", "--to has an invalid port"},
@@ -216,6 +235,48 @@ TEST(Init, HttpTarget_KeepsTheContentType_AndPlainHttpIsAllowedWithAWarning) {
   shell.init("box --to https://api.example/");
   EXPECT_CONTAINS(file_text(shell / "box/holdfast.toml"), "\nkeep_headers = [\"Content-Type\"]");
   EXPECT_EQ(file_text(shell / "box/holdfast.toml").find("allow_plain_http"), std::string::npos);
+}
+
+TEST(Init, Database_GetsTypedColumns_AndAStepThatCreatesThem) {
+  Shell shell;
+  for (const std::string type : {"postgres", "mysql"}) {
+    const std::string output =
+        shell.init(fmt::format("{0} --to {0}://writer:p%40ss@db.example:6000/plant --table readings --column temp:real "
+                               "--column 'hum:decimal(4,1)=field:air.humidity' --column subject=source",
+                               type));
+    shell.expect_clean_check(type);
+    const std::string config = file_text(shell / (type + "/holdfast.toml"));
+    EXPECT_EQ(file_text(shell / (type + "/db.password")), "p@ss\n");
+    EXPECT_FALSE(std::regex_search(output + config, std::regex("p@ss|p%40")));
+    for (const char* part : {"\nport = 6000\n", R"(hum = "field:air.humidity")", R"(subject = "source")"})
+      EXPECT_CONTAINS(config, part);
+    EXPECT_CONTAINS(output, R"(curl -d '{"temp":21}' )");
+    const std::string step = printed_commands(output).at(0);
+    EXPECT_CONTAINS(step, "-h db.example");
+    const std::string schema = shell.ok(step.substr(0, step.find('|')));
+    for (const char* part : {"readings", " real", " decimal(4,1)", "GRANT ", "writer"}) EXPECT_CONTAINS(schema, part);
+  }
+}
+
+TEST(Init, Bucket_GetsACredentialsFile) {
+  Shell shell;
+  const std::string output =
+      shell.init("box --to s3://AKID:se/cr+et@telemetry/truck --endpoint https://s3.example --region north");
+  shell.expect_clean_check();
+  EXPECT_EQ(file_text(shell / "box/store.credentials"),
+            "[default]\naws_access_key_id = AKID\naws_secret_access_key = se/cr+et\n");
+  const std::string config = file_text(shell / "box/holdfast.toml");
+  EXPECT_EQ((output + config).find("cr+et"), std::string::npos);
+  EXPECT_CONTAINS(config, "\nregion = \"north\"\nbucket = \"telemetry\"\nprefix = \"truck/\"\n");
+  EXPECT_CONTAINS(shell.init("keyless --to s3://telemetry --endpoint https://s3.example"),
+                  "credentials keyless/store.credentials");
+}
+
+TEST(Init, NatsSource_NamesItsSubjectsAsMqttTopics) {
+  const NatsServer edge;
+  Shell shell;
+  EXPECT_CONTAINS(shell.init("box --to out --stream S --create-stream --subjects 'a.*.b,c.>' --from " + edge.url()),
+                  "in MQTT is a/+/b, c/#.");
 }
 
 TEST(Init, TwoInstallationsOnOneHost_GetDifferentSites) {

@@ -67,6 +67,20 @@ TEST_P(BoxAndDatabase, WithoutItsTables_SaysSo_AndGoesOnWhenTheyAreMade) {
   expect_each_once(50);
 }
 
+TEST_P(BoxAndDatabase, WithoutItsTables_StatusSaysSoBeforeTheFirstRecord) {
+  box->start();
+  const auto status_has = [&](int code, const char* text) {
+    const ProgramAnswer status = box->command({"status"});
+    return status.code == code && status.out.find(text) != std::string::npos;
+  };
+  EXPECT_TRUE(eventually([&] { return status_has(0, "(no_table)"); }, kPatience)) << pretty_json_text(box->status());
+  EXPECT_TRUE(status_has(0, "NEEDS ATTENTION"));
+  EXPECT_TRUE(status_has(0, "target ledger: table "));
+  make_tables();
+  EXPECT_EQ(box->command({"target", "kick", "ledger"}).code, 0);
+  EXPECT_TRUE(eventually([&] { return status_has(0, ": OK"); }, kPatience)) << pretty_json_text(box->status());
+}
+
 TEST_P(BoxAndDatabase, BoxAndServerKilledInTheMiddle_EachHasItsEffectOnce) {
   make_tables();
   publish(1, 3000);

@@ -97,8 +97,13 @@ def tidy_findings(options: list[str], files: list[str], headers: set[str]) -> st
         main_file = str(BUILD / files[0].replace("/", "_"))
         Path(main_file).write_bytes(concatenated(files))
         commands = json.loads((BUILD / "compile_commands.json").read_text())
-        words = shlex.split(next(entry["command"] for entry in commands if entry["file"].endswith("/" + files[0])))
-        compilation = ["--", *words[1 : words.index("-o")]]
+        first, *others = (
+            shlex.split(next(entry["command"] for entry in commands if entry["file"].endswith("/" + file)))
+            for file in files
+        )
+        # A file's own definitions can enable most of its code.
+        definitions = {word for words in others for word in words if word.startswith("-D")}.difference(first)
+        compilation = ["--", *first[1 : first.index("-o")], *sorted(definitions)]
     included = frozenset[str]().union(*map(with_includes, files)) & headers
     reported = json.dumps([{"name": name} for name in included | {main_file}])
     command = ["clang-tidy", *options, f"--line-filter={reported}", main_file, *compilation]

@@ -1,7 +1,7 @@
 # What is installed on a box: the unit and the Debian package. Shell, because what is under test is what the system's own tools say.
 # Exit status 77 is a skip, and its reason is printed.
 add_test(NAME packaging_unit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_unit.sh $<TARGET_FILE:holdfast>)
-foreach(check image private_tmp)
+foreach(check first_projects image install private_tmp service_view)
   add_test(NAME packaging_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
 endforeach()
 add_test(NAME packaging_scripts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_scripts.sh)
@@ -12,7 +12,9 @@ if(NOT HOLDFAST_SANITIZE)
   # Beside the kernel of the power cuts. An emulated machine takes both processors.
   add_test(NAME packaging_boot
            COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_boot.sh $<TARGET_FILE:holdfast> ${CMAKE_BINARY_DIR}/powercut)
-  set_tests_properties(packaging_deb packaging_boot PROPERTIES RUN_SERIAL ON)
+  add_test(NAME packaging_boot_upgrade
+           COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_boot.sh $<TARGET_FILE:holdfast> ${CMAKE_BINARY_DIR}/powercut ${CMAKE_BINARY_DIR})
+  set_tests_properties(packaging_deb packaging_boot packaging_boot_upgrade PROPERTIES RUN_SERIAL ON)
 endif()
 # The connect(2) hook survives hidden visibility, and notices when the linker hides it.
 add_executable(hook_hidden connect_hook_probe.cc ${CMAKE_SOURCE_DIR}/forwarder/net/connect_hook.cc)
@@ -29,6 +31,8 @@ add_dependencies(default_tests hook_hidden hook_excluded)
 get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS packaging SKIP_RETURN_CODE 77 TIMEOUT 600)
 if(TEST packaging_boot)
-  set_property(TEST packaging_boot APPEND PROPERTY LABELS vm)
+  set_property(TEST packaging_boot packaging_boot_upgrade APPEND PROPERTY LABELS vm)
+  # dpkg unpacks the program five times on an emulated processor.
+  set_tests_properties(packaging_boot_upgrade PROPERTIES TIMEOUT 1200 ENVIRONMENT HOLDFAST_BOOT_SECONDS=1080)
   set_property(TEST packaging_deb packaging_portable APPEND PROPERTY LABELS repeat)
 endif()

@@ -251,5 +251,7 @@ holds "and unmounted" eventually unmounted
 mount /dev/vdc /mnt
 quietly holdfast carry unload /mnt
 holds "its records arrive at the hub" files 405 /media/hub
+# shellcheck source=tests/packaging/install_story.sh
+. /root/install_story.sh
 echo "ok: the end, after $SECONDS s"
 systemctl poweroff --force

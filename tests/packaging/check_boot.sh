@@ -2,14 +2,17 @@
 # The units on a machine that boots: Debian's own systemd, under qemu, starts the service, hands it its key, shuts it in, starts
 # it again, and stops it; then the first-boot, gateway and carry units. What they must do there is boot_story.sh, which that machine runs; its system is made of the packages
 # that are installed here.
-#     check_boot.sh PROGRAM WORK_DIR       77 = skipped
+# With BUILD_DIR, the machine starts without holdfast and runs upgrade_story.sh, which upgrades to the package of that build.
+#     check_boot.sh PROGRAM WORK_DIR [BUILD_DIR]       77 = skipped
 set -euo pipefail
 program=$(realpath "$1")
 mkdir -p "$2"
 work=$(realpath "$2")
+build=${3:+$(realpath "$3")}
 cd "$(dirname "$0")/../.."
 . packaging/packages.sh
 . tests/support/guest_kernel.sh
+. tests/packaging/released_package.sh
 export PATH="$PATH:/usr/sbin:/sbin"
 
 fail() { echo "FAIL: $*"; exit 1; }
@@ -19,6 +22,7 @@ skip() { echo "SKIP: boot: $*"; exit 77; }
 for tool in qemu-system-x86_64 busybox cpio mkfs.ext4 mkfs.vfat systemctl nats-server; do
   command -v "$tool" >/dev/null || skip "there is no $tool (packages qemu-system-x86, busybox-static, cpio, e2fsprogs, dosfstools, systemd, nats-server)"
 done
+[ -z "$build" ] || command -v dpkg-shlibdeps >/dev/null || skip "there is no dpkg-shlibdeps (package dpkg-dev)"
 unpack_kernel "$(cache_dir)/kernel" || skip "$why_no_kernel"
 
 # The carry unit needs udev, and a drop directory is set up with acl. Like the kernel, they are only unpacked.
@@ -38,7 +42,8 @@ root=$run/root
 mkdir -p "$root"/usr/{bin,sbin,lib,lib64} "$root"/{dev,proc,sys,run,tmp,media,mnt,srv,root,var/tmp}
 for merged in bin sbin lib lib64; do ln -s "usr/$merged" "$root/$merged"; done
 mapfile -t packages < <(apt-cache depends --recurse --installed --no-recommends --no-suggests --no-conflicts --no-breaks \
-  --no-replaces --no-enhances bash dash coreutils findutils grep sed util-linux mount passwd systemd nats-server | grep '^[a-z]' | sort -u)
+  --no-replaces --no-enhances bash dash coreutils findutils grep sed util-linux mount passwd systemd nats-server \
+  ${build:+dpkg diffutils libc-bin init-system-helpers perl-base} | grep '^[a-z]' | sort -u)
 # Of some of them there is only a part, or another package in their place.
 { dpkg -L "${packages[@]}" 2>/dev/null || true; } | grep -vE '^/(\.|usr/share/(doc|man|locale|info)/.*)?$' | sort -u |
   { tar -C / --no-recursion -cf - -T - 2>/dev/null || true; } | tar -C "$root" --keep-directory-symlink -xf -
@@ -55,12 +60,27 @@ ldd "$program" | sed -n 's/.*=> \(\/[^ ]*\).*/\1/p' | while read -r library; do
 done
 cp /etc/passwd /etc/group "$root/etc"
 tr -d - </proc/sys/kernel/random/uuid >"$root/etc/machine-id"  # or it asks its first user for a language
-install "$program" "$root/usr/bin/holdfast"
-install -D -m 644 packaging/debian/sysusers.conf "$root/usr/lib/sysusers.d/holdfast.conf"
-install -D -m 644 packaging/holdfast.toml "$root/etc/holdfast/holdfast.toml"
-install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
-install -m 644 docs/cloning.md "$root/root"
-install tests/packaging/boot_story.sh "$root/root/story.sh"
+if [ -z "$build" ]; then
+  install "$program" "$root/usr/bin/holdfast"
+  install -D -m 644 packaging/debian/sysusers.conf "$root/usr/lib/sysusers.d/holdfast.conf"
+  install -D -m 644 -t "$root/usr/share/holdfast" packaging/debian/holdfast.toml packaging/reference.toml
+  install -D -m 644 packaging/debian/holdfast.toml "$root/etc/holdfast/holdfast.toml"
+  install -m 644 systemd/*.service "$root/usr/lib/systemd/system"
+  install -m 644 docs/cloning.md "$root/root"
+  install tests/packaging/boot_story.sh "$root/root/story.sh"
+  install tests/packaging/install_story.sh "$root/root"
+else
+  deb=$(packaging/pack_deb.sh "$build" "$run/package") || fail "the package was not built"
+  mv "$deb" "$root/root/new.deb"
+  dpkg-deb -x "$root/root/new.deb" "$run/package"
+  for release in "${releases[@]}"; do
+    pack_release "$release" amd64 "$run/package/usr/bin/holdfast" "$root/root/$release.deb"
+  done
+  # This machine's accounts may include holdfast's, which the package must create.
+  sed -i '/^holdfast:/d' "$root"/etc/{passwd,group}
+  install -D -m 644 /dev/null "$root/var/lib/dpkg/status"
+  install tests/packaging/upgrade_story.sh "$root/root/story.sh"
+fi
 install tests/support/eventually.sh "$root/root/eventually.sh"
 printf '[Unit]\nRequires=basic.target\nAfter=basic.target\n[Service]\nExecStart=/root/story.sh\nStandardOutput=tty\nTTYPath=/dev/ttyS0\n' \
   >"$root/etc/systemd/system/story.service"

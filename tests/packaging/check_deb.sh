@@ -8,6 +8,8 @@ tree=$(realpath "$(dirname "$0")/../..")
 export PATH="$PATH:/usr/sbin:/sbin"
 # shellcheck source=packaging/packages.sh
 . "$tree/packaging/packages.sh"
+# shellcheck source=tests/packaging/released_package.sh
+. "$tree/tests/packaging/released_package.sh"
 
 fail() { echo "FAIL: $*"; exit 1; }
 skip() { echo "SKIP: deb: $*"; exit 77; }
@@ -46,7 +48,10 @@ complete() {
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-carry@.service
 -rw-r--r-- root/root .* ./usr/share/holdfast/90-holdfast-carry.rules
 -rw-r--r-- root/root .* ./usr/lib/sysusers.d/holdfast.conf
--rw-r--r-- root/root .* ./etc/holdfast/holdfast.toml
+drwxr-xr-x root/root .* ./etc/holdfast/
+-rw-r--r-- root/root .* ./usr/share/holdfast/holdfast.toml
+-rw-r--r-- root/root .* ./usr/share/holdfast/reference.toml
+-rwxr-xr-x root/root .* ./usr/libexec/holdfast/checked-restart
 -rw-r--r-- root/root .* ./usr/share/man/man1/holdfast.1.gz
 -rw-r--r-- root/root .* ./usr/share/man/man5/holdfast.toml.5.gz
 -rw-r--r-- root/root .* ./usr/share/doc/holdfast/copyright
@@ -61,7 +66,8 @@ LINES
   dpkg-deb -x "$deb" "$scratch/files"
   diff -r --exclude='.*' --exclude='*~' "$tree/docs" "$scratch/files/usr/share/doc/holdfast/docs" || fail "the packaged manual differs from docs/"
   if grep -vE ' \./(usr|etc)/' "$scratch/contents" | grep .; then fail "the package has something outside /usr and /etc"; fi
-  [ "$(dpkg-deb --ctrl-tarfile "$deb" | tar -xO ./conffiles)" = /etc/holdfast/holdfast.toml ] || fail "the configuration is no conffile"
+  if grep '^[^d].* \./etc/' "$scratch/contents"; then fail "an upgrade would replace a file in /etc, or ask about it"; fi
+  if grep -E '^\[\[' "$scratch/files/usr/share/holdfast/holdfast.toml"; then fail "the first configuration has an active placeholder"; fi
   local depends
   depends=$(dpkg-deb -f "$deb" Depends)
   for wanted in libmariadb3 libnats libpq5 libsodium23 libsqlite3-0 libsystemd0 systemd-sysusers; do
@@ -134,22 +140,39 @@ completion_works() {
 }
 
 # The scripts respect DPKG_ROOT, so the whole life of the package can pass in a directory.
-as_dpkg() {
-  "${root[@]}" dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends,architecture "$@" \
-    >>"$scratch/dpkg.log" 2>&1 || fail "dpkg $*: $(cat "$scratch/dpkg.log")"
+# Without input, a question is an error, even if this machine's dpkg.cfg has an answer.
+try_dpkg() {
+  "${root[@]}" env LC_ALL=C dpkg --root="$scratch/root" --log=/dev/null --force-not-root --force-script-chrootless --force-depends,architecture \
+    --refuse-confold,confnew,confdef "$@" </dev/null >>"$scratch/dpkg.log" 2>&1
+}
+as_dpkg() { try_dpkg "$@" || fail "dpkg $*: $(cat "$scratch/dpkg.log")"; }
+
+box=$scratch/root
+config=$box/etc/holdfast/holdfast.toml
+template=$tree/packaging/debian/holdfast.toml
+
+can_install() {
+  if [ "$(id -u)" -eq 0 ]; then root=(env); else root=(fakeroot); fi
+  command -v "${root[0]}" >/dev/null || { echo "SKIP: deb: installing into a scratch root takes root, or fakeroot"; return 1; }
+  command -v systemd-sysusers >/dev/null || { echo "SKIP: deb: systemd-sysusers is not installed"; return 1; }
 }
 
-lives_and_goes() {
-  if [ "$(id -u)" -eq 0 ]; then root=(env); else root=(fakeroot); fi
-  command -v "${root[0]}" >/dev/null || { echo "SKIP: deb: installing into a scratch root takes root, or fakeroot"; return; }
-  command -v systemd-sysusers >/dev/null || { echo "SKIP: deb: systemd-sysusers is not installed"; return; }
-  local box=$scratch/root
+new_root() {
+  rm -rf "$box" "$scratch/dpkg.log"
   mkdir -p "$box/var/lib/dpkg" "$box/etc"
   : >"$box/var/lib/dpkg/status"
   echo 'root:x:0:0::/root:/bin/sh' >"$box/etc/passwd"
   echo 'root:x:0:' >"$box/etc/group"
+}
 
+lives_and_goes() {
+  local hooks=$box/etc/needrestart/restart.d
+  new_root
+  mkdir -p "$hooks"
+  echo own >"$hooks/holdfast-gateway.service"
   as_dpkg -i "$deb"
+  cmp "$template" "$config" || fail "the first installation wrote no configuration"
+  [ -f "$box$(readlink "$hooks/holdfast.service")" ] || fail "needrestart has no hook"
   grep -q '^holdfast:' "$box/etc/passwd" || fail "the package made no user"
   grep -q 'neither enabled nor started' "$scratch/dpkg.log" || fail "the first installation does not say what is left to do"
   [ ! -e "$box/etc/systemd/system/multi-user.target.wants/holdfast.service" ] || fail "the service was enabled"
@@ -169,12 +192,60 @@ lives_and_goes() {
   [ ! -e "$box/usr/bin/holdfast" ] || fail "removal left the program"
   [ -e "$box/etc/holdfast/holdfast.toml" ] || fail "removal took the configuration"
   left_alone removal
+  [ ! -L "$hooks/holdfast.service" ] || fail "removal left needrestart's hook"
+  [ "$(cat "$hooks/holdfast-gateway.service")" = own ] || fail "the operator's own hook was changed"
+  as_dpkg -i "$deb"
+  grep -q 'an operator was here' "$config" || fail "installing again replaced the configuration"
   as_dpkg --purge holdfast
   [ ! -e "$box/etc/holdfast/holdfast.toml" ] || fail "purge left the configuration"
   [ ! -L "$box/etc/systemd/system/multi-user.target.wants/holdfast.service" ] || fail "purge left the service enabled"
   left_alone purge
   grep -q 'var/lib/holdfast was left' "$scratch/dpkg.log" || fail "nobody was told that the spool was left"
   echo "installed, upgraded, removed and purged in a scratch root: spool and key were left alone"
+}
+
+etc_holdfast() { (cd "$box/etc/holdfast" && find . -mindepth 1 -printf '%p %y %m %l\n' -type f -exec cat {} \;); }
+
+# What an operator may have done to an old installation.
+edit_files() { echo '# an operator was here' | tee -a "$config" >"$box/etc/holdfast/gateway.toml" && chmod 0640 "$config"; }
+delete_file() { rm "$config"; }
+link_file() { mv "$config" "$box/etc/holdfast/fleet.toml" && ln -s fleet.toml "$config"; }
+edit_and_remove_package() { edit_files && as_dpkg --remove holdfast; }
+
+# Only files are examined here. upgrade_story.sh does the same with running services.
+upgrades_from_releases() {
+  local release change before
+  for release in "${releases[@]}"; do
+    pack_release "$release" "$(dpkg-deb -f "$deb" Architecture)" /dev/null "$scratch/$release.deb"
+    new_root
+    as_dpkg -i "$scratch/$release.deb"
+    as_dpkg -i "$deb"
+    cmp "$template" "$config" || fail "the unedited example of $release was kept"
+    as_dpkg --purge holdfast
+    [ ! -e "$box/etc/holdfast" ] || fail "purge after an upgrade from $release left: $(ls -A "$box/etc/holdfast")"
+    for change in edit_files delete_file link_file edit_and_remove_package; do
+      new_root
+      as_dpkg -i "$scratch/$release.deb"
+      "$change"
+      before=$(etc_holdfast)
+      as_dpkg -i "$deb"
+      [ "$(etc_holdfast)" = "$before" ] || fail "the upgrade from $release changed /etc/holdfast after $change"
+    done
+  done
+  echo "upgraded from ${releases[*]} without a question: only an unedited example was replaced"
+}
+
+# It also shows that try_dpkg notices a question.
+repairs_upgrade_that_stopped_at_question() {
+  new_root
+  as_dpkg -i "$scratch/0.1.1.deb"
+  edit_files
+  cp "$config" "$scratch/edited"
+  if try_dpkg -i "$scratch/0.2.0.deb"; then fail "the upgrade between the old releases asked nothing"; fi
+  grep -q 'conffile prompt' "$scratch/dpkg.log" || fail "the old upgrade failed otherwise: $(cat "$scratch/dpkg.log")"
+  as_dpkg -i "$deb"
+  cmp "$scratch/edited" "$config" || fail "the upgrade of a half-installed package changed the configuration"
+  echo "upgraded a package that had stopped at the conffile prompt"
 }
 
 left_alone() {
@@ -188,4 +259,8 @@ complete
 program_matches_architecture
 systemd_is_neither_added_nor_removed
 completion_works
-lives_and_goes
+if can_install; then
+  lives_and_goes
+  upgrades_from_releases
+  repairs_upgrade_that_stopped_at_question
+fi

@@ -28,7 +28,7 @@ expect 2 "would have the same site" on image holdfast image prepare
 sed -i "s/^site = .*/$(block toml)/" image/holdfast.toml
 expect 75 "the service is running" on image holdfast image prepare
 stop
-touch image/state/notes
+touch image/state/notes image/state/source-devices+loss.state
 before=$(snapshot image)
 expect 2 "image prepare" on image holdfast run
 expect 2 "may contain another device's keys" first_boot image
@@ -42,6 +42,7 @@ expect 0 "1 record" on image holdfast spool discard all --reason test
 expect 2 "the prefix must be" on image holdfast image prepare --prefix 'a b'
 expect 2 "subject 2" on image holdfast image prepare --subjects 'a,b c'
 expect 0 "would remove $scratch/image/spool.key" on image holdfast image prepare --dry-run
+expect 0 "would remove $scratch/image/state/source-devices+loss.state" on image holdfast image prepare --dry-run
 [[ -e image/spool.key && -e image/state/spool ]] || fail "a dry run removed files"
 on image eval "$(block sh | grep '^sudo')" </dev/null
 left=$(cd image && find . -type f | LC_ALL=C sort | xargs)

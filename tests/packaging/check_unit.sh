@@ -29,7 +29,7 @@ is_writable() {
 }
 while read -r directory; do
   is_writable "$directory" || fail "the example has a target write to $directory, and the sandbox does not let it"
-done < <(sed -nE 's/^#*directory = "([^"]*)".*/\1/p' "$(dirname "$0")/../../packaging/holdfast.toml")
+done < <(sed -nE 's/^#*directory = "([^"]*)".*/\1/p' "$(dirname "$0")/../../packaging/reference.toml")
 
 first_boot=$(dirname "$unit")/holdfast-first-boot.service
 for line in Wants=holdfast-first-boot.service After=holdfast-first-boot.service; do

@@ -192,6 +192,7 @@ void Box::work(std::uint32_t seed, Nanoseconds time, const std::function<void(st
   drop_options.directory = parts.drop_dir;
   drop_options.subject = "files.camera";
   drop_options.site = kSite;
+  drop_options.state_dir = parts.state_dir;
   drop_options.ready = Ready::renamed;
   DirectorySource drop(drop_options);
 

@@ -14,6 +14,13 @@ const char* remedy_for_file(ErrorKind kind) {
   return kind == ErrorKind::full ? "free some space on its disk, or mount it writable" : "check its disk";
 }
 
+// A claim that disappears counts as lost, whoever removed it.
+std::string remedy_for_large_file(const std::string& path) {
+  std::string remedy = "raise that limit, or split or remove the file";
+  if (!path.starts_with(fmt::format("{}/", kClaimsDirectory))) return remedy;
+  return remedy + ". It is claimed, so removing it raises source_file_lost; then clear that notice as its alert says";
+}
+
 std::string and_others(std::size_t count) {
   return count > 1 ? fmt::format(" (and {} more)", count_text(count - 1)) : "";
 }
@@ -59,7 +66,7 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
         {"source_file_too_large", "",
          fmt::format("{}{} stays in the directory, because its {} and headers exceed spool.max_record_bytes, {}",
                      printable_path(path), and_others(too_large), bytes_text(size), bytes_text(max_record_bytes)),
-         "raise that limit, or split or remove the file", Health::attention, true});
+         remedy_for_large_file(path), Health::attention, true});
   }
   if (with_other != nullptr) {
     const auto& [path, problem] = *with_other->other_.begin();

@@ -18,6 +18,11 @@ void ClaimTracker::add(std::vector<ClaimedFile> files) {
   const Nanoseconds now = clock_.monotonic();
   for (ClaimedFile& file : files) {
     const std::optional<std::chrono::seconds> committed_at = file.claim->committed_at;
+    if (committed_at) {
+      unstored_.resume(file.location());
+    } else {
+      unstored_.add(file.location());
+    }
     Tracked tracked{std::move(file)};
     tracked.lingers = options_.ready == Ready::quiet || committed_at.has_value();
     // A time in the future is of an earlier boot, and no process of that boot has the file open.
@@ -101,36 +106,37 @@ void ClaimTracker::committed(std::uint64_t receipt, Tracked& tracked) {
     tracked.delete_at = tracked.lingers ? now + kClaimLingers : now;
     if (tracked.lingers) store_->note_commit(*tracked.file.claim, now);
   }
-  only_in_memory_.erase(receipt);
+  unstored_.note_stored(tracked.file.location());
   set_state(tracked, State::kept);
   schedule(receipt, tracked);
 }
 
-std::vector<std::string> ClaimTracker::only_in_memory() const {
-  std::vector<std::string> paths;
-  paths.reserve(only_in_memory_.size());
-  for (const std::uint64_t receipt : only_in_memory_) paths.push_back(files_.at(receipt).file.path);
-  return paths;
-}
-
 void ClaimTracker::check() {
   const Nanoseconds now = clock_.monotonic();
+  unstored_.save(now);  // or the next start would take a deleted claim for a lost one
   while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);
 }
 
-void ClaimTracker::look_for_lost() {
+void ClaimTracker::release_files() {
   const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
-  for (auto next = files_.begin(); next != files_.end() && clock_.monotonic() < until;) {
-    const auto& [receipt, tracked] = *next++;
-    if (tracked.state == State::kept) continue;
-    const auto found = store_->fs().inspect(tracked.file.location());
-    if (!found && found.error().kind == ErrorKind::not_found) vanished(receipt);
+  for (const auto& [receipt, tracked] : files_) {
+    const std::string location = tracked.file.location();
+    if (!unstored_.contains(location)) continue;
+    const bool is_being_read = reading_.has_value() && reading_->receipt == receipt;
+    if (tracked.state == State::committing && !is_being_read) {
+      unstored_.await(location, std::to_string(receipt), tracked.unacknowledged);
+      continue;
+    }
+    unstored_.release(location);
+    if (clock_.monotonic() >= until) continue;
+    const auto found = store_->fs().inspect(location);
+    if (!found && found.error().kind == ErrorKind::not_found) unstored_.note_vanished(location);
   }
 }
 
 void ClaimTracker::vanished(std::uint64_t receipt) {
   const Tracked& tracked = files_.at(receipt);
-  if (tracked.state != State::kept) lost_.push_back(tracked.file.path);
+  unstored_.note_vanished(tracked.file.location());
   store_->forget(tracked.file);
   erase(receipt);
 }
@@ -143,10 +149,9 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
     schedule_at(receipt, tracked, now + kRetryBlockedClaim);
   };
   const auto stamp = times_of(store_->fs()).stamp(tracked.file.location());
-  if (!stamp && stamp.error().kind == ErrorKind::not_found) {
-    if (tracked.state != State::committing) return vanished(receipt);
-    only_in_memory_.insert(receipt);
-  }
+  // A file that is being committed is in memory.
+  if (!stamp && stamp.error().kind == ErrorKind::not_found && tracked.state != State::committing)
+    return vanished(receipt);
   if (tracked.state == State::unread || tracked.state == State::committing) return schedule(receipt, tracked);
   if (!stamp) return try_later("inspect", stamp.error());
   if (tracked.state != State::blocked) unblock(tracked);
@@ -170,6 +175,7 @@ void ClaimTracker::changed(Tracked& tracked, const PathStamp& stamp) {
   tracked.stamp = stamp;
   tracked.read_at = clock_.monotonic() + options_.quiet;
   tracked.lingers = true;
+  unstored_.add(tracked.file.location());
 }
 
 const std::string& ClaimTracker::mark_blocked(Tracked& tracked) {
@@ -218,7 +224,6 @@ void ClaimTracker::erase(std::uint64_t receipt) {
   unschedule(tracked);
   unblock(tracked);
   set_state(tracked, State::unread);
-  only_in_memory_.erase(receipt);
   files_.erase(receipt);
 }
 

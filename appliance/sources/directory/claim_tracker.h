@@ -6,7 +6,7 @@
 // After a restart every claim is read again, and the spool recognises what it has. The ten minutes then go on from the
 // last commit, and a reboot ends them, so that a device with short uptimes deletes its files too.
 //
-// Every file is checked regularly, whatever its state, so one that vanishes before its commit is noticed.
+// Every file is checked regularly, whatever its state, so that UnstoredClaims learns of one that vanishes.
 //
 // Threads: one.
 #pragma once
@@ -15,13 +15,13 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <set>
 #include <utility>
 
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/blocked_files.h"
 #include "appliance/sources/directory/claim_store.h"
 #include "appliance/sources/directory/file_messages.h"
+#include "appliance/sources/directory/unstored_claims.h"
 #include "spool/fs/file_times.h"
 
 namespace holdfast {
@@ -30,10 +30,10 @@ inline constexpr Nanoseconds kClaimLingers = std::chrono::minutes(10);
 
 class ClaimTracker {
  public:
-  // The store's file system offers FileTimes. `options` and `clock` outlive it. Receipts start at `first_receipt`.
-  ClaimTracker(std::unique_ptr<ClaimStore> store, const DirectoryOptions& options, const Clock& clock,
-               std::uint64_t first_receipt)
-      : store_(std::move(store)), options_(options), clock_(clock), next_receipt_(first_receipt) {}
+  // The store's file system offers FileTimes. The references outlive it. Receipts start at `first_receipt`.
+  ClaimTracker(std::unique_ptr<ClaimStore> store, UnstoredClaims& unstored, const DirectoryOptions& options,
+               const Clock& clock, std::uint64_t first_receipt)
+      : store_(std::move(store)), unstored_(unstored), options_(options), clock_(clock), next_receipt_(first_receipt) {}
 
   ClaimStore& store() { return *store_; }
   void add(std::vector<ClaimedFile> files);
@@ -55,12 +55,8 @@ class ClaimTracker {
   std::uint64_t next_receipt() const { return next_receipt_; }
   // Whether a line since the previous call contained a CR.
   bool take_carriage_return() { return std::exchange(saw_carriage_return_, false); }
-  // Where the files were dropped that have vanished before their commit, since the previous call.
-  std::vector<std::string> take_lost() { return std::exchange(lost_, {}); }
-  // Those that vanished after they were read. They are lost only if their commit never comes.
-  std::vector<std::string> only_in_memory() const;
-  // Looks for such files now, for about a second at most. For a tracker that is about to be destroyed.
-  void look_for_lost();
+  // Leaves its files to UnstoredClaims, after looking for lost ones for about a second at most. Call it last.
+  void release_files();
 
  private:
   using Checks = std::multimap<Nanoseconds, std::uint64_t>;
@@ -97,6 +93,7 @@ class ClaimTracker {
   void erase(std::uint64_t receipt);
 
   const std::unique_ptr<ClaimStore> store_;
+  UnstoredClaims& unstored_;
   const DirectoryOptions& options_;
   const Clock& clock_;
   std::uint64_t next_receipt_;
@@ -104,8 +101,6 @@ class ClaimTracker {
   std::deque<std::uint64_t> unread_;        // may name files that have vanished
   std::optional<Reading> reading_;
   Checks checks_;  // one for each file
-  std::vector<std::string> lost_;
-  std::set<std::uint64_t> only_in_memory_;
   BlockedFiles blocked_;
   std::size_t kept_ = 0, changing_ = 0;
   bool saw_carriage_return_ = false;

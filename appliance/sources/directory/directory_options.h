@@ -20,7 +20,8 @@ struct DirectoryOptions {
   std::string name;
   std::string directory;
   std::string subject;
-  std::string site{};                  // only its length matters, for the size of a record
+  std::string site{};  // only its length matters, for the size of a record
+  std::string state_dir{};
   std::vector<std::string> include{};  // empty: every file
   Ready ready = Ready::quiet;
   Nanoseconds quiet = std::chrono::seconds(30);

@@ -28,10 +28,11 @@ void append_files(std::string& text, std::uint64_t count, const char* what) {
 
 DirectorySource::DirectorySource(const DirectoryOptions& options)
     : DirectorySource(
-          options, [directory = options.directory] { return open_posix_file_system(directory); }, system_clock()) {}
+          options, [directory = options.directory] { return open_posix_file_system(directory); },
+          UnstoredClaims(options.state_dir, options.name), system_clock()) {}
 
-DirectorySource::DirectorySource(DirectoryOptions options, Open open, const Clock& clock)
-    : options_(std::move(options)), open_(std::move(open)), clock_(clock) {
+DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock)
+    : options_(std::move(options)), open_(std::move(open)), clock_(clock), unstored_(std::move(unstored)) {
   if (const auto opened = open_(); !opened) scan_error_ = hold_text(opened.error());
   publish_status();
 }
@@ -58,6 +59,7 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
 
 Result<void> DirectorySource::acknowledge(std::span<const Incoming> committed) {
   acknowledged_ += committed.size();
+  for (const Incoming& message : committed) unstored_.acknowledge(message);
   if (claims_) {
     for (const Incoming& message : committed) claims_->acknowledge(message);
     claims_->check();
@@ -109,6 +111,7 @@ Result<void> DirectorySource::scan() {
     const auto root = times_of(*scanned_).root_identity();
     if (!root) return root.error();
     if (*root != claims_root_) close_claims();  // another disk is mounted there now
+    unstored_.look_for_lost(*scanned_);
     const auto found = claims_ ? false : ClaimStore::has_claims(*scanned_);
     if (!found) return found.error();
     found_claims_ = *found;
@@ -124,7 +127,7 @@ Result<void> DirectorySource::open_claims() {
   if (!root) return root.error();
   auto store = ClaimStore::open(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), options_, clock_, next_receipt_);
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, options_, clock_, next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;
   return {};
@@ -133,8 +136,7 @@ Result<void> DirectorySource::open_claims() {
 // Whatever is claimed stays on the disk, and a later scan finds it.
 void DirectorySource::close_claims() {
   if (!claims_) return;
-  claims_->look_for_lost();
-  lost_.note(claims_->take_lost(), clock_.monotonic());
+  claims_->release_files();
   next_receipt_ = std::exchange(claims_, nullptr)->next_receipt();
 }
 
@@ -163,13 +165,15 @@ Result<void> DirectorySource::claim_ready(std::size_t max) {
   HOLDFAST_TRY(open_claims());
   ClaimStore& store = claims_->store();
   if (!store.is_recovered()) return {};
-  const auto paths = scanner_.take_ready(store.fs(), std::min(max, kMostFilesInClaim), kDirectoryBatchBytes);
+  // Only what one batch holds, because the spool may be full after it.
+  const auto paths = scanner_.take_ready(store.fs(), std::min(max, kMostFilesInClaim), max, kDirectoryBatchBytes);
   if (paths.empty()) return {};
   auto claimed = store.claim(paths, options_.ready == Ready::marker);
   if (!claimed) return claimed.error();
   for (const ClaimedFile& file : claimed->files) scanner_.forget(file.path);
   for (const auto& [path, error] : claimed->refused) scanner_.block(path, "move", error);
   claims_->add(std::move(claimed->files));
+  unstored_.save(clock_.monotonic());
   return {};
 }
 
@@ -209,10 +213,8 @@ void DirectorySource::publish_status() {
   std::vector<const BlockedFiles*> all_blocked{&scanner_.blocked_directories(), &scanner_.blocked_files()};
   if (claims_) all_blocked.push_back(&claims_->blocked());
   status.alerts = BlockedFiles::alerts(all_blocked, options_.max_record_bytes);
-  if (claims_) lost_.note(claims_->take_lost(), clock_.monotonic());
-  LostFiles lost = lost_;
-  if (claims_) lost.note(claims_->only_in_memory(), clock_.monotonic());
-  if (auto alert = lost.alert(clock_.monotonic())) status.alerts.push_back(*std::move(alert));
+  unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
+  unstored_.report(status);
   if (clock_.monotonic() < line_alert_until_)
     status.alerts.push_back(
         {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});

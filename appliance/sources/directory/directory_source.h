@@ -14,7 +14,7 @@
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/claim_tracker.h"
 #include "appliance/sources/directory/drop_scanner.h"
-#include "appliance/sources/directory/lost_files.h"
+#include "appliance/sources/directory/unstored_claims.h"
 
 namespace holdfast {
 
@@ -25,7 +25,7 @@ class DirectorySource final : public Source {
 
   explicit DirectorySource(const DirectoryOptions& options);
   // `clock` outlives it.
-  DirectorySource(DirectoryOptions options, Open open, const Clock& clock);
+  DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock);
 
   Result<std::vector<Incoming>> pull(std::size_t max, Nanoseconds wait) override;
   Result<void> acknowledge(std::span<const Incoming> committed) override;
@@ -55,9 +55,9 @@ class DirectorySource final : public Source {
   // Only for the thread that pulls.
   DropScanner scanner_{options_, clock_};
   std::unique_ptr<FileSystem> scanned_;  // during a scan
+  UnstoredClaims unstored_;
   std::unique_ptr<ClaimTracker> claims_;
   RootIdentity claims_root_;
-  LostFiles lost_;
   bool found_claims_ = false;  // on the disk, and claims_ does not have them
   std::string scan_error_, claim_error_;
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();

@@ -71,6 +71,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   DirectoryOptions options() const {
     DirectoryOptions options = options_;
     options.site = context().site;
+    options.state_dir = context().state_dir;
     options.max_record_bytes = context().max_record_bytes;
     return options;
   }

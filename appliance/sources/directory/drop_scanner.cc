@@ -158,37 +158,43 @@ void DropScanner::finish_scan() {
   next_scan_ = clock_.monotonic() + std::max(kShortestScanPause, std::exchange(pause_, {}));
 }
 
-std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t files, std::uint64_t bytes) {
+std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t files, std::size_t records,
+                                                 std::uint64_t bytes) {
   const Nanoseconds until = clock_.monotonic() + kScanSlice;
   std::vector<std::string> taken;
-  for (std::uint64_t sum = 0; !ready_.empty() && taken.size() < files && sum < bytes && clock_.monotonic() < until;) {
+  std::uint64_t taken_records = 0, taken_bytes = 0;
+  const auto wants_more = [&] { return taken.size() < files && taken_records < records && taken_bytes < bytes; };
+  while (!ready_.empty() && wants_more() && clock_.monotonic() < until) {
     std::string path = std::move(ready_.front());
     ready_.pop_front();
     // Again, because a full spool may have kept it waiting for days.
     Entry* entry = observe(fs, path);
-    if (entry == nullptr || !can_read(fs, path, *entry)) continue;
+    if (entry == nullptr) continue;
+    const std::optional<std::size_t> count = count_records(fs, path, *entry);
+    if (!count) continue;
     entry->state = State::waiting;
-    sum += entry->stamp.size;
+    taken_records += *count;
+    taken_bytes += entry->stamp.size;
     taken.push_back(std::move(path));
   }
   return taken;
 }
 
 // Tried before the claim, so that a file which cannot be sent stays where its producer put it.
-bool DropScanner::can_read(FileSystem& fs, const std::string& path, Entry& entry) {
+std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std::string& path, Entry& entry) {
   Bytes content;
   const auto read =
       read_range(fs, path, 0, options_.split_lines ? static_cast<std::size_t>(entry.stamp.size) : 1, content);
   if (!read) {
     block(path, "read", read.error());
-    return false;
+    return std::nullopt;
   }
   const auto lines = options_.split_lines ? count_lines(content) : std::size_t{1};
-  if (lines) return true;
+  if (lines) return *lines;
   entry.state = State::blocked;
   entry.ready_at = Nanoseconds::max();
   blocked_files_.note_not_text(path, lines.error());
-  return false;
+  return std::nullopt;
 }
 
 void DropScanner::forget(const std::string& path) {

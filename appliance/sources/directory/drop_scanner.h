@@ -9,6 +9,7 @@
 
 #include <deque>
 #include <map>
+#include <optional>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -39,9 +40,9 @@ class DropScanner {
   void reset();
 
   bool has_ready() const { return !ready_.empty(); }
-  // The oldest ready files that can be read: at most `files`, and no more once they have `bytes`. Each becomes ready
-  // again in the next scan, unless it is forgotten or blocked.
-  std::vector<std::string> take_ready(FileSystem& fs, std::size_t files, std::uint64_t bytes);
+  // The oldest ready files that can be read: at most `files`, and no more once they have `records` or `bytes`. Each
+  // becomes ready again in the next scan, unless it is forgotten or blocked.
+  std::vector<std::string> take_ready(FileSystem& fs, std::size_t files, std::size_t records, std::uint64_t bytes);
   void forget(const std::string& path);
   // The file is tried again later.
   void block(const std::string& path, const char* verb, const Error& error);
@@ -67,7 +68,8 @@ class DropScanner {
   Entry* observe(FileSystem& fs, const std::string& path);
   void stamp_for_scan(FileSystem& fs, const std::string& path);
   void finish_scan();
-  bool can_read(FileSystem& fs, const std::string& path, Entry& entry);
+  // Nothing if the file cannot be sent, which blocks it.
+  std::optional<std::size_t> count_records(FileSystem& fs, const std::string& path, Entry& entry);
 
   const DirectoryOptions& options_;
   const Clock& clock_;

@@ -7,6 +7,7 @@
 #include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "crypto/nonce.h"
 #include "crypto/text.h"
+#include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 
 namespace holdfast {
@@ -58,6 +59,8 @@ std::span<const RefusalCause> listener_refusal_causes() {
        "resolve that alert; the client resends when it reconnects", RefusalAlerts::never},
       {"own_output", "holdfast has published the message itself", "resolve the alert for the loop",
        RefusalAlerts::never},
+      {"own_target", "the client has the id of this holdfast's own MQTT target, so records would loop",
+       "give that target the url of its broker; if this is another client, give it its own id"},
       {"malformed", "the packet is not valid MQTT", "check the client's protocol and port; WebSockets do not work"},
   });
   return kCauses;
@@ -105,6 +108,10 @@ ListenerClient::Step ListenerClient::handle(MqttPacket& packet) {
 ListenerClient::Step ListenerClient::connect(const MqttConnect& request) {
   version_ = request.version;
   if (!log_in(request)) return {};
+  if (ConnectingMqttTarget::recognise(request.client_id)) {
+    refuse_connect("own_target", MqttReason::client_id_not_valid);
+    return {};
+  }
   MqttConnack reply{.receive_maximum = kListenerReceiveMaximum};
   if (request.client_id.empty()) reply.assigned_client_id = to_hex(fresh_nonce()).substr(0, 22);
   std::string key = ListenerSessions::key_of(peer_.name, request.client_id + reply.assigned_client_id);
@@ -294,7 +301,10 @@ void ListenerClient::settle(const Receipt& receipt, const ListenerOutcome& outco
 void ListenerClient::refuse_own_output(const Receipt& receipt) {
   count_refusal("own_output", true);
   if (receipt.qos == 0) return;
-  write_acknowledgement(receipt, {.reason = MqttReason::implementation_specific_error});
+  ListenerOutcome refusal;
+  refusal.reason = MqttReason::implementation_specific_error;
+  refusal.report = kMqttOwnOutputReason;
+  write_acknowledgement(receipt, refusal);
 }
 
 void ListenerClient::write_acknowledgement(const Receipt& receipt, const ListenerOutcome& outcome) {

@@ -5,7 +5,7 @@
 // connection ends: clients treat a failure code as final and forget the message, but resend after a disconnect.
 //
 // holdfast's own output gets a failure code. A bridge then forgets its copy, which ends the loop. A holdfast target
-// keeps the record, and its copy may be the only one.
+// keeps the record, and its copy may be the only one. A target of this process is refused at its CONNECT.
 //
 // Threads: the server's.
 #pragma once

@@ -21,7 +21,7 @@ struct ListenerOutcome {
   std::uint64_t number = 0;
   bool stored = false;         // and synced, perhaps in the quarantine; otherwise it may not be acknowledged
   bool is_own_output = false;  // it is not stored, because a target of this holdfast has published it
-  // Only for a message that asked for a report.
+  // Only for a message that asked for a report, and for the refusal of own output.
   MqttReason reason = MqttReason::success;
   std::string report{};
 };

@@ -103,14 +103,18 @@ bool MqttSubscriber::connect() {
       {.lasting = true,
        .receive_maximum = static_cast<std::uint16_t>(std::min<std::size_t>(2 * options_.batch, UINT16_MAX)),
        .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}});
-  const std::lock_guard lock(mutex_);
-  if (!connack)
+  if (!connack) {
+    const std::lock_guard lock(mutex_);
     health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
-  if (!connack) return false;
+    return false;
+  }
+  const SubscriberSession::Loss loss = session_.begin_connection(connack->session_present);
+  session_losses_.note(loss);
+  const std::lock_guard lock(mutex_);
   connected_ = true;
   link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
   inbox_.begin_connection();
-  health_.note_connected(*connack, session_.begin_connection(connack->session_present), subscriber_now());
+  health_.note_connected(*connack, loss, subscriber_now());
   if (session_.was_complete()) health_.note_subscribed();
   return true;
 }
@@ -340,11 +344,13 @@ SourceStatus MqttSubscriber::status() const {
   SourceStatus status;
   status.name = options_.name;
   status.labels = {{"protocol", mqtt_version_text(options_.client.protocol)}};
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   status.pulled = pulled_;
   status.acknowledged = acknowledged_;
   status.counters = {{"buffered", inbox_.size()}, {"batches", batches_}};
   health_.report(status, subscriber_now());
+  lock.unlock();
+  session_losses_.report(status);
   return status;
 }
 

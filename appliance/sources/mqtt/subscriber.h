@@ -13,6 +13,7 @@
 
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
+#include "appliance/sources/mqtt/session_losses.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
 #include "appliance/sources/mqtt/subscriber_inbox.h"
 #include "appliance/sources/mqtt/subscriber_options.h"
@@ -31,7 +32,7 @@ class MqttSubscriber final : public Source {
   // Never takes a message back. It learns which ones a full quarantine blocks, so that later ones do not wait for them.
   bool decline(std::span<const Incoming> messages, std::string_view why) override;
   void pause(bool paused) override;
-  void keep_alive() override {}
+  void keep_alive() override { session_losses_.refresh(); }
   SourceStatus status() const override;
   void interrupt() override;
 
@@ -66,6 +67,7 @@ class MqttSubscriber final : public Source {
   bool has_space() const;
 
   const SubscriberOptions options_;
+  SessionLosses session_losses_{options_.state_dir, options_.name};
   // Only for the connection thread, apart from the connection's wake() and interrupt().
   SubscriberSession session_;
   MqttConnection connection_;

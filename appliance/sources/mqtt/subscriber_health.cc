@@ -5,33 +5,17 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/sources/mqtt/session_losses.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kSubscriberAlertLasts = std::chrono::minutes(10);
 constexpr Nanoseconds kBlockedAcksHoldAfter = std::chrono::seconds(2);  // longer than a usual sync
 constexpr int kQuickDisconnectsOfConflict = 3;
 // A session that ends sooner may not outlast a restart or an upgrade of the device.
 constexpr std::uint32_t kShortSessionSeconds = 3600;
-
-Alert session_loss_alert(SubscriberSession::Loss loss) {
-  if (loss == SubscriberSession::Loss::abandoned)
-    return {"mqtt_session_lost",
-            "",
-            "url or client_id has changed, so the previous session's messages are not received",
-            "to collect them, restore the previous settings for a while",
-            Health::attention,
-            true};
-  return {"mqtt_session_lost",
-          "",
-          "the broker has forgotten the session, so messages that it had queued or received since are lost",
-          "turn on the broker's persistence, and stop it cleanly",
-          Health::attention,
-          true};
-}
 
 }  // namespace
 
@@ -51,11 +35,7 @@ void SubscriberHealth::note_connected(const MqttConnack& connack, SubscriberSess
   connected_at_ = now;
   session_expiry_seconds_ = connack.session_expiry_seconds;
   why_.clear();
-  if (loss == SubscriberSession::Loss::none) return;
-  ++sessions_lost_;
-  loss_ = loss;
-  loss_alert_until_ = now + kSubscriberAlertLasts;
-  note_find(session_loss_alert(loss).problem);
+  if (loss != SubscriberSession::Loss::none) note_find(session_loss_text(loss));
 }
 
 void SubscriberHealth::note_disconnected(const Error& error, std::optional<MqttReason> reason, Nanoseconds now) {
@@ -112,7 +92,6 @@ std::string SubscriberHealth::weakness() const {
 }
 
 void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) const {
-  if (now < loss_alert_until_) alerts.push_back(session_loss_alert(loss_));
   const auto refused = std::ranges::find_if(filters_, [](const Filter& one) { return is_failure(one.suback); });
   if (refused != filters_.end())
     alerts.push_back(
@@ -148,8 +127,8 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   status.last_find = last_find_;
   losses_.report(status, now);
   add_alerts(status.alerts, now);
-  status.counters.insert(
-      {{"connections", connections_}, {"sessions_lost", sessions_lost_}, {"retained_skipped", retained_skipped_}});
+  status.counters["connections"] = connections_;
+  status.counters["retained_skipped"] = retained_skipped_;
   status.labels["client_id"] = client_id_;
   std::string& topics = status.labels["topics"];
   for (const Filter& filter : filters_) {

@@ -60,11 +60,9 @@ class SubscriberHealth {
   std::optional<Nanoseconds> blocked_at_;
   std::optional<std::uint32_t> session_expiry_seconds_;
   std::string why_, last_find_, save_error_;
-  SubscriberSession::Loss loss_ = SubscriberSession::Loss::none;  // the latest
-  Nanoseconds loss_alert_until_ = Nanoseconds::min();
   Qos0Losses losses_;
   int quick_disconnects_ = 0;  // in a row
-  std::uint64_t connections_ = 0, sessions_lost_ = 0, retained_skipped_ = 0, finds_ = 0;
+  std::uint64_t connections_ = 0, retained_skipped_ = 0, finds_ = 0;
 };
 
 }  // namespace holdfast

@@ -91,13 +91,15 @@ Error error_of_connack(MqttReason reason, MqttVersion version) {
 
 MqttConnection::MqttConnection(MqttClientOptions options) : options_(std::move(options)) {}
 
-Result<MqttConnack> MqttConnection::connect(const MqttSessionOptions& session) {
+Result<MqttConnack> MqttConnection::connect(const MqttSessionOptions& session,
+                                            const std::function<void()>& on_link_open) {
   close();
   disconnect_reason_.reset();
   reader_ = MqttReader(session.limits, version());
   keep_alive_ = std::chrono::ceil<std::chrono::seconds>(options_.keep_alive);
   HOLDFAST_TRY(queue_connect(session));
   if (const auto opened = open_link(); !opened) return fail(opened.error());
+  if (on_link_open) on_link_open();
   Result<MqttConnack> connack = await_connack();
   if (!connack) return fail(connack.error());
   if (const auto seconds = connack->server_keep_alive_seconds.value_or(0); seconds > 0)

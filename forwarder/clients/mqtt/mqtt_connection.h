@@ -12,6 +12,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -39,8 +40,9 @@ class MqttConnection {
   explicit MqttConnection(MqttClientOptions options);
 
   // Closes any earlier connection, connects, and returns the CONNACK of a broker that accepted. It never tries another
-  // protocol version. Packets behind the CONNACK are left for poll().
-  Result<MqttConnack> connect(const MqttSessionOptions& session = {});
+  // protocol version. Packets behind the CONNACK are left for poll(). `on_link_open` is called after DNS, TCP and TLS,
+  // before CONNECT is sent.
+  Result<MqttConnack> connect(const MqttSessionOptions& session = {}, const std::function<void()>& on_link_open = {});
   bool is_open() const { return open_; }
   // Whether nothing was sent for so long that the broker may have dropped the connection for lack of keep-alives. A
   // caller that does not poll while it is idle should then connect again.

@@ -1,8 +1,13 @@
 #include "forwarder/targets/file/file_directory.h"
 
+#include <fcntl.h>
 #include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
 
 #include "forwarder/code.h"
+#include "forwarder/targets/file/file_permissions.h"
 #include "spool/fs/transient_path.h"
 
 namespace holdfast {
@@ -29,6 +34,8 @@ std::optional<Outcome> outcome_of_disk(const Error& error) {
       return hold_target("directory_missing");
     case ErrorKind::invalid:
       if (has_code(error, "directory_transient")) return hold_target("directory_transient");
+      if (const char* code = permissions_code(error))
+        return with_detail(hold_target(code), std::string(detail_of(error)));
       return hold_target("directory_refused");
     default:
       return std::nullopt;
@@ -55,8 +62,25 @@ Result<void> contact_directory(const OpenDirectory& open) {
                      disk_failed("open", directory.error()).text);
 }
 
+int write_access_error(const std::string& path) {
+  return ::faccessat(AT_FDCWD, path.c_str(), W_OK, AT_EACCESS) == 0 ? 0 : errno;
+}
+
+Result<void> check_write_permission(const std::string& path) {
+  if (write_access_error(path) != EACCES) return {};
+  return coded_error(ErrorKind::unavailable, "directory_refused",
+                     "cannot write to the target's directory: Permission denied");
+}
+
 void check_file_system(FileSystem& directory, RetentionCheck& retention) {
-  (void)retention.verify("", system_clock(), [&] { return findings_of(directory.space()); });
+  (void)retention.verify("", system_clock(), [&] {
+    std::vector<RetentionFinding> findings = findings_of(directory.space());
+    if (has_hidden_group(directory))
+      findings.push_back({Risk::note, "file_group",
+                          "files inherit the directory's group, which PrivateUsers hides from the service; `ls -ld` "
+                          "shows whether it is the configured one"});
+    return findings;
+  });
 }
 
 }  // namespace holdfast

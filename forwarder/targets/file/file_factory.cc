@@ -5,6 +5,7 @@
 #include "forwarder/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_readback.h"
 #include "spool/fs/transient_path.h"
 
@@ -16,8 +17,49 @@ constexpr Code kCodes[] = {
     {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths"},
     {"directory_transient", "systemd empties the directory when the service stops; use one below /srv, /mnt or /media"},
     {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
+    {"group_refused", "cannot give files their group; give the directory that group, then run `chmod g+s` on it"},
+    {"mode_refused", "the file system cannot give files their mode; remove `mode` and `group`, and use mount options"},
     {"name_taken", "another process is writing the file; if this persists, stop that process", CodeKind::outage},
 };
+
+const char* group_name_rule(std::string_view value) {
+  constexpr std::size_t kMaxGroupName = 255;
+  const bool right = is_printable_word(value, kMaxGroupName, ":,/") && !value.starts_with('-');
+  return right ? nullptr : "must be the name or number of a group";
+}
+
+// holdfast reads its files to recognise a repeat, and appends to archives, so the owner keeps both rights.
+std::optional<std::uint32_t> parse_file_mode(std::string_view text) {
+  if (text.starts_with('0')) text.remove_prefix(text.starts_with("0o") ? 2 : 1);
+  if (text.size() != 3 || text[0] != '6' || text.find_first_not_of("046") != std::string_view::npos)
+    return std::nullopt;
+  std::uint32_t mode = 0;
+  for (const char digit : text) mode = mode * 8 + static_cast<std::uint32_t>(digit - '0');
+  return mode;
+}
+
+std::optional<FilePermissions> read_file_permissions(ConfigTable& in) {
+  FilePermissions permissions;
+  const auto group = in.quantity("group", "the name or number of a group");
+  if (group) {
+    if (const char* wanted = group_name_rule(group->text)) in.complain("group", wanted);
+    permissions = {0640, group->text};
+  }
+  const auto spelling = in.quantity("mode", "a string like \"0640\"");
+  if (!spelling) return group ? std::optional(permissions) : std::nullopt;
+  const auto mode = parse_file_mode(spelling->text);
+  if (!mode)
+    in.complain("mode", "must be a string like \"0640\": 6 for the owner, then 0, 4 or 6 for the group and for others");
+  permissions.mode = mode.value_or(permissions.mode);
+  // The default is not enforced, so that it works on file systems without modes.
+  const bool is_default = !group && permissions.mode == FilePermissions().mode;
+  return is_default ? std::nullopt : std::optional(permissions);
+}
+
+OpenDirectory directory_for_writer(const std::string& path, const std::optional<FilePermissions>& permissions,
+                                   const std::string& writer) {
+  return permissions ? directory_at(path, *permissions, writer) : directory_at(path);
+}
 
 }  // namespace
 
@@ -25,6 +67,7 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
   options_.writer = context.site + '-' + context.name;
   options_.site = context.site;
   in.required_text("directory", directory_, path_rule);
+  permissions_ = read_file_permissions(in);
   in.choice<FileLayout>("layout", options_.layout,
                         {{"flat", FileLayout::flat},
                          {"date", FileLayout::date},
@@ -65,11 +108,13 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   if (const auto why = why_transient(directory_))
     return findings.error(lines, "directory", directory_ + ' ' + *why + "; use a directory below /srv, /mnt or /media");
   check_file(directory_, "directory", lines, findings);
+  if (permissions_) check_permissions(directory_, *permissions_, options_, lines, findings);
 }
 
 std::unique_ptr<Target> FileTargetFactory::create() const {
-  if (archive_) return std::make_unique<ArchiveTarget>(directory_at(directory_), *archive_);
-  return std::make_unique<FileTarget>(directory_at(directory_), options_);
+  OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
+  if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
+  return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
 }
 
 CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subject*/) const {
@@ -80,15 +125,20 @@ CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subjec
     // Of an archive each writer has files of its own: what another process makes of a repeat cannot be tried.
     ArchiveOptions options = *archive_;
     options.writer += "-certify";
-    target.make = [open, options](const std::string&) { return std::make_unique<ArchiveTarget>(open, options); };
+    const OpenDirectory for_writing = directory_for_writer(directory_, permissions_, options.writer);
+    target.make = [for_writing, options](const std::string&) {
+      return std::make_unique<ArchiveTarget>(for_writing, options);
+    };
     target.readback = make_archive_readback(open, options);
     return target;
   }
   // Two that write to one directory need two names.
-  target.make = [open, options = options_, writers = 0](const std::string&) mutable {
+  target.make = [path = directory_, permissions = permissions_, options = options_,
+                 writers = 0](const std::string&) mutable {
     FileTargetOptions own = options;
     own.writer += "-certify-" + std::to_string(++writers);
-    return std::make_unique<FileTarget>(open, std::move(own));
+    OpenDirectory for_writing = directory_for_writer(path, permissions, own.writer);
+    return std::make_unique<FileTarget>(std::move(for_writing), std::move(own));
   };
   target.readback = make_file_readback(open, options_);
   return target;

@@ -3,6 +3,7 @@
 
 #include "forwarder/target_type.h"
 #include "forwarder/targets/file/archive_target.h"
+#include "forwarder/targets/file/file_permissions.h"
 #include "forwarder/targets/file/file_target.h"
 
 namespace holdfast {
@@ -20,12 +21,14 @@ class FileTargetFactory final : public TargetFactory {
 
   const FileTargetOptions& options() const { return options_; }
   const std::string& directory() const { return directory_; }
+  const std::optional<FilePermissions>& permissions() const { return permissions_; }
   const std::optional<ArchiveOptions>& archive() const { return archive_; }
 
  private:
   FileTargetOptions options_;
   std::string directory_;
-  std::optional<ArchiveOptions> archive_;  // with format = "ndjson", used instead of options_
+  std::optional<FilePermissions> permissions_;  // without `mode` and `group`, files are private
+  std::optional<ArchiveOptions> archive_;       // with format = "ndjson", used instead of options_
 };
 
 }  // namespace holdfast

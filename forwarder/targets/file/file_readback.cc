@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <unordered_map>
 
+#include "forwarder/removal_forecast.h"
 #include "forwarder/targets/file/archive_segment.h"
 #include "forwarder/targets/file/file_directory.h"
 
@@ -54,7 +55,7 @@ class FileReadback : public Readback {
   const FileTargetOptions options_;
 };
 
-class ArchiveReadback : public Readback {
+class ArchiveReadback : public Readback, public RemovalForecast {
  public:
   ArchiveReadback(OpenDirectory open, ArchiveOptions options) : open_(std::move(open)), options_(std::move(options)) {}
 
@@ -91,6 +92,10 @@ class ArchiveReadback : public Readback {
     const bool any = std::any_of(held->begin(), held->end(), [](const Held& one) { return one.copies > 0; });
     if (any) return Error{ErrorKind::invalid, "the archive is append-only"};
     return {};
+  }
+
+  std::string why_records_would_stay(const std::string& /*subject*/, bool /*has_sample*/) override {
+    return "the archive is append-only";
   }
 
  private:

@@ -1,7 +1,5 @@
 #include "forwarder/targets/file/file_target.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <map>
@@ -444,7 +442,7 @@ Result<void> fail_window(const char* verb, const Error& error, std::size_t recor
 
 OpenDirectory directory_at(std::string path) {
   return [path = std::move(path)]() -> Result<std::unique_ptr<FileSystem>> {
-    if (::access(path.c_str(), W_OK) != 0 && errno == EROFS)
+    if (write_access_error(path) == EROFS)
       return Error{ErrorKind::invalid, "cannot write to " + path + ": read-only file system"};
     HOLDFAST_TRY(refuse_transient(path));
     return open_posix_file_system(path);

@@ -7,6 +7,7 @@
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_certification.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
+#include "forwarder/targets/mqtt/mqtt_wire.h"
 
 namespace holdfast {
 namespace {
@@ -17,6 +18,7 @@ constexpr Code kMqttCodes[] = {
      CodeKind::unfit},
     {"qos_unsupported", "the broker allows only QoS 0, which has no acknowledgement; allow QoS 1"},
     kMqttClientIdRefused,
+    kMqttLoopsBack,
     kMqttProtocolRefused,
 };
 

@@ -4,9 +4,11 @@
 
 #include <algorithm>
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
 
+#include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/producer_request.h"
@@ -280,9 +282,12 @@ Result<void> MqttTarget::ensure_connected() {
 }
 
 Result<void> MqttTarget::connect() {
-  const Result<MqttConnack> connack = connection_.connect();
+  std::optional<ConnectingMqttTarget> connecting;
+  const Result<MqttConnack> connack = connection_.connect({}, [&] { connecting.emplace(options_.client.client_id); });
   if (!connack.ok()) {
     HOLDFAST_TRY(take_interruption());
+    if (connecting && connecting->was_recognised() && has_code(connack.error(), kMqttClientIdRefused.code))
+      return coded_error(ErrorKind::unavailable, kMqttLoopsBack.code, kMqttLoopsBack.text);
     return connack.error();
   }
   if (connack->maximum_qos == 0) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/record_headers.h"
+#include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/send_queue.h"
@@ -55,6 +56,8 @@ Outcome outcome_of_puback(const MqttAck& ack, bool allow_discard) {
   const auto words = [&] {
     return mqtt_reason_text(ack.reason) + (ack.reason_string.empty() ? "" : ": " + ack.reason_string);
   };
+  if (ack.reason == MqttReason::implementation_specific_error && ack.reason_string == kMqttOwnOutputReason)
+    return hold_lane(kMqttLoopsBack.code);
   switch (ack.reason) {
     case MqttReason::success:
       return accepted();

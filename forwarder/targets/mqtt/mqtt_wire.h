@@ -5,12 +5,15 @@
 #include <string_view>
 
 #include "forwarder/clients/mqtt/mqtt_packet.h"
+#include "forwarder/code.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
 
 namespace holdfast {
 
 inline constexpr std::string_view kMqttKeyProperty = "Idempotency-Key";
+inline constexpr Code kMqttLoopsBack{"loops_back",
+                                     "url leads back to the device's own MQTT listener; give the broker's address"};
 
 // A record as a PUBLISH. One object serves many records, so that its buffers are reused.
 class MqttMessage {

@@ -13,6 +13,7 @@
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/nats/nats_upstream.h"
+#include "spool/base/error_code.h"
 #include "forwarder/targets/nats/nats_wire.h"
 
 namespace holdfast {
@@ -473,8 +474,9 @@ Result<void> NatsTarget::connect() {
   link->looks = link->connection->new_inbox();
   HOLDFAST_TRY(link->connection->subscribe(link->looks + ".*",
                                            [at = link.get()](const NatsMessage& message) { at->looked(message); }));
-  HOLDFAST_TRY(link->api.attach(
-      *link->connection, [this, at = link.get()] { return options_.progress_limit + at->round->allowed_time(); }));
+  HOLDFAST_TRY(link->api.attach(*link->connection, [this, at = link.get()] {
+    return options_.progress_limit + (at->round == nullptr ? Nanoseconds(0) : at->round->allowed_time());
+  }));
   upstream_->connected(link->api);
   const std::lock_guard lock(mutex_);
   link_ = link;
@@ -507,6 +509,7 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
     if (!round.slots[place].reported && !round.slots[place].sent) note_unsent(place);
   }
   if (!result.ok() && take_interruption()) return interrupted();
+  delivery_answered_ = delivery_answered_ || result.ok();
   return result;
 }
 
@@ -662,6 +665,19 @@ Result<void> NatsTarget::probe() {
   if (take_interruption()) return interrupted();
   if (!connected.ok()) return connected.error();
   return link_->connection->flush(kProbeLimit);
+}
+
+// A record may reach a stream that the API does not show, so the answers to records take precedence.
+Result<void> NatsTarget::contact() {
+  HOLDFAST_TRY(probe());
+  if (delivery_answered_) return {};
+  const Publishing publishing(*this);
+  if (take_interruption()) return interrupted();
+  const auto why = upstream_->why_no_stream();
+  if (take_interruption()) return interrupted();
+  if (!why.ok()) return why.error();
+  if (why->empty()) return {};
+  return coded_error(ErrorKind::unavailable, "no_stream", *why);
 }
 
 void NatsTarget::disconnect() {

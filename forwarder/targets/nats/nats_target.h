@@ -45,6 +45,8 @@ class NatsTarget : public Target {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override;
+  // Until a delivery has been answered, it also fails if the server shows that no stream could take a record.
+  Result<void> contact() override;
   // When no call is in progress, the next one returns at once.
   void interrupt() override;
   void disconnect() override;
@@ -68,6 +70,7 @@ class NatsTarget : public Target {
   std::size_t max_allowance_ = 32;
   int connect_slowdown_ = 1;    // multiplies the connect limit
   std::shared_ptr<Link> link_;  // replaced by the calling thread only, under the mutex; read by interrupt
+  bool delivery_answered_ = false;
 
   std::mutex mutex_;
   bool interrupted_ = false;

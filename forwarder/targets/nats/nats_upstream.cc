@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/clients/nats/nats_stream.h"
 
 namespace holdfast {
 namespace {
@@ -72,6 +73,40 @@ void NatsUpstream::connected(NatsApi& api) {
   overlap_checked_ = false;
   valid_until_ = Nanoseconds(0);
   catalog_.connected(api);
+}
+
+// Bypasses the catalog, which would remember a missing stream until after the first record.
+Result<std::string> NatsUpstream::why_no_stream() {
+  const std::string& domain = options_.to.domain;
+  if (options_.via_edge && domain.empty()) return std::string();
+  const auto response =
+      api_->request(in_domain(named_.empty() ? stream_names_subject() : stream_info_subject(named_), domain));
+  if (!response.ok()) return response.error();
+  std::string why;
+  if (response->not_found) {
+    why = options_.to.bucket ? "bucket " + options_.to.bucket->name : "stream " + named_;
+    why += " does not exist in this account; create it, unless the account imports its subjects";
+  } else if (response->json.empty()) {
+    if (response->transient || response->denied || !domain.empty()) return why;
+  } else {
+    if (!named_.empty()) return why;
+    const auto reply = parse_stream_names(response->json);
+    const auto* names = std::get_if<std::vector<std::string>>(&reply);
+    if (names == nullptr || !names->empty()) return why;
+    why = "the server has no stream for this user; create one for the records' subjects, unless they are imported";
+  }
+  if (!domain.empty()) return why;
+
+  // The stream may be behind a leaf connection, where this server's API does not see it.
+  if (!read_greeting().ok() || !greeting_) return std::string();
+  const ServerGreeting server = *greeting_;
+  if (why.empty() && server.jetstream) return why;  // only this account lacks JetStream, and may import a stream
+  const auto connections = api_->request(kConnectionsSubject, connections_request(server));
+  if (!connections.ok()) return connections.error();
+  const LeafRole role = parse_leaf_role(connections->json, server);
+  if (connections->json.empty() || role == LeafRole::leaf || (role == LeafRole::hub && !server.jetstream))
+    return std::string();
+  return why.empty() ? std::string("JetStream is not enabled on the server; enable it, and create a stream") : why;
 }
 
 Result<void> NatsUpstream::begin_batch(bool relayed) {

@@ -28,6 +28,8 @@ class NatsUpstream {
   NatsUpstream(const NatsTargetOptions& options, RetentionCheck& retention);
 
   void connected(NatsApi& api);
+  // Why no record could be stored, whatever its subject. Empty if one may be, or if the server does not show it.
+  Result<std::string> why_no_stream();
   // `relayed`: a gateway delivers the batch, so its sources are unknown and may be behind any leaf connection.
   Result<void> begin_batch(bool relayed);
   // `origin` is the name of the stream that the record came from.

@@ -1,8 +1,11 @@
 #include "forwarder/targets/s3/s3_target.h"
 
+#include <algorithm>
+#include <array>
 #include <map>
 
 #include "forwarder/clients/http/http_outcome.h"
+#include "forwarder/code.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/targets/s3/s3_error.h"
 
@@ -33,6 +36,17 @@ bool is_of_signature(const HttpResponse& response) {
 bool may_refuse_header(const HttpResponse& response) {
   return response.status == 501 ||
          (response.status == 400 && outcome_of_s3_refusal(response).kind == OutcomeKind::hold_lane);
+}
+
+// From the response to a GET. AccessDenied is not among the causes, because the user may be allowed only to write.
+std::optional<Outcome> hold_for_any_put(const HttpResponse& response) {
+  constexpr std::array<std::string_view, 6> kCauses{"no_bucket",  "credentials_refused", "token_expired",
+                                                    "clock_skew", "redirected",          "wrong_region"};
+  const std::string_view error = s3_error_code(response.body);
+  if (response.status / 100 == 2 || error.empty()) return std::nullopt;
+  Outcome outcome = outcome_of_s3_refusal(response);
+  if (std::ranges::count(kCauses, std::string_view(outcome.state)) == 0) return std::nullopt;
+  return with_http_status(std::move(outcome), response.status, error);
 }
 
 const char* content_type(const S3Naming& naming) {
@@ -349,7 +363,22 @@ Result<void> S3Target::contact() {
   HOLDFAST_TRY(credentials_.refresh());
   const auto login = proxy_login_.read_if_named();
   if (!login.ok()) return login.error();
-  return contact_http_server(client_, bucket_.url(), *login);
+  // A HEAD's refusal would not say why.
+  const auto get = [&] {
+    HttpRequest request = bucket_.request("GET", s3_object_key(options_.naming.prefix, "holdfast-contact", ""),
+                                          credentials_.credentials());
+    request.proxy_login = *login;
+    return client_.exchange(std::move(request));
+  };
+  auto response = get();
+  if (response.ok() && is_of_signature(*response) && bucket_.learn_time(*response)) response = get();
+  if (!response.ok()) return response.error();
+  const std::optional<Outcome> hold = response->status == 0 ? outcome_of_fault(*response) : hold_for_any_put(*response);
+  if (hold)
+    return coded_error(ErrorKind::unavailable, hold->state,
+                       hold->detail.empty() ? code_text(hold->state) : std::string_view(hold->detail));
+  if (response->status == 0) return Error{ErrorKind::unavailable, http_fault_text(response->fault)};
+  return {};
 }
 
 Result<void> S3Target::deliver(std::span<const Delivery> window, const Report& report) {

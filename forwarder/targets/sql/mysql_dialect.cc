@@ -10,6 +10,7 @@
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_number.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 
 namespace holdfast {
 namespace {
@@ -270,6 +271,41 @@ class MysqlDialect : public SqlDialect {
       question.values.push_back(sql_text(name.table));
     }
     return {question};
+  }
+
+  // The server checks privileges when it prepares a statement. Its catalog would not show those of roles.
+  std::optional<SqlQuestion> privilege_question(const SqlNeed& need) const override {
+    const auto for_each_column = [&](const char* pattern) {
+      std::string list;
+      for (const std::string& column : need.on.columns)
+        list.append(list.empty() ? "" : ", ").append(fmt::format(fmt::runtime(pattern), quoted(*this, column)));
+      return list;
+    };
+    const auto prepare = [](const std::string& statement) {
+      return SqlQuestion{"PREPARE holdfast FROM " + enclosed('\'', statement), {}};
+    };
+    const std::string table = quoted(*this, need.on.table);
+    switch (need.kind) {
+      case SqlNeed::Kind::insert:
+        return prepare(fmt::format("INSERT INTO {} SET {}", table, for_each_column("{} = NULL")));
+      case SqlNeed::Kind::select:
+        return prepare(fmt::format("SELECT {} FROM {}", for_each_column("{}"), table));
+      case SqlNeed::Kind::update:
+        return prepare(fmt::format("UPDATE {} SET {}", table, for_each_column("{} = NULL")));
+      case SqlNeed::Kind::remove:
+        return prepare("DELETE FROM " + table);
+      case SqlNeed::Kind::sequences:
+        break;
+    }
+    return std::nullopt;
+  }
+
+  std::string grantee(const std::string& user, const std::string&) const override {
+    return enclosed('`', user) + "@`%`";
+  }
+
+  std::string further_grants(const std::string&, const std::vector<std::string>&) const override {
+    return "-- If the account has another host than %, such as localhost, use that above.\n";
   }
 
   SqlType parse_type(const std::string& declaration) const override {

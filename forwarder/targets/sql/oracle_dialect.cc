@@ -12,6 +12,7 @@
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_number.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "spool/base/ascii.h"
 #include "spool/base/check.h"
 
@@ -163,6 +164,12 @@ class OracleDialect : public SqlDialect {
   std::vector<SqlQuestion> table_questions(const std::string& table) const override {
     const SqlTableName name = split_table(catalog_name(*this, table));
     return {{kAskOracle, {name.schema.empty() ? sql_null() : sql_text(name.schema), sql_text(name.table)}}};
+  }
+
+  // A table without a schema is the user's own, and Oracle refuses a grant to the owner.
+  std::string grantee(const std::string& user, const std::string& table) const override {
+    const std::string schema = split_table(table).schema;
+    return schema.empty() || equal_ignoring_case(schema, user) ? "" : enclosed('"', catalog_name(*this, user));
   }
 
   SqlType parse_type(const std::string& declaration) const override {

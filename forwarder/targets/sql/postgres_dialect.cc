@@ -1,11 +1,14 @@
 // The PostgreSQL dialect. Sources: PostgreSQL, "PostgreSQL Error Codes" and "System Catalogs".
 #include <fmt/format.h>
 
+#include <set>
+
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/targets/sql/postgres_connection.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 
 namespace holdfast {
 namespace {
@@ -104,6 +107,22 @@ constexpr const char* kMaySkip =
     " AND pg_get_functiondef(tgfoid) ~* '[[:<:]]return[[:>:]](?![[:space:]]+new[[:space:]]*;)')"
     " OR EXISTS (SELECT FROM storage JOIN pg_catalog.pg_rewrite ON ev_class = id WHERE ev_type = '3' AND is_instead)"
     " THEN 'y' ELSE 'n' END";
+
+// Joins each column default `a` to the sequences `s` that it uses. An identity column has no default, and its sequence
+// needs no grant.
+constexpr const char* kDefaultSequences =
+    "FROM pg_catalog.pg_attrdef a\n"
+    "    JOIN pg_catalog.pg_depend d ON d.classid = a.tableoid AND d.objid = a.oid\n"
+    "    JOIN pg_catalog.pg_class s ON s.tableoid = d.refclassid AND s.oid = d.refobjid AND s.relkind = 'S'";
+
+// Only the server knows the names of the sequences, and an operator may add a serial column before running this.
+constexpr const char* kGrantSequences =
+    "-- The sequences of serial columns, if the tables have any.\n"
+    "DO $holdfast$ DECLARE used regclass; BEGIN\n"
+    "  FOR used IN SELECT s.oid {}\n"
+    "    WHERE a.adrelid IN ({})\n"
+    "  LOOP EXECUTE format('GRANT USAGE ON SEQUENCE %s TO %I', used, {}); END LOOP;\n"
+    "END $holdfast$;\n";
 
 std::string postgres_text_at_least(const std::string& sent, const std::string& held) {
   return fmt::format(
@@ -223,6 +242,40 @@ class PostgresDialect : public SqlDialect {
     return {{query(kAllStorage, kMaySkip), name},
             {query(kAllStorage, "'n'"), name, "triggers", "pg_trigger and pg_get_functiondef"},
             {query(kOwnStorage, "'n'"), name, "partitions and triggers", "pg_inherits, pg_rewrite and pg_depend"}};
+  }
+
+  std::optional<SqlQuestion> privilege_question(const SqlNeed& need) const override {
+    SqlQuestion question{"", {sql_text(quoted(*this, need.on.table))}, nullptr, "the privilege functions"};
+    if (need.kind != SqlNeed::Kind::sequences) {
+      const char* function = need.kind == SqlNeed::Kind::remove ? "has_table_privilege" : "has_any_column_privilege";
+      question.statement =
+          fmt::format("SELECT 1 WHERE NOT {}(to_regclass($1)::oid, '{}')", function, privilege_name(need.kind));
+      return question;
+    }
+    std::string written;
+    for (const std::string& column : need.on.columns) written.append(",").append(column);
+    question.values.push_back(sql_text(written));
+    // Without CASE, the planner may apply the function to a relation that is no sequence, which is an error.
+    question.statement = fmt::format(
+        "SELECT 1 {} JOIN pg_catalog.pg_attribute c ON c.attrelid = a.adrelid AND c.attnum = a.adnum"
+        " WHERE a.adrelid = to_regclass($1) AND c.attname::text <> ALL (string_to_array($2, ','))"
+        " AND CASE WHEN s.relkind = 'S' THEN NOT has_sequence_privilege(s.oid, 'USAGE, UPDATE') END",
+        kDefaultSequences);
+    return question;
+  }
+
+  std::string grantee(const std::string& user, const std::string&) const override { return enclosed('"', user); }
+
+  std::string further_grants(const std::string& user, const std::vector<std::string>& tables) const override {
+    std::set<std::string> schemas;
+    std::string out, relations;
+    for (const std::string& table : tables) {
+      const std::string schema = split_table(table).schema;
+      if (!schema.empty() && schemas.insert(schema).second)
+        out += fmt::format("GRANT USAGE ON SCHEMA {} TO {};\n", quoted(*this, schema), grantee(user, table));
+      relations += fmt::format("{}'{}'::regclass", relations.empty() ? "" : ", ", quoted(*this, table));
+    }
+    return out + fmt::format(fmt::runtime(kGrantSequences), kDefaultSequences, relations, enclosed('\'', user));
   }
 
   // PostgreSQL knows NaN and Infinity, and refuses other words. Its money type reads almost any text as an amount.

@@ -49,6 +49,13 @@ struct SqlTraits {
   const char* written_rows_view = nullptr;  // what that query needs access to
 };
 
+// A privilege that the user needs, and on what.
+struct SqlNeed {
+  enum class Kind : std::uint8_t { insert, select, update, remove, sequences };  // the last: those of column defaults
+  Kind kind = Kind::insert;
+  SqlInto on;  // with `sequences`, the columns that are written, whose defaults are not used
+};
+
 class SqlDialect {
  public:
   explicit SqlDialect(const SqlTraits& traits) : traits_(traits) {}
@@ -81,6 +88,15 @@ class SqlDialect {
 
   // The catalog query for table_facts(), followed by any fallbacks that need fewer privileges.
   virtual std::vector<SqlQuestion> table_questions(const std::string& table) const = 0;
+  // A statement that changes nothing. If the user lacks the privilege, it returns a row if it sets `needed`, and is
+  // refused otherwise. Nothing if the database cannot be asked.
+  virtual std::optional<SqlQuestion> privilege_question(const SqlNeed&) const { return std::nullopt; }
+  // The user as GRANT names it. Empty if the user needs no grant on this table.
+  virtual std::string grantee(const std::string& user, const std::string& table) const = 0;
+  // What the user needs besides the privileges on these tables themselves, as statements.
+  virtual std::string further_grants(const std::string& /*user*/, const std::vector<std::string>& /*tables*/) const {
+    return {};
+  }
   // These two add the database's own cases to parse_sql_type() and fit_sql_value().
   virtual SqlType parse_type(const std::string& declaration) const { return parse_sql_type(declaration); }
   virtual bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const = 0;

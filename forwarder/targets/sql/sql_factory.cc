@@ -11,7 +11,9 @@
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_fit.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
@@ -26,11 +28,11 @@ namespace {
 constexpr Code kCodes[] = {
     {"no_database", "database not found; check `database`, or create it"},
     {"read_only", "the database is read-only; connect to the primary, or make it writable"},
-    {"no_table", "table not found or not accessible; create it, or grant access"},
+    {"no_table", "table not found or not accessible; `holdfast target schema` prints the tables and GRANTs"},
     {"no_table_for_subject", "no table matches the subject; check `subjects` in each [[target.table]]"},
     {"no_column", "column not found; compare the table with `holdfast target schema`"},
     {"column_mismatch", "a column is generated, has the wrong type or needs a value; see `holdfast target schema`"},
-    {"no_privilege", "permission denied on the table; grant the user the missing privilege"},
+    {"no_privilege", "permission denied on a table or sequence; run the GRANTs from `holdfast target schema`"},
     {"no_unique_key", "the key column has no unique constraint of its own; add one", CodeKind::unfit},
     {"other_unique_key", "an upsert could match another unique constraint; use another mode, or drop it if unneeded",
      CodeKind::unfit},
@@ -119,7 +121,16 @@ bool has_prefix(std::string_view text, std::string_view prefix) {
   return equal_ignoring_case(text.substr(0, prefix.size()), prefix);
 }
 
+bool is_template_source(std::string_view text) {
+  return !has_prefix(text, kHeader) && !has_prefix(text, kField) && text.find('{') != std::string_view::npos;
+}
+
 const char* source_rule(std::string_view value) {
+  if (is_template_source(value)) {
+    return is_printable(value) && SubjectTemplate::parse(value).has_value()
+               ? nullptr
+               : "has an unknown variable; use {1} to {99} for a subject token, {subject}, {site}, {stream} or {key}";
+  }
   const bool named = named_source(value).has_value();
   const bool header = has_prefix(value, kHeader) && value.size() > kHeader.size() && is_printable(value);
   const bool field = has_prefix(value, kField) && parse_field_path(value.substr(kField.size())).ok();
@@ -129,7 +140,21 @@ const char* source_rule(std::string_view value) {
              ? nullptr
              : "must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", \"key\", \"subject\", "
                "\"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-               "\"spool_sequence\", \"accepted_at\", \"clock\" or \"priority\"";
+               "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\" or a subject token like \"{2}\"";
+}
+
+std::optional<UnixTimeUnit> named_time_unit(std::string_view text) {
+  constexpr std::array<std::string_view, 8> kWords{"seconds",      "s",  "milliseconds", "ms",
+                                                   "microseconds", "us", "nanoseconds",  "ns"};
+  constexpr std::array kUnits{UnixTimeUnit::seconds, UnixTimeUnit::milliseconds, UnixTimeUnit::microseconds,
+                              UnixTimeUnit::nanoseconds};
+  const auto index = match_word(text, kWords);
+  return index ? std::optional(kUnits.at(*index / 2)) : std::nullopt;
+}
+
+const char* time_unit_rule(std::string_view value) {
+  return named_time_unit(value) ? nullptr
+                                : "must be \"seconds\", \"milliseconds\", \"microseconds\" or \"nanoseconds\"";
 }
 
 // Of a text that has passed its rule; of another, anything.
@@ -142,6 +167,9 @@ SqlColumn column_from(const std::string& name, std::string_view text) {
   } else if (has_prefix(text, kField)) {
     column.source = ColumnSource::field;
     if (auto path = parse_field_path(text.substr(kField.size())); path.ok()) column.field = *std::move(path);
+  } else if (is_template_source(text)) {
+    column.source = ColumnSource::from_template;
+    column.text_template = SubjectTemplate::parse(text).value_or(SubjectTemplate());
   } else {
     column.source = named_source(text).value_or(column.source);
   }
@@ -154,10 +182,11 @@ SqlColumn* find_column(SqlTable& table, std::string_view name) {
 }
 
 void read_columns(ConfigTable& in, SqlTable& table) {
-  ConfigTable::Pairs columns, types;
+  ConfigTable::Pairs columns, types, units;
   ConfigTable::Texts required, rounded;
   in.pairs("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
+  in.pairs("time_units", units, column_rule, time_unit_rule);
   in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
   in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
@@ -168,6 +197,14 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   };
   for (const auto& [name, type] : types) {
     if (SqlColumn* column = named_by("types", name)) column->type = type;
+  }
+  for (const auto& [name, unit] : units) {
+    SqlColumn* column = named_by("time_units", name);
+    if (column == nullptr) continue;
+    column->time_unit = named_time_unit(unit);
+    if (!takes_unix_times(*column))
+      in.complain("time_units",
+                  '"' + name + "\" does not come from the payload, a header or a subject token; remove it", "columns");
   }
   for (const std::string& name : rounded) {
     if (SqlColumn* column = named_by("allow_rounding", name)) column->allow_rounding = true;
@@ -297,10 +334,43 @@ void check_tables(const SourceTraits& source, const TargetConfig& target, const 
   }
 }
 
+bool template_has_value(const SqlColumn& column, const std::string& subject, const char* stream) {
+  DueRecord record;
+  record.envelope.subject = subject;
+  record.envelope.origin.stream = stream;
+  return column.text_template.render({&record, "key"}, "site").has_value();
+}
+
+// Has every token that a template can name.
+std::string longest_subject() {
+  constexpr int kTokens = 99;
+  std::string subject = "x";
+  for (int n = 1; n < kTokens; ++n) subject += ".x";
+  return subject;
+}
+
+bool needs_stream(const SqlColumn& column) {
+  if (column.source == ColumnSource::from_template) return !template_has_value(column, longest_subject(), "");
+  return column.source == ColumnSource::stream || column.source == ColumnSource::stream_sequence;
+}
+
+void warn_of_missing_tokens(const SqlTable& table, Findings& findings) {
+  for (const SqlColumn& column : table.columns) {
+    const auto may_have_token = [&](const std::string& pattern) {
+      return pattern.ends_with('>') || template_has_value(column, pattern, "stream");
+    };
+    if (column.source != ColumnSource::from_template || std::ranges::any_of(table.subjects, may_have_token)) continue;
+    findings.warning(table.line, "target.table.columns",
+                     '"' + column.name + "\" names a token that none of `subjects` has, so " +
+                         (column.required ? "every record will be quarantined" : "it will always be NULL") +
+                         "; the first token is {1}");
+  }
+}
+
 void warn_of_stream_columns(const SourceTraits& source, const SqlTable& table, Findings& findings) {
   if (std::ranges::none_of(table.subjects, [&](const auto& one) { return source.may_produce(one); })) return;
   for (const SqlColumn& column : table.columns) {
-    if (column.source != ColumnSource::stream && column.source != ColumnSource::stream_sequence) continue;
+    if (!needs_stream(column)) continue;
     findings.warning(table.line, "target.table.columns",
                      "source \"" + source.name + "\" has no stream, so " +
                          (column.required ? "its records will be quarantined for lack of \"" + column.name + '"'
@@ -382,6 +452,7 @@ void SqlTargetFactory::validate(const TargetConfig& target, SourceList inputs, F
     if (idle) findings.warning(table.line, "target.table.subjects", "table is unreachable: earlier tables match first");
     taken.insert(taken.end(), table.subjects.begin(), table.subjects.end());
     warn_of_sequence_version(table, findings);
+    warn_of_missing_tokens(table, findings);
     for (const SourceTraits* source : inputs) {
       if (source->stream.empty()) warn_of_stream_columns(*source, table, findings);
     }
@@ -460,7 +531,7 @@ std::vector<std::string> SqlTargetFactory::subjects() const {
 }
 
 std::optional<std::string> SqlTargetFactory::schema() const {
-  return sql_schema(dialect_, options_.tables);
+  return sql_schema(dialect_, options_.tables) + sql_grants(dialect_, options_.tables, options_.server.user);
 }
 
 TargetType postgres_target_type() {

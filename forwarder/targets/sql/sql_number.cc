@@ -53,6 +53,32 @@ std::optional<SqlNumber> parse_sql_number(std::string_view text) {
   return number;
 }
 
+std::int64_t whole_digits(const SqlNumber& number) {
+  return static_cast<std::int64_t>(number.digits.size()) + number.exponent;
+}
+
+std::string truncated_digits(const SqlNumber& number, int shift) {
+  const std::int64_t count = whole_digits(number) + shift;
+  if (number.digits.empty() || count <= 0) return "0";
+  std::string digits = number.digits;
+  digits.resize(static_cast<std::size_t>(count), '0');
+  return digits;
+}
+
+std::string rounded_digits(const SqlNumber& number) {
+  std::string digits = truncated_digits(number);
+  if (truncated_digits(number, 1).back() < '5') return digits;
+  for (std::size_t at = digits.size(); at > 0; --at) {
+    char& digit = digits[at - 1];
+    if (digit != '9') {
+      ++digit;
+      return digits;
+    }
+    digit = '0';
+  }
+  return '1' + digits;
+}
+
 bool fits_scale(const SqlNumber& number, int scale) {
   return number.digits.empty() || -number.exponent <= scale;
 }

@@ -18,6 +18,13 @@ struct SqlNumber {
 // Accepts a sign, a decimal point and an exponent, but no white space.
 std::optional<SqlNumber> parse_sql_number(std::string_view text);
 
+// The number of digits before the point; zero or less for a magnitude below 1.
+std::int64_t whole_digits(const SqlNumber& number);
+// The digits of the magnitude times 10^shift, without its fraction. The caller bounds whole_digits().
+std::string truncated_digits(const SqlNumber& number, int shift = 0);
+// The digits of the nearest integer; a half is rounded up. The caller bounds whole_digits().
+std::string rounded_digits(const SqlNumber& number);
+
 bool fits_scale(const SqlNumber& number, int scale);
 // True if every number of a JSON text is a 64-bit integer or fits a double, which is how Oracle MySQL stores them.
 bool json_numbers_fit(std::string_view json);

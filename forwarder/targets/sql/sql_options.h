@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/clients/subject_template.h"
 #include "spool/base/clock.h"
 #include "spool/record/identity.h"
 
@@ -40,7 +41,12 @@ enum class ColumnSource : std::uint8_t {
   accepted_at,  // when it was committed here, by a clock that may be wrong
   clock,        // "trusted" or "untrusted": that clock
   priority,     // 0 to 9
+  // Such as "{2}". NULL if a variable has no value.
+  from_template,
 };
+
+// Of a Unix time. The value is the number of digits that are a fraction of a second.
+enum class UnixTimeUnit : std::uint8_t { seconds = 0, milliseconds = 3, microseconds = 6, nanoseconds = 9 };
 
 struct SqlColumn {
   std::string name;
@@ -52,6 +58,9 @@ struct SqlColumn {
   // The column may round a number or a time. Otherwise a record that would lose digits is rejected.
   bool allow_rounding = false;
   bool updated = true;  // by an upsert; otherwise it keeps the value that the row was inserted with
+  // The unit of numbers for a timestamp or date column. Without one, their size must show it.
+  std::optional<UnixTimeUnit> time_unit{};
+  SubjectTemplate text_template{};  // from_template
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
   bool needs_payload() const { return is_payload() || source == ColumnSource::field; }

@@ -5,7 +5,10 @@
 
 #include "forwarder/certification_mark.h"
 #include "forwarder/keyed_readback.h"
+#include "forwarder/removal_forecast.h"
+#include "forwarder/targets/sql/sql_inspection.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_refusal.h"
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
@@ -35,7 +38,7 @@ std::string mark_of(const Envelope& envelope) {
   return as_text(envelope.payload).starts_with(mark) ? mark : "";
 }
 
-class SqlReadback : public KeyedReadback {
+class SqlReadback : public KeyedReadback, public RemovalForecast {
  public:
   SqlReadback(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open)
       : dialect_(dialect),
@@ -63,6 +66,23 @@ class SqlReadback : public KeyedReadback {
     }
     if (!all) return Error{ErrorKind::unavailable, "no column identifies the test rows; delete them manually"};
     return {};
+  }
+
+  // A table that takes no record keeps none, and certification itself says what is wrong with it.
+  std::string why_records_would_stay(const std::string& subject, bool has_sample) override {
+    const auto number = table_for(options_.tables, subject);
+    if (!number || !connect().ok()) return "";
+    const SqlTable& table = options_.tables[*number];
+    const auto inspection = inspect_table(dialect_, *connection_, table, true);
+    if (!inspection.ok() || inspection->hold) return "";
+    const auto missing = missing_privilege(dialect_, *connection_, certification_needs(table));
+    if (missing.ok() && !missing->empty())
+      return "the user lacks " + *missing + "; `holdfast target schema` prints the GRANT statement";
+    if (table.effect_key || std::ranges::count(table.columns, ColumnSource::key, &SqlColumn::source) > 0) return "";
+    const auto payload = payload_column(table);
+    if (!payload.ok() || (*payload != nullptr && !has_sample)) return "";
+    return "no column of table " + table.name +
+           " identifies the test rows; add a column with the source \"key\", or certify a copy of the table";
   }
 
   Result<void> make_unique_key(DueRecord& record, std::string_view run) const override {

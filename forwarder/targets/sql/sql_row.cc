@@ -8,6 +8,7 @@
 #include "crypto/text.h"
 #include "forwarder/certification_mark.h"
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_fit.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -107,6 +108,10 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
       return sql_text(delivery.wire_key);
     case ColumnSource::subject:
       return text_value(envelope.subject);
+    case ColumnSource::from_template: {
+      const auto text = column.text_template.render(delivery, site);
+      return text ? text_value(*text) : Value(sql_null());
+    }
     case ColumnSource::site:
       return text_value(delivery.site_or(site));
     case ColumnSource::source:
@@ -169,12 +174,6 @@ const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelop
   return is_generated_test_record(envelope) ? nullptr : first;
 }
 
-// These two sources always have a time of day, so a date column is a deliberate choice.
-bool may_round(const SqlColumn& column) {
-  return column.allow_rounding || column.source == ColumnSource::timestamp ||
-         column.source == ColumnSource::accepted_at;
-}
-
 // Who is asked why finds the column's name beside the record.
 Outcome refused(Reason reason, const std::string& column) {
   return rejected(reason, "column " + column);
@@ -208,12 +207,14 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
       value = sql_null();
     }
     auto& made = std::get<SqlValue>(value);
-    if (column.required && made.form == SqlValue::Form::null)
-      return refused(reason_of_absence(column, envelope), column.name);
-    if (type != nullptr && made.form != SqlValue::Form::null && !dialect.fit_value(*type, may_round(column), made)) {
-      return refused(Reason::rejected, fmt::format("{}: type {:.100} cannot store the value unchanged; change the "
-                                                   "type, or use allow_rounding if digits may be lost",
-                                                   column.name, type->declaration));
+    if (column.required && made.form == SqlValue::Form::null) {
+      const bool of_template = column.source == ColumnSource::from_template;
+      const char* why = of_template ? ": it is required, and the record has no such subject token or stream" : "";
+      return refused(reason_of_absence(column, envelope), column.name + why);
+    }
+    if (type != nullptr && made.form != SqlValue::Form::null) {
+      if (const auto misfit = fit_to_column(dialect, column, *type, made))
+        return refused(Reason::rejected, column.name + ": " + *misfit);
     }
     row.bytes += made.view().size() + kAroundValue;
     row.values.push_back(std::move(made));

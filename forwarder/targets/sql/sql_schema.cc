@@ -15,6 +15,7 @@ namespace {
 
 std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
   if (!column.type.empty()) return column.type;
+  if (column.time_unit) return types.timestamp;
   switch (column.source) {
     case ColumnSource::payload:
       return types.bytes;
@@ -35,6 +36,7 @@ std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
     case ColumnSource::priority:
       return types.smallint;
     case ColumnSource::subject:
+    case ColumnSource::from_template:
       return types.subject;
     case ColumnSource::site:
     case ColumnSource::source:

@@ -4,9 +4,12 @@
 #include <future>
 #include <system_error>
 
+#include "forwarder/code.h"
+#include "forwarder/lane_finding.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/sql_inspection.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "spool/base/ascii.h"
 #include "spool/record/identity.h"
 #include "spool/record/subject.h"
@@ -177,6 +180,7 @@ Result<void> SqlTarget::deliver(std::span<const Delivery> window, const Report& 
   if (result.ok()) result = connect();
   if (!result.ok()) note_unsent(0, window.size());
   if (result.ok()) result = deliver_rows(window, report);
+  delivery_answered_ = delivery_answered_ || result.ok();
   return end(std::move(result));
 }
 
@@ -439,6 +443,38 @@ Result<void> SqlTarget::probe() {
     HOLDFAST_TRY(check_server());
     return {};
   }());
+}
+
+// Later, records show which table fails. A contact that kept failing for one table would hide that the others work.
+Result<void> SqlTarget::contact() {
+  if (delivery_answered_) return probe();
+  HOLDFAST_TRY(begin());
+  return end([this]() -> Result<void> {
+    HOLDFAST_TRY(connect());
+    auto checked = check_server();
+    if (checked.ok() && !*checked) checked = check_tables();
+    if (!checked.ok()) return checked.error();
+    const std::optional<Outcome>& hold = *checked;
+    if (!hold) return {};
+    return coded_error(ErrorKind::unavailable, hold->state,
+                       hold->detail.empty() ? code_text(hold->state) : std::string_view(hold->detail));
+  }());
+}
+
+// Remembers nothing, so that the first delivery sees the tables as they are then.
+Result<std::optional<Outcome>> SqlTarget::check_tables() {
+  for (const SqlTable& table : options_.tables) {
+    const auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
+    if (!inspection.ok()) return inspection.error();
+    if (const std::optional<Outcome>& hold = inspection->hold) {
+      if (hold->kind == OutcomeKind::hold_target || is_lane_finding(hold->state)) return hold;
+      continue;  // a lock timeout, for example, which must not count as a failure of the whole target
+    }
+    const auto missing = missing_privilege(dialect_, *connection_, delivery_needs(table));
+    if (!missing.ok()) return missing.error();
+    if (!missing->empty()) return std::optional(explained(hold_lane("no_privilege"), "the user lacks " + *missing));
+  }
+  return std::optional<Outcome>();
 }
 
 void SqlTarget::disconnect() {

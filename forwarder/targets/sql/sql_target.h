@@ -33,6 +33,8 @@ class SqlTarget : public Target {
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override;
+  // Until a delivery has been answered, it also fails if a table could not take a record.
+  Result<void> contact() override;
   // When no call is in progress, the next one returns at once.
   void interrupt() override;
   void disconnect() override;
@@ -60,6 +62,7 @@ class SqlTarget : public Target {
   void watch_sequences(const Lot& lot, std::span<const SqlRow> rows, std::span<const Sequence> stored);
   Result<std::optional<Outcome>> look_at(std::size_t table);
   Result<std::optional<Outcome>> check_server();
+  Result<std::optional<Outcome>> check_tables();
   Result<std::optional<Outcome>> refresh(Lot& lot);
   bool must_reconnect();
   bool interrupted();
@@ -73,6 +76,7 @@ class SqlTarget : public Target {
   bool all_new_ = false;
   bool guard_ = false;                 // see SqlDurability
   bool refused_as_read_only_ = false;  // on this connection
+  bool delivery_answered_ = false;
   SqlSequenceWatch sequences_;
 
   std::mutex mutex_;

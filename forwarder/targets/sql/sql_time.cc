@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "crypto/text.h"
+#include "forwarder/targets/sql/sql_number.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -85,6 +86,12 @@ std::string format_time_of_day(const TimeOfDay& time) {
                      fraction.empty() ? "" : ".", fraction);
 }
 
+std::string format_day(chrono::sys_days midnight) {
+  const chrono::year_month_day day(midnight);
+  return fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()), static_cast<unsigned>(day.month()),
+                     static_cast<unsigned>(day.day()));
+}
+
 // "Fri, 02 Jan 2026 03:04:05 GMT": the name of a month and a full year leave no doubt about the order.
 bool is_spelled_out(std::string_view text) {
   constexpr unsigned kMinYear = 1500;  // above every offset, such as -1200
@@ -116,9 +123,7 @@ std::optional<std::string> timestamp_text(const SqlType& type, bool allow_roundi
   const bool only_date = type.kind == SqlType::Kind::date;  // an offset must not move it to another day
   const chrono::sys_seconds utc = *date + time->seconds - (only_date ? chrono::minutes(0) : *offset);
   const auto midnight = chrono::floor<chrono::days>(utc);
-  const chrono::year_month_day day(midnight);
-  const std::string day_text = fmt::format("{:04}-{:02}-{:02}", static_cast<int>(day.year()),
-                                           static_cast<unsigned>(day.month()), static_cast<unsigned>(day.day()));
+  const std::string day_text = format_day(midnight);
   if (only_date)
     return allow_rounding || (utc == midnight && time->fraction.empty()) ? std::optional(day_text) : std::nullopt;
   return day_text + ' ' + format_time_of_day({utc - midnight, time->fraction}) + (type.zoned ? "Z" : "");
@@ -126,6 +131,14 @@ std::optional<std::string> timestamp_text(const SqlType& type, bool allow_roundi
 
 bool starts_with_iso_date(std::string_view text) {
   return text.find('-') == 4 && take_date(text);
+}
+
+std::optional<UnixTimeUnit> evident_unit(const SqlNumber& number, bool negative) {
+  constexpr std::int64_t kDigitsOfSeconds = 10, kDigitsOfMilliseconds = 13;
+  if (negative) return std::nullopt;
+  if (whole_digits(number) == kDigitsOfSeconds) return UnixTimeUnit::seconds;
+  if (whole_digits(number) == kDigitsOfMilliseconds) return UnixTimeUnit::milliseconds;
+  return std::nullopt;
 }
 
 }  // namespace
@@ -138,6 +151,35 @@ std::optional<std::string> sql_time_text(const SqlType& type, bool allow_roundin
   const bool in_utc = type.kind == SqlType::Kind::timestamp && (text.ends_with(" GMT") || text.ends_with(" UTC"));
   if (((type.zoned || in_utc) && is_spelled_out(text)) || text.ends_with("infinity")) return std::string(text);
   return std::nullopt;
+}
+
+std::optional<std::string> unix_time_text(std::string_view text, std::optional<UnixTimeUnit> unit) {
+  constexpr std::int64_t kFirstSecond = -62'135'596'800, kLastSecond = 253'402'300'799;  // of the years 1 to 9999
+  constexpr std::int64_t kMaxDigitsOfSeconds = 12, kNanosecondsInSecond = 1'000'000'000;
+  auto number = parse_sql_number(text);
+  if (!number) return std::nullopt;
+  const bool negative = text.starts_with('-');
+  if (!unit) unit = evident_unit(*number, negative);
+  if (!unit) return std::nullopt;
+  number->exponent -= static_cast<std::int64_t>(*unit);
+  if (whole_digits(*number) > kMaxDigitsOfSeconds) return std::nullopt;
+
+  std::int64_t seconds = parse_decimal<std::int64_t>(truncated_digits(*number)).value_or(0);
+  const std::string all = truncated_digits(*number, static_cast<int>(kMaxFractionDigits));
+  const std::string fraction = all.substr(all.size() - std::min(all.size(), kMaxFractionDigits));
+  std::int64_t nanoseconds = parse_decimal<std::int64_t>(fraction).value_or(0);
+  if (negative) seconds = -seconds;
+  if (negative && nanoseconds != 0) {
+    --seconds;
+    nanoseconds = kNanosecondsInSecond - nanoseconds;
+  }
+  if (seconds < kFirstSecond || seconds > kLastSecond) return std::nullopt;
+
+  const chrono::sys_seconds utc{chrono::seconds(seconds)};
+  const auto midnight = chrono::floor<chrono::days>(utc);
+  std::string decimals = fmt::format("{:09}", nanoseconds);
+  decimals.resize(decimals.find_last_not_of('0') + 1);
+  return format_day(midnight) + 'T' + format_time_of_day({utc - midnight, decimals}) + 'Z';
 }
 
 }  // namespace holdfast

@@ -65,8 +65,16 @@ bool fit_number(const SqlType& type, bool allow_rounding, SqlValue& value) {
   const std::string_view text = sql_trimmed(as_text(value.view()));
   const auto number = parse_sql_number(text);
   if (!number) return false;
-  if (text.size() != value.view().size()) value = sql_text(std::string(text));
-  return allow_rounding || !type.scale || fits_scale(*number, *type.scale);
+  if (!allow_rounding && type.scale && !fits_scale(*number, *type.scale)) return false;
+  // PostgreSQL's integers take neither a point nor an exponent. Servers round decimals in the same way.
+  constexpr std::int64_t kMaxIntegerDigits = 20;  // of 64 bits; a longer number is left to the server
+  if (type.scale == 0 && text.find_first_of(".eE") != npos && whole_digits(*number) <= kMaxIntegerDigits) {
+    const std::string digits = rounded_digits(*number);
+    value = sql_text(text.starts_with('-') && digits != "0" ? '-' + digits : digits);
+  } else if (text.size() != value.view().size()) {
+    value = sql_text(std::string(text));
+  }
+  return true;
 }
 
 }  // namespace

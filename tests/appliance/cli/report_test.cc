@@ -217,7 +217,8 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
             "    somebody else and filters other subjects\n"
             "  - target hub: unrecognised failure (no_connection). It has accepted nothing\n"
             "    for 1 h 6 min, with 1,234,560 records queued, next retry in 23 s; fix the\n"
-            "    cause, and delivery resumes by itself\n"
+            "    cause, and delivery resumes by itself. `holdfast target kick hub` retries at\n"
+            "    once\n"
             "  - 1 acknowledged record lost (missing or corrupt); check the disk and run\n"
             "    `holdfast audit`\n"
             "  - target old-hub is no longer configured but has 7 records queued; restore it,\n"
@@ -575,6 +576,13 @@ TEST(Report, Lists_AreRowsThatFit) {
             "id                            accepted  priority       size  reason\n"
             "ab00000000000000  2026-09-21 14:13:20Z  flash         100 B\n"
             "            exists_otherwise by hub\n");
+  Json decrypted = quarantined_answer(aside, target_name);
+  decrypted.set("subject", "pump.\x1b");
+  decrypted.set("target_said", "no such\ncolumn");
+  answer.set("records", Json::List{decrypted});
+  const std::string with_cause = report_text("quarantine list", answer);
+  EXPECT_NE(with_cause.find("            subject: pump.\\x1b\n            target_said: no such\\"), std::string::npos)
+      << with_cause;
   // Every reason, the largest of sizes and the longest of names.
   const auto long_name = [](TargetNumber) { return std::string(64, 't'); };
   aside.size = (1024ull << 30) - 1;
@@ -753,6 +761,28 @@ TEST(UplinkReport, TargetWithUplinks_RaisesAnAlertOnlyIfItFailsWhileItMaySend) {
   EXPECT_EQ(alert_codes(status), "");
   target.state = ForwarderState::holding;
   EXPECT_EQ(alert_codes(status), "target_on_hold ");
+}
+
+TEST(FirstContactReport, MissingTableOrStream_IsAWarningThatNamesIt_UnlikeAFailedConnection) {
+  ApplianceStatus status = good_status();
+  ForwarderStatus& target = status.targets[0].status;
+  target.state = ForwarderState::idle;
+  target.reached = false;
+  target.detail = "readings is missing";
+  for (const char* code : {"no_table", "no_privilege", "no_column", "no_stream"}) {
+    target.contact_code = code;
+    EXPECT_EQ(alert_codes(status), "target_not_ready ");
+    const Json answer = status_answer(status);
+    EXPECT_FALSE(answer["on_hold"].flag());
+    const std::string text = report_text("status", answer);
+    EXPECT_NE(text.find("NEEDS ATTENTION"), std::string::npos) << text;
+    const std::string problem = answer["attention"].list().at(0)["problem"].text();
+    EXPECT_NE(problem.find("readings is missing"), std::string::npos) << problem;
+    EXPECT_EQ(problem.find("not been reached"), std::string::npos) << problem;
+  }
+  target.contact_code = "credentials_refused";
+  EXPECT_EQ(alert_codes(status), "target_not_reached ");
+  EXPECT_TRUE(status_answer(status)["on_hold"].flag());
 }
 
 TEST(UplinkReport, Faults_AreAlerts) {

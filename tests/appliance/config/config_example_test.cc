@@ -52,7 +52,7 @@ Line read_line(const std::string& written) {
 }
 
 std::vector<Section> example() {
-  std::ifstream file(source_dir() + "/packaging/holdfast.toml");
+  std::ifstream file(source_dir() + "/packaging/reference.toml");
   std::vector<Section> sections;
   for (std::string written; std::getline(file, written);) {
     if (written == "site = \"\"") written = "site = \"truck-07\"";

@@ -42,6 +42,25 @@ TEST(ConfigFileTarget, KeepCase_IsOffUnlessSet) {
   EXPECT_TRUE(target_of("layout = \"subject\"\nkeep_case = true\n").options().keep_case);
 }
 
+TEST(ConfigFileTarget, ModeAndGroup_AreReadInEverySpelling) {
+  const auto read = [](const std::string& lines) { return target_of(lines).permissions().value_or(FilePermissions()); };
+  EXPECT_FALSE(target_of("").permissions());
+  EXPECT_FALSE(target_of("mode = \"0600\"").permissions());
+  for (const char* mode : {"\"0644\"", "\"644\"", "\"0o644\"", "644"})
+    EXPECT_EQ(read(std::string("mode = ") + mode).mode, 0644U) << mode;
+  EXPECT_EQ(read("group = \"readers\"").mode, 0640U);
+  EXPECT_EQ(read("group = \"readers\"\nmode = \"0600\"").group, "readers");
+  EXPECT_EQ(read("format = \"ndjson\"\ngroup = 1001").group, "1001");
+}
+
+TEST(ConfigFileTarget, UnusableModeOrGroup_IsRefused) {
+  for (const char* mode :
+       {"\"0440\"", "\"0755\"", "\"2640\"", "\"0620\"", "\"64\"", "\"\"", "\"g+r\"", "0o640", "true"})
+    EXPECT_TRUE(errors_of(std::string("mode = ") + mode).starts_with("target.mode ")) << mode;
+  for (const char* name : {"\"\"", "\"a b\"", "\"user:group\"", "-1"})
+    EXPECT_TRUE(errors_of(std::string("group = ") + name).starts_with("target.group ")) << name;
+}
+
 TEST(ConfigFileTarget, AnArchive_HasItsRotation_AndNoFilesOfItsRecords) {
   EXPECT_FALSE(target_of("").archive());
   const FileTargetFactory archive = target_of("format = \"ndjson\"\nrotate_bytes = \"1MiB\"\nrotate_after = \"5s\"\n");

@@ -167,6 +167,25 @@ TEST(ConfigSql, TheGoodFile_IsReadWhole) {
   EXPECT_EQ(sql.tables[1].version_column, "version");
 }
 
+TEST(ConfigSql, SubjectTokenAndTimeUnit_AreRead) {
+  const std::string text = replaced(kGood, "\"header:Trace-Id\"", "\"{2}\"");
+  const LoadedConfig loaded =
+      parse_config(replaced(text, "required = [\"amount\"]", "time_units = { trace = \"ms\" }"));
+  EXPECT_EQ(said(loaded.warnings), "");
+  const SqlColumn trace = sql_of(loaded).tables.at(0).columns.at(2);
+  EXPECT_EQ(trace.source, ColumnSource::from_template);
+  EXPECT_EQ(trace.time_unit, UnixTimeUnit::milliseconds);
+}
+
+TEST(ConfigSql, TokenThatNoSubjectHas_DrawsAWarning) {
+  const std::string third = replaced(kGood, "\"header:Trace-Id\"", "\"{3}\"");
+  EXPECT_EQ(said(parse_config(third).warnings),
+            "h.toml:18: target.table.columns: \"trace\" names a token that none of `subjects` has, so it will always "
+            "be NULL; the first token is {1}\n");
+  for (const char* subjects : {"payments.>", "payments.*.*"})
+    EXPECT_EQ(said(parse_config(replaced(third, "payments.refund", subjects)).warnings), "") << subjects;
+}
+
 TEST(ConfigSql, MergeWithUpdateColumns_IsAnUpsertOfThoseColumns) {
   const auto table_with = [](const std::string& list) {
     std::string text = replaced(kGood, "mode = \"upsert\"", "mode = \"merge\"");
@@ -270,7 +289,7 @@ const BadFile kBadFiles[] = {
     {"NoTable", "[[target.table]]\nsubjects = [\"payments.refund\"]\ntable", "[[target.table]]\nname",
      "h.toml:18: target.table.table: is missing; it has no default\n"
      "h.toml:19: target.table.name: unknown key in [target.table]; valid keys: allow_duplicates, allow_rounding, "
-     "columns, effect_column, effect_key, inbox, mode, required, subjects, table, types, update_columns, "
+     "columns, effect_column, effect_key, inbox, mode, required, subjects, table, time_units, types, update_columns, "
      "version_column\n"},
     {"TableOfAttack", "\"ledger.refunds\"", "\"refunds; DROP TABLE x\"",
      "h.toml:20: target.table.table: must be a name of letters, digits and '_', at most 63, like \"refunds\" or "
@@ -286,7 +305,16 @@ const BadFile kBadFiles[] = {
     {"Source", "\"field:amount\"", "\"body:amount\"",
      "h.toml:23: target.table.columns.amount: must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", "
      "\"key\", \"subject\", \"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-     "\"spool_sequence\", \"accepted_at\", \"clock\" or \"priority\"\n"},
+     "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\" or a subject token like \"{2}\"\n"},
+    {"TokenZero", "\"field:amount\"", "\"{0}\"",
+     "h.toml:23: target.table.columns.amount: has an unknown variable; use {1} to {99} for a subject token, {subject}, "
+     "{site}, {stream} or {key}\n"},
+    {"UnknownTimeUnit", "required = [\"amount\"]", "time_units = { amount = \"days\" }",
+     "h.toml:24: target.table.time_units.amount: must be \"seconds\", \"milliseconds\", \"microseconds\" or "
+     "\"nanoseconds\"\n"},
+    {"TimeUnitOfOwnTime", "version_column = \"version\"", "time_units = { version = \"s\" }",
+     "h.toml:31: target.table.time_units: \"version\" does not come from the payload, a header or a subject token; "
+     "remove it (columns: line 32)\n"},
     {"RequiredOfNothing", "required = [\"amount\"]", "required = [\"sum\"]",
      "h.toml:24: target.table.required: \"sum\" is not listed in columns (columns: line 23)\n"},
     {"RoundingOfUnknownColumn", "required = [\"amount\"]", "allow_rounding = [\"amount\", \"sum\"]",

@@ -375,6 +375,17 @@ TEST_F(Commands, FilteredList_FindsEveryMatchAcrossPages) {
   EXPECT_EQ(bad("spool list", R"({"filter":"all"})").kind, ErrorKind::invalid);
 }
 
+TEST_F(Commands, OnlySearch_ShowsSubjects) {
+  ASSERT_TRUE(world_.put(1, 1));
+  refuse(2, Reason::no_route);
+  for (const auto& [group, number] : {std::pair("spool", 1U), std::pair("quarantine", 2U)}) {
+    const std::string list = std::string(group) + " list", subject = world_.message(number).envelope.subject;
+    EXPECT_EQ(json_text(good(list)).find(subject), std::string::npos);
+    const std::string text = report_text(list, good(std::string(group) + " search"));
+    EXPECT_NE(text.find("subject: " + subject + '\n'), std::string::npos) << text;
+  }
+}
+
 TEST_F(Commands, ListsThatAnyReaderMayCall_RefuseASubjectFilter) {
   for (const char* command : {"spool list", "quarantine list"})
     EXPECT_EQ(bad(command, R"({"filter":["subject=telemetry.>"]})").kind, ErrorKind::invalid) << command;

@@ -21,6 +21,7 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/fleet_notes.h"
+#include "appliance/gateway/gateway_answer.h"
 #include "appliance/gateway/gateway_page.h"
 #include "appliance/status/device_report.h"
 #include "crypto/text.h"
@@ -466,6 +467,8 @@ TEST(AlertPhrases, Detail_DoesNotRepeatTheTextOfItsCode) {
   EXPECT_EQ(detail_beyond_code("server_error", "HTTP 503, " + text), "HTTP 503");
   EXPECT_EQ(detail_beyond_code("server_error", text), "");
   EXPECT_EQ(detail_beyond_code("no_such_code", "a, b: c"), "a, b: c");
+  EXPECT_EQ(detail_beyond_code("unreachable", "timed out; check the address, the network and the server"), "timed out");
+  EXPECT_EQ(detail_beyond_code("unreachable", "host not found; check DNS"), "host not found; check DNS");
 }
 
 TEST(RefusalLog, UnknownKeys_DoNotDisplaceEnrolledDevices) {
@@ -717,6 +720,24 @@ TEST_F(FleetUpdates, HoldOnAStick_PassesToTheLink_WhenThatSendsTheSameRecords) {
   EXPECT_EQ(fleet_alerts(view()).at(0).action, "repair the target, and the records are sent again");
   conclude("a", 2, "", 11);
   EXPECT_EQ(row().state, FleetState::ok);
+}
+
+TEST_F(FleetUpdates, HoldThatOutlastsTheFailure_SuggestsAKick_InsteadOfARepair) {
+  contact(stamped(2, 1, 1));
+  conclude("a", 2, "unreachable");
+  GatewayStatus status;
+  status.requests.receiving = true;
+  status.targets.push_back({"out"});
+  EXPECT_FALSE(any_target_fails(status));
+  const std::string page = gateway_page("hub", status, view(), {});
+  EXPECT_NE(page.find("<code>holdfast target kick NAME</code>"), std::string::npos) << page;
+  for (const char* text : {"epair the target", "Waiting for a target"})
+    EXPECT_EQ(page.find(text), std::string::npos) << page;
+  status.targets[0].code = "unreachable";
+  EXPECT_TRUE(any_target_fails(status));
+  status.targets[0].code = "";
+  status.targets[0].holds.push_back({"no_stream"});
+  EXPECT_TRUE(any_target_fails(status));
 }
 
 TEST_F(FleetUpdates, OlderStick_SubtractsOnlyWhatALaterReportStillCounts) {

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <deque>
 #include <future>
 
@@ -12,6 +13,7 @@
 #include "appliance/gateway/relay_window.h"
 #include "appliance/gateway/target_gate.h"
 #include "forwarder/partly_delivered.h"
+#include "spool/base/error_code.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"
 #include "tests/support/sim/scripted_target.h"
@@ -759,6 +761,38 @@ TEST_F(Hub, Questions_AreAnsweredWithoutADelivery_AndAWorkingTargetIsEnough) {
   targets[0]->cut_off(false);
   EXPECT_TRUE(eventually([&] { return !relay->outage() && hold_for("t.one") == "delivered"; }));
   EXPECT_EQ(targets[0]->deliveries(), deliveries);
+}
+
+// Its contact fails with the code that the test sets.
+class TargetWithContactCode : public ScriptedTarget {
+ public:
+  Result<void> contact() override { return coded_error(ErrorKind::unavailable, code, "table b"); }
+  std::atomic<const char*> code{"unreachable"};
+};
+
+TEST_F(Hub, MissingTableAtAContact_IsReported_ButHoldsNoDevice_EvenAfterAnOutage) {
+  const auto loaded = parse_gateway_config(kSection + target_table("one"));
+  for (const bool was_down : {false, true}) {
+    TargetWithContactCode* target = nullptr;
+    relay = std::make_unique<Relay>(loaded.config, RelayMode::live, [&](const TargetConfig&) {
+      auto made = std::make_unique<TargetWithContactCode>();
+      if (!was_down) made->code = "no_table";
+      target = made.get();
+      return made;
+    });
+    const auto shows = [&](std::string_view code) {
+      return eventually([&] { return relay->status().at(0).code == code; });
+    };
+    if (was_down) {
+      ASSERT_TRUE(shows("unreachable"));
+      EXPECT_TRUE(relay->outage().has_value());
+      target->code = "no_table";
+    }
+    ASSERT_TRUE(shows("no_table"));
+    EXPECT_FALSE(relay->outage().has_value());
+    EXPECT_FALSE(relay->hold_for(authenticator->devices()->devices().front(), "t.x").has_value());
+    EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
+  }
 }
 
 TEST(GatewayTargetGate, OpensAfterAWait_IfContactsDoNotShowTheFault_OrAreWrong) {

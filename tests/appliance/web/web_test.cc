@@ -256,9 +256,79 @@ TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
   window.subjects_blocked = 0;
   window.code = "no_answer";
   expect_target_everywhere(status, Health::waiting);
+  TargetStatus& queue = status.spool.targets[0];
+  queue.waiting_records = 1000;
+  queue.waiting_bytes = 200'000;
+  EXPECT_TRUE(has(status_text_of(status), "does not receive some records,")) << "they are small";
+  queue.waiting_records = 2;
   EXPECT_TRUE(has(status_text_of(status), "does not receive some subjects or large records"));
   status.targets[0].status.state = ForwarderState::holding;
   EXPECT_EQ(assessed(status).issues.at(0).code, "lane_on_hold") << "it has the cause";
+}
+
+// The gateway has reported that it cannot reach its own target.
+ApplianceStatus failing_behind_gateway(ApplianceStatus status, const std::string& detail) {
+  ForwarderStatus& target = status.targets[0].status;
+  target.window.code = target.last_error_code = "unreachable";
+  target.window.lanes_held = 1;
+  target.detail = detail;
+  target.last_error = "unreachable: " + detail;
+  return status;
+}
+
+TEST(Health, FailureBehindAGateway_IsNotBlamed_OnceTheLinkToTheGatewayFails) {
+  for (const char* detail :
+       {"at the gateway's target broker: connection failed", "at the gateway, partly delivered; waiting for broker"}) {
+    for (const char* link_code : {"unreachable", ""}) {
+      ApplianceStatus status = failing_behind_gateway(failing("unreachable"), detail);
+      ForwarderStatus& target = status.targets[0].status;
+      EXPECT_TRUE(has(attentions(status).at(0).problem, detail));
+      target.last_error_code = "server_error";
+      target.last_error = "server_error: about another lane";
+      EXPECT_TRUE(has(attentions(status).at(0).problem, detail));
+
+      target.last_error_code = link_code;
+      target.last_error = "connection refused";
+      EXPECT_TRUE(attentions(status).at(0).problem.starts_with("target hub: connection failed or lost"));
+      for (const std::string& shown : {status_text_of(status), page_of(status), json_text(status_answer(status))})
+        EXPECT_FALSE(has(shown, "at the gateway") || has(shown, "its other targets")) << shown;
+    }
+  }
+}
+
+TEST(Health, FailureFromBeforeTheUplinkWentDown_IsShownAsPast) {
+  ApplianceStatus status = failing_behind_gateway(waiting_for_uplink(), "at the gateway: no connection");
+  status.uplinks[0].reason = UplinkReason::link_down;
+  EXPECT_TRUE(attentions(status).at(0).problem.starts_with(
+      "target hub waits for its uplink. Its last failure: at the gateway: no connection"));
+}
+
+TEST(Health, Kick_IsSuggestedOnce_AndOnlyDuringABackoff) {
+  for (const StandingKind standing : {StandingKind::good, StandingKind::cut_off}) {
+    for (const std::size_t lanes : {0U, 1U}) {
+      ApplianceStatus status = failing("unreachable");
+      ForwarderStatus& target = status.targets[0].status;
+      target.window.standing = standing;
+      target.window.lanes_held = lanes;
+      target.next_attempt = status.monotonic;
+      EXPECT_FALSE(has(status_text_of(status), "kick"));
+      target.next_attempt = status.monotonic + 40s;
+      const std::string text = status_text_of(status);
+      EXPECT_TRUE(has(text, "`holdfast target kick hub`")) << text;
+      EXPECT_EQ(text.find("kick"), text.rfind("kick")) << text;
+    }
+  }
+}
+
+TEST(Health, WarningsAlone_ExplainTheExitStatus) {
+  ApplianceStatus status = healthy();
+  EXPECT_FALSE(has(status_text_of(status), "exit status"));
+  status.config_changed = true;
+  expect_everywhere(status, Health::attention);
+  EXPECT_TRUE(has(status_text_of(status), "if a reload was refused, fix the errors"));
+  EXPECT_TRUE(has(status_text_of(status), "(only warnings, so the exit status is 0)"));
+  status.spool.totals.lost = 1;
+  EXPECT_FALSE(has(status_text_of(status), "exit status"));
 }
 
 TEST(Health, WaitForABudgetThatFailuresSpent_NeedsAttention) {

@@ -60,7 +60,7 @@ class Drop {
   void start() {
     source.reset();
     source = std::make_unique<DirectorySource>(
-        options, [this] { return open(); }, clock);
+        options, [this] { return open(); }, UnstoredClaims(state, options.name), clock);
   }
   // One batch. Returns its size.
   std::size_t step(std::size_t max = 256) {
@@ -115,6 +115,7 @@ class Drop {
   }
 
   SimulatedFileSystem disk;
+  SimulatedFileSystem state;
   SimulatedFileSystem* mounted = &disk;  // null: the directory is missing
   std::string real_directory;            // if set, used instead
   Gate gate;
@@ -393,35 +394,51 @@ void remove_claims(const TemporaryDirectory& directory) {
   stdfs::remove_all(directory / ".holdfast");
 }
 
-TEST(DirectoryLoss, ClaimsRemovedWhileTheSpoolIsFull_AreNamedForADay_AndLaterFilesPass) {
+// Leaves the waiting files claimed and not stored, and stops the source.
+void claim_and_stop(Drop& drop, std::size_t messages) {
+  drop.start();
+  ASSERT_EQ(drop.source->pull(256, 0s)->size(), messages);
+  drop.source.reset();
+}
+
+TEST(DirectoryLoss, ClaimsRemovedWhileTheSpoolIsFull_AreNamedUntilTheAlertIsCleared_AndLaterFilesPass) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
   drop.real_directory = directory.path();
   drop.options.split_lines = true;
   for (const char* name : {"a", "b"}) std::ofstream(directory / name) << "1\n2\n";
+  claim_and_stop(drop, 4);
   drop.start();
-  const std::vector<Incoming> batch = *drop.source->pull(2, 0s);  // one file is committing, the other unread
+  const std::vector<Incoming> batch = *drop.source->pull(2, 0s);  // "a" is in memory, and "b" is unread
   ASSERT_EQ(batch.size(), 2U);
   remove_claims(directory);
   drop.clock.advance(2s);
   drop.source->pause(true);
-  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: another program removed a, b from .holdfast") ||
-              has(drop.alerts(), "source_file_lost: another program removed b, a from .holdfast"))
-      << drop.alerts();
-  EXPECT_TRUE(has(drop.alerts(), "drop each file again"));
+  const std::string alert = drop.alerts();
+  EXPECT_TRUE(has(alert, "source_file_lost: b disappeared from .holdfast")) << alert;
+  EXPECT_TRUE(has(alert, "drop each file again") && has(alert, "delete source-camera+loss.state")) << alert;
   EXPECT_TRUE(drop.source->status().alerts.at(0).on_hold);
   EXPECT_FALSE(stops_intake(drop.source->status().alerts.at(0)));
 
   ASSERT_TRUE(drop.source->acknowledge(batch).ok());
   std::ofstream(directory / "c") << "3\n";
-  drop.after(23h);
+  drop.after(24h * 30);
   EXPECT_EQ(drop.records(), (Files{{"c", "3"}}));
-  EXPECT_TRUE(has(drop.alerts(), "removed a from") || has(drop.alerts(), "removed b from")) << drop.alerts();
-  drop.after(1h);
+  EXPECT_EQ(drop.alerts(), alert);
+  drop.state.lose_power(Loss::drop_all);
+  drop.start();
+  drop.after(1s);
+  EXPECT_EQ(drop.alerts(), alert);
+
+  drop.state.erase("source-camera+loss.state");
+  drop.after(1s);
+  EXPECT_EQ(drop.alerts(), "");
+  drop.start();
+  drop.after(1s);
   EXPECT_EQ(drop.alerts(), "");
 }
 
-TEST(DirectoryLoss, ClaimRemovedAfterItWasRead_IsStoredWhole_AndTheAlertEnds) {
+TEST(DirectoryLoss, ClaimRemovedAfterItWasRead_IsStoredWhole_AndRaisesNoAlert) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
   drop.real_directory = directory.path();
@@ -433,11 +450,102 @@ TEST(DirectoryLoss, ClaimRemovedAfterItWasRead_IsStoredWhole_AndTheAlertEnds) {
   remove_claims(directory);
   drop.clock.advance(2s);
   drop.source->pause(true);
-  EXPECT_TRUE(has(drop.alerts(), "source_file_lost"));
+  EXPECT_EQ(drop.alerts(), "");
 
   ASSERT_TRUE(drop.source->acknowledge(first).ok());
   drop.after(1s);
   EXPECT_EQ(drop.records(), (Files{{"a", "2"}, {"a", "3"}}));
+  EXPECT_EQ(drop.alerts(), "");
+  drop.start();
+  drop.after(1s);
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectoryLoss, FileInMemoryWhenItsDirectoryIsRemoved_IsLostOnlyIfItsCommitNeverComes) {
+  for (const bool is_committed : {true, false}) {
+    Drop drop(Ready::renamed);
+    drop.put("a", "x");
+    drop.start();
+    const std::vector<Incoming> batch = *drop.source->pull(10, 0s);
+    ASSERT_EQ(batch.size(), 1U);
+    drop.disk.erase(".holdfast");
+    drop.mounted = nullptr;
+    drop.after(1s);
+    drop.mounted = &drop.disk;
+    drop.after(1s);
+    EXPECT_EQ(drop.alerts(), "");
+    if (is_committed) {
+      ASSERT_TRUE(drop.source->acknowledge(batch).ok());
+    }
+    drop.start();
+    drop.after(0s);
+    EXPECT_EQ(has(drop.alerts(), "source_file_lost: a disappeared"), !is_committed) << drop.alerts();
+  }
+}
+
+TEST(DirectoryLoss, ClaimsRemovedWhileHoldfastIsStopped_AreNamedIfTheyWereNotStored) {
+  for (const Ready ready : {Ready::renamed, Ready::quiet}) {
+    Drop drop(ready);
+    drop.options.split_lines = true;
+    drop.put("a", "1\n");
+    drop.put("day/b", "1\n2\n");
+    drop.start();
+    drop.source->pause(true);
+    drop.clock.advance(30s);
+    ASSERT_EQ(drop.step(2), 2U);  // all of "a", and half of "day/b"
+    drop.state.lose_power(Loss::drop_all);
+    drop.source.reset();
+    drop.disk.erase(".holdfast");
+    drop.start();
+    drop.source->pause(true);
+    EXPECT_TRUE(has(drop.alerts(), "source_file_lost: day/b disappeared")) << drop.alerts();
+  }
+}
+
+TEST(DirectoryLoss, StoredClaimRemovedAfterARestart_IsALossOnlyIfItHadChanged) {
+  for (const bool changes : {false, true}) {
+    Drop drop(Ready::quiet);
+    drop.put("a", "x");
+    drop.after(0s);
+    drop.after(30s);
+    if (changes) drop.append(drop.claims().at(0), "more");
+    drop.after(2s);
+    drop.start();
+    drop.source->pause(true);  // recovers the claim, and does not read it
+    drop.disk.erase(".holdfast");
+    drop.clock.advance(2s);
+    drop.source->pause(true);
+    EXPECT_EQ(has(drop.alerts(), "source_file_lost: a disappeared"), changes) << drop.alerts();
+  }
+}
+
+TEST(DirectoryLoss, ClaimOnADiskThatWasAbsent_EndsItsAlertWhenItReturns) {
+  SimulatedFileSystem mount_point;
+  Drop drop(Ready::renamed);
+  drop.put("a", "x");
+  claim_and_stop(drop, 1);
+  drop.mounted = &mount_point;
+  drop.after(0s);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared") && has(drop.alerts(), "mount it again"));
+  drop.mounted = &drop.disk;
+  drop.after(1s);
+  EXPECT_EQ(drop.records(), (Files{{"a", "x"}}));
+  EXPECT_EQ(drop.alerts(), "");
+  drop.start();
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectoryLoss, UnwritableOrDamagedList_IsReported_AndFilesStillPass) {
+  Drop drop(Ready::renamed);
+  drop.state.plant(source_state_name("camera"), as_bytes("damaged"));
+  drop.state.set_read_only(true);
+  drop.put("a", "x");
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), (Files{{"a", "x"}}));
+  EXPECT_TRUE(has(drop.source->status().last_find, "damaged"));
+  EXPECT_TRUE(has(drop.alerts(), "source_state_unsaved")) << drop.alerts();
+  drop.state.set_read_only(false);
+  drop.after(1s);
   EXPECT_EQ(drop.alerts(), "");
 }
 
@@ -466,11 +574,12 @@ TEST(DirectoryLoss, WholeDirectoryRemoved_NamesTheFirstTenFiles) {
   drop.real_directory = directory / "drop";
   stdfs::create_directory(drop.real_directory);
   for (int n = 0; n < 12; ++n) std::ofstream(fmt::format("{}/{}.jpg", drop.real_directory, n)) << "x";
+  claim_and_stop(drop, 12);
   drop.start();
-  ASSERT_EQ(drop.source->pull(20, 0s)->size(), 12U);
+  drop.source->pause(true);
   stdfs::remove_all(drop.real_directory);
   drop.after(1s);
-  EXPECT_TRUE(has(drop.alerts(), ".jpg (and 2 more) from .holdfast")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), ".jpg (and 2 more) disappeared from .holdfast")) << drop.alerts();
 }
 
 TEST(DirectoryLoss, ClaimsRemovedBeforeAnyCall_LoseNoFileSilently) {
@@ -509,6 +618,7 @@ TEST(DirectorySource, OversizedFile_StaysAndRaisesAnAlert_UntilItIsRemoved) {
   drop.after(0s);
   EXPECT_EQ(drop.left(), Texts{"big\x1b[2J"});
   EXPECT_TRUE(has(drop.alerts(), "source_file_too_large: big%1B[2J stays")) << drop.alerts();
+  EXPECT_FALSE(has(drop.alerts(), "source_file_lost")) << drop.alerts();
   EXPECT_TRUE(drop.source->status().alerts.at(0).on_hold);
   EXPECT_EQ(drop.source->status().labels.at("waiting"), "1 blocked");
   drop.disk.erase("big\x1b[2J");
@@ -540,6 +650,22 @@ TEST(DirectorySource, ClaimThatGrowsBeyondTheLimit_IsKept) {
   drop.start();
   drop.after(0s);
   EXPECT_EQ(drop.records().size(), 2U);
+}
+
+TEST(DirectorySource, OversizedClaim_AdviceAnnouncesTheNoticeThatItsRemovalRaises) {
+  Drop drop(Ready::quiet);
+  drop.options.max_record_bytes = 4096;
+  drop.put("a", "start");
+  drop.after(0s);
+  drop.after(30s);
+  drop.append(drop.claims().at(0), std::string(5000, 'x'));
+  for (int hour = 0; hour < 3; ++hour) drop.after(1h);
+  EXPECT_TRUE(has(drop.alerts(), "removing it raises source_file_lost; then clear that notice")) << drop.alerts();
+  drop.disk.erase(drop.claims().at(0));
+  drop.after(2s);
+  EXPECT_FALSE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "to clear this alert, delete")) << drop.alerts();
 }
 
 TEST(DirectorySource, UnreadableFileOrDirectory_StaysAndRaisesAnAlert_WhileOthersPass) {
@@ -659,6 +785,14 @@ TEST(DirectoryLines, File_IsDeletedAfterItsLastLine_AndARestartRepeatsNone) {
   drop.after(0s);
   EXPECT_EQ(payloads_by_line(drop), (Texts{"1", "2", "3", "4", "5"}));
   EXPECT_EQ(drop.left(), Texts{});
+}
+
+TEST(DirectoryLines, FilesBeyondOneBatch_AreNotClaimed) {
+  Drop drop(Ready::renamed);
+  drop.options.split_lines = true;
+  for (const char* name : {"a", "b", "c", "d"}) drop.put(name, "1\n2\n");
+  EXPECT_EQ(drop.step(4), 4U);
+  EXPECT_EQ(drop.left(), (Texts{"c", "d"}));
 }
 
 TEST(DirectoryLines, ClaimThatGrows_AddsOnlyItsNewAndCompletedLines) {

@@ -18,10 +18,13 @@
 #include "appliance/sources/mqtt/qos0_scanner.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
+#include "forwarder/targets/mqtt/mqtt_wire.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/mqtt_socket.h"
+#include "tests/support/net/odd_peer.h"
+#include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/program.h"
@@ -126,13 +129,17 @@ class MqttListenerTest : public ::testing::Test {
              return alert.code == "mqtt_messages_dropped" && alert.on_hold;
            });
   }
-  // Publishes a record with a real MQTT target, as the forwarder would.
-  OutcomeKind publish_own_record(int port, const std::string& key) {
+  DueRecord note_own_record(const std::string& key) {
     DueRecord record;
     record.key = key;
     record.envelope.subject = "pump.7";
     record.envelope.payload = {'1'};
     own_output_.note(record);
+    return record;
+  }
+  // Publishes a record with a real MQTT target, as the forwarder would.
+  OutcomeKind publish_own_record(int port, const std::string& key) {
+    const DueRecord record = note_own_record(key);
     MqttTargetOptions options;
     options.site = "s";
     options.client.url = {false, "127.0.0.1", static_cast<std::uint16_t>(port)};
@@ -332,9 +339,72 @@ TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichOnl
   EXPECT_EQ(records_of_reconnect(identity), 0U);
 }
 
-TEST_F(MqttListenerTest, OwnTarget_IsNotAcknowledged_SoItKeepsItsRecord) {
+TEST_F(MqttListenerTest, OwnTarget_IsRefusedInEachVersion_UnderAnAliasAndThroughARelay) {
   run();
-  for (int attempt = 0; attempt < 2; ++attempt) EXPECT_EQ(publish_own_record(port_, "gen:s:1"), OutcomeKind::hold_lane);
+  const TcpRelay relay(port_);
+  const DueRecord record = note_own_record("gen:s:1");
+  const Delivery delivery{&record, wire_key(record.key)};
+  for (const MqttVersion version : {MqttVersion::v3_1_1, MqttVersion::v5}) {
+    for (const MqttUrl& url : {MqttUrl{false, "127.1", static_cast<std::uint16_t>(port_)},
+                               MqttUrl{false, "127.0.0.1", static_cast<std::uint16_t>(relay.port())}}) {
+      SCOPED_TRACE(fmt::format("{} under {}", url.text(), mqtt_version_text(version)));
+      MqttTargetOptions options;
+      options.site = "s";
+      options.client.url = url;
+      options.client.protocol = version;
+      options.client.client_id = "own";
+      MqttTarget target(options);
+      int outcomes = 0;
+      const Result<void> result = target.deliver({&delivery, 1}, [&](std::size_t, const Outcome&) { ++outcomes; });
+      ASSERT_FALSE(result.ok());
+      EXPECT_TRUE(has_code(result.error(), "loops_back")) << result.error().text;
+      EXPECT_EQ(outcomes, 0);
+    }
+  }
+  EXPECT_EQ(payloads(), Texts{});
+  EXPECT_EQ(refused("own_target"), 4U);
+}
+
+TEST_F(MqttListenerTest, ClientWithTheIdOfATargetThatGoesElsewhere_IsAccepted) {
+  run();
+  const Mosquitto broker;
+  MqttTargetOptions options;
+  options.client.url = {false, "127.0.0.1", static_cast<std::uint16_t>(broker.port())};
+  options.client.client_id = "shared";
+  MqttTarget target(options);
+  ASSERT_TRUE(target.probe().ok());
+  EXPECT_EQ(MqttSocket(port_).log_in({.client_id = "shared"}).reason, MqttReason::success);
+}
+
+TEST_F(MqttListenerTest, ClientWithTheIdOfATargetThatCannotOpenItsLink_IsAccepted) {
+  run();
+  const OddPeer silent("");  // never answers the TLS handshake
+  const std::string url = silent.url();
+  MqttTargetOptions options;
+  options.client.url = {true, "127.0.0.1", static_cast<std::uint16_t>(std::stoi(url.substr(url.rfind(':') + 1)))};
+  options.client.client_id = "shared";
+  options.client.connect_timeout = kLongWait;
+  MqttTarget target(options);
+  auto probed = std::async(std::launch::async, [&] { return target.probe().ok(); });
+  EXPECT_TRUE(eventually([&] { return silent.accepted() > 0; }));
+  EXPECT_EQ(MqttSocket(port_).log_in({.client_id = "shared"}).reason, MqttReason::success);
+  EXPECT_EQ(probed.wait_for(0s), std::future_status::timeout);
+  target.interrupt();
+  EXPECT_FALSE(probed.get());
+}
+
+TEST_F(MqttListenerTest, OwnOutputFromAGateway_IsNotAcknowledged_SoItsTargetKeepsItAndNamesTheLoop) {
+  run();
+  const DueRecord record = note_own_record("gen:s:1");
+  MqttSocket gateway = logged_in();
+  for (int attempt = 1; attempt <= 2; ++attempt) {
+    MqttPublish echo = reading(attempt);
+    echo.properties.user.push_back({"Idempotency-Key", wire_key(record.key)});
+    ASSERT_TRUE(gateway.publish(echo, "1"));
+    const Outcome outcome = outcome_of_puback(gateway.read_as<MqttAck>().value_or(MqttAck{}), false);
+    EXPECT_EQ(outcome.kind, OutcomeKind::hold_lane);
+    EXPECT_STREQ(outcome.state, "loops_back");
+  }
   EXPECT_EQ(payloads(), Texts{});
   EXPECT_EQ(refused("own_output"), 2U);
   SourceStatus status;

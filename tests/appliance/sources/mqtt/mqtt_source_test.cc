@@ -9,6 +9,7 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/intake/intake.h"
+#include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
@@ -492,7 +493,7 @@ TEST_F(Subscriber, MosquittoSettingsOfThePage_KeepEveryMessageForAnAbsentSubscri
   EXPECT_EQ(alert("mqtt_session_lost"), "");
 }
 
-TEST_F(Subscriber, ForgottenSession_RaisesAnAlert_AlsoAfterARestart) {
+TEST_F(Subscriber, ForgottenSession_RaisesAnAlert_ThatOutlastsRestartsUntilItIsCleared) {
   Mosquitto& broker = start_broker();
   start();
   EXPECT_EQ(alert("mqtt_session_lost"), "");
@@ -502,13 +503,24 @@ TEST_F(Subscriber, ForgottenSession_RaisesAnAlert_AlsoAfterARestart) {
   EXPECT_NE(alert("mqtt_session_lost").find("forgotten"), std::string::npos);
   EXPECT_TRUE(fails_status("mqtt_session_lost"));
   start();
-  EXPECT_EQ(alert("mqtt_session_lost"), "");
+  source_->keep_alive();
+  const std::string notice = state_ / "source-site+loss.state";
+  EXPECT_NE(alert("mqtt_session_lost").find("forgotten"), std::string::npos);
+  EXPECT_TRUE(alert("mqtt_session_lost").ends_with("delete " + notice)) << alert("mqtt_session_lost");
+  EXPECT_EQ(counter("sessions_lost"), 1U);
   source_.reset();
   broker.kill();
   broker.start();
   start();
-  EXPECT_EQ(counter("sessions_lost"), 1U);
+  EXPECT_EQ(counter("sessions_lost"), 2U);
   EXPECT_EQ(drain(), Texts{});
+
+  ASSERT_TRUE(std::filesystem::remove(notice));
+  source_->keep_alive();
+  EXPECT_EQ(alert("mqtt_session_lost"), "");
+  start();
+  EXPECT_EQ(alert("mqtt_session_lost"), "");
+  EXPECT_EQ(counter("sessions_lost"), 0U);
 }
 
 TEST_F(Subscriber, RenamedSite_KeepsItsSession_AndAnotherClientIdRaisesAnAlert) {
@@ -802,6 +814,32 @@ TEST(SourceState, DamagedFile_IsAnError_AndAnotherKindIsEmpty) {
     const auto loaded = file.load();
     EXPECT_TRUE(loaded.ok() || loaded.error().kind == ErrorKind::corrupt) << bit;
   }
+}
+
+TEST(LossNotice, FailedSave_IsNotTakenForAClearedNotice_AndIsRepeated) {
+  SimulatedFileSystem files;
+  LossNotice notice(files, "site");
+  files.set_read_only(true);
+  notice.add("a");
+  for (int attempt = 0; attempt < 2; ++attempt) EXPECT_FALSE(notice.sync().ok());
+  EXPECT_EQ(notice.count(), 1U);
+  EXPECT_NE(notice.how_to_clear().find("a restart will forget"), std::string::npos);
+  files.set_read_only(false);
+  ASSERT_TRUE(notice.sync().ok());
+  files.lose_power(Loss::drop_all);
+  EXPECT_EQ(LossNotice(files, "site").details(), Texts{"a"});
+}
+
+TEST(LossNotice, ManyLosses_AreAllCounted_AndADamagedFileIsStillALoss) {
+  SimulatedFileSystem files;
+  LossNotice notice(files, "site");
+  for (std::size_t number = 0; number <= LossNotice::kMaxDetails; ++number) notice.add(std::to_string(number));
+  ASSERT_TRUE(notice.sync().ok());
+  const LossNotice next(files, "site");
+  EXPECT_EQ(next.count(), LossNotice::kMaxDetails + 1);
+  EXPECT_EQ(next.details().at(0), "1");
+  files.plant(loss_notice_name("site"), as_bytes("damaged"));
+  EXPECT_EQ(LossNotice(files, "site").count(), 1U);
 }
 
 class OwnMqttOutput : public testing::Test {

@@ -405,6 +405,31 @@ TEST_F(NatsTargetTest, ServerDown_IsUnavailableAndComesBack) {
   EXPECT_EQ(sending.reported(), 100u);
 }
 
+TEST_F(NatsTargetTest, FirstContact_ReportsAMissingStreamOrBucket_AndPublishesNothing) {
+  NatsServer server;
+  const auto contact_text = [](NatsTarget& one) {
+    const Result<void> contacted = one.contact();
+    return contacted.ok() ? std::string("ok") : contacted.error().text;
+  };
+  NatsTargetOptions with_stream = options_for(server.url()), with_bucket = with_stream;
+  with_stream.to.stream = "HUB";
+  with_bucket.to.bucket.emplace().name = "state";
+  NatsTarget any(options_for(server.url())), named(with_stream), bucket(with_bucket);
+  EXPECT_TRUE(contact_text(any).starts_with("no_stream: the server has no stream"));
+  EXPECT_TRUE(contact_text(named).starts_with("no_stream: stream HUB does not exist"));
+
+  JetStreamClient client(server.url());
+  client.make_stream("HUB", {"s.>"});
+  EXPECT_EQ(contact_text(any), "ok");
+  EXPECT_EQ(contact_text(named), "ok");
+  EXPECT_TRUE(contact_text(bucket).starts_with("no_stream: bucket state does not exist"));
+  EXPECT_EQ(client.stream("HUB").messages, 0u);
+  Sending sending;
+  sending.add(record_for(1, "s.a", "x"));
+  ASSERT_TRUE(sending.to(named).ok());
+  EXPECT_EQ(sending.count(OutcomeKind::delivered), 1u);
+}
+
 TEST_F(NatsTargetTest, ServerFrozen_IsUnavailableAtTheLimitAndNoAnswerIsTakenForAnother) {
   NatsServer server;
   JetStreamClient client(server.url());

@@ -656,12 +656,23 @@ TEST_F(S3TargetTest, RetryAfterForTheOnlyRecord_HoldsTheTarget) {
   EXPECT_EQ(outcome.retry_after, 30s);
 }
 
-TEST_F(S3TargetTest, Contact_ConnectsWithoutARequest) {
+TEST_F(S3TargetTest, Contact_ReportsWhatWouldRefuseEveryRecord_AndStoresNothing) {
   S3Target target(options());
-  EXPECT_TRUE(target.contact().ok());
+  const auto contact_with = [&](const S3Stub::Manners& changed) {
+    behave([&](S3Stub::Manners& manners) { manners = changed; });
+    const Result<void> contacted = target.contact();
+    return std::string(contacted.ok() ? "ok" : code_of(contacted.error()));
+  };
+  EXPECT_EQ(contact_with({}), "ok");
+  EXPECT_EQ(store.stub().requests(), 1);
+  EXPECT_EQ(contact_with({.has_bucket = false}), "no_bucket");
+  EXPECT_EQ(contact_with({.access_key = "OTHER"}), "credentials_refused");
+  EXPECT_EQ(contact_with({.token = "renewed"}), "token_expired");
+  EXPECT_EQ(contact_with({.may_read = false}), "ok") << "the user may be allowed only to write";
+  EXPECT_EQ(contact_with({.clock_shift = 24h}), "ok") << "it learns the store's time";
+  EXPECT_TRUE(store.objects().empty());
   store.stub().stop();
-  EXPECT_FALSE(target.contact().ok());
-  EXPECT_EQ(store.stub().requests(), 0);
+  EXPECT_EQ(contact_with({}), "unreachable");
 }
 
 TEST_F(S3TargetTest, LifecycleRule_IsReported_AndHoldsRecordsThatExpireOnArrival) {

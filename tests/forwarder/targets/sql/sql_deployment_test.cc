@@ -6,6 +6,7 @@
 
 #include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
+#include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
 #include "tests/support/patience.h"
@@ -425,6 +426,85 @@ TEST_P(SqlDeployment, UnknownError_ShowsItsCodeButNotItsText) {
   EXPECT_STREQ(one.outcomes[0]->state, "unknown_error");
   EXPECT_EQ(one.outcomes[0]->detail, std::string(scene->postgres() ? "SQLSTATE ZZ123" : "error 9876") + ": " +
                                          "unrecognised server error; see the server's log");
+}
+
+// "ok", or the error with its code.
+std::string first_contact(DatabaseKind kind, const SqlTargetOptions& options) {
+  const Result<void> contacted = SqlTarget(dialect_of(kind), options, opener_for(kind, options.server)).contact();
+  return contacted.ok() ? "ok" : contacted.error().text;
+}
+
+void create_user(const DatabaseServer& server, const std::string& name) {
+  const bool postgres = server.dialect() == DatabaseKind::postgres;
+  server.query(
+      fmt::format("CREATE USER {} {} '{}'", name, postgres ? "PASSWORD" : "IDENTIFIED BY", DatabaseServer::kPassword));
+}
+
+TEST_P(SqlDeployment, PrintedGrants_AreSufficient_AlsoForASerialColumnInAnotherSchema) {
+  const DatabaseServer& server = scene->server();
+  const SqlDialect& dialect = dialect_of(GetParam());
+  create_user(server, "granted");
+  server.query("CREATE SCHEMA other");
+  int number = 0;
+  for (const SqlMode mode :
+       {SqlMode::inbox, SqlMode::append, SqlMode::insert, SqlMode::insert_ignore, SqlMode::upsert}) {
+    SqlTargetOptions options = scene->options;
+    options.server.user = "granted";
+    options.tables = {scene->table("rows", mode, {field_column("n")})};
+    options.tables[0].name = fmt::format("other.rows{}", ++number);
+    SCOPED_TRACE(options.tables[0].name);
+    server.query(sql_schema(dialect, options.tables));
+    on_table(
+        server, options,
+        scene->postgres() ? "ALTER TABLE {0} ADD id bigserial" : "ALTER TABLE {0} ADD id bigint AUTO_INCREMENT UNIQUE");
+    server.query(sql_grants(dialect, options.tables, "granted"));
+    EXPECT_EQ(first_contact(GetParam(), options), "ok");
+    EXPECT_EQ(on_table(server, options, "SELECT count(*) FROM {0}"), "0\n");
+    SqlTarget target(dialect, options, opener_for(GetParam(), options.server));
+    EXPECT_EQ(send(target, 1), "delivered");
+    EXPECT_EQ(send(target, 1), mode == SqlMode::upsert || mode == SqlMode::append ? "delivered" : "duplicate");
+    EXPECT_EQ(on_table(server, options, "SELECT min(id) FROM {0}"), "1\n") << "the contact used no number";
+  }
+}
+
+TEST_P(SqlDeployment, FirstContact_NamesEachMissingPrivilege) {
+  const DatabaseServer& server = scene->server();
+  create_user(server, "lacking");
+  SqlTargetOptions options = make_table(server, SqlMode::upsert);
+  options.server.user = "lacking";
+  const auto expect_lack = [&](const std::string& privilege) {
+    const std::string text = first_contact(GetParam(), options);
+    EXPECT_TRUE(text.starts_with("no_privilege: the user lacks " + privilege + " table " + options.tables[0].name))
+        << text;
+  };
+  on_table(server, options, "GRANT INSERT, SELECT, UPDATE ON {0} TO lacking");
+  for (const std::string privilege : {"INSERT", "SELECT", "UPDATE"}) {
+    on_table(server, options, "REVOKE " + privilege + " ON {0} FROM lacking");
+    expect_lack(privilege + " on");
+    on_table(server, options, "GRANT " + privilege + " ON {0} TO lacking");
+  }
+  EXPECT_EQ(first_contact(GetParam(), options), "ok");
+  if (!scene->postgres()) return;
+  on_table(server, options, "ALTER TABLE {0} ADD number bigint GENERATED ALWAYS AS IDENTITY");
+  EXPECT_EQ(first_contact(GetParam(), options), "ok") << "an identity column needs no grant";
+  on_table(server, options, "ALTER TABLE {0} ADD id bigserial");
+  expect_lack("USAGE on a sequence of");
+}
+
+TEST_P(SqlDeployment, FirstContact_ReportsAnUnusableTable_UntilRecordsShowWhichTablesWork) {
+  const DatabaseServer& server = scene->server();
+  SqlTargetOptions options = make_table(server, SqlMode::inbox);
+  const SqlTargetOptions second = make_table(server, SqlMode::inbox);
+  options.tables.push_back(second.tables[0]);
+  EXPECT_EQ(first_contact(GetParam(), options), "ok");
+  on_table(server, second, "ALTER TABLE {0} RENAME COLUMN n TO m");
+  EXPECT_TRUE(first_contact(GetParam(), options).starts_with("no_column: table " + second.tables[0].name));
+  on_table(server, second, "DROP TABLE {0}_inbox");
+  EXPECT_TRUE(first_contact(GetParam(), options).starts_with("no_table: table " + second.tables[0].inbox));
+  SqlTarget target(dialect_of(GetParam()), options, opener_for(GetParam(), options.server));
+  EXPECT_FALSE(target.contact().ok());
+  EXPECT_EQ(send(target, 1), "delivered");
+  EXPECT_TRUE(target.contact().ok());
 }
 
 TEST_P(SqlDeployment, DocumentedPrivileges_AreSufficient) {

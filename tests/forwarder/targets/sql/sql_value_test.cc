@@ -2,6 +2,8 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
+#include <tuple>
+
 #include "tests/forwarder/targets/sql/sql_scene.h"
 
 namespace holdfast {
@@ -28,13 +30,15 @@ class SqlValues : public SqlTest {
   }
 
   // One table with a column of `type`, and one subject for each source.
-  void use(const std::string& type, const std::vector<ColumnSource>& sources, bool allow_rounding = false) {
+  void use(const std::string& type, const std::vector<ColumnSource>& sources, bool allow_rounding = false,
+           std::optional<UnixTimeUnit> unit = std::nullopt) {
     scene->options.tables.clear();
     for (const ColumnSource source : sources) {
       SqlColumn column = field_column("v");
       column.source = source;
       column.header = "V";
       column.allow_rounding = allow_rounding;
+      column.time_unit = unit;
       scene->options.tables.push_back(scene->table("v", SqlMode::append, {column}));
       scene->options.tables.back().subjects = {subject(source)};
     }
@@ -64,7 +68,14 @@ class SqlValues : public SqlTest {
     std::string found = ask("SELECT " + selected_ + " FROM " + scene->name("v"));
     EXPECT_EQ(one.kinds(), Kinds{found == kRefused ? rejected : delivered})
         << one.outcomes[0].value_or(Outcome()).detail;
+    advice_ = one.outcomes[0].value_or(Outcome()).words;
     return found;
+  }
+
+  // Why a field with this text is refused.
+  std::string advice_for(const std::string& text) {
+    EXPECT_EQ(stored(ColumnSource::field, text), kRefused) << text;
+    return advice_;
   }
 
   static std::string subject(ColumnSource source) { return fmt::format("s.{}", static_cast<int>(source)); }
@@ -72,7 +83,7 @@ class SqlValues : public SqlTest {
  private:
   std::unique_ptr<SqlConnection> reader_;
   std::unique_ptr<SqlTarget> target_;
-  std::string selected_;
+  std::string selected_, advice_;
 };
 HOLDFAST_BOTH_DATABASES(SqlValues);
 
@@ -96,7 +107,10 @@ std::vector<TypeCase> type_cases() {
       {"bytea", "longblob", {{"\\x41", "\\x41"}, {"ä\\\\", "ä\\\\"}, {"", ""}}, {}},
       {"", "binary(4)", {{"abcd", "abcd"}}, {"ab", "abcde"}},
       {"smallint", "smallint", {{"-12", "-12"}}, {"70000", "1.5"}},
-      {"integer", "int", {{"1013", "1013"}, {" 5 ", "5"}}, {"21.5", "1e-1", "", "abcd", "0x10"}},
+      {"integer",
+       "int",
+       {{"1013", "1013"}, {" 5 ", "5"}, {"40.0", "40"}, {"-4e1", "-40"}},
+       {"21.5", "1e-1", "", "abcd", "0x10"}},
       {"bigint", "bigint", {{"9007199254740993", "9007199254740993"}}, {"9223372036854775808", "0.4"}},
       {"numeric(6,2)",
        "decimal(6,2)",
@@ -125,8 +139,11 @@ std::vector<TypeCase> type_cases() {
         {"2026-01-01T23:34:05-0330", utc},
         {"2026-01-02T03:04:05.123456789Z", utc},
         {"2016-12-31T23:59:60Z", "2017-01-01 00:00:00"},
+        {"1767323045", utc},
+        {"1767323045000", utc},
+        {"20260102030405", utc},
         {utc, utc}},
-       {"01/02/03", "01/02/2026", "now", "260102", "1701020304", "2026-02-30"}},
+       {"01/02/03", "01/02/2026", "now", "260102", "0", "86400000", "-1767323045", "176732304500", "2026-02-30"}},
       {"timestamp", "datetime(6)", {{"2026-01-02T05:04:05.123456001+02:00", utc + ".123456"}}, {utc + " PST"}},
       {"timestamp(3)", "datetime(3)", {{utc + ".123456789", utc + ".123"}}, {"02 Jan 2026 03:04:05 +0200"}},
       {"timestamp", "", {{"Fri, 02 Jan 2026 03:04:05 GMT", utc}, {"infinity", "infinity"}}, {}},
@@ -210,6 +227,93 @@ TEST_P(SqlValues, AllowRounding_LetsTheColumnDropDigits) {
   EXPECT_EQ(stored(ColumnSource::field, "1.006"), "1.01");
   use("date", {ColumnSource::field}, true);
   EXPECT_EQ(stored(ColumnSource::field, "2026-01-02T03:04:05Z"), "2026-01-02");
+}
+
+TEST_P(SqlValues, AllowRounding_RoundsIntoAnInteger) {
+  use("bigint", {ColumnSource::field}, true);
+  const char* const cases[][2] = {{"40.5", "41"},   {"40.49", "40"},
+                                  {"-40.5", "-41"}, {"99.5", "100"},
+                                  {"0.5", "1"},     {"-0.4", "0"},
+                                  {"0.05", "0"},    {"1e-999999999", "0"},
+                                  {"4.05e1", "41"}, {"9007199254740992.5", "9007199254740993"}};
+  for (const auto& [sent, expected] : cases) EXPECT_EQ(stored(ColumnSource::field, sent), expected) << sent;
+  for (const char* sent : {"9223372036854775807.5", "1e30"}) EXPECT_EQ(stored(ColumnSource::field, sent), kRefused);
+}
+
+TEST_P(SqlValues, UnixTime_IsStoredAsItsMomentInUtc) {
+  const std::vector<std::string> types = scene->postgres()
+                                             ? std::vector<std::string>{"timestamp(3)", "timestamptz(3)"}
+                                             : std::vector<std::string>{"datetime(3)", "timestamp(3) null"};
+  for (const std::string& type : types) {
+    use(type, {ColumnSource::field});
+    const std::string expected = type == "timestamptz(3)" ? "2026-12-26 12:00:00.125+00" : "2026-12-26 12:00:00.125";
+    for (const char* sent : {"1798286400.125", "1798286400125", "1.798286400125e12", " 1798286400125 "})
+      EXPECT_EQ(stored(ColumnSource::field, sent), expected) << type << ' ' << sent;
+  }
+}
+
+TEST_P(SqlValues, TimeUnit_AdmitsAnyUnixTime) {
+  using enum UnixTimeUnit;
+  const std::tuple<UnixTimeUnit, std::string, std::string> cases[] = {
+      {seconds, "0.125", "1970-01-01 00:00:00.125"},
+      {seconds, "-0.875", "1969-12-31 23:59:59.125"},
+      {seconds, "253402300799.125", "9999-12-31 23:59:59.125"},
+      {seconds, "253402300800", kRefused},
+      {seconds, "20260102030405", kRefused},
+      {seconds, "1e999999999", kRefused},
+      {seconds, "2026-01-02T03:04:05.125Z", "2026-01-02 03:04:05.125"},
+      {milliseconds, "1798286401", "1970-01-21 19:31:26.401"},
+      {microseconds, "1798286400125000", "2026-12-26 12:00:00.125"},
+      {nanoseconds, "1798286400125000000", "2026-12-26 12:00:00.125"}};
+  for (const auto& [unit, sent, expected] : cases) {
+    use(scene->postgres() ? "timestamp(3)" : "datetime(3)", {ColumnSource::field}, false, unit);
+    EXPECT_EQ(stored(ColumnSource::field, sent), expected) << sent;
+  }
+}
+
+TEST_P(SqlValues, Advice_NamesOnlyASettingThatHelps) {
+  struct Case {
+    std::string type, sent, remedy;
+    std::string with_remedy;  // empty: no setting helps
+  };
+  const std::string timestamp = scene->postgres() ? "timestamp(0)" : "datetime";
+  const std::vector<Case> cases{{"integer", "40.5", "allow_rounding", "41"},
+                                {"decimal(6,2)", "1.006", "allow_rounding", "1.01"},
+                                {"date", "1798286400", "allow_rounding", "2026-12-26"},
+                                {timestamp, "86400", "time_units", "1970-01-02 00:00:00"},
+                                {timestamp, "01/02/2026", "ISO 8601", ""},
+                                {"integer", "40 kg", "needs a number", ""},
+                                {"varchar(3)", "abcd", "widen", ""},
+                                {"time", "1013", "time of day", ""}};
+  for (const Case& one : cases) {
+    use(one.type, {ColumnSource::field});
+    const std::string advice = advice_for(one.sent);
+    EXPECT_NE(advice.find(one.remedy), std::string::npos) << advice;
+    for (const char* key : {"allow_rounding", "time_units"})
+      EXPECT_EQ(advice.find(key) != std::string::npos, one.remedy == key) << advice;
+    if (one.with_remedy.empty()) continue;
+    const bool rounds = one.remedy == "allow_rounding";
+    use(one.type, {ColumnSource::field}, rounds, rounds ? std::nullopt : std::optional(UnixTimeUnit::seconds));
+    EXPECT_EQ(stored(ColumnSource::field, one.sent), one.with_remedy) << advice;
+  }
+}
+
+TEST_P(SqlValues, SubjectToken_FillsItsColumn_AndIsNullOrRejectedIfMissing) {
+  const auto template_column = [](const std::string& name, const char* text) {
+    SqlColumn column = column_of(name, ColumnSource::from_template);
+    column.text_template = SubjectTemplate::parse(text).value_or(SubjectTemplate());
+    return column;
+  };
+  SqlColumn pump = template_column("pump", "{2}");
+  pump.type = "integer";
+  pump.required = true;
+  scene->options.tables = {scene->table("rows", SqlMode::append, {pump, template_column("sensor", "{site}/{3}")})};
+  scene->create();
+  const Delivered all = deliver(*scene->target(), {made_record(1, "", "pump.7.temp"), made_record(2, "", "pump.8"),
+                                                   made_record(3, "", "pump"), made_record(4, "", "pump.x.temp")});
+  EXPECT_EQ(all.kinds(), (Kinds{delivered, delivered, rejected, rejected}));
+  EXPECT_EQ(ask("SELECT sensor FROM " + scene->name("rows") + " WHERE pump = 7"), "truck-07/temp");
+  EXPECT_EQ(ask("SELECT sensor FROM " + scene->name("rows") + " WHERE pump = 8"), "NULL");
 }
 
 TEST_P(SqlValues, WidenedColumn_TakesTheValueAtOnce) {

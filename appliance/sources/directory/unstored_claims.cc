@@ -1,0 +1,151 @@
+#include "appliance/sources/directory/unstored_claims.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "appliance/intake/drop_directory.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/fs/path.h"
+
+namespace holdfast {
+namespace {
+
+// Between looks at the notice's file, and between attempts to save.
+constexpr Nanoseconds kUnstoredSyncPause = std::chrono::seconds(1);
+constexpr std::size_t kMostNamedLostFiles = 10;  // an alert is one line of the log
+
+// Where the file was dropped. Empty unless `location` is like ".holdfast/ID/PATH".
+std::string_view dropped_path_of(std::string_view location) {
+  const std::string prefix = std::string(kClaimsDirectory) + '/';
+  if (!location.starts_with(prefix) || !is_inner_path(location)) return {};
+  const std::size_t slash = location.find('/', prefix.size());
+  return slash == std::string_view::npos ? std::string_view() : location.substr(slash + 1);
+}
+
+std::string lost_file_names(const LossNotice& lost) {
+  std::string names;
+  std::size_t named = 0;
+  for (const std::string& location : lost.details()) {
+    const std::string_view path = dropped_path_of(location);
+    if (path.empty()) continue;
+    names.append(named == 0 ? "" : ", ").append(printable_path(path));
+    if (++named == kMostNamedLostFiles) break;
+  }
+  if (named == 0) return "at least one file";
+  return lost.count() > named ? fmt::format("{} (and {} more)", names, count_text(lost.count() - named)) : names;
+}
+
+}  // namespace
+
+UnstoredClaims::UnstoredClaims(const std::string& state_dir, std::string_view source)
+    : file_(state_dir, source, kUnstoredClaimsKind), lost_(state_dir, source) {
+  load();
+}
+
+UnstoredClaims::UnstoredClaims(FileSystem& files, std::string_view source)
+    : file_(files, source, kUnstoredClaimsKind), lost_(files, source) {
+  load();
+}
+
+void UnstoredClaims::load() {
+  const auto entries = file_.load();
+  if (!entries) {
+    load_error_ = entries.error().text;
+    unsaved_ = true;  // so that it is reported once
+    return;
+  }
+  for (const std::string& location : *entries) {
+    if (!dropped_path_of(location).empty()) is_watched_.emplace(location, false);
+  }
+}
+
+// A file that was reported comes back if its disk was only absent.
+void UnstoredClaims::add(const std::string& location) {
+  if (lost_.withdraw(location)) unsaved_ = true;
+  if (is_watched_.insert_or_assign(location, true).second) unsaved_ = true;
+}
+
+void UnstoredClaims::resume(const std::string& location) {
+  if (contains(location) || std::ranges::count(lost_.details(), location) > 0) add(location);
+}
+
+void UnstoredClaims::note_stored(const std::string& location) {
+  if (lost_.withdraw(location)) unsaved_ = true;
+  if (is_watched_.erase(location) > 0) unsaved_ = true;
+}
+
+void UnstoredClaims::note_vanished(const std::string& location) {
+  if (is_watched_.erase(location) == 0) return;
+  unsaved_ = true;
+  // A crash in save() can leave it in both files.
+  if (std::ranges::count(lost_.details(), location) == 0) lost_.add(location);
+}
+
+void UnstoredClaims::release(const std::string& location) {
+  if (const auto found = is_watched_.find(location); found != is_watched_.end()) found->second = false;
+}
+
+// The intake replaces a message that it holds if that is read again, and never acknowledges the earlier receipt.
+void UnstoredClaims::await(const std::string& location, std::string receipt, std::size_t messages) {
+  std::erase_if(awaited_, [&](const auto& entry) { return entry.second.location == location; });
+  awaited_.emplace(std::move(receipt), Awaited{location, messages});
+}
+
+void UnstoredClaims::acknowledge(const Incoming& message) {
+  const auto found = awaited_.find(message.receipt);
+  if (found == awaited_.end() || --found->second.messages > 0) return;
+  note_stored(found->second.location);
+  awaited_.erase(found);
+}
+
+void UnstoredClaims::look_for_lost(FileSystem& fs) {
+  std::vector<std::string> gone;
+  for (const auto& [location, is_watched] : is_watched_) {
+    if (is_watched) continue;
+    const auto found = fs.inspect(location);
+    if (!found && found.error().kind == ErrorKind::not_found) gone.push_back(location);
+  }
+  for (const std::string& location : gone) note_vanished(location);
+}
+
+void UnstoredClaims::save(Nanoseconds now) {
+  if (now < next_sync_ && (!unsaved_ || !save_error_.empty())) return;
+  next_sync_ = now + kUnstoredSyncPause;
+  // The notice first, so that a lost file is always in one of the two.
+  Result<void> saved = lost_.sync();
+  if (saved.ok() && unsaved_) saved = save_list();
+  unsaved_ = !saved.ok();
+  save_error_ = saved.ok() ? "" : saved.error().text;
+}
+
+Result<void> UnstoredClaims::save_list() {
+  std::vector<std::string> entries;
+  entries.reserve(is_watched_.size());
+  for (const auto& entry : is_watched_) entries.push_back(entry.first);
+  return file_.save(entries);
+}
+
+void UnstoredClaims::report(SourceStatus& status) const {
+  if (lost_.count() > 0)
+    status.alerts.push_back(
+        {"source_file_lost", "",
+         fmt::format("{} disappeared from {} before holdfast had stored the content", lost_file_names(lost_),
+                     kClaimsDirectory),
+         fmt::format("if the disk was removed, mount it again; otherwise drop each file again, and keep other programs "
+                     "out of {0} (rsync: no --delete, or --exclude={0}); {1}",
+                     kClaimsDirectory, lost_.how_to_clear()),
+         Health::attention, true});
+  if (!save_error_.empty())
+    status.alerts.push_back(
+        {"source_state_unsaved", "",
+         "cannot save the list of claimed files, so a restart may miss a loss or report a false one: " + save_error_,
+         "make the state directory writable, or free disk space"});
+  if (load_error_.empty()) return;
+  status.finds = 1;
+  status.last_find = "cannot read the list of claimed files, so a removed one would not be noticed: " + load_error_;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,89 @@
+#include "forwarder/targets/sql/sql_fit.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_number.h"
+#include "forwarder/targets/sql/sql_time.h"
+
+namespace holdfast {
+namespace {
+
+// These two sources always have a time of day, so a date column is a deliberate choice.
+bool may_round(const SqlColumn& column) {
+  return column.allow_rounding || column.source == ColumnSource::timestamp ||
+         column.source == ColumnSource::accepted_at;
+}
+
+bool holds_dates(const SqlType& type) {
+  return type.kind == SqlType::Kind::timestamp || type.kind == SqlType::Kind::date;
+}
+
+bool is_sql_number(const SqlValue& value) {
+  return parse_sql_number(sql_trimmed(as_text(value.view()))).has_value();
+}
+
+std::string advice_for_date(const SqlColumn& column, const SqlValue& value) {
+  if (!takes_unix_times(column)) return R"(needs a time; use the source "timestamp", or change the type)";
+  if (!is_sql_number(value))
+    return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; correct the producer, or use a text type";
+  if (column.time_unit) return "cannot store a time outside the years 1 to 9999; check the unit in time_units";
+  return fmt::format(
+      R"(takes Unix seconds of 10 digits or milliseconds of 13; for another number, name its unit, like )"
+      R"(time_units = {{ {} = "seconds" }}, or use a numeric type)",
+      column.name);
+}
+
+// For a value that allow_rounding would not help.
+std::string advice_for_misfit(const SqlColumn& column, const SqlType& type, const SqlValue& value) {
+  switch (type.kind) {
+    case SqlType::Kind::text:
+      return "is too short for the value; widen the column";
+    case SqlType::Kind::binary:
+      return "needs a value of exactly its length; use a type of variable length";
+    case SqlType::Kind::decimal:
+    case SqlType::Kind::floating:
+      return "needs a number; correct `columns` or the producer, or change the type";
+    case SqlType::Kind::timestamp:
+    case SqlType::Kind::date:
+      return advice_for_date(column, value);
+    case SqlType::Kind::time:
+      return "needs a time of day like 03:04:05, without a date or an offset that it cannot keep; change the type";
+    case SqlType::Kind::json:
+    case SqlType::Kind::other:
+      break;
+  }
+  return "cannot store the value unchanged; correct the producer, or change the type";
+}
+
+std::string misfit_text(const SqlType& type, std::string_view advice) {
+  return fmt::format("type {:.100} {}", type.declaration, advice);
+}
+
+}  // namespace
+
+bool takes_unix_times(const SqlColumn& column) {
+  return column.needs_payload() || column.source == ColumnSource::header ||
+         column.source == ColumnSource::from_template;
+}
+
+std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
+                                         SqlValue& value) {
+  if (holds_dates(type) && takes_unix_times(column)) {
+    if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
+      value = sql_text(*std::move(converted));
+    } else if (column.time_unit && is_sql_number(value)) {  // with a unit, 20260102030405 is no date
+      return misfit_text(type, advice_for_date(column, value));
+    }
+  }
+  if (dialect.fit_value(type, may_round(column), value)) return std::nullopt;
+  // Advise allow_rounding only if this value would pass with it.
+  if (SqlValue trial = value; !dialect.fit_value(type, true, trial))
+    return misfit_text(type, advice_for_misfit(column, type, value));
+  return misfit_text(type, fmt::format(R"(would {}; change the type, or add "{}" to allow_rounding)",
+                                       holds_dates(type) ? "drop the time of day" : "round the value", column.name));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,166 @@
+#!/usr/bin/env bash
+# `holdfast install` keeps records, keys and edits, and changes nothing when it refuses.
+#     check_install.sh PROGRAM        77 = skipped
+# shellcheck disable=SC2033  # after sudo, holdfast is the program and not the function
+set -euo pipefail
+# shellcheck source=tests/packaging/private_machine.sh
+. "$(dirname "$0")/private_machine.sh"
+
+# expect CODE TEXT COMMAND...
+expect() {
+  local code=0 output
+  output=$("${@:3}" 2>&1 </dev/null) || code=$?
+  [[ $code -eq $1 && $output == *"$2"* ]] || fail "${*:3}: expected $1 and '$2', got $code and: $output"
+}
+snapshot() {
+  find /etc/holdfast /var/lib /srv /home -printf '%p %u:%g %m\n' -type f -exec cksum {} + | sort
+}
+# refused CODE TEXT TRIAL [VARIABLE=VALUE]
+refused() {
+  local before
+  before=$(snapshot)
+  expect "$1" "$2" sudo "${@:4}" holdfast install "$3"
+  diff <(echo "$before") <(snapshot) || fail "a refused installation changed something"
+}
+# start_trial ARGUMENT...
+start_trial() {
+  : >/run/test/trial.log
+  setpriv --reuid nobody --regid nogroup --clear-groups holdfast "$@" >>/run/test/trial.log 2>&1 &
+  trial=$!
+  eventually grep -q ' ready site=\|gateway starting' /run/test/trial.log || fail "the trial did not start"
+}
+stop_trial() { kill $trial && wait $trial; }
+has_access() { [ "$(stat -c '%U:%G %a' "$1")" = "$2" ] || fail "$1 is not $2: $(ls -ld "$1")"; }
+link_counts() { (cd "$1" && find . -type f -printf '%p %n\n' | sort); }
+delivered() { [ "$(find /srv/holdfast/out -type f -not -name '.*' -exec awk 1 {} + | sort -n)" = "$1" ]; }
+
+echo "A trial with pending records"
+machine device
+holdfast init box --to ./out --listen 0.0.0.0:8080 >/dev/null
+echo '# my remark' >>box/holdfast.toml
+chmod 555 out
+start_trial run -c box/holdfast.toml
+seq 200 | holdfast send pump.7 --lines -c box/holdfast.toml >/dev/null
+expect 75 "still running" sudo holdfast install box
+stop_trial
+expect 2 "use sudo" holdfast install box
+refused 2 "has no holdfast.toml" out
+
+echo "Another key is not replaced"
+sudo holdfast keygen /etc/holdfast/spool.key >/dev/null 2>&1
+refused 1 "/etc/holdfast/spool.key already exists" box
+mv /etc/holdfast/spool.key /etc/holdfast/spool.key.cred
+refused 1 "spool.key.cred already exists" box
+mv box/spool.key right.key
+install -o nobody -m 600 /etc/holdfast/spool.key.cred box/spool.key
+rm /etc/holdfast/spool.key.cred
+refused 2 "box/state/spool" box
+mv right.key box/spool.key
+
+echo "A configuration that the service could not use changes nothing"
+cp box/holdfast.toml good.toml
+# edited SED_SCRIPT
+edited() { sed "$1" good.toml >box/holdfast.toml; }
+edited 's/^layout/layuot/'
+refused 2 "target.layuot" box
+# shellcheck disable=SC2016  # holdfast expands the variables
+edited 's/^keep_case.*/window = "${WINDOW}"/'
+refused 2 "could not use this configuration" box WINDOW=64
+# shellcheck disable=SC2016
+edited 's,^token_file.*,token_file = "${PLACE}/devices.token",'
+refused 2 "source.token_file: cannot be rewritten" box "PLACE=$PWD/box"
+install -m 600 box/devices.token /etc/private.token
+edited 's,^token_file.*,token_file = "/etc/private.token",'
+refused 2 "the user holdfast cannot read /etc/private.token" box
+install -d -o holdfast /var/lib/other
+edited 's,^directory.*,directory = "/var/lib/other",'
+refused 2 ReadWritePaths box
+mkdir /srv/taken && touch /srv/taken/file
+edited 's,^directory.*,directory = "/srv/taken",'
+refused 2 "the user holdfast cannot" box
+mkdir /srv/unmounted && install -d -o nobody /srv/theirs
+for directory in /srv/unmounted /srv/unmounted/out /srv/theirs /srv/holdfast; do
+  edited "s,^directory.*,directory = '$directory',"
+  refused 2 "mount that disk first; then run \`install -d -o holdfast -g holdfast $directory\`" box
+done
+edited "\$a [[source]]\\nname = 'drop'\\ntype = 'directory'\\ndirectory = '../drop'"
+refused 2 "the service cannot see" box
+edited ''
+ln -s elsewhere box/state/link
+refused 1 "symbolic link" box
+rm box/state/link
+
+echo "An interrupted installation leaves neither side able to run, and is finished by the same command"
+echo '# my attempt' >>/etc/holdfast/holdfast.toml
+echo 'an earlier one' >/etc/holdfast/holdfast.toml.old
+mount --bind /etc/holdfast/holdfast.toml /etc/holdfast/holdfast.toml  # a mount point cannot be renamed
+expect 1 "unfinished" sudo holdfast install box
+expect 2 "holdfast.toml" holdfast run -c box/holdfast.toml
+expect 2 "appliance.site" sudo holdfast check
+umount /etc/holdfast/holdfast.toml
+
+echo "It is not finished over a spool that is in use, or that the service has created meanwhile"
+expect 75 "the service is running" flock /var/lib/holdfast/spool/LOCK holdfast install box
+mv /var/lib/holdfast/spool /var/lib/copied-spool
+install -d -o holdfast /var/lib/holdfast/spool && touch /var/lib/holdfast/spool/LOCK
+refused 1 "has a spool already" box
+rm -r /var/lib/holdfast/spool
+mv /var/lib/copied-spool /var/lib/holdfast/spool
+expect 0 "now writes to /srv/holdfast/out" sudo holdfast install box --no-start
+
+echo "Files, owners and records have arrived"
+grep -q 'my remark' /etc/holdfast/holdfast.toml || fail "the trial's edit is lost"
+grep -q 'my attempt' /etc/holdfast/holdfast.toml.old.2 || fail "the edited configuration is lost"
+grep -q 'an earlier one' /etc/holdfast/holdfast.toml.old || fail "an earlier backup is lost"
+cmp box/spool.key /etc/holdfast/spool.key
+has_access /etc/holdfast/spool.key 'root:holdfast 600'
+has_access /etc/holdfast/devices.token 'root:holdfast 640'
+has_access /var/lib/holdfast 'holdfast:holdfast 700'
+[ -z "$(find /var/lib/holdfast -not -user holdfast)$(find /etc/holdfast /var/lib -name '.installing*')" ] ||
+  fail "a file is left over or has the wrong owner"
+diff -r box/state/spool /var/lib/holdfast/spool
+diff <(link_counts box/state/spool) <(link_counts /var/lib/holdfast/spool)
+systemctl enable --now holdfast || fail "the service did not start"
+eventually delivered "$(seq 200)" || fail "the pending records were not delivered: $(sudo holdfast status)"
+expect 0 "" sudo holdfast audit
+systemctl stop holdfast
+
+echo "The service is not replaced"
+refused 1 "installed already" box
+holdfast init second --to ./out2 >/dev/null
+refused 1 "spool.key already exists" second
+mv /etc/holdfast/spool.key /etc/holdfast/kept.key
+refused 1 "has a spool already" second
+
+echo "Only the trial's own directories are handed over, with a note"
+machine server
+install -d -o nobody /srv/trial /srv/trial/out
+install -d -m 777 /srv/shared
+holdfast init /srv/trial --to /srv/trial/out >/dev/null
+printf '%s\n' '[[target]]' 'name = "shared"' 'type = "file"' 'directory = "/srv/shared"' >>/srv/trial/holdfast.toml
+expect 0 "Gave the directory /srv/trial/out to the user holdfast." sudo holdfast install /srv/trial --no-start
+has_access /srv/trial/out 'holdfast:root 755'
+has_access /srv/shared 'root:root 777'
+
+echo "A gateway keeps its key, its devices and its tokens"
+machine hub
+holdfast gateway init hub --to ./out --listen 127.0.0.1:8443 >/dev/null
+holdfast init box --to http://127.0.0.1:8443 --gateway-key hub/gateway.key.pub --site truck >/dev/null
+holdfast gateway add box/device.key.pub truck '>' -c hub/gateway.toml >/dev/null
+holdfast gateway token create trucks -c hub/gateway.toml >box/enrolment.token 2>/dev/null
+start_trial gateway -c hub/gateway.toml
+gateway_answers() { holdfast status -c hub/gateway.toml >/dev/null || [ $? -ne 75 ]; }
+eventually gateway_answers || fail "the gateway does not answer"
+expect 75 "still running" sudo holdfast install hub
+stop_trial
+echo '# mine' >/etc/holdfast/gateway.toml
+refused 1 "gateway.toml already exists" hub
+rm /etc/holdfast/gateway.toml
+expect 0 "holdfast-gateway is running" sudo holdfast install hub
+expect 0 "trucks" sudo holdfast gateway token list
+has_access /etc/holdfast/gateway.key 'root:holdfast 640'
+expect 0 "holdfast is running" sudo holdfast install box/holdfast.toml
+cmp box/enrolment.token /etc/holdfast/enrolment.token
+cmp box/device.key.pub /etc/holdfast/device.key.pub
+curl -fsS -d 7 http://127.0.0.1:8080/pump/7 >/dev/null
+eventually delivered 7 || fail "the record did not pass through the gateway: $(sudo holdfast status)"
