@@ -122,7 +122,9 @@ class TargetAlerts {
   std::string kick_advice() {
     const std::optional<Nanoseconds>& next = target_.next_attempt;
     if (!next || *next - status_.monotonic < std::chrono::seconds(1) || std::exchange(names_kick_, true)) return "";
-    return fmt::format(". `holdfast target kick {}` retries at once", target_.target);
+    constexpr std::size_t kLongestName = 40;  // a command is never wrapped, and must fit on a line of `status`
+    return fmt::format(". `holdfast target kick {}` retries at once",
+                       target_.target.size() > kLongestName ? "NAME" : target_.target);
   }
 
   // Not while the whole target fails: its response then says nothing about a record.
