@@ -282,7 +282,7 @@ class ServiceInstaller {
     }
     auto names = names_below(staged_state_);
     if (!names) return names.error();
-    std::ranges::partition(*names, [](const std::string& name) { return name != "spool"; });
+    std::partition(names->begin(), names->end(), [](const std::string& name) { return name != "spool"; });
     for (const std::string& name : *names) {
       if (name == "spool" || !name_exists(plan_.unit_state / name))
         HOLDFAST_TRY(rename_durably(staged_state_ / name, plan_.unit_state / name));

@@ -139,7 +139,7 @@ Result<ServerUrl> parse_bucket_url(const std::string& text) {
   if (login.empty()) return url;
   const std::size_t colon = login.find(':');
   if (colon == std::string::npos || colon == 0 || colon + 1 == login.size())
-    return malformed("lacks the key's id or its secret");
+    return malformed("lacks the key's id or the key itself");
   url.secret = fmt::format("[default]\naws_access_key_id = {}\naws_secret_access_key = {}",
                            decode_login(login.substr(0, colon)), decode_login(login.substr(colon + 1)));
   return url;

@@ -58,7 +58,8 @@ std::optional<FilePermissions> read_file_permissions(ConfigTable& in) {
 
 OpenDirectory directory_for_writer(const std::string& path, const std::optional<FilePermissions>& permissions,
                                    const std::string& writer) {
-  return permissions ? directory_at(path, *permissions, writer) : directory_at(path);
+  if (!permissions) return directory_at(path);
+  return directory_at(path, *permissions, writer);
 }
 
 }  // namespace
