@@ -210,7 +210,7 @@ TEST_P(CertifySql, WithoutItsTables_ItIsNotProven) {
   EXPECT_NE(other.get().property("delivery")["reason"].text().find("--subject"), std::string::npos);
   EXPECT_EQ(certified.code, 75) << certified;
   EXPECT_NE(certified.property("delivery")["reason"].text().find("no_table"), std::string::npos) << certified;
-  for (const char* part : {"missing_inbox: table not found", "create it"})
+  for (const char* part : {"missing_inbox: table not found", "`holdfast target schema` prints the tables"})
     EXPECT_NE(certified.property("delivery")["reason"].text().find(part), std::string::npos) << certified;
 }
 

@@ -116,7 +116,7 @@ expect 2 "source.token_file: $scratch/etc/secrets/token cannot be read" holdfast
 echo "A staged copy is checked with the key beside it"
 mkdir etc/.staged
 device_with "" "$scratch/var/out"
-cp "$device" etc/.staged/
+cp -p "$device" etc/.staged/
 echo damaged >etc/.staged/spool.key
 expect 2 "spool.credential: key file $scratch/etc/.staged/spool.key" holdfast check etc/.staged/holdfast.toml
 cp etc/spool.key etc/.staged/
