@@ -66,7 +66,9 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   const auto before = times.stamp(file.location());
   if (!before) return failed(before.error());
   tracked.stamp = *before;
+  // A recovered claim that is refused here or below may have grown since its commit.
   if (!fits_in_record(options_, file.path, before->size)) {
+    unstored_.add(file.location());
     blocked_.note_too_large(block(tracked, Nanoseconds::max()), before->size);
     return schedule(receipt, tracked);
   }
@@ -81,6 +83,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   if (content->size() != before->size) return failed({ErrorKind::corrupt, "it ends before its size"});
   auto messages = FileMessages::of(options_, file.claim->id, file.path, before->modified_ns, *std::move(content));
   if (!messages) {
+    unstored_.add(file.location());
     blocked_.note_not_text(block(tracked, Nanoseconds::max()), messages.error());
     return schedule(receipt, tracked);
   }

@@ -28,8 +28,9 @@ std::string_view dropped_path_of(std::string_view location) {
 std::string lost_file_names(const LossNotice& lost) {
   std::string names;
   std::size_t named = 0;
-  for (const std::string& location : lost.details()) {
-    const std::string_view path = dropped_path_of(location);
+  // The latest first, so that an alert which was never cleared still names a new loss.
+  for (auto location = lost.details().rbegin(); location != lost.details().rend(); ++location) {
+    const std::string_view path = dropped_path_of(*location);
     if (path.empty()) continue;
     names.append(named == 0 ? "" : ", ").append(printable_path(path));
     if (++named == kMostNamedLostFiles) break;
@@ -134,8 +135,9 @@ void UnstoredClaims::report(SourceStatus& status) const {
         {"source_file_lost", "",
          fmt::format("{} disappeared from {} before holdfast had stored the content", lost_file_names(lost_),
                      kClaimsDirectory),
-         fmt::format("if the disk was removed, mount it again; otherwise drop each file again, and keep other programs "
-                     "out of {0} (rsync: no --delete, or --exclude={0}); {1}",
+         fmt::format("if the disk was removed, mount it again; if `directory` was changed, look in the old one's {0}; "
+                     "otherwise drop each file again, and keep other programs out of {0} (rsync: no --delete, or "
+                     "--exclude={0}); {1}",
                      kClaimsDirectory, lost_.how_to_clear()),
          Health::attention, true});
   if (!save_error_.empty())

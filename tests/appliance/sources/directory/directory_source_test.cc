@@ -519,6 +519,21 @@ TEST(DirectoryLoss, StoredClaimRemovedAfterARestart_IsALossOnlyIfItHadChanged) {
   }
 }
 
+TEST(DirectoryLoss, StoredClaimThatGrewTooLargeDuringAStop_IsALossIfItIsRemoved) {
+  Drop drop(Ready::quiet);
+  drop.options.max_record_bytes = 4096;
+  drop.put("a", "x");
+  drop.after(0s);
+  drop.after(30s);
+  drop.source.reset();
+  drop.append(drop.claims().at(0), std::string(5000, 'x'));
+  drop.after(2s);
+  ASSERT_TRUE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
+  drop.disk.erase(".holdfast");
+  drop.after(2s);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared")) << drop.alerts();
+}
+
 TEST(DirectoryLoss, ClaimOnADiskThatWasAbsent_EndsItsAlertWhenItReturns) {
   SimulatedFileSystem mount_point;
   Drop drop(Ready::renamed);
@@ -568,7 +583,7 @@ TEST(DirectoryLoss, CommittedClaimsThatAreRemoved_AreNoLoss_AndTheNextClaimNeeds
   EXPECT_EQ(drop.alerts(), "");
 }
 
-TEST(DirectoryLoss, WholeDirectoryRemoved_NamesTheFirstTenFiles) {
+TEST(DirectoryLoss, WholeDirectoryRemoved_NamesTenFiles_AndALaterLossFirst) {
   const TemporaryDirectory directory;
   Drop drop(Ready::renamed);
   drop.real_directory = directory / "drop";
@@ -580,6 +595,14 @@ TEST(DirectoryLoss, WholeDirectoryRemoved_NamesTheFirstTenFiles) {
   stdfs::remove_all(drop.real_directory);
   drop.after(1s);
   EXPECT_TRUE(has(drop.alerts(), ".jpg (and 2 more) disappeared from .holdfast")) << drop.alerts();
+
+  stdfs::create_directory(drop.real_directory);
+  std::ofstream(drop.real_directory + "/later.jpg") << "x";
+  claim_and_stop(drop, 1);
+  stdfs::remove_all(drop.real_directory + "/.holdfast");
+  drop.after(1s);
+  EXPECT_TRUE(has(drop.alerts(), "source_file_lost: later.jpg, ") && has(drop.alerts(), "(and 3 more)"))
+      << drop.alerts();
 }
 
 TEST(DirectoryLoss, ClaimsRemovedBeforeAnyCall_LoseNoFileSilently) {
@@ -1006,6 +1029,48 @@ TEST_P(DirectoryCrash, PowerLossAtEveryStep_LosesAndRepeatsNothing) {
       drop.disk.lose_power(seed * 1000 + drop.disk.steps());
       expect_recovery(drop);
     });
+  }
+}
+
+TEST_P(DirectoryCrash, PowerLossAtEveryStepOfTheClaimList_RaisesNoAlert) {
+  bool struck = true;
+  for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    Drop drop(GetParam());
+    drop_files(drop);
+    drop.state.fail_at(drop.state.steps() + step, {.kind = FaultKind::power_cut});
+    drop.gate = [&](std::string_view, std::string_view) {
+      return drop.state.power_is_off() ? std::optional(Error{ErrorKind::io, "no power"}) : std::nullopt;
+    };
+    work(drop);
+    struck = drop.state.power_is_off();
+    EXPECT_TRUE(struck || step > 8);
+    drop.source.reset();
+    drop.gate = nullptr;
+    drop.state.clear_faults();
+    drop.state.lose_power(Loss::drop_all);
+    drop.disk.restart_without_power_loss();  // the worst case: every deletion lasts
+    expect_recovery(drop);
+  }
+}
+
+TEST(DirectoryCrashAfterLoss, PowerLossAtEveryStepOfTheNotice_KeepsTheAlert) {
+  bool struck = true;
+  for (std::uint64_t step = 1; struck && !HasFailure(); ++step) {
+    SCOPED_TRACE(step);
+    Drop drop(Ready::renamed);
+    drop.put("a", "x");
+    claim_and_stop(drop, 1);
+    drop.disk.erase(".holdfast");
+    drop.state.fail_at(drop.state.steps() + step, {.kind = FaultKind::power_cut});
+    drop.after(1s);
+    struck = drop.state.power_is_off();
+    EXPECT_TRUE(struck || step > 8);
+    drop.source.reset();
+    drop.state.clear_faults();
+    drop.state.lose_power(Loss::drop_all);
+    drop.after(1s);
+    EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared")) << drop.alerts();
   }
 }
 
