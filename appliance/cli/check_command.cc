@@ -19,15 +19,15 @@ Json finding_fields(const Finding& finding) {
   return Json::Fields{{"line", finding.line}, {"key", finding.key}, {"text", finding.text}};
 }
 
-// A check that knows no unit only warns of a file that it cannot read. The error about that key says more.
-void add_check_findings(const Findings& findings, LoadedConfig& loaded) {
+// An unreadable file is only a warning, until the unit's check finds an error about that key, which says more.
+void add_check_findings(const Findings& findings, bool has_unit, LoadedConfig& loaded) {
   loaded.errors = findings.errors();
   loaded.errors_left_out = findings.left_out();
   for (Finding& warning : findings.warnings()) {
     const auto replaces = [&](const Finding& error) {
       return !warning.key.empty() && error.line == warning.line && error.key.starts_with(warning.key);
     };
-    if (std::ranges::none_of(loaded.errors, replaces)) loaded.warnings.push_back(std::move(warning));
+    if (!has_unit || std::ranges::none_of(loaded.errors, replaces)) loaded.warnings.push_back(std::move(warning));
   }
 }
 
@@ -71,7 +71,7 @@ int check(const CommonOptions& options) {
       check_files();
       check_against_packaged_unit(options.config, findings);
     }
-    add_check_findings(findings, loaded);
+    add_check_findings(findings, unit.has_value(), loaded);
   }
   const std::string unit_name = unit ? unit->name() : "";
   if (options.json) {
