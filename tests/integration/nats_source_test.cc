@@ -53,6 +53,11 @@ struct Site {
     edge.stop();
     edge.start();
   }
+  // Once the server has saved that position of the consumer.
+  void restart_edge_at(const std::string& name, std::uint64_t sequence) {
+    EXPECT_TRUE(eventually([&] { return saved_ack_floor(edge, kStream, name) == sequence; }, kLimit));
+    restart_edge();
+  }
   Json source() { return box.status()["sources"].list().at(0); }
   std::string consumer() { return source()["consumer"].text(); }
   testing::AssertionResult reaches(const std::function<bool()>& condition) {
@@ -157,7 +162,7 @@ TEST_F(Leaves, LostSpoolAndRenamedServer_KeepTheConsumer) {
   ASSERT_EQ(site.box.terminate(), 0);
   std::filesystem::remove_all(site.box.spool());
   site.edge.options() = leaf("other");
-  site.restart_edge();
+  site.restart_edge_at(name, 5);
   site.publish(3);
   ASSERT_TRUE(site.starts());
   EXPECT_EQ(site.consumer(), name);
@@ -216,7 +221,7 @@ TEST_F(Leaves, RenamedSite_WhoseServerMayBeACopy_RenamesTheConsumerAtItsPosition
     ASSERT_TRUE(site.accepts(5));
     ASSERT_EQ(site.box.terminate(), 0);
     site.edge.options().domain = domain;
-    site.restart_edge();
+    site.restart_edge_at(name, 5);
     site.publish(3);
     ASSERT_NO_FATAL_FAILURE(start_as(site, "truck-12", site.edge));
     EXPECT_TRUE(site.accepts(8));
@@ -279,7 +284,7 @@ TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
     EXPECT_TRUE(site.has_no_source_alert());
     ASSERT_EQ(site.box.terminate(), 0);
     site.edge.options() = leaf(fmt::format("edge{}", site.edge.port()));
-    site.restart_edge();
+    site.restart_edge_at(kDefaultConsumer, 5);
     site.publish(7);
     ASSERT_TRUE(site.starts());
     EXPECT_TRUE(site.accepts(12));
@@ -366,7 +371,7 @@ TEST(SourcePermissions, AsDocumented_AreEnough) {
   site.publish(5);
   ASSERT_TRUE(site.accepts(5));
   site.edge.options().domain = "edge";
-  site.restart_edge();
+  site.restart_edge_at(site.consumer(), 5);
   site.publish(5);
   EXPECT_TRUE(site.accepts(10));
   EXPECT_TRUE(site.has_no_source_alert());
