@@ -60,7 +60,8 @@ const std::map<std::string, Names> kDoors = {
 // compiler's.
 const std::regex kNoLibrary(
     "[a-z_]+|(sys|linux|net|netinet|netpacket|arpa)/[a-z0-9_]+\\.h"
-    "|(dirent|dlfcn|fcntl|fnmatch|grp|ifaddrs|malloc|netdb|poll|pthread|pwd|sched|signal|string|syslog|unistd)\\.h"
+    "|(dirent|dlfcn|fcntl|fnmatch|grp|ifaddrs|malloc|netdb|poll|pthread|pwd|sched|signal|spawn|string|syslog|termios"
+    "|unistd)\\.h"
     "|nmmintrin\\.h");
 
 constexpr std::size_t kColumns = 120;

@@ -27,8 +27,7 @@ gateway_with() {
 drop_in() { printf '%s\n' '[Service]' "${@:3}" >"units/$1.service.d/$2.conf"; }
 
 echo "Without the package, check warns of the same paths as with its units"
-for directory in /srv/a /mnt/a /media/a /opt/a /etc/a /home/a /root/a /tmp/a /var/tmp/a /dev/shm/a \
-  /{run,var/lib}/holdfast{,-gateway}/a; do
+for directory in /{srv,mnt,media,opt,etc,home,root,tmp,var/tmp,dev/shm}/a /{run,var/lib}/holdfast{,-gateway}/a; do
   device_with "" "$directory"
   with_units=$(holdfast check "$device" 2>&1 | grep 'packaged unit')
   without=$(SYSTEMD_UNIT_PATH=$scratch/none holdfast check "$device" 2>&1 | grep 'packaged unit')
@@ -47,8 +46,8 @@ expect 2 "target.directory: the packaged unit cannot write to /opt/out" holdfast
 expect 2 '"unit": "holdfast.service"' holdfast check "$device" --json
 cp "$device" etc/other.toml
 expect 0 "cannot write to /opt/out" holdfast check etc/other.toml
-device_with "token_file = '/home/pi/token'" /srv/out
-expect 2 "source.token_file: /home/pi/token is in /home, which the packaged unit hides" holdfast check "$device"
+device_with "token_file = '/home/.token'" /srv/out
+expect 2 "source.token_file: /home/.token is in /home, which the packaged unit hides" holdfast check "$device"
 device_with "" /dev/shm/out
 expect 2 "which the packaged unit empties" holdfast check "$device"
 if [ "$(cat /proc/sys/net/ipv4/ip_unprivileged_port_start 2>/dev/null || echo 0)" -gt 80 ]; then
