@@ -100,6 +100,7 @@ holds "the process is the same throughout" test "$(service NRestarts) $(service 
 
 systemctl kill -s KILL holdfast
 holds "killed, it is started again" eventually restarts 1
+holds "and becomes ready" eventually systemctl is-active --quiet holdfast
 holds "and the account balances" eventually quietly holdfast audit
 
 useradd --no-create-home --groups holdfast looker
