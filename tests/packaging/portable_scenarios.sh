@@ -153,6 +153,10 @@ host_store_wins() {
 
 # Only the connect(2) hook sees the connections that a budget is charged for.
 budget_holds() {
+  if [ -n "$emulator" ]; then
+    echo "SKIP: portable budget: qemu-user passes on only four bytes of TCP_INFO, which has the byte counts"
+    return
+  fi
   configure budget 'uplinks = ["metered"]' '[[uplink]]' 'name = "metered"' 'budget = "200kB/day"' 'gather = "1s"' \
     'trust_clock = true'
   start run -c "$config"
@@ -235,6 +239,7 @@ demos_with_a_server() {
     "$PWD/environment" "$(command -v nats-server)" >bin/nats-server
   chmod +x bin/nats-server
   local given=("PATH=$PWD/bin:$PATH" OPENSSL_CONF=/mine) mode
+  [ -z "$emulator" ] || unset 'given[1]'  # qemu-user keeps only one variable of each name
   for mode in --json --gateway; do
     env -i "${given[@]}" bundle/holdfast demo "$mode" --messages 200 >service.log 2>&1 || fail "demo $mode failed"
   done
