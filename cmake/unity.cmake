@@ -12,7 +12,6 @@ set(holdfast_separate_sources
     guarded_connect
     journal
     json
-    mysql_connection
     note
     position_ledger
     record_files

@@ -10,7 +10,7 @@
 #include <algorithm>
 #include <bit>
 
-#include "forwarder/targets/sql/odbc_source.h"
+#include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "spool/base/check.h"
 #include "tests/bench/meter.h"
 

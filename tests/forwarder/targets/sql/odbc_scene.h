@@ -9,8 +9,8 @@
 #include <memory>
 #include <string>
 
-#include "forwarder/targets/sql/odbc_connection.h"
-#include "forwarder/targets/sql/odbc_source.h"
+#include "forwarder/targets/sql/odbc/odbc_connection.h"
+#include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "spool/base/check.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"

@@ -1,7 +1,7 @@
 // What differs between the databases behind ODBC, apart from their SQL: session settings and the form of errors.
 #pragma once
 
-#include "forwarder/targets/sql/odbc_driver.h"
+#include "forwarder/targets/sql/odbc/odbc_driver.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 
 namespace holdfast {

@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/odbc_parameters.h"
+#include "forwarder/targets/sql/odbc/odbc_parameters.h"
 
 #include <algorithm>
 #include <numeric>

@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/odbc_source.h"
+#include "forwarder/targets/sql/odbc/odbc_source.h"
 
 #include <dlfcn.h>
 #include <fmt/format.h>
@@ -9,7 +9,7 @@
 #include "crypto/text.h"
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/net/ca_file.h"
-#include "forwarder/targets/sql/odbc_driver.h"
+#include "forwarder/targets/sql/odbc/odbc_driver.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/ascii.h"
 

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "forwarder/targets/sql/odbc_options.h"
-#include "forwarder/targets/sql/odbc_parameters.h"
+#include "forwarder/targets/sql/odbc/odbc_options.h"
+#include "forwarder/targets/sql/odbc/odbc_parameters.h"
 
 namespace holdfast {
 

@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/odbc_connection.h"
+#include "forwarder/targets/sql/odbc/odbc_connection.h"
 
 #include <signal.h>
 
@@ -12,8 +12,8 @@
 #include "forwarder/net/secret_file.h"
 #include "forwarder/net/slowest_link.h"
 #include "forwarder/net/socket_set.h"
-#include "forwarder/targets/sql/odbc_database.h"
-#include "forwarder/targets/sql/odbc_source.h"
+#include "forwarder/targets/sql/odbc/odbc_database.h"
+#include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/error_code.h"
 

@@ -1,10 +1,10 @@
-#include "forwarder/targets/sql/odbc_database.h"
+#include "forwarder/targets/sql/odbc/odbc_database.h"
 
 #include <algorithm>
 
 #include "crypto/text.h"
-#include "forwarder/targets/sql/mysql_connection.h"
-#include "forwarder/targets/sql/postgres_connection.h"
+#include "forwarder/targets/sql/mysql/mysql_connection.h"
+#include "forwarder/targets/sql/postgres/postgres_connection.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/error_code.h"
 

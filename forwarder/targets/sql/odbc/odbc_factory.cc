@@ -3,9 +3,9 @@
 #include <array>
 
 #include "forwarder/settings/experimental.h"
-#include "forwarder/targets/sql/odbc_connection.h"
-#include "forwarder/targets/sql/odbc_database.h"
-#include "forwarder/targets/sql/odbc_source.h"
+#include "forwarder/targets/sql/odbc/odbc_connection.h"
+#include "forwarder/targets/sql/odbc/odbc_database.h"
+#include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "forwarder/targets/sql/sql_factory.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/ascii.h"

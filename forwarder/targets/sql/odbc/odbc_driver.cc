@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/odbc_driver.h"
+#include "forwarder/targets/sql/odbc/odbc_driver.h"
 
 #ifdef HOLDFAST_ODBC
 

@@ -6,7 +6,7 @@
 
 #include "crypto/text.h"
 #include "forwarder/encoding/utc_time.h"
-#include "forwarder/targets/sql/mysql_connection.h"
+#include "forwarder/targets/sql/mysql/mysql_connection.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_number.h"

@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/postgres_connection.h"
+#include "forwarder/targets/sql/postgres/postgres_connection.h"
 
 #include <fmt/format.h>
 #include <libpq-fe.h>

@@ -1,7 +1,3 @@
-pkg_check_modules(postgres REQUIRED IMPORTED_TARGET libpq)
-pkg_check_modules(mysql REQUIRED IMPORTED_TARGET libmariadb)
-target_link_libraries(holdfast_forwarder PRIVATE PkgConfig::postgres PkgConfig::mysql)
-
 # Only unixODBC's headers are used. The library is loaded when an odbc target needs it.
 option(HOLDFAST_ODBC "Build the odbc and oracle targets, if unixODBC's headers are installed" ON)
 if(HOLDFAST_ODBC)

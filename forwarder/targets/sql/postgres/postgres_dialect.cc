@@ -5,7 +5,7 @@
 
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/slowest_link.h"
-#include "forwarder/targets/sql/postgres_connection.h"
+#include "forwarder/targets/sql/postgres/postgres_connection.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_privileges.h"

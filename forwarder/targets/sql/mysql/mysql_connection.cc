@@ -1,4 +1,4 @@
-#include "forwarder/targets/sql/mysql_connection.h"
+#include "forwarder/targets/sql/mysql/mysql_connection.h"
 
 #include <fmt/format.h>
 #include <mysql.h>

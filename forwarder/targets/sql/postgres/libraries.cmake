@@ -1,0 +1,2 @@
+pkg_check_modules(postgres REQUIRED IMPORTED_TARGET libpq)
+target_link_libraries(holdfast_forwarder PRIVATE PkgConfig::postgres)
