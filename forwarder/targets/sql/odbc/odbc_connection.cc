@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <limits>
 #include <mutex>
 
 #include "crypto/plain_digest.h"
@@ -22,14 +21,8 @@ namespace {
 
 constexpr auto kAbortPoll = std::chrono::milliseconds(20);
 constexpr auto kLogoffLimit = std::chrono::milliseconds(500);
-// Oracle's default profile locks an account after ten failed logins.
-constexpr auto kOracleLoginPause = std::chrono::minutes(15);
-// Oracle binds a larger value as a LOB or in pieces. Such a row is sent alone.
-constexpr std::size_t kMaxOracleArrayValue = 32767;
-// ODBC does not reveal a pooler, behind which each transaction may run in another session.
-constexpr const char* kPostgresDurableCommit =
-    "; SELECT set_config('synchronous_commit', 'on', true)"
-    " WHERE current_setting('synchronous_commit') IN ('off', 'local')";
+// After a failed login, if more of them would lock the account.
+constexpr auto kLoginPause = std::chrono::minutes(15);
 
 Moment steady_now() {
   return std::chrono::steady_clock::now();
@@ -47,7 +40,7 @@ void block_sigpipe() {
 struct OdbcOpener {
   OdbcOptions options;
   std::atomic<int> sessions = 0;
-  std::mutex mutex = {};  // for the rest: the last login that Oracle refused
+  std::mutex mutex = {};  // for the rest: the last login that was refused
   std::array<std::uint8_t, 32> refused_password = {};
   Moment refused_until = {};
   Error refusal = {};
@@ -71,6 +64,7 @@ class OdbcConnection final : public SqlConnection {
  public:
   OdbcConnection(std::shared_ptr<OdbcSession> session, std::shared_ptr<SocketSet> sockets, const SqlServer& server)
       : database_(session->opener->options.database),
+        profile_(odbc_profile(database_)),
         statement_limit_(server.statement_limit),
         session_(std::move(session)),
         sockets_(std::move(sockets)) {
@@ -96,10 +90,9 @@ class OdbcConnection final : public SqlConnection {
     const bool begins = statement.starts_with("BEGIN") || statement == "START TRANSACTION";
     const bool commits = statement == "COMMIT", ends = commits || statement == "ROLLBACK";
     if (!begins && !ends) return run_array(statement, values, 1);
-    std::string text = statement;
-    if (begins && database_ == OdbcDatabase::postgres) text += kPostgresDurableCommit;
-    auto answer = call(0, commits, [=, oracle = is_oracle()](OdbcDriver& driver) {
-      if (oracle) return begins ? driver.begin_transaction() : driver.end_transaction(commits);
+    const std::string text = begins ? statement + traits().after_begin : statement;
+    auto answer = call(0, commits, [=, by_driver = !traits().has_begin_statement](OdbcDriver& driver) {
+      if (by_driver) return begins ? driver.begin_transaction() : driver.end_transaction(commits);
       OdbcStatement direct{text, {}};
       return driver.execute(direct, {});
     });
@@ -109,18 +102,16 @@ class OdbcConnection final : public SqlConnection {
 
   Result<SqlAnswer> run_array(const std::string& statement, std::span<const SqlValue> values,
                               std::size_t rows) override {
-    const std::size_t alone_above = is_oracle() ? kMaxOracleArrayValue : std::numeric_limits<std::size_t>::max();
-    OdbcStatement bound = odbc_statement(statement, values, rows, alone_above);
-    // MariaDB's driver reports success for an array that failed with SQLSTATE 01000. Single rows then show the error.
-    bound.needs_row_count = database_ == OdbcDatabase::mysql;
+    OdbcStatement bound = odbc_statement(statement, values, rows, traits().max_array_value);
+    bound.needs_row_count = traits().needs_row_count;
     if (!facts_.keeps_unicode && has_unicode(bound)) {
       SqlRefusal refusal;
       refusal.state = "22021";  // character not in repertoire
       return SqlAnswer(std::move(refusal));
     }
     const std::size_t bytes = wire_bytes(statement, values);
-    // The other servers time their statements themselves. Oracle's driver also counts the transfer.
-    const Nanoseconds timeout = is_oracle() ? statement_limit_ + time_on_slowest_link(bytes) : Nanoseconds(0);
+    const Nanoseconds timeout =
+        traits().server_times_statements ? Nanoseconds(0) : statement_limit_ + time_on_slowest_link(bytes);
     return call(bytes, false, [bound = std::move(bound), timeout](OdbcDriver& driver) mutable {
       return driver.execute(bound, std::chrono::ceil<std::chrono::seconds>(timeout));
     });
@@ -141,7 +132,7 @@ class OdbcConnection final : public SqlConnection {
   }
   std::size_t max_statement() const override { return facts_.max_statement; }
   std::size_t max_values() const override { return facts_.max_values; }
-  bool combines() const override { return database_ == OdbcDatabase::postgres; }
+  bool combines() const override { return traits().combines; }
   bool always_begins() const override { return true; }
   bool binds_arrays() const override { return facts_.binds_arrays; }
   const char* refused_commit_setting() const override { return facts_.refused_commit_setting; }
@@ -149,7 +140,7 @@ class OdbcConnection final : public SqlConnection {
   bool in_transaction() const override { return in_transaction_; }
 
  private:
-  bool is_oracle() const { return database_ == OdbcDatabase::oracle; }
+  const OdbcTraits& traits() const { return profile_.traits(); }
   Nanoseconds silence_limit() const { return statement_limit_ * 3 / 2; }
 
   static bool has_unicode(const OdbcStatement& statement) {
@@ -196,17 +187,16 @@ class OdbcConnection final : public SqlConnection {
     if (odbc_call_failed(database_, *result)) {
       SqlRefusal refusal = odbc_refusal(database_, *result);
       // A server that ends the session may still say why.
-      const bool explained = meaning_of(odbc_dialect(database_), refusal, {}).blame == SqlBlame::session;
-      if (is_link_failure(database_, refusal) || (!explained && !alive())) return give_up("the connection was lost");
+      const bool explained = meaning_of(profile_.dialect(), refusal, {}).blame == SqlBlame::session;
+      if (profile_.is_link_failure(refusal) || (!explained && !alive())) return give_up("the connection was lost");
       return SqlAnswer(std::move(refusal));
     }
-    SqlRows& rows = result->rows;
-    if (database_ == OdbcDatabase::postgres) rows.affected += rows.rows.size();  // as libpq counts RETURNING
-    rows.in_doubt = is_commit_in_doubt(database_, *result, commits);
-    return SqlAnswer(std::move(rows));
+    profile_.complete_result(*result, commits);
+    return SqlAnswer(std::move(result->rows));
   }
 
   const OdbcDatabase database_;
+  const OdbcProfile& profile_;
   const Nanoseconds statement_limit_;
   std::shared_ptr<OdbcSession> session_;
   const std::shared_ptr<SocketSet> sockets_;  // empty for a session over a Unix socket
@@ -233,11 +223,12 @@ Result<void> log_in(OdbcOpener& opener, OdbcDriver& driver, const SqlServer& ser
   wipe_secret(text);
   if (result.ok) return {};
   Error error = odbc_connect_error(opener.options, server, result);
-  if (database != OdbcDatabase::oracle || !has_code(error, "credentials_refused")) return error;
+  if (!odbc_profile(database).traits().failed_logins_lock_account || !has_code(error, "credentials_refused"))
+    return error;
   error.text += "; failed logins can lock the account, so this password is tried only every 15 minutes";
   lock.lock();
   opener.refused_password = digest;
-  opener.refused_until = steady_now() + kOracleLoginPause;
+  opener.refused_until = steady_now() + kLoginPause;
   return opener.refusal = error;
 }
 

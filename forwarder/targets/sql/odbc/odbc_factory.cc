@@ -4,7 +4,7 @@
 
 #include "forwarder/settings/experimental.h"
 #include "forwarder/targets/sql/odbc/odbc_connection.h"
-#include "forwarder/targets/sql/odbc/odbc_database.h"
+#include "forwarder/targets/sql/odbc/odbc_profile.h"
 #include "forwarder/targets/sql/odbc/odbc_source.h"
 #include "forwarder/targets/sql/sql_factory.h"
 #include "forwarder/targets/sql/sql_session.h"
@@ -24,7 +24,7 @@ constexpr Code kOdbcCodes[] = {
 class OdbcTargetFactory final : public SqlTargetFactory {
  public:
   OdbcTargetFactory(ConfigTable& in, const TargetContext& context, OdbcDatabase database)
-      : SqlTargetFactory(in, context, odbc_dialect(database), in.has("host")), odbc_{.database = database} {
+      : SqlTargetFactory(in, context, odbc_profile(database).dialect(), in.has("host")), odbc_{.database = database} {
     in.text("driver", odbc_.driver, odbc_value_rule);
     in.text("dsn", odbc_.dsn, odbc_value_rule);
     if (is_oracle()) in.text("wallet_location", odbc_.wallet_location, path_rule);
