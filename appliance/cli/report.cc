@@ -117,8 +117,7 @@ void add_source_details(const Json& source, const Json& alerts, std::vector<std:
     if (const std::uint64_t count = source[counter].count(); count > 0)
       out.push_back(fmt::format("  {}: {}", what, count_text(count)));
   }
-  for (const char* strategy : {"stream_sequence", "message_id", "payload_field", "payload_hash", "request"}) {
-    const Json& verdicts = source["verdicts"][strategy];
+  for (const auto& [strategy, verdicts] : source["verdicts"].fields()) {
     const std::uint64_t duplicates = verdicts["duplicates_in_batch"].count() +
                                      verdicts["duplicates_in_custody"].count() +
                                      verdicts["duplicates_in_ledger"].count();

@@ -130,6 +130,14 @@ TEST(Report, AGoodNight_FitsOneGlance) {
             "process     running for 1 h 6 min, start 3, version 0.1.0\n");
 }
 
+TEST(Report, EveryIdentityStrategyInTheJson_IsShown) {
+  const auto answer = parse_json(R"({"running": true, "sources": [{"name": "local", "verdicts": {
+      "request": {"duplicates_in_ledger": 2}, "of_a_later_release": {"conflicts": 1}}}]})");
+  const std::string text = report_text("status", answer.value_or(Json()));
+  EXPECT_NE(text.find("by request: duplicates 2\n"), std::string::npos) << text;
+  EXPECT_NE(text.find("by of_a_later_release: conflicts 1\n"), std::string::npos) << text;
+}
+
 TEST(Report, PauseWithoutABacklog_NamesWhatTakesTheSpace) {
   ApplianceStatus status = good_status();
   status.spool.pressure.kind = PressureKind::disk_bytes;
