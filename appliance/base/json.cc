@@ -8,6 +8,7 @@
 #include <concepts>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/json_string.h"
 
 namespace holdfast {
 namespace {
@@ -29,10 +30,6 @@ std::string as_utf8(std::string_view text) {
     text.remove_prefix(std::max<std::size_t>(1, length));
   }
   return out;
-}
-
-std::string in_quotes(std::string_view text) {
-  return boost::json::serialize(boost::json::string(as_utf8(text)));
 }
 
 template <typename T>
@@ -60,18 +57,16 @@ struct FromBoost {
 }  // namespace
 
 void append_json_string(std::string& out, std::string_view text) {
-  // Most text, and base64 in particular, needs no escaping. in_quotes() would copy a large payload three times.
-  const auto plain = [](char c) { return c >= ' ' && c <= '~' && c != '"' && c != '\\'; };
-  if (!std::ranges::all_of(text, plain)) {
-    out += in_quotes(text);
-    return;
-  }
   constexpr std::size_t kSlack = 64;  // for the quotes and what closes the document
   out.reserve(out.size() + text.size() + kSlack);
-  out.append(1, '"').append(text).append(1, '"');
+  out += '"';
+  // Most text is ASCII, base64 in particular. as_utf8() would copy a large payload.
+  const bool ascii = std::ranges::all_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x80; });
+  append_json_escaped(out, ascii ? text : as_utf8(text), JsonEscapes::shortest);
+  out += '"';
 }
 
-// Boost's serializer cannot indent and writes 0.5 as 5E-1, so it is used only for strings.
+// Boost's serializer cannot indent and writes 0.5 as 5E-1.
 struct JsonText {
   const bool pretty;
   std::string out{};

@@ -4,33 +4,16 @@
 #include <algorithm>
 
 #include "crypto/text.h"
+#include "forwarder/encoding/json_string.h"
 
 namespace holdfast {
 namespace {
 
-void append_quoted(std::string& out, std::string_view text) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  out.push_back('"');
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (c == '"' || c == '\\') {
-      out.push_back('\\');
-      out.push_back(c);
-    } else if (byte < 0x20) {
-      out.append("\\u00");
-      out.push_back(kDigits[byte >> 4]);
-      out.push_back(kDigits[byte & 0xf]);
-    } else {
-      out.push_back(c);
-    }
-  }
-  out.push_back('"');
-}
-
 void append_text(std::string& out, std::string_view name, std::string_view text) {
   const bool readable = is_utf8(text);
-  out.append("\"").append(name).append(readable ? "\":" : "_base64\":");
-  append_quoted(out, readable ? text : to_base64(as_bytes(text)));
+  out.append("\"").append(name).append(readable ? "\":\"" : "_base64\":\"");
+  append_json_escaped(out, readable ? text : to_base64(as_bytes(text)), JsonEscapes::numeric_controls);
+  out.push_back('"');
 }
 
 void append_rest(std::string& out, const Envelope& envelope, std::string_view site) {

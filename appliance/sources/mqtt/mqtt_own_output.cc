@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "appliance/intake/subject_route.h"
+#include "forwarder/encoding/json_string.h"
 
 namespace holdfast {
 namespace {
@@ -32,10 +33,7 @@ std::uint32_t own_payload_hash(ByteView payload) {
 // Whether it starts as `body = "envelope"` does for this key (forwarder/encoding/file_content.h).
 bool is_envelope_of(std::string_view key, ByteView payload) {
   std::string start = R"({"key":")";
-  for (const char c : key) {
-    if (c == '"' || c == '\\') start += '\\';
-    start += c;
-  }
+  append_json_escaped(start, key, JsonEscapes::numeric_controls);
   return as_text(payload).starts_with(start + R"(","subject)");
 }
 

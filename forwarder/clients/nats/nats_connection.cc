@@ -21,6 +21,7 @@
 #include "forwarder/clients/nats/nats_life.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/clients/nats/nkey_file.h"
+#include "forwarder/encoding/json_string.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/call_watch.h"
 #include "forwarder/net/guarded_connect.h"
@@ -239,10 +240,7 @@ natsStatus sign_nonce(char** /*error*/, unsigned char** signature, int* length, 
 // The library puts a login into JSON unchanged.
 std::string escaped_login(std::string_view text) {
   std::string escaped;
-  for (const char c : text) {
-    const bool special = c == '"' || c == '\\' || static_cast<unsigned char>(c) < ' ';
-    escaped += special ? fmt::format("\\u{:04x}", static_cast<int>(c)) : std::string(1, c);
-  }
+  append_json_escaped(escaped, text, JsonEscapes::numeric);
   return escaped;
 }
 

@@ -7,6 +7,7 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/certification_mark.h"
+#include "forwarder/encoding/json_string.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_fit.h"
 #include "spool/record/payload_field.h"
@@ -33,15 +34,7 @@ Value text_value(std::string_view text) {
 std::string field_as_json(FieldValue field) {
   if (field.type != FieldType::string || field.text.starts_with('{') || field.text.starts_with('['))
     return std::move(field.text);
-  std::string json = "\"";
-  for (const char c : field.text) {
-    if (c == '"' || c == '\\' || static_cast<unsigned char>(c) < 0x20) {
-      json += fmt::format("\\u{:04x}", static_cast<int>(c));
-    } else {
-      json += c;
-    }
-  }
-  return json + '"';
+  return json_quoted(field.text, JsonEscapes::numeric);
 }
 
 std::string field_text(const SqlDialect& dialect, FieldValue field) {

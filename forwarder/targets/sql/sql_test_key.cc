@@ -7,6 +7,7 @@
 
 #include "crypto/digest.h"
 #include "forwarder/certification_mark.h"
+#include "forwarder/encoding/json_string.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -49,12 +50,8 @@ std::string test_key_json(const FieldValue& value) {
 std::string test_key_member(const FieldPath& path, const FieldValue& value) {
   std::string member;
   for (const std::string& key : path.keys) {
-    member += member.empty() ? "\"" : "{\"";
-    for (const char c : key) {
-      const bool plain = c != '"' && c != '\\' && static_cast<unsigned char>(c) >= 0x20;
-      member += plain ? std::string(1, c) : fmt::format("\\u{:04x}", static_cast<int>(c));
-    }
-    member += "\":";
+    if (!member.empty()) member += '{';
+    member += json_quoted(key, JsonEscapes::numeric) + ':';
   }
   return member + test_key_json(value) + std::string(path.keys.size() - 1, '}');
 }

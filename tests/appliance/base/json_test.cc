@@ -19,6 +19,11 @@ TEST(Json, WhatIsSet_IsWrittenInItsOrder) {
       "{\n  \"b\": 18446744073709551615,\n  \"a\": [\n    \"x\\n\\\"y\",\n    true,\n    null\n  ],\n  \"c\": {}\n}");
 }
 
+TEST(Json, Strings_KeepTheirReleasedEscapes) {
+  EXPECT_EQ(json_text("\b\t\n\v\f\r\x1f\"\\/\x7f"), "\"\\b\\t\\n\\u000b\\f\\r\\u001f\\\"\\\\/\x7f\"");
+  EXPECT_EQ(json_text("\xc3\xa4\n\xff"), "\"\xc3\xa4\\n\xef\xbf\xbd\"");
+}
+
 TEST(Json, WhatIsWritten_IsReadBack) {
   const std::string text = R"({"a":[1,-2,"x",{"b":null}],"t":true,"u":18446744073709551615})";
   const auto json = parse_json(text);

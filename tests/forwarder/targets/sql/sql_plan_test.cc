@@ -125,6 +125,20 @@ TEST(SqlRow, TheDigest_IsOfSubjectAndPayloadAlone) {
   EXPECT_NE(digest_of(), first);
 }
 
+TEST(SqlRow, StringInAJsonColumn_KeepsItsReleasedEscapes) {
+  const std::string_view payload = R"({"note":"a\"b\\\n"})";
+  DueRecord record;
+  record.envelope.payload.assign(payload.begin(), payload.end());
+  SqlTable table = refunds();
+  table.columns.resize(1);
+  table.columns[0].source = ColumnSource::field;
+  table.columns[0].field = *parse_field_path("note");
+  const SqlType type = parse_sql_type("json");
+  const auto row = sql_row(postgres_dialect(), table, "s", {&record, "msg:1"}, 0, {&type, 1});
+  ASSERT_TRUE(std::holds_alternative<SqlRow>(row));
+  EXPECT_EQ(as_text(std::get<SqlRow>(row).values.at(0).view()), "\"a\\u0022b\\u005c\\u000a\"");
+}
+
 TEST(SqlRow, OfAPayloadThatWasLeftOut_IsNull_OrRefusedWhereItIsRequired) {
   DueRecord record;
   record.envelope.subject = "a";
