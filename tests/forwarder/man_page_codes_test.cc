@@ -1,10 +1,13 @@
 // Generates the list of target codes in holdfast(1) from the registries, and checks that the page has that list.
 // Run it with HOLDFAST_UPDATE_MAN_PAGE=1 to write the list into the page.
+// Also checks that the page explains the alerts and the quarantine reasons.
 #include <gtest/gtest.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
+#include <regex>
 #include <vector>
 
 #include "forwarder/general_codes.h"
@@ -68,6 +71,47 @@ TEST(ManPage, TargetCodes_AreThoseOfTheRegistries) {
   const std::string expected = page.substr(0, begin + kBegin.size()) + generated_list() + page.substr(end);
   if (std::getenv("HOLDFAST_UPDATE_MAN_PAGE") != nullptr) std::ofstream(path) << expected;
   EXPECT_TRUE(file_text(path) == expected) << "the codes have changed; run this test with HOLDFAST_UPDATE_MAN_PAGE=1";
+}
+
+bool has_entry(const std::string& page, const std::string& code) {
+  return std::regex_search(page, std::regex(R"(\.TP\n(.*(\\fB| ))?)" + code + R"(\b)"));
+}
+
+// From one heading of holdfast(1) to another.
+std::string page_part(std::string_view heading, std::string_view next) {
+  const std::string page = file_text(source_dir() + "/packaging/man/holdfast.1");
+  const std::size_t begin = page.find(heading);
+  return page.substr(begin, page.find(next) - begin);
+}
+
+TEST(ManPage, EveryQuarantineReason_HasAnEntry) {
+  const std::string reasons = page_part(".SH QUARANTINE REASONS", ".SH EXIT STATUS");
+  for (int number = 1; number < static_cast<int>(Reason::discarded); ++number) {
+    const std::string name(reason_text(static_cast<Reason>(number)));
+    EXPECT_TRUE(reason_from_text(name) != static_cast<Reason>(number) || has_entry(reasons, name)) << name;
+  }
+}
+
+// Alerts have no registry, so this looks for the usual ways in which the code names one.
+TEST(ManPage, AlertCodesInTheSource_HaveAnEntry) {
+  const std::string alerts = page_part(".SH ALERT CODES", ".SH TARGET CODES");
+  const std::regex raised(
+      R"re((?:(?:blocking\(|(?:alerts|issues)\.push_back\(|Alert)\{|[aA]lert(?:\.code)? = )"(\w+)")re");
+  const std::regex phrase(R"re(^ +\{"(\w+)", )re");
+  std::size_t checked = 0;
+  for (const auto& entry : std::filesystem::recursive_directory_iterator(source_dir() + "/appliance")) {
+    if (!entry.is_regular_file()) continue;
+    std::ifstream file(entry.path());
+    bool in_phrases = false;
+    for (std::string line; std::getline(file, line);) {
+      in_phrases = line.find("kDeviceAlertPhrases =") != std::string::npos || (in_phrases && !line.empty());
+      std::smatch code;
+      if (line.find('"') == std::string::npos || !std::regex_search(line, code, in_phrases ? phrase : raised)) continue;
+      ++checked;
+      EXPECT_TRUE(has_entry(alerts, code[1])) << entry.path() << ": " << code[1];
+    }
+  }
+  EXPECT_GE(checked, 50U);
 }
 
 }  // namespace
