@@ -75,6 +75,17 @@ TEST(Manual, EveryLink_LeadsToAFileAndHeading) {
   EXPECT_GE(checked, 50u);
 }
 
+TEST(Manual, Pages_NameReleasesInsteadOfCommits) {
+  const std::regex commit_id(R"([Cc]ommit `?[0-9a-f]{7}|\b(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7}\b)");
+  for (const fs::path& path : pages()) {
+    const std::string name = path.lexically_relative(source_dir());
+    if (name != "README.md" && !name.starts_with("docs/")) continue;
+    std::ifstream file(path);
+    for (std::string line; std::getline(file, line);)
+      EXPECT_FALSE(std::regex_search(line, commit_id)) << name << ": " << line;
+  }
+}
+
 TEST(Manual, EveryCompleteConfiguration_PassesCheck) {
   const TemporaryDirectory directory;
   const std::string file = directory / "holdfast.toml";
