@@ -1,7 +1,6 @@
 #include "appliance/gateway/gateway_service.h"
 
 #include <fmt/format.h>
-#include <malloc.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/stat.h>
@@ -12,6 +11,7 @@
 #include <mutex>
 #include <utility>
 
+#include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/quoting.h"
 #include "appliance/base/systemd.h"
@@ -49,10 +49,7 @@ void prepare_gateway_process() {
   ::umask(077);
   const sched_param none{};
   (void)::sched_setscheduler(0, SCHED_BATCH, &none);
-  ::mallopt(M_MXFAST, 0);
-  // glibc would otherwise raise this after one large bundle, and keep such buffers in every thread's arena.
-  ::mallopt(M_MMAP_THRESHOLD, 2 << 20);
-  ::mallopt(M_TRIM_THRESHOLD, 4 << 20);
+  configure_allocator();
 }
 
 void log_config_errors(Log& log, const std::string& file, const LoadedGatewayConfig& loaded) {
@@ -131,6 +128,7 @@ class GatewayProcess {
     log_devices();
     gateway_.reconfigure(config, candidate.unchanged_targets);
     configs_.adopt(candidate);
+    release_free_memory();
     const std::string keys = fmt::format("{}", fmt::join(candidate.needs_restart, ", "));
     {
       const std::lock_guard lock(values_mutex_);

@@ -1,12 +1,12 @@
 #include "appliance/gateway/http_request_server.h"
 
-#include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
 
 #include <algorithm>
 #include <utility>
 
+#include "appliance/base/allocator.h"
 #include "appliance/base/progress.h"
 #include "appliance/gateway/memory_budget.h"
 #include "crypto/text.h"
@@ -92,7 +92,7 @@ void HttpRequestServer::return_freed_memory() {
   peak_bytes_ = std::max(peak_bytes_, used);
   if (peak_bytes_ - used < kWorthReturning) return;
   peak_bytes_ = used;
-  (void)::malloc_trim(0);
+  release_free_memory();
 }
 
 std::unique_ptr<HttpServer> HttpRequestServer::listen() {

@@ -1,7 +1,6 @@
 #include "appliance/service/supervisor.h"
 
 #include <fmt/format.h>
-#include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -14,6 +13,7 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/control_server.h"
@@ -298,6 +298,7 @@ Result<void> Supervisor::replace_service(const std::shared_ptr<const ServiceConf
     if (!restored && !stopping_)
       exit_for_restart(log_, "cannot reopen the spool after the reload", {{"error", restored.error()}});
   }
+  release_free_memory();  // of the previous service, and of recovery
   reload_progress_.end();
   resume_commands();
   if (!stopping_) notify_ready();
@@ -348,9 +349,8 @@ int run_service(ServiceConfig config, const SecretKey& key, Custody custody, Log
     files.rlim_cur = files.rlim_max;
     (void)::setrlimit(RLIMIT_NOFILE, &files);
   }
-  // glibc sweeps its fast bins at every allocation of 1 KiB and more, and those are what a payload is (mallopt(3)).
-  ::mallopt(M_MXFAST, 0);
-  ::malloc_trim(0);  // recovery has read the journal's segments into memory, which glibc would keep
+  configure_allocator();
+  release_free_memory();  // of recovery
   return Supervisor(std::move(config), key, log).run(std::move(custody));
 }
 
