@@ -5,50 +5,17 @@
 #include <map>
 #include <mutex>
 
-#include "crypto/text.h"
 #include "spool/journal/segment_file.h"
 #include "spool/journal/segment_image.h"
+#include "spool/journal/segment_search.h"
 
 namespace holdfast {
 namespace {
 
 constexpr std::uint64_t kMuchRoom = 8;  // rings
-constexpr std::size_t kReadChunk = 1u << 20;
 
-struct FoundBatch {
-  std::size_t offset = 0;
-  BatchHeader header;
-};
-
-// Every header of that base, or of the highest, at a block boundary (R38), in order. Batches of lower bases are what an
-// earlier use left (R39).
-std::vector<FoundBatch> live_batches(ByteView image, const Namer& namer, std::uint64_t base = 0) {
-  std::vector<FoundBatch> found;
-  for (std::size_t at = 0; at + kBlock <= image.size(); at += kBlock) {
-    const auto header = read_batch_header(image.subspan(at), namer);
-    if (!header || header->extent() > image.size() - at) continue;
-    found.push_back({at, *header});
-  }
-  if (base == 0)
-    for (const FoundBatch& batch : found) base = std::max(base, batch.header.base);
-  // One that begins inside another is a block that the medium has put in the wrong place (R92).
-  std::size_t end = 0;
-  std::erase_if(found, [&](const FoundBatch& batch) {
-    if (batch.header.base != base || batch.offset < end) return true;
-    end = batch.offset + batch.header.extent();
-    return false;
-  });
-  return found;
-}
-
-// The first place at or after `from` where a frame of ours begins; the end when there is none.
-std::size_t next_frame(ByteView frames, std::size_t from, const Namer& namer) {
-  static constexpr std::string_view kMagic = "HFR1";
-  const std::string_view text = as_text(frames);
-  for (std::size_t at = text.find(kMagic, from); at != text.npos; at = text.find(kMagic, at + 1)) {
-    if (read_header(frames.subspan(at), namer)) return at;
-  }
-  return frames.size();
+FrameSpot spot_of_frame(std::uint32_t segment, const FoundFrame& frame) {
+  return {segment, static_cast<std::uint32_t>(frame.offset), static_cast<std::uint32_t>(frame.bytes.size())};
 }
 
 }  // namespace
@@ -75,11 +42,6 @@ struct Journal::Parts {
     std::uint64_t puts = 0;     // records that were in it
     bool acknowledged = false;  // all of them
   };
-  struct FoundFrames {
-    std::vector<std::pair<FrameHeader, FrameSpot>> whole;
-    std::uint64_t puts = 0;
-    Bytes damaged;  // what lies between them
-  };
 
   FileSystem& fs;
   const Namer& namer;
@@ -101,13 +63,15 @@ struct Journal::Parts {
 
   Result<void> find_segments();
   Result<Use> use_of(Open& segment, bool& from_medium);
-  std::uint64_t first_put(const Open& segment, ByteView part) const;
-  Result<SegmentImage> read_image(Open& segment, std::uint64_t limit, bool& from_medium);
-  Result<void> visit(const Open& segment, const SegmentImage& image, const Use* next, const JournalVisitor& visitor);
+  Result<std::uint64_t> first_put(SegmentReader& reader, std::size_t from, std::size_t end) const;
+  Result<SegmentReader> open_reader(const Open& segment, std::uint64_t limit, bool& from_medium);
+  Result<void> visit(const Open& segment, SegmentReader& reader, const Use* next, const JournalVisitor& visitor);
   // Returns how many records of it are whole.
-  Result<std::uint64_t> visit_part(const Open& segment, const Part& part, ByteView image,
+  Result<std::uint64_t> visit_part(const Open& segment, const Part& part, SegmentReader& reader,
                                    const JournalVisitor& visitor);
-  FoundFrames find_frames(const Open& segment, std::size_t start, ByteView part) const;
+  // `puts` is the running count at `from`, and `puts_at_end` that at the end of the segment, if it is known.
+  Result<void> visit_tail(const Open& segment, SegmentReader& reader, std::size_t from, std::uint64_t puts,
+                          std::optional<std::uint64_t> puts_at_end, const JournalVisitor& visitor);
   Result<void> drop_misfit_segments();
 };
 
@@ -146,52 +110,53 @@ Result<void> Journal::Parts::find_segments() {
   return {};
 }
 
-Result<SegmentImage> Journal::Parts::read_image(Open& segment, std::uint64_t limit, bool& from_medium) {
-  const auto size = static_cast<std::size_t>(std::min(segment.size, limit) / kBlock * kBlock);
-  SegmentImage image(std::max(size, kBlock));
-  image.bytes = image.bytes.first(size);
-  auto direct = fs.open(segment_path(segment.number), OpenMode::read_direct);
-  if (!direct && direct.error().kind != ErrorKind::unavailable) return direct.error();
-  if (!direct) from_medium = false;
-  File& file = direct ? **direct : *segment.file;
-  for (std::size_t at = 0; at < size;) {
-    const auto piece = image.bytes.subspan(at, std::min(kReadChunk, size - at));
-    auto got = read_around_bad_blocks(file, at, piece, image.unreadable);
-    if (!got) return got.error();
-    segment.unread = segment.unread || is_much(image.unreadable, segment.size);
-    if (segment.unread && !options.give_up_unread)
-      return Error{ErrorKind::corrupt,
-                   segment_path(segment.number) + ": much of the file is unreadable; check the disk"};
-    if (*got == 0) return Error{ErrorKind::io, segment_path(segment.number) + " was truncated while being read"};
-    at += *got;
+Result<SegmentReader> Journal::Parts::open_reader(const Open& segment, std::uint64_t limit, bool& from_medium) {
+  const std::string path = segment_path(segment.number);
+  auto file = fs.open(path, OpenMode::read_direct);
+  if (!file && file.error().kind == ErrorKind::unavailable) {
+    from_medium = false;
+    file = fs.open(path, OpenMode::read);
   }
-  return image;
+  if (!file) return file.error();
+  return SegmentReader(std::move(*file), {path, segment.size, limit, options.give_up_unread});
 }
 
 // The first block tells, unless it has rotted.
 Result<Journal::Parts::Use> Journal::Parts::use_of(Open& segment, bool& from_medium) {
-  auto first = read_image(segment, kBlock, from_medium);
+  auto reader = open_reader(segment, kBlock, from_medium);
+  if (!reader) return reader.error();
+  const auto first = reader->view(0, reader->size());
   if (!first) return first.error();
-  if (const auto header = read_batch_header(first->bytes, namer))
+  if (const auto header = read_batch_header(*first, namer))
     return Use{header->base, segment.number, header->puts_before};
-  auto image = read_image(segment, segment.size, from_medium);
-  if (!image) return image.error();
-  const auto batches = live_batches(image->bytes, namer);
+  reader = open_reader(segment, segment.size, from_medium);
+  if (!reader) return reader.error();
+  const auto written = find_written_block(*reader);  // so that a segment that was never used is read only once
+  if (!written) return written.error();
+  const auto batch = find_batch_of_highest_base(*reader, namer, *written);
+  if (!batch) return batch.error();
   // Whole records in front of every header that is left may be younger than what is behind it: then none of their own
   // headers is (R80).
-  const ByteView bytes = image->bytes;
-  const std::size_t headless = batches.empty() ? bytes.size() : batches.front().offset;
-  const std::uint64_t first_found = first_put(segment, bytes.first(headless));
-  if (first_found > first_put(segment, bytes.subspan(headless))) return Use{first_found - 1, segment.number, {}};
-  if (batches.empty()) return Use{};
-  return Use{batches.front().header.base, segment.number, batches.front().header.puts_before};
+  const std::size_t headless = *batch ? (*batch)->offset : reader->size();
+  const auto in_front = first_put(*reader, *written, headless);
+  if (!in_front) return in_front.error();
+  const auto behind = first_put(*reader, headless, reader->size());
+  if (!behind) return behind.error();
+  segment.unread = reader->is_much_unreadable();
+  if (*in_front > *behind) return Use{*in_front - 1, segment.number, {}};
+  if (!*batch) return Use{};
+  return Use{(*batch)->header.base, segment.number, (*batch)->header.puts_before};
 }
 
 // Its sequence; 0: no record there is whole.
-std::uint64_t Journal::Parts::first_put(const Open& segment, ByteView part) const {
-  for (const auto& [header, spot] : find_frames(segment, 0, part).whole)
-    if (header.kind == FrameKind::put) return header.sequence;
-  return 0;
+Result<std::uint64_t> Journal::Parts::first_put(SegmentReader& reader, std::size_t from, std::size_t end) const {
+  for (;;) {
+    const auto frame = find_frame(reader, namer, 0, from, end);
+    if (!frame) return frame.error();
+    if (!*frame) return std::uint64_t{0};
+    if ((*frame)->header.kind == FrameKind::put) return (*frame)->header.sequence;
+    from = (*frame)->end();
+  }
 }
 
 // Synced first, then read from the medium: what only the page cache has is not believed (R37).
@@ -211,9 +176,10 @@ Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const Journ
   for (std::size_t i = 0; i < uses.size(); ++i) {
     auto& segment = parts_->segments.at(uses[i].segment);
     segment.base = uses[i].base;
-    auto image = parts_->read_image(segment, segment.size, from_medium);
-    if (!image) return image.error();
-    HOLDFAST_TRY(parts_->visit(segment, *image, i + 1 < uses.size() ? &uses[i + 1] : nullptr, visitor));
+    auto reader = parts_->open_reader(segment, segment.size, from_medium);
+    if (!reader) return reader.error();
+    HOLDFAST_TRY(parts_->visit(segment, *reader, i + 1 < uses.size() ? &uses[i + 1] : nullptr, visitor));
+    segment.unread = segment.unread || reader->is_much_unreadable();
     parts_->order.push_back(segment.number);
   }
   HOLDFAST_TRY(parts_->drop_misfit_segments());
@@ -223,83 +189,99 @@ Result<JournalRecovery> Journal::recover(std::uint64_t retired_base, const Journ
 
 // A batch tells how many records lay before it: those that are missing were acknowledged, in whichever segment they
 // were (R40, R67). A hole does not end the search.
-Result<void> Journal::Parts::visit(const Open& segment, const SegmentImage& image, const Use* next,
+Result<void> Journal::Parts::visit(const Open& segment, SegmentReader& reader, const Use* next,
                                    const JournalVisitor& visitor) {
-  const ByteView bytes = image.bytes;
-  const auto batches = live_batches(bytes, namer, segment.base);
+  auto batch = find_batch(reader, namer, segment.base, 0);
+  if (!batch) return batch.error();
+  const bool has_batches = batch->has_value();
   HOLDFAST_TRY(visitor.segment_begins(segment.base));
   std::size_t expected = 0;
   std::uint64_t puts = puts_so_far;
   // Nothing is known of what lay before the oldest.
-  if (order.empty() && batches.empty()) retired_known = false;
-  if (!batches.empty() && (order.empty() || !retired_known)) puts = batches.front().header.puts_before;
+  if (order.empty() && !has_batches) retired_known = false;
+  if (has_batches && (order.empty() || !retired_known)) puts = (*batch)->header.puts_before;
   const bool end_known = next != nullptr && next->puts_before && retired_known;
   const auto missing_before = [&](std::uint64_t total) { return total > puts ? total - puts : 0; };
-  for (std::size_t i = 0; i < batches.size(); ++i) {
-    const auto& [at, header] = batches[i];
+  while (*batch) {
+    const auto [at, header] = **batch;
     // Of a segment before this one, of which nothing else is left.
-    if (i == 0 && untold > 0 && missing_before(header.puts_before) > 0) --untold;
+    if (expected == 0 && untold > 0 && missing_before(header.puts_before) > 0) --untold;
     HOLDFAST_TRY(
-        visit_part(segment, {expected, at - expected, missing_before(header.puts_before), true}, bytes, visitor));
+        visit_part(segment, {expected, at - expected, missing_before(header.puts_before), true}, reader, visitor));
     puts = header.puts_before;
+    // With the next header in the same view, the search for it does not move the window past this batch.
+    HOLDFAST_TRY(reader.view(at, std::min(header.extent() + kBlock, reader.size() - at)));
+    // One that begins inside another is a block that the medium has put in the wrong place (R92).
+    expected = (*batch)->end();
+    batch = find_batch(reader, namer, segment.base, expected);
+    if (!batch) return batch.error();
     // In the last batch it cannot be told whether the power went before the sync or the medium rotted after it; but
     // whoever began the next segment knew how many records were there.
-    const bool last = i + 1 == batches.size();
+    const bool last = !*batch;
     Part part{at + kBatchHeaderSize, header.bytes, header.puts, !last || end_known};
     if (last && end_known) part.puts = std::min(part.puts, missing_before(*next->puts_before));
-    const auto whole = visit_part(segment, part, bytes, visitor);
+    const auto whole = visit_part(segment, part, reader, visitor);
     if (!whole) return whole.error();
     puts += part.acknowledged ? part.puts : *whole;
-    expected = at + header.extent();
   }
   puts_so_far = std::max(puts_so_far, puts);
-  if (!batches.empty() && !image.unreadable.contains(expected)) return {};
-  // The header of one more batch may have been here, and records behind it, which live.
-  const FoundFrames behind = find_frames(segment, expected, bytes.subspan(expected));
-  puts += behind.puts;
-  if (!end_known && segment.unread) ++untold;
-  const std::uint64_t missing = end_known ? missing_before(*next->puts_before) : kBlock / kFrameHeaderSize;
-  puts_so_far = std::max(puts_so_far, end_known ? puts + missing : puts);
-  if (missing > 0) HOLDFAST_TRY(visitor.damage({Bytes(kBlock), end_known, missing}));
-  for (const auto& [header, spot] : behind.whole)
-    HOLDFAST_TRY(visitor.frame(header, bytes.subspan(spot.offset, spot.size), spot));
+  if (has_batches && !reader.is_unreadable(expected)) return {};
+  return visit_tail(segment, reader, expected, puts, end_known ? next->puts_before : std::nullopt, visitor);
+}
+
+// The header of one more batch may have been here, and records behind it, which live.
+Result<void> Journal::Parts::visit_tail(const Open& segment, SegmentReader& reader, std::size_t from,
+                                        std::uint64_t puts, std::optional<std::uint64_t> puts_at_end,
+                                        const JournalVisitor& visitor) {
+  // The frames are copied, because a second read might not find those that were counted.
+  struct Copy {
+    FrameHeader header;
+    Bytes bytes;
+    FrameSpot spot;
+  };
+  std::vector<Copy> whole;
+  for (;;) {
+    const auto found = find_frame(reader, namer, segment.base, from, reader.size());
+    if (!found) return found.error();
+    if (!*found) break;
+    const FoundFrame& frame = **found;
+    whole.push_back({frame.header, {frame.bytes.begin(), frame.bytes.end()}, spot_of_frame(segment.number, frame)});
+    puts += frame.header.kind == FrameKind::put ? 1u : 0u;
+    from = frame.end();
+  }
+  if (!puts_at_end && (segment.unread || reader.is_much_unreadable())) ++untold;
+  const std::uint64_t total = std::max(puts, puts_at_end.value_or(0));
+  const std::uint64_t missing = puts_at_end ? total - puts : kBlock / kFrameHeaderSize;
+  puts_so_far = std::max(puts_so_far, total);
+  if (missing > 0) HOLDFAST_TRY(visitor.damage({Bytes(kBlock), puts_at_end.has_value(), missing}));
+  for (const Copy& frame : whole) HOLDFAST_TRY(visitor.frame(frame.header, frame.bytes, frame.spot));
   return {};
 }
 
 // The damage first: who hears of it knows what came before.
-Result<std::uint64_t> Journal::Parts::visit_part(const Open& segment, const Part& part, ByteView image,
+Result<std::uint64_t> Journal::Parts::visit_part(const Open& segment, const Part& part, SegmentReader& reader,
                                                  const JournalVisitor& visitor) {
-  FoundFrames found = find_frames(segment, part.offset, image.subspan(part.offset, part.size));
-  const std::uint64_t missing = part.puts > found.puts ? part.puts - found.puts : 0;
-  if (missing > 0 || !found.damaged.empty())
-    HOLDFAST_TRY(visitor.damage({std::move(found.damaged), part.acknowledged, missing}));
-  for (const auto& [header, spot] : found.whole)
-    HOLDFAST_TRY(visitor.frame(header, image.subspan(spot.offset, spot.size), spot));
-  return found.puts;
-}
-
-// Frame by frame: those that are whole live, whatever lies between them (R41).
-Journal::Parts::FoundFrames Journal::Parts::find_frames(const Open& segment, std::size_t start, ByteView part) const {
-  FoundFrames found;
-  for (std::size_t at = 0; at < part.size();) {
-    const auto header = read_header(part.subspan(at), namer);
-    const std::size_t size = header ? kFrameHeaderSize + header->body_size : 0;
-    // Behind the tear of a batch may lie whole frames of an earlier use of the segment: no put below its base is of
-    // this one (R51).
-    const bool stale = header && header->kind == FrameKind::put && header->sequence < segment.base;
-    if (header && !stale && size <= part.size() - at && read_body(*header, part.subspan(at, size), namer)) {
-      found.whole.emplace_back(
-          *header, FrameSpot{segment.number, static_cast<std::uint32_t>(start + at), static_cast<std::uint32_t>(size)});
-      found.puts += header->kind == FrameKind::put ? 1u : 0u;
-      at += size;
-      continue;
-    }
-    const std::size_t next = next_frame(part, at + 1, namer);
-    found.damaged.insert(found.damaged.end(), part.begin() + static_cast<std::ptrdiff_t>(at),
-                         part.begin() + static_cast<std::ptrdiff_t>(next));
-    at = next;
+  // One view of the whole part keeps the views of its frames valid.
+  const auto bytes = reader.view(part.offset, part.size);
+  if (!bytes) return bytes.error();
+  std::deque<FoundFrame> whole;
+  std::uint64_t puts = 0;
+  Bytes damaged;  // what lies between them
+  for (std::size_t at = part.offset, end = at + part.size; at < end;) {
+    const auto frame = find_frame(reader, namer, segment.base, at, end);
+    if (!frame) return frame.error();
+    const ByteView gap = bytes->subspan(at - part.offset, (*frame ? (*frame)->offset : end) - at);
+    damaged.insert(damaged.end(), gap.begin(), gap.end());
+    if (!*frame) break;
+    whole.push_back(**frame);
+    puts += whole.back().header.kind == FrameKind::put ? 1u : 0u;
+    at = whole.back().end();
   }
-  return found;
+  const std::uint64_t missing = part.puts > puts ? part.puts - puts : 0;
+  if (missing > 0 || !damaged.empty()) HOLDFAST_TRY(visitor.damage({std::move(damaged), part.acknowledged, missing}));
+  for (const FoundFrame& frame : whole)
+    HOLDFAST_TRY(visitor.frame(frame.header, frame.bytes, spot_of_frame(segment.number, frame)));
+  return puts;
 }
 
 // A journal_bytes that was changed takes effect as segments become free.

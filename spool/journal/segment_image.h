@@ -24,7 +24,6 @@ struct SegmentImage {
 
   std::unique_ptr<std::uint8_t, Free> memory;
   std::span<std::uint8_t> bytes;
-  UnreadableBlocks unreadable;
 };
 
 // As File::read_at. Where many are unreadable already, their neighbours go with them: each try may take seconds.
