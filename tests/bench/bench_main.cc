@@ -7,6 +7,7 @@
 #include <string>
 
 #include "tests/bench/figures.h"
+#include "tests/bench/restart_memory_bench.h"
 #include "tests/support/remove_tree.h"
 
 int main(int argc, char** argv) {
@@ -47,6 +48,7 @@ int main(int argc, char** argv) {
                               {"stick_parts", measure_stick_parts, false, false},
                               {"drop_waiting", measure_drop_waiting, false, false},
                               {"web", measure_web, false},
+                              {"restart_rss", measure_restart_memory, false},
                               {"wire_bytes", measure_wire_bytes, false},
                               {"https_wire_bytes", measure_https_wire_bytes, false},
                               {"https_fleet", measure_https_fleet, false, false},

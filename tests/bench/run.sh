@@ -20,6 +20,8 @@
 #
 # intake_mqtt compares the MQTT listener with Mosquitto. It also reports intake_mqtt_serial and intake_mqtt_rss.
 #
+# restart_rss (peak memory after a restart) also reports restart_rss_drain, restart_rss_unused and restart_rss_killed.
+#
 # fleet_10k (10,000 simulated devices through two gateways) runs only when named.
 #
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
@@ -52,6 +54,7 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
+    restart_rss) names+=("$1") ;;
     intake_mqtt) names+=("$1") ;;
     drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;

@@ -1,0 +1,109 @@
+#include "tests/bench/restart_memory_bench.h"
+
+#include <fmt/format.h>
+
+#include <map>
+
+#include "forwarder/clients/http/http_client.h"
+#include "spool/base/check.h"
+#include "tests/bench/record_memory.h"
+#include "tests/support/appliance.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/paths.h"
+#include "tests/support/patience.h"
+#include "tests/support/remove_tree.h"
+#include "tests/support/servers/http_stub.h"
+
+namespace holdfast {
+namespace {
+
+constexpr double kRestartLimitMiB = 30;
+constexpr std::uint64_t kReadingsPerPost = 1000;
+
+std::string restart_tables(int port, const std::string& url) {
+  return fmt::format(R"([[source]]
+name = "sensors"
+type = "http"
+listen = "127.0.0.1:{}"
+split = "lines"
+
+[[target]]
+name = "hub"
+type = "http"
+url = "{}"
+body = "envelope"
+batch = 200
+in_flight = 4
+)",
+                     port, url);
+}
+
+void post_small_readings(int port, std::uint64_t count) {
+  HttpClientOptions options;
+  options.https_only = false;
+  HttpClient client(options);
+  std::string lines;
+  for (std::uint64_t line = 0; line < kReadingsPerPost; ++line)
+    lines += fmt::format(R"({{"sensor":"pump-{:04}","celsius":21.5,"bar":3.25,"time":1700000000000000}})", line) + '\n';
+  HttpRequest request;
+  request.method = "POST";
+  request.url = fmt::format("http://127.0.0.1:{}/readings", port);
+  request.body = as_bytes(lines);
+  for (std::uint64_t sent = 0; sent < count; sent += kReadingsPerPost) {
+    const auto response = client.exchange(request);
+    CHECK(response.ok() && response->status == 201);
+  }
+}
+
+// Waits until the spool has delivered that many records in all its runs, and has removed their files.
+double peak_once_delivered(Appliance& box, std::uint64_t records) {
+  const auto is_done = [&] {
+    return box.status()["accounting"]["delivered"].count() == records && box.record_files().empty();
+  };
+  CHECK(eventually(is_done, std::chrono::minutes(10), std::chrono::milliseconds(200)));
+  return peak_mebibytes_of(box.pid());
+}
+
+std::map<std::string, double> restart_peaks(const Scale& scale) {
+  const std::uint64_t records = scale.quick ? 20'000 : 200'000;  // the latter exceeds the journal's 64 MiB
+  const int port = free_port();
+  HttpStub hub;
+  Appliance box(holdfast_binary(), {restart_tables(port, hub.url()), "", scale.directory + "/restart-memory"});
+  std::map<std::string, double> peaks;
+  box.start();
+  CHECK(eventually([&] { return box.has_whole_journal(); }, std::chrono::minutes(1)));
+  CHECK(box.terminate() == 0);
+  box.start();
+  peaks["restart_rss_unused"] = peak_once_delivered(box, 0);
+
+  hub.stop();
+  post_small_readings(port, records);
+  CHECK(box.terminate() == 0);
+  hub.start();
+  box.start();
+  peaks["restart_rss_drain"] = peak_once_delivered(box, records);
+
+  CHECK(box.terminate() == 0);
+  box.start();
+  peaks["restart_rss"] = peak_once_delivered(box, records);
+
+  post_small_readings(port, records);
+  peak_once_delivered(box, 2 * records);
+  box.kill9();
+  box.start();
+  peaks["restart_rss_killed"] = peak_once_delivered(box, 2 * records);
+  box.kill9();
+  remove_tree(box.state());
+  return peaks;
+}
+
+}  // namespace
+
+void measure_restart_memory(const Scale& scale) {
+  std::map<std::string, std::vector<double>> rounds;
+  for (int round = 0; round < (scale.quick ? 1 : 5); ++round)
+    for (const auto& [name, peak] : restart_peaks(scale)) rounds[name].push_back(peak);
+  for (const auto& [name, peaks] : rounds) report(name, median(peaks), kRestartLimitMiB, "MiB");
+}
+
+}  // namespace holdfast
