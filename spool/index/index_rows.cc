@@ -159,13 +159,17 @@ Result<void> IndexRows::prepare_changes() {
   HOLDFAST_TRY(db.prepare(insert_waiting_, "INSERT OR IGNORE INTO waiting VALUES(?, ?, ?)"));
   HOLDFAST_TRY(db.prepare(insert_tombstone_, "INSERT INTO tombstone VALUES(0, ?, ?)"));
   HOLDFAST_TRY(db.prepare(delete_tombstone_, "DELETE FROM tombstone WHERE unlinked IN (0, 1) AND sequence = ?"));
-  HOLDFAST_TRY(
-      db.prepare(mark_unlinked_, "UPDATE tombstone SET unlinked = 1 WHERE unlinked = 0 AND sequence BETWEEN ? AND ?"));
+  // OR FAIL needs no statement journal. Any failure rolls back the whole transaction.
+  HOLDFAST_TRY(db.prepare(mark_unlinked_,
+                          "INSERT OR FAIL INTO tombstone SELECT 1, sequence, x'' FROM tombstone"
+                          " WHERE unlinked = 0 AND sequence BETWEEN ? AND ?"));
+  HOLDFAST_TRY(db.prepare(delete_linked_, "DELETE FROM tombstone WHERE unlinked = 0 AND sequence BETWEEN ? AND ?"));
   HOLDFAST_TRY(db.prepare(delete_records_, "DELETE FROM record WHERE sequence BETWEEN ? AND ?"));
   HOLDFAST_TRY(db.prepare(delete_waiting_,
                           "DELETE FROM waiting WHERE target = ? AND priority = ? AND sequence BETWEEN ? AND ?"));
   HOLDFAST_TRY(db.prepare(entomb_records_,
-                          "INSERT INTO tombstone SELECT 0, sequence, id FROM record WHERE sequence BETWEEN ? AND ?"));
+                          "INSERT OR FAIL INTO tombstone SELECT 0, sequence, id FROM record"
+                          " WHERE sequence BETWEEN ? AND ?"));
   HOLDFAST_TRY(db.prepare(forget_tombstones_, "DELETE FROM tombstone WHERE unlinked = 1 AND sequence < ?"));
   HOLDFAST_TRY(db.prepare(insert_quarantined_, "INSERT INTO quarantine VALUES(?, ?, ?, ?, ?, ?, ?, ?)"));
   HOLDFAST_TRY(db.prepare(delete_quarantined_, "DELETE FROM quarantine WHERE sequence = ? AND id = ?"));
@@ -186,7 +190,7 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
   for (const Sequence sequence : change.entombed) HOLDFAST_TRY(leave(sequence, tally));
   HOLDFAST_TRY(packs_.write(database_, tally.file_bytes));
   for (const auto& [first, last] : runs_of(change.unlinked))
-    HOLDFAST_TRY(mark_unlinked_.bind(1, first).bind(2, last).run());
+    HOLDFAST_TRY(mark_unlinked(first, last, change.forget_tombstones_below.value_or(0)));
   if (const auto& below = change.forget_tombstones_below) HOLDFAST_TRY(forget_tombstones_.bind(1, *below).run());
   for (const auto& record : change.set_aside) HOLDFAST_TRY(set_aside(record, tally));
   for (const auto& [id, sequence] : change.quarantine_dropped) HOLDFAST_TRY(drop_quarantined(id, sequence, tally));
@@ -195,6 +199,12 @@ Result<void> IndexRows::apply(const IndexChange& change, Tally& tally) {
   tally.running_time = std::max(tally.running_time, change.running_time);
   std::erase_if(tally.waiting, [](const WaitingCount& count) { return count.records == 0; });
   return {};
+}
+
+// Updating the key would cost three times as much. The copy has no id, which is only needed to find the file.
+Result<void> IndexRows::mark_unlinked(Sequence first, Sequence last, Sequence kept_from) {
+  if (last >= kept_from) HOLDFAST_TRY(mark_unlinked_.bind(1, std::max(first, kept_from)).bind(2, last).run());
+  return delete_linked_.bind(1, first).bind(2, last).run();
 }
 
 // --- Records

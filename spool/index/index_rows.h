@@ -57,6 +57,7 @@ class IndexRows {
   Result<void> leave_together(Sequence first, Sequence last, Tally& tally);
   Result<void> remove_waiting_run(WaitingCount& count, Priority priority, Sequence first, Sequence last,
                                   const WaitingCount& all);
+  Result<void> mark_unlinked(Sequence first, Sequence last, Sequence kept_from);
   Result<void> set_aside(const QuarantinedRecord& record, Tally& tally);
   Result<void> drop_quarantined(const RecordId& id, Sequence sequence, Tally& tally);
 
@@ -70,7 +71,7 @@ class IndexRows {
   Database& database_;
   Statement insert_record_, list_records_, measure_records_, delete_records_;
   Statement insert_waiting_, delete_waiting_, list_waiting_, due_, first_waiting_;
-  Statement count_waiting_, measure_waiting_, entomb_records_;
+  Statement count_waiting_, measure_waiting_, entomb_records_, delete_linked_;
   Statement insert_tombstone_, find_tombstone_, delete_tombstone_, mark_unlinked_, forget_tombstones_, to_unlink_;
   Statement insert_quarantined_, find_quarantined_, delete_quarantined_, list_quarantined_;
   Statement write_state_, write_count_, delete_count_, write_without_;

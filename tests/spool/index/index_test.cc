@@ -95,6 +95,16 @@ TEST(Index, ASettledRecord_StaysUntilItLeaves_AndThenATombstoneStays) {
   EXPECT_FALSE(*index->is_tombstone(7));
 }
 
+TEST(Index, UnlinkedAndForgottenInOneChange_KeepsTombstonesFromTheLimitOn) {
+  SimulatedFileSystem fs;
+  const auto index = must_open(fs);
+  ASSERT_TRUE(index->apply({.entombed = {4, 5, 6, 7, 8, 9}}, Durability::lazy).ok());
+  ASSERT_TRUE(index->apply({.unlinked = {5, 6, 7, 8}, .forget_tombstones_below = 7}, Durability::lazy).ok());
+  for (const Sequence kept : {4, 7, 8, 9}) EXPECT_TRUE(*index->is_tombstone(kept)) << kept;
+  for (const Sequence forgotten : {5, 6}) EXPECT_FALSE(*index->is_tombstone(forgotten)) << forgotten;
+  EXPECT_EQ(index->tombstones_to_unlink(0, 10)->size(), 2u);
+}
+
 // Whole runs are said in one statement each: what is between and beside them stays.
 TEST(Index, NeighboursThatLeaveTogether_LeaveNothingAndTakeNothingElse) {
   for (const bool with_a_hole : {false, true}) {
