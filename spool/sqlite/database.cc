@@ -120,6 +120,8 @@ Database::~Database() {
 }
 
 Result<std::unique_ptr<Database>> Database::open(FileSystem& fs, const std::string& path) {
+  // Nothing reads the statistics, which take a lock for each allocation. Fails harmlessly if SQLite is already in use.
+  [[maybe_unused]] static const int configured = sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0);
   HOLDFAST_TRY(renew_wal(fs, path));
   auto seam = std::make_unique<SqliteSeam>(fs, path);
   std::unique_ptr<Database> database(new Database(std::move(seam)));
@@ -138,7 +140,8 @@ Result<void> Database::connect() {
       execute("PRAGMA locking_mode=EXCLUSIVE;"  // before the first access: no shared memory file
               "PRAGMA page_size=4096;"
               "PRAGMA temp_store=MEMORY;"
-              "PRAGMA cache_size=-4096;"
+              "PRAGMA cache_size=-256;"    // KiB. Rows are read in order, and the kernel caches the file
+              "PRAGMA cache_spill=-4096;"  // a transaction may exceed the cache, so that each page is written once
               "PRAGMA mmap_size=0;"
               "PRAGMA secure_delete=OFF;"
               "PRAGMA cell_size_check=ON;"
