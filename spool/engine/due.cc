@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::size_t kReadTogether = 16;          // records: what a helper of the crew takes at once
 constexpr std::uint32_t kReadAtOnce = 256u << 10;  // bytes of the journal
+constexpr std::uint64_t kCheapFrameBytes = 1024;   // about 2 µs to decrypt
 
 struct DuePlace {
   Sequence sequence = 0;
@@ -212,10 +213,18 @@ void open_neighbours(Storage& storage, std::span<const DuePlace> places, std::sp
   }
 }
 
+// Small records that are read together decrypt faster than a helper can be woken and hand them back.
+std::size_t records_per_helper(std::span<const DuePlace> places, bool reconciled) {
+  const auto is_cheap = [&](const DuePlace& place) {
+    return place.size <= kCheapFrameBytes && (place.spot || (reconciled && place.packed.is_packed()));
+  };
+  return std::ranges::all_of(places, is_cheap) ? std::max(places.size(), kReadTogether) : kReadTogether;
+}
+
 // Until names and rows have been compared, a row may have lost its name. Each record is then read by its own (R101).
 std::vector<DueFrame> open_frames(Storage& storage, Crew& crew, std::span<const DuePlace> places, bool reconciled) {
   std::vector<DueFrame> frames(places.size());
-  crew.share(places.size(), kReadTogether, [&](std::size_t first, std::size_t last) {
+  crew.share(places.size(), records_per_helper(places, reconciled), [&](std::size_t first, std::size_t last) {
     Buffers buffers;
     for (std::size_t count = 0; first < last; first += count) {
       const auto rest = places.subspan(first, last - first);

@@ -75,20 +75,18 @@ void settle_row(const StateLock& state, const IndexedRecord& row, Words said, Se
   if (const auto rejection = last_word(state, row.sequence, required)) settling.rejected.push_back(*rejection);
   const bool released = required.empty() && required_bits(route) != 0;  // (R23)
   bool stays = !released;
-  std::vector<TargetNumber> over;  // waited for no longer
+  const std::size_t settled_before = settling.change.settled.size();
   for (const TargetNumber target : row.waiting) {
     const auto word = word_of(target);
     if (word == said.end() && (!released || waits_on(state, target, row.sequence, row.size, before))) {
       stays = true;
       continue;
     }
-    over.push_back(target);
+    settling.change.settled.emplace_back(target, row.sequence);
     if (word == said.end() || word->without) ++settling.change.add.without[target];
   }
-  if (stays) {
-    for (const TargetNumber target : over) settling.change.settled.emplace_back(target, row.sequence);
-    return;
-  }
+  if (stays) return;
+  settling.change.settled.resize(settled_before);
   settling.change.left.push_back(row.sequence);
   settling.left.push_back(leaving_file(row));
 }

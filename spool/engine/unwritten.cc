@@ -21,7 +21,7 @@ bool Unwritten::done_is_due(Nanoseconds now) const {
 }
 
 void Unwritten::add_filed(const TargetSettlement& settlement) {
-  hidden_.insert(hidden_.end(), {settlement.sequence, settlement.target});
+  hidden_.insert({settlement.sequence, settlement.target});
   filed_.push_back(settlement);
 }
 
@@ -41,8 +41,7 @@ void Unwritten::filed_is_written(const std::vector<TargetSettlement>& settlement
 }
 
 void Unwritten::show(Sequence sequence) {
-  auto entry = hidden_.lower_bound({sequence, TargetNumber{}});
-  while (entry != hidden_.end() && entry->first == sequence) entry = hidden_.erase(entry);
+  hidden_.erase_for_all_targets(sequence);
 }
 
 bool Unwritten::reject(Rejection rejection) {

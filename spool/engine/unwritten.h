@@ -6,12 +6,12 @@
 #include <deque>
 #include <map>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "spool/base/clock.h"
+#include "spool/engine/hidden_records.h"
 #include "spool/format/done_list.h"
 #include "spool/journal/journal_custody.h"
 
@@ -79,7 +79,7 @@ class Unwritten {
   std::vector<TargetSettlement> done_;
   Nanoseconds done_since_{0};
   std::deque<TargetSettlement> filed_;
-  std::set<Word> hidden_;
+  HiddenRecords hidden_;
   std::deque<Rejection> rejections_;
   std::map<Word, Rejection> remembered_;
   bool forgotten_ = false;  // there were more than may be remembered

@@ -30,6 +30,7 @@ Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
     for (const std::size_t i : std::span(unpacked).subspan(first, last - first))
       removed[i] = files_.remove(left[i].id, left[i].sequence);
   });
+  std::optional<Sequence> noted_directory;
   for (std::size_t i = 0; i < left.size(); ++i) {
     const auto& [id, sequence, bytes, packed] = left[i];
     if (!removed[i] && removed[i].error().kind == ErrorKind::io) return removed[i].error();
@@ -39,7 +40,10 @@ Result<void> LeavingNames::remove(std::span<const LeavingFile> left) {
       waiting_.push_back(left[i]);
       continue;
     }
-    if (removed[i] && *removed[i]) lot_.name_went(sequence);
+    if (removed[i] && *removed[i] && noted_directory != first_in_directory(sequence)) {
+      noted_directory = first_in_directory(sequence);
+      lot_.name_went(sequence);
+    }
     if (removed[i]) unsynced_.push_back(sequence);
     if (removed[i] && packed.is_packed()) ++unsynced_packed_;
     counted_bytes_ -= bytes;

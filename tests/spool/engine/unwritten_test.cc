@@ -36,6 +36,20 @@ TEST_F(UnwrittenTest, SettlementsOfFiledRecords_HideThemUntilTheyAreWritten_AndK
   EXPECT_FALSE(unwritten_.hides(1, kHub));
 }
 
+TEST_F(UnwrittenTest, ShowingOneRecord_LeavesAdjacentRecordsAndOtherTargetsHidden) {
+  for (Sequence sequence = 60; sequence <= 128; ++sequence) {
+    for (const TargetNumber target : {kHub, kArchive}) unwritten_.add_filed({target, sequence});
+  }
+  unwritten_.show(63);
+  unwritten_.show(128);
+  unwritten_.show(64, kHub);
+  for (Sequence sequence = 0; sequence < 200; ++sequence) {
+    const bool hidden = sequence >= 60 && sequence < 128 && sequence != 63;
+    EXPECT_EQ(unwritten_.hides(sequence, kArchive), hidden) << sequence;
+    EXPECT_EQ(unwritten_.hides(sequence, kHub), hidden && sequence != 64) << sequence;
+  }
+}
+
 TEST_F(UnwrittenTest, ASettlementInTheJournal_WaitsALittleForACommitToRideOn) {
   const Nanoseconds now = std::chrono::seconds(5);
   EXPECT_FALSE(unwritten_.done_is_due(now));
