@@ -210,7 +210,7 @@ void Backlog::send(TrackedRecord& pending) {
   in_flight_.insert(in_flight_.end(), (pending.parked ? parked_ : ready_).extract(place_of(pending.mark())));
 }
 
-void Backlog::land(TrackedRecord& pending) {
+std::size_t Backlog::land(TrackedRecord& pending) {
   count(pending, false);
   (pending.in_parts ? bytes_in_transfers_.at(is_urgent(pending.record) ? 1 : 0) : bytes_in_flight_) -=
       pending.record.bytes;
@@ -218,6 +218,7 @@ void Backlog::land(TrackedRecord& pending) {
   subjects_in_retry_.erase(pending.record.envelope.subject);
   unload(pending);
   landed_.push_back(in_flight_.extract(place_of(pending.mark())));
+  return landed_.size() - 1;
 }
 
 void Backlog::put_back(TrackedRecord pending) {

@@ -106,10 +106,12 @@ class Backlog {
   // which it then blocks.
   bool skip_if_over_budget(TrackedRecord& pending);
 
-  // The record stays at its address until end_batch().
+  // The record stays at its address until release() or end_batch().
   void send(TrackedRecord& pending);
   // Ends its flight, and drops its payload. It is forgotten unless a copy is put back or parked.
-  void land(TrackedRecord& pending);
+  // Returns the argument for release().
+  std::size_t land(TrackedRecord& pending);
+  void release(std::size_t landed) { landed_.at(landed) = {}; }
   void end_batch() { landed_.clear(); }
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);

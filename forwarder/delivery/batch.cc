@@ -39,9 +39,22 @@ Batch::Batch(Backlog& backlog, Blame& blame, Scheduler& scheduler, const LinkGat
       target_(target),
       adapts_to_link_(adapts_to_link) {
   deliveries_.reserve(std::max(backlog.window().records, kLongestBatch) + kUrgentPlaces);
+  entries_.reserve(deliveries_.capacity());
+}
+
+// Not in report(), because the target may still refer to the record there.
+void Batch::release_accepted() {
+  for (const auto& [place, landed] : to_release_) {
+    entries_[place].attempt.pending = &released_;
+    deliveries_[place].record = &released_.record;
+    std::string().swap(deliveries_[place].wire_key);
+    backlog_.release(landed);
+  }
+  to_release_.clear();
 }
 
 Result<void> Batch::fill(Nanoseconds now) {
+  release_accepted();
   rate_wait_.reset();
   if (entries_.empty()) accepted_before_ = blame_.accepted();
   while (!target_hold_ && backlog_.in_flight().size() < backlog_.window().records) {
@@ -162,7 +175,8 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   }
   if (is_accepted(outcome) || is_final) settle(pending.record, outcome);
   pending.record.surely_unsent = false;
-  backlog_.land(pending);
+  const std::size_t landed = backlog_.land(pending);
+  if (is_accepted(outcome) && !pending.is_large() && !pending.in_parts) to_release_.push_back({place, landed});
 
   if (holds_target && (!target_hold_ || outcome.retry_after > target_hold_->retry_after)) target_hold_ = outcome;
   if (is_accepted(outcome)) {
@@ -218,6 +232,7 @@ void Batch::finish(const Result<void>& result, Nanoseconds now) {
   limit_.end_batch(is_cut);
   entries_.clear();
   deliveries_.clear();
+  to_release_.clear();
   backlog_.end_batch();
   oldest_open_ = 0;
   target_hold_.reset();

@@ -23,6 +23,7 @@ class Batch {
   std::span<const Delivery> deliveries() const { return deliveries_; }
   DueRecord& record_at(std::size_t place) { return entries_.at(place).attempt.pending->record; }
   // Adds the records that may go now. Errors are the spool's, which must know every settlement.
+  // Small records that have been accepted are freed, and their places then show an empty record.
   Result<void> fill(Nanoseconds now);
   // How long the uplink's rate made the last fill() wait.
   std::optional<Nanoseconds> rate_wait() const { return rate_wait_; }
@@ -54,7 +55,11 @@ class Batch {
     bool has_progressed = false;
     std::size_t lost_bytes = 0;  // in parts that did not arrive
   };
+  struct Accepted {
+    std::size_t place = 0, landed = 0;
+  };
 
+  void release_accepted();
   bool takes(const TrackedRecord& pending, Nanoseconds now);
   bool admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
@@ -71,6 +76,8 @@ class Batch {
 
   std::vector<Entry> entries_;
   std::vector<Delivery> deliveries_;
+  std::vector<Accepted> to_release_;
+  TrackedRecord released_;       // stands in for each record that was freed
   std::size_t oldest_open_ = 0;  // every entry before it has its outcome
   std::uint64_t accepted_before_ = 0;
   bool has_progressed_ = false;  // a part has arrived

@@ -110,6 +110,32 @@ TEST(Forwarder, DeliversWhatIsThere_AndItLeavesTheSpool) {
   EXPECT_TRUE(audit->balanced());
 }
 
+// Accepts each record, asks for more, and then reports it a second time.
+class RepeatingTarget : public Target {
+ public:
+  Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
+    for (std::size_t place = 0; place < window.size(); ++place) {
+      report(place, say(OutcomeKind::delivered));
+      EXPECT_NE(window[place].record->key, "");
+      window = grown(window);
+      EXPECT_EQ(window[place].record->key, "");
+      report(place, say(OutcomeKind::retry));
+    }
+    return {};
+  }
+};
+
+TEST(Forwarder, AcceptedRecords_AreFreedWhenTheBatchGrows_AndASecondReportChangesNothing) {
+  SpoolWorld world;
+  ASSERT_TRUE(world.open());
+  ASSERT_TRUE(world.put(1, 300));
+  RepeatingTarget target;
+  Forwarder forwarder(*world.spool, target, world.clock, {world.hub, "hub", {.records = 16}}, 1);
+  ASSERT_TRUE(forwarder.step().ok());
+  EXPECT_EQ(forwarder.status().window.fates.delivered, 300U);
+  EXPECT_EQ(world.spool->status().in_custody, 0U);
+}
+
 TEST(Forwarder, UnreachableTarget_ReadsNoMore_NeedsNoWakeUp_AndLaterRecordsStillArrive) {
   Box box;
   box.start({.records = 8});
