@@ -16,7 +16,12 @@ std::vector<Header> http_record_headers(const Delivery& delivery, const std::str
 }
 
 Bytes http_envelopes(std::span<const Delivery> records, const std::string* site) {
+  // A frame is about as large as its JSON. A buffer that doubles would leave as much memory again unused.
+  std::size_t expected = 0;
+  for (const Delivery& delivery : records)
+    expected += delivery.record->bytes + delivery.record->envelope.payload.size() / 3;
   Bytes lines;
+  if (records.size() > 1) lines.reserve(expected);
   for (const Delivery& delivery : records) {
     FileContent line(*delivery.record, delivery.wire_key, FileFormat::json,
                      site == nullptr ? std::string_view() : delivery.site_or(*site));

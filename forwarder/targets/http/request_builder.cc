@@ -83,6 +83,7 @@ bool RequestBuilder::keeps(const Header& header) const {
 
 std::vector<Header> RequestBuilder::kept_headers(const Envelope& envelope) const {
   std::vector<Header> kept;
+  if (options_.keep_headers.empty()) return kept;
   for (const Header& header : envelope.headers) {
     const bool second_type = equal_ignoring_case(header.name, kContentType) && contains_header(kept, kContentType);
     if (keeps(header) && !second_type) kept.push_back(header);
