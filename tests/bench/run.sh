@@ -22,6 +22,8 @@
 #
 # restart_rss (peak memory after a restart) also reports restart_rss_drain, restart_rss_unused and restart_rss_killed.
 #
+# drain_cpu drains small records in batches to nginx. It also reports drain_rss.
+#
 # fleet_10k (10,000 simulated devices through two gateways) runs only when named.
 #
 # gateway_failover (six trucks and two gateways, one of them broken, over NATS and through nginx) runs only when named.
@@ -58,6 +60,7 @@ while [ $# -gt 0 ]; do
     intake_mqtt) names+=("$1") ;;
     drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
+    drain_cpu) names+=("$1") ;;
     gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     photo_link | photo_memory) names+=("$1") ;;

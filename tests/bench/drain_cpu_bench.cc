@@ -1,0 +1,101 @@
+#include "tests/bench/drain_cpu_bench.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <ctime>
+#include <deque>
+#include <filesystem>
+
+#include "appliance/demo/readings.h"
+#include "spool/base/check.h"
+#include "tests/bench/record_memory.h"
+#include "tests/support/appliance.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/paths.h"
+#include "tests/support/patience.h"
+#include "tests/support/servers/nats_server.h"
+#include "tests/support/servers/nginx_server.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr std::uint64_t kProducers = 50;
+// The small backlog fits into one journal segment. The large one has gone round the whole journal.
+constexpr std::uint64_t kSmallBacklog = 20'000, kLargeBacklog = 200'000;
+constexpr double kCpuLimitMicroseconds = 25, kMemoryLimitMiB = 30;
+
+struct DrainCosts {
+  std::vector<double> microseconds, peak_mebibytes;  // of each round
+};
+
+double cpu_microseconds(pid_t pid) {
+  clockid_t clock{};
+  timespec used{};
+  CHECK(::clock_getcpuclockid(pid, &clock) == 0 && ::clock_gettime(clock, &used) == 0);
+  return (static_cast<double>(used.tv_sec) * 1e6) + (static_cast<double>(used.tv_nsec) / 1e3);
+}
+
+void post_readings(int port, std::uint64_t count) {
+  std::deque<HttpConnection> producers;
+  while (producers.size() < kProducers) producers.emplace_back(port);
+  Readings readings;
+  for (std::uint64_t posted = 0; posted < count; posted += kProducers) {
+    for (HttpConnection& producer : producers) {
+      Reading reading = readings.next();
+      std::ranges::replace(reading.subject, '.', '/');
+      CHECK(producer.send(post_request('/' + reading.subject, reading.payload, "Content-Type: application/json\r\n")));
+    }
+    for (HttpConnection& producer : producers) CHECK(producer.read().status == 201);
+  }
+}
+
+// Asking for the status would add to the program's CPU time.
+bool has_record_files(const Appliance& box) {
+  return std::ranges::any_of(std::filesystem::directory_iterator(box.spool() + "/records"), [](const auto& directory) {
+    std::error_code removed;
+    return !std::filesystem::is_empty(directory, removed);
+  });
+}
+
+// CPU time counts from the end of the outage until the last file is removed. The peak includes the intake.
+void drain_once(NginxServer& nginx, std::uint64_t count, DrainCosts& costs) {
+  const int port = free_port();
+  nginx.stop();
+  const std::string tables = fmt::format(
+      "[[source]]\nname = \"devices\"\ntype = \"http\"\nlisten = \"{}\"\n"
+      "[[target]]\nname = \"up\"\ntype = \"http\"\nurl = \"{}\"\nbody = \"envelope\"\nbatch = 1000\n",
+      port, nginx.url());
+  Appliance box(holdfast_binary(), {tables, "linger = \"1s\""});
+  box.start();
+  CHECK(eventually([&] { return box.has_whole_journal(); }));
+  post_readings(port, count);
+  CHECK(eventually([&] { return box.status()["backlog"]["in_files"].count() == count; }, 5min, 100ms));
+
+  const double before = cpu_microseconds(box.pid());
+  nginx.start();
+  (void)box.ask("target kick", Json(Json::Fields{{"target", "up"}}));
+  CHECK(eventually([&] { return !has_record_files(box); }, 5min, 100ms));
+  costs.microseconds.push_back((cpu_microseconds(box.pid()) - before) / static_cast<double>(count));
+  costs.peak_mebibytes.push_back(peak_mebibytes_of(box.pid()));
+  CHECK(box.target("up")["delivered"].count() == count);
+}
+
+}  // namespace
+
+void measure_drain_cpu(const Scale& scale) {
+  if (!why_no_nginx().empty()) return;
+  NginxServer nginx({.logs = false});
+  const auto measure = [&](const std::string& suffix, std::uint64_t count) {
+    DrainCosts costs;
+    for (int round = 0; round < 5; ++round) drain_once(nginx, count, costs);
+    report("drain_cpu" + suffix, median(costs.microseconds), kCpuLimitMicroseconds, "us/record");
+    report("drain_rss" + suffix, median(costs.peak_mebibytes), kMemoryLimitMiB, "MiB");
+  };
+  measure("", kSmallBacklog);
+  if (!scale.quick) measure("_200k", kLargeBacklog);
+}
+
+}  // namespace holdfast
