@@ -208,6 +208,7 @@ Result<void> Flusher::retire_oldest() {
   {
     const auto state = catalog_.lock_state();
     change.add = recovered_damage_;
+    change.remember.reserve(segment.records.size());
     for (const JournalRecord& record : segment.records) {
       delivered += record.place == Place::journal ? 1u : 0u;
       for_each_target(state->custody.route(record.route), record.without,
