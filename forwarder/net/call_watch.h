@@ -3,6 +3,7 @@
 //
 // Who calls holds a CallWatch::Call meanwhile (two atomic writes). A thread looks twice a second, and when a call is
 // older than the limit it says so, again and again until the call has returned. By the monotonic clock. Threads: any.
+// When the thread finds no call in progress, it sleeps until the next one begins.
 #pragma once
 
 #include <array>
@@ -41,6 +42,7 @@ class CallWatch {
   static constexpr std::size_t kPlaces = 8;  // threads that use one connection at once; more wait for their turn
 
   std::atomic<std::int64_t>& place();
+  void wake();
   void watch(const std::stop_token& stop);
   bool one_is_older_than(std::int64_t moment) const;
 
@@ -48,6 +50,7 @@ class CallWatch {
   const std::function<std::uint64_t()> progress_;
   const std::function<void()> late_;
   std::array<std::atomic<std::int64_t>, kPlaces> begun_{};
+  std::atomic<bool> asleep_{true};
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::jthread thread_;
