@@ -141,6 +141,7 @@ void add_source_details(const Json& source, const Json& alerts, std::vector<std:
                               refused["from"].text(), refused["problem"].text(), is_in_alert ? "" : "; " + action));
   }
   if (!source["last_find"].text().empty()) out.push_back("  detected: " + source["last_find"].text());
+  if (!source["advice"].text().empty()) out.push_back("  advice: " + source["advice"].text());
   const Json& letters = source["dead_letters"];
   if (letters["published"].count() > 0)
     out.push_back(fmt::format("  dead letters published: {}", count_text(letters["published"].count())));

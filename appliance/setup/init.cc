@@ -172,6 +172,7 @@ Result<std::string> install(const InitSteps& steps, const InitOptions& options, 
   auto streams = survey_streams(options, *plan, confirm);
   if (!streams) return streams.error();
   plan->subject_prefix = streams->subject_prefix;
+  plan->low_wear = streams->source_is_work_queue;
 
   NewFiles files;
   const auto key_id = steps.write(*plan, files);

@@ -132,11 +132,12 @@ void write_http_source(const ListenAddress& listen, ConfigWriter& out) {
   out.set("#tls_key", "server.key");
 }
 
-void write_nats_source(const ServerUrl& from, const std::string& stream, ConfigWriter& out) {
+void write_nats_source(const ServerUrl& from, const InitPlan& plan, ConfigWriter& out) {
   out.line("\n# Pulls from a JetStream stream, and acknowledges each message after the sync to disk.");
   out.begin("[[source]]", kInitNatsSource, "nats");
   write_server(from, kInitNatsSource, "", out);
-  out.set("stream", stream);
+  out.set("stream", plan.stream);
+  if (plan.low_wear) out.entry("low_wear = true", "the server writes less to its disk");
   out.entry(R"(#subjects = ["telemetry.>"])", "default: every subject of the stream");
 }
 
@@ -262,7 +263,7 @@ std::string initial_config(const InitPlan& plan) {
   write_appliance(plan, out);
   write_spool(plan, out);
   if (plan.listen) (plan.listens_for_mqtt ? write_mqtt_listener : write_http_source)(*plan.listen, out);
-  if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan.stream, out);
+  if (plan.from && plan.reads_nats()) write_nats_source(*plan.from, plan, out);
   if (plan.from && plan.reads_mqtt()) write_mqtt_subscriber(*plan.from, plan.topics, out);
   if (!plan.drop_directory.empty()) write_drop_source(plan.drop_directory, out);
   write_target(plan, out);

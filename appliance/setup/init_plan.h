@@ -87,6 +87,7 @@ struct InitPlan {
   std::string subject_prefix;  // such as "out."; a NATS target adds it to every subject
   std::string topic_prefix;    // likewise for an MQTT target
   std::string tls_ca;          // of `to` or `gateway`
+  bool low_wear = false;       // for the NATS source
   std::string table;           // of a database, with `columns`
   std::vector<PlannedColumn> columns;
   std::string endpoint, region;  // of an object store

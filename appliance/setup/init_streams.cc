@@ -82,6 +82,7 @@ class Surveyor {
     request.retention = "workqueue";
     if (!found) return note_unknown(server, request, found.error());
     const std::optional<StreamSettings>& stream = *found;
+    survey_.source_is_work_queue = !stream || stream->retention == request.retention;
     if (!stream) {
       offer(server, request);
     } else if (!stream->subjects.empty() && std::ranges::all_of(stream->subjects, valid_pattern)) {

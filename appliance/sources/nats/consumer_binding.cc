@@ -7,6 +7,8 @@
 #include <utility>
 
 #include "appliance/sources/nats/acknowledged_mark.h"
+#include "appliance/sources/nats/low_wear.h"
+#include "forwarder/clients/nats/nats_storage.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -124,7 +126,9 @@ Result<ConsumerBinding::Found> ConsumerBinding::find(NatsConnection& connection)
   }
   const auto start = start_of_missing(connection, found.stream);
   HOLDFAST_TRY(make_consumer(connection, found, start));
-  if (!seen_.created.empty()) {
+  // A consumer in memory ends with every server restart.
+  const bool expected = wants_memory_consumer(options_, found.stream) && !naming_.lost_to_other_site();
+  if (!seen_.created.empty() && !expected) {
     // After a restart, the earlier name is not known if holdfast chose it.
     const std::string& earlier = bound_name_.empty() && consumer_ == options_.consumer.name ? consumer_ : bound_name_;
     owner_.note_find(
@@ -166,6 +170,8 @@ Result<void> ConsumerBinding::recognise_edited_stream(NatsConnection& connection
   bool same = consumer != nullptr && (consumer->created == owner_.known().created ||
                                       parse_time(consumer->created) < parse_time(stream.created));
   if (seen_.created.empty() || seen_.created == stream.created || beginnings_->empty()) return {};
+  // A new work queue would still have its first message, because nothing has consumed it.
+  if (consumer == nullptr && wants_memory_consumer(options_, stream)) same = stream.first_sequence > 1;
   if (!same && stream.only_subjects) {
     const auto last = memory_.last_committed(stream.last_sequence);
     if (!last.ok()) return last.error();
@@ -242,16 +248,17 @@ Result<void> ConsumerBinding::make_consumer(NatsConnection& connection, Found& f
     config.start_sequence = *start > 1 ? *start : 0;
     config.start_time.clear();
   }
-  auto made = create(connection, config);
+  auto made = create(connection, config, wants_memory_consumer(options_, found.stream));
   if (!made) return made.error();
   made_ = made->created;
   found.consumer = *std::move(made);
   return {};
 }
 
-Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const ConsumerConfig& config) {
+Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const ConsumerConfig& config, bool in_memory) {
+  const std::string request = create_consumer_request(options_.stream, config);
   const auto made = ask(connection, options_.domain, create_consumer_subject(options_.stream, config.name),
-                        create_consumer_request(options_.stream, config), parse_consumer_info);
+                        in_memory ? with_memory_storage(request) : request, parse_consumer_info);
   if (!made.ok()) return unanswered(made.error());
   if (const auto* error = std::get_if<ApiError>(&*made)) {
     if (error->is(ApiCode::consumer_create_failed) && config.name == consumer_) {
@@ -259,7 +266,7 @@ Result<ConsumerInfo> ConsumerBinding::create(NatsConnection& connection, const C
       other.name = naming_.replacement_name(consumer_);
       other.description = asked_.description;
       if (!other.name.empty()) {
-        auto replacement = create(connection, other);
+        auto replacement = create(connection, other, in_memory);
         if (replacement.ok()) {
           use_consumer(other.name);
           return replacement;
@@ -327,6 +334,13 @@ Result<void> ConsumerBinding::make_again(NatsConnection& connection, Found& foun
   return make_consumer(connection, found, start);
 }
 
+// The server cannot change a consumer's storage. A work queue keeps its messages while it has no consumer.
+Result<void> ConsumerBinding::move_to_memory(NatsConnection& connection, Found& found) {
+  const auto in_memory = consumer_is_in_memory(connection, options_, consumer_);
+  if (!in_memory.ok()) return unanswered(in_memory.error());
+  return *in_memory ? Result<void>() : make_again(connection, found, 0);
+}
+
 Result<void> ConsumerBinding::remove_spare(NatsConnection& connection) {
   const ConsumerConfig spare = spare_consumer(options_.consumer.name);
   const auto there = consumer_info(connection, spare.name);
@@ -343,8 +357,11 @@ Result<void> ConsumerBinding::remove_spare(NatsConnection& connection) {
 Result<void> ConsumerBinding::mark_consumer(NatsConnection& connection, Found& found) {
   ConsumerConfig marked = found.consumer.config;
   marked.description = naming_.kept_description();
+  const auto in_memory = consumer_is_in_memory(connection, options_, consumer_);
+  if (!in_memory.ok()) return unanswered(in_memory.error());
+  const std::string request = update_consumer_request(options_.stream, marked);
   const auto reply = ask(connection, options_.domain, create_consumer_subject(options_.stream, consumer_),
-                         update_consumer_request(options_.stream, marked), parse_consumer_info);
+                         *in_memory ? with_memory_storage(request) : request, parse_consumer_info);
   if (!reply.ok()) return unanswered(reply.error());
   if (const auto* info = std::get_if<ConsumerInfo>(&*reply)) {
     found.consumer = *info;
@@ -402,10 +419,12 @@ Result<void> ConsumerBinding::note_common_return(NatsConnection& connection, con
   const bool is_first_look = known.created.empty();
   const bool fell =
       known.created == found.consumer.created && found.consumer.delivered_sequence < known.delivered_sequence;
-  if (seen_.created != found.stream.created || !(is_first_look || fell)) return {};
+  const bool restarted = known.created != found.consumer.created && wants_memory_consumer(options_, found.stream);
+  if (seen_.created != found.stream.created || !(is_first_look || fell || restarted)) return {};
   const auto together = went_back_together(found.stream, found.consumer, questions(connection));
   if (!together.ok()) return failed(together.error());
-  if (!*together) return {};
+  const bool shorter = restarted && found.stream.last_sequence < known.delivered_sequence;
+  if (!*together && !shorter) return {};
   owner_.note_find(
       fmt::format("stream {} rolled back (its last sequence is {}) together with consumer {}, which reads {}",
                   options_.stream, found.stream.last_sequence, consumer_,
@@ -477,6 +496,10 @@ Result<ConsumerBinding::Found> ConsumerBinding::bind(NatsConnection& connection,
   HOLDFAST_TRY(return_to_skipped(connection, *found, fit.drift));
   if (!naming_.rename_to().empty()) {
     HOLDFAST_TRY(rename_consumer(connection, *found));
+    fit = fit_of(asked_, found->consumer.config, found->stream, options_.cli());
+  }
+  if (wants_memory_consumer(options_, found->stream) && is_ours(found->consumer.config)) {
+    HOLDFAST_TRY(move_to_memory(connection, *found));
     fit = fit_of(asked_, found->consumer.config, found->stream, options_.cli());
   }
   if (naming_.is_inherited(consumer_) && !is_ours(found->consumer.config)) {

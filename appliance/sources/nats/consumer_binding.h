@@ -79,9 +79,10 @@ class ConsumerBinding {
   void use_consumer(const std::string& name);
   // `start`: the first sequence (0: the stream's first); nothing: as configured.
   Result<void> make_consumer(NatsConnection& connection, Found& found, std::optional<std::uint64_t> start);
-  Result<ConsumerInfo> create(NatsConnection& connection, const ConsumerConfig& config);
+  Result<ConsumerInfo> create(NatsConnection& connection, const ConsumerConfig& config, bool in_memory = false);
   Result<void> remove(NatsConnection& connection, const std::string& consumer);
   Result<void> make_again(NatsConnection& connection, Found& found, std::uint64_t start);
+  Result<void> move_to_memory(NatsConnection& connection, Found& found);
   Result<void> remove_spare(NatsConnection& connection);
   Result<void> mark_consumer(NatsConnection& connection, Found& found);
   Result<void> rename_consumer(NatsConnection& connection, Found& found);

@@ -17,6 +17,7 @@ class InHand {
   void add(std::uint64_t sequence, std::string reply, Moment now);
   void remove(std::uint64_t sequence) { messages_.erase(sequence); }
   bool has(std::uint64_t sequence) const { return messages_.count(sequence) > 0; }
+  std::size_t size() const { return messages_.size(); }
   void forget() { messages_.clear(); }
   // Of those that were here at `moment` already: a server that is asked later knows them all as not acknowledged.
   std::size_t count_since(Moment moment) const;

@@ -36,6 +36,9 @@ constexpr int kKeepAlivesPerAckWait = 3;
 constexpr auto kConfirmLimit = std::chrono::seconds(5);                      // for all of a batch
 constexpr std::string_view kUndecodedHeader = "Holdfast-Undecoded-Headers";  // base64: nothing of a message is lost
 constexpr char kReceiptMark = ' ';
+constexpr auto kIdleTick = kIdlePull + seconds(3);  // reached only if the end of the request is lost
+constexpr auto kProbeRoundTrip = seconds(2);        // over a satellite link
+constexpr std::uint64_t kFullAckBatch = 256;        // larger batches would save almost no writes
 
 // Of a binding's inbox: where confirmations of acknowledgements come.
 constexpr const char* kConfirmation = ".acknowledged.";
@@ -99,6 +102,7 @@ NatsSource::~NatsSource() {
 // What came and was not acknowledged is handed out again soon, not only after ack_wait. Not at once: this connection's
 // own requests are still open. Flushed afterwards, or the last acknowledgements may not leave.
 void NatsSource::give_back(NatsConnection& connection) {
+  send_delayed_acks(connection, /*stopping=*/true);
   await_handed_out(connection, steady_clock::now() + kGoodbye);
   std::vector<std::string> replies;
   {
@@ -213,14 +217,16 @@ Result<void> NatsSource::bind(NatsConnection& connection, const std::stop_token&
   const Moment asked_at = steady_clock::now();
   const auto found = consumer_binding_.bind(connection, [&](Nanoseconds time) { rest(time, stop); });
   if (!found) return found.error();
+  auto wear = plan_wear(connection, options_, found->stream, consumer_);
+  if (!wear) return wear.error();
   note_floor(*found, found->stream.last_sequence, asked_at);
   consumer_binding_.note_beginning(*found);
-  enter(connection, *found);
+  enter(connection, *found, *std::move(wear));
   watch_progress(connection, found->consumer);
   return {};
 }
 
-void NatsSource::enter(NatsConnection& connection, const Found& found) {
+void NatsSource::enter(NatsConnection& connection, const Found& found, WearPlan wear) {
   const std::size_t max_payload = connection.max_payload();
   const std::lock_guard lock(mutex_);
   auto change = consumer_binding_.enter(found, known_);
@@ -230,9 +236,13 @@ void NatsSource::enter(NatsConnection& connection, const Found& found) {
     ++incarnation_;
     queue_.clear();
     in_hand_.forget();
+    delayed_.clear();
     omitted_at_.reset();
   }
   ++binding_;
+  wear_ = std::move(wear);
+  idle_ = false;
+  active_at_ = steady_clock::now();
   credit_.forget();
   inbox_ = connection.new_inbox();
   const auto& [its_own, backoff] = std::tie(found.consumer.config.ack_wait, found.consumer.config.backoff);
@@ -271,6 +281,7 @@ void NatsSource::note_floor(const Found& found, std::uint64_t end, Moment asked_
   if (same && found.consumer.unacknowledged <= in_hand_.count_since(asked_at)) but_for_ours.unacknowledged = 0;
   floor_ = {options_.stream, std::min(found.stream.first_sequence, behind(found.consumer)), behind(but_for_ours),
             std::nullopt};
+  if (!delayed_.batch().empty()) floor_.acknowledged = std::min(floor_.acknowledged, delayed_.batch().begin()->first);
   floor_told_at_ = steady_clock::now();
   if (until) floor_.acknowledged_ago = floor_told_at_ - *until;
   memory_.note(floor_);
@@ -303,12 +314,13 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
   while (connection->alive() && !stop.stop_requested()) {
     probe_ack_subject(*connection);
     ask_for_more();
+    send_delayed_acks(*connection, /*stopping=*/false);
     keep_alive();
+    bool idle = false;
     {
       std::unique_lock lock(mutex_);
-      attention_.wait_for(lock, stop, tick, [&] {
-        return rebind_ || omitted_at_ || wants_more(steady_clock::now()) || !connection->alive();
-      });
+      await_work(lock, tick, stop);
+      idle = idle_;
       credit_.expire(steady_clock::now());
       if (rebind_) break;
       if (omitted_at_ || credit_.silent(steady_clock::now(), kSilence)) look_at = {};
@@ -316,12 +328,38 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
     const Moment now = steady_clock::now();
     const bool check = now >= check_at;
     if (now < look_at && !check) continue;
+    if (idle) {  // all three requests then leave in one write
+      probe_ack_subject(*connection);
+      ask_for_more();
+    }
     if (!still_good(connection, check)) break;
     look_at = steady_clock::now() + options_.look_every;
-    if (check) check_at = steady_clock::now() + options_.check_every;
+    if (check) check_at = now + options_.check_every;
   }
   const std::lock_guard lock(mutex_);
   connection_ = nullptr;  // nothing is asked for or acknowledged before all has been looked at again
+}
+
+void NatsSource::await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick, const std::stop_token& stop) {
+  const bool nothing_waits =
+      known_.pending == 0 && known_.unacknowledged == 0 && in_hand_.size() == 0 && !paused_ && !omitted_at_;
+  // Confirmed acknowledgements cannot be delayed for a probe, so the probes must keep their pace.
+  const bool may_idle = !options_.confirmed || !renamable();
+  const Moment now = steady_clock::now();
+  const bool idle = may_idle && nothing_waits && now - active_at_ >= options_.idle_after;
+  set_idle(idle, now);
+  attention_.wait_for(lock, stop, idle ? std::min<Nanoseconds>(kIdleTick, options_.check_every) : tick, [&] {
+    const Moment woken = steady_clock::now();
+    return rebind_ || omitted_at_ || idle != idle_ || wants_more(woken) || delayed_acks_due(woken) || !live_->alive();
+  });
+}
+
+// An idle source probes rarely. If a leaf node link has come up meanwhile, an acknowledgement could reach another
+// site's consumer, so the first ones wait for the next probe.
+void NatsSource::set_idle(bool idle, Moment now) {
+  if (!std::exchange(idle_, idle) || idle) return;
+  if (renamable()) acks_from_ = now + kProbeRoundTrip;
+  attention_.notify_all();
 }
 
 // The consumer, and when it is time the stream, are still those that we are bound to. False: look at everything anew.
@@ -378,6 +416,10 @@ bool NatsSource::name_may_be_shared() const {
   return consumer_binding_.naming().leaf_network() && consumer_ == kDefaultConsumer;
 }
 
+bool NatsSource::renamable() const {
+  return known_.config.description == kRenamableDescription || consumer_binding_.naming().is_inherited(consumer_);
+}
+
 // Every consumer that receives an acknowledgement replies to it, so a second reply comes from another site.
 void NatsSource::probe_ack_subject(NatsConnection& connection) {
   std::string reply;
@@ -396,9 +438,7 @@ void NatsSource::probe_answered(const NatsMessage& message) {
   if (message.status() != 0 || !message.payload().empty()) return;
   const auto number = number_of(message);
   const std::lock_guard lock(mutex_);
-  const bool renamable =
-      known_.config.description == kRenamableDescription || consumer_binding_.naming().is_inherited(consumer_);
-  if (health_.probe_answered(number, steady_clock::now()) && renamable) {
+  if (health_.probe_answered(number, steady_clock::now()) && renamable()) {
     rebind_ = true;
     attention_.notify_all();
   }
@@ -436,6 +476,8 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   if (incarnation != incarnation_) return;  // of a consumer that is no more: comes again from the new one
   credit_.heard(now);
   credit_.came();
+  active_at_ = now;
+  set_idle(false, now);
   pull_size_.note(payload.size());
   if (!asked_for(options_.consumer.subjects, envelope.subject)) {  // never acknowledged, nor kept alive
     foreign_ = rebind_ = true;
@@ -481,7 +523,7 @@ void NatsSource::told(const NatsMessage& message, std::uint64_t binding) {
 bool NatsSource::wants_more(Moment now) const {
   if (!connection_ || paused_ || rebind_ || now < ask_again_at_) return false;
   const std::uint64_t open = credit_.open();
-  const bool one_at_a_time = known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting;
+  const bool one_at_a_time = idle_ || (known_.config.max_waiting > 0 && known_.config.max_waiting < kFewWaiting);
   return open <= (one_at_a_time ? 0 : pull_size_.within(request_.batch)) &&
          open + queue_.size() <= 2 * pull_size_.within(options_.batch);
 }
@@ -495,7 +537,7 @@ void NatsSource::ask_for_more() {
     const Moment now = steady_clock::now();
     const std::lock_guard lock(mutex_);
     connection = connection_;
-    request = request_;
+    request = idle_ ? idle_pull(request_, known_.config) : request_;
     request.batch = pull_size_.within(request.batch);
     while (wants_more(now)) {
       inboxes.push_back(fmt::format("{}.{}", inbox_, credit_.ask(request.batch, request.expires, now)));
@@ -536,18 +578,26 @@ Result<void> NatsSource::acknowledge(std::span<const Incoming> committed) {
   {
     const std::lock_guard lock(mutex_);
     connection = connection_;
+    const Moment now = steady_clock::now();
     const std::uint64_t told = floor_.acknowledged;
     for (const Incoming& incoming : committed) {
       const auto receipt = read_receipt(incoming.receipt);
       if (!receipt || receipt->incarnation != incarnation_) continue;
       const auto ack = parse_ack_subject(receipt->reply);
       if (!ack) continue;
-      in_hand_.remove(ack->stream_sequence);
       floor_.acknowledged = std::min(floor_.acknowledged, ack->stream_sequence);
-      replies.push_back(receipt->reply);
+      // A redelivery may mean that acknowledgements are being lost. Delaying it would hide that stall.
+      const bool batched = wear_.batch_acks && ack->deliveries == 1;
+      if (connection && (batched || now < acks_from_)) {
+        delayed_.add(ack->stream_sequence, receipt->reply, batched ? now + options_.low_wear_delay : now);
+        ++status_.acknowledged;
+      } else {
+        in_hand_.remove(ack->stream_sequence);
+        replies.push_back(receipt->reply);
+      }
     }
+    if (delayed_acks_due(now)) attention_.notify_all();
     if (floor_.acknowledged < told) {
-      const Moment now = steady_clock::now();
       if (floor_.acknowledged_ago) *floor_.acknowledged_ago += now - floor_told_at_;
       floor_told_at_ = now;
       memory_.note(floor_);
@@ -558,6 +608,38 @@ Result<void> NatsSource::acknowledge(std::span<const Incoming> committed) {
   const std::lock_guard lock(mutex_);
   status_.acknowledged += replies.size();
   return {};
+}
+
+bool NatsSource::delayed_acks_due(Moment now) const {
+  std::uint64_t full_size = pull_size_.within(kFullAckBatch);
+  if (const std::int64_t limit = known_.config.max_ack_pending; limit > 0)
+    full_size = std::min(full_size, static_cast<std::uint64_t>(limit) / 2);
+  return connection_ && !rebind_ && now >= acks_from_ && delayed_.due(now, full_size);
+}
+
+void NatsSource::send_delayed_acks(NatsConnection& connection, bool stopping) {
+  std::unique_lock lock(mutex_);
+  if (!stopping && !delayed_acks_due(steady_clock::now())) return;
+  const AckBatch batch = delayed_.batch();
+  // A consumer that has reached max_ack_pending resumes after an acknowledgement, but not after a purge.
+  const std::int64_t limit = known_.config.max_ack_pending;
+  const bool below_limit = limit <= 0 || std::cmp_less(in_hand_.size() + status_.pending, limit);
+  if (wear_.batch_acks && below_limit && !stopping) {
+    lock.unlock();
+    WearPlan next = purge_committed(connection, options_, batch);
+    lock.lock();
+    const bool denied = health_.take_denied_request().find(".STREAM.PURGE.") != std::string::npos;
+    wear_ = denied ? purge_refused(options_) : std::move(next);
+  }
+  if (!connection_ || rebind_) return;  // the consumer may have been replaced
+  for (const auto& [sequence, reply] : batch) {
+    delayed_.remove(sequence);
+    in_hand_.remove(sequence);
+  }
+  lock.unlock();
+  for (const auto& [sequence, reply] : batch) {
+    if (!connection.publish(reply, {}, {}, as_bytes("+ACK")).ok()) return;
+  }
 }
 
 Result<void> NatsSource::send_acknowledgements(NatsConnection& connection, std::span<const std::string_view> replies) {
@@ -631,6 +713,7 @@ SourceStatus NatsSource::status() const {
   const std::lock_guard lock(mutex_);
   SourceStatus status = status_;
   if (status.state == SourceState::flowing) status.alerts = health_.alerts(consumer_, known_, name_may_be_shared());
+  status.labels["advice"] = wear_.advice;
   status.counters = {{"redelivered", redelivered_},
                      {"reconnects", reconnects_},
                      {"in_progress_sent", in_progress_sent_},

@@ -9,6 +9,8 @@
 // else's it holds and says so. Acknowledgements are for one incarnation of the consumer: what was pulled from an
 // earlier one is not acknowledged.
 //
+// An idle source keeps one long request open. Its thread wakes only when that ends, and makes all its checks then.
+//
 // Threads: as Source says. `memory` is asked by the source's own thread, and told by that of acknowledge(), too.
 #pragma once
 
@@ -22,6 +24,7 @@
 #include "appliance/sources/nats/acknowledged_mark.h"
 #include "appliance/sources/nats/consumer_binding.h"
 #include "appliance/sources/nats/in_hand.h"
+#include "appliance/sources/nats/low_wear.h"
 #include "appliance/sources/nats/nats_source_options.h"
 #include "appliance/sources/nats/pull_credit.h"
 #include "appliance/sources/nats/source_health.h"
@@ -54,13 +57,16 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   void refuse(SourceState state, std::string why);
   void fail(std::string why);
   Result<void> bind(NatsConnection& connection, const std::stop_token& stop);
-  void enter(NatsConnection& connection, const Found& found);
+  void enter(NatsConnection& connection, const Found& found, WearPlan wear);
   // `end`: the stream's last sequence, before the consumer was asked.
   void note_floor(const Found& found, std::uint64_t end, Moment asked_at);
   void serve(const Connection& connection, const std::stop_token& stop);
+  void await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick, const std::stop_token& stop);
+  void set_idle(bool idle, Moment now);  // under the lock
   bool still_good(const Connection& connection, bool check_stream_too);
   void watch_progress(NatsConnection& connection, const ConsumerInfo& consumer);
   bool name_may_be_shared() const;  // under the lock
+  bool renamable() const;           // under the lock
   void probe_ack_subject(NatsConnection& connection);
   void count_find(std::string text, bool went_back);  // under the lock
   void rest(Nanoseconds time, const std::stop_token& stop);
@@ -84,6 +90,8 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   bool wants_more(Moment now) const;  // under the lock
   void confirmed(const NatsMessage& message, std::uint64_t binding);
   Result<void> send_acknowledgements(NatsConnection& connection, std::span<const std::string_view> replies);
+  bool delayed_acks_due(Moment now) const;  // under the lock
+  void send_delayed_acks(NatsConnection& connection, bool stopping);
   void probe_answered(const NatsMessage& message);
   void give_back(NatsConnection& connection);
   void await_handed_out(NatsConnection& connection, Moment deadline);
@@ -103,6 +111,11 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   std::uint64_t went_back_ = 0;  // times the stream was found to have gone back
   std::deque<Incoming> queue_;
   InHand in_hand_;
+  DelayedAcks delayed_;  // these stay in `in_hand_`, which keeps them alive
+  WearPlan wear_;
+  Moment active_at_{};  // the last delivery or binding
+  Moment acks_from_{};  // no acknowledgement is sent earlier
+  bool idle_ = false;
   PullCredit credit_;
   PullSize pull_size_;
   Connection live_;        // while there is one

@@ -66,6 +66,9 @@ void read_consumer(ConfigTable& in, NatsSourceOptions& source) {
   in.texts("backoff", waits, duration_rule, "is empty; add an entry or remove the key");
   for (const std::string& wait : waits) consumer.backoff.push_back(parse_duration(wait).value_or(Nanoseconds(0)));
   in.choice<bool>("ack", source.confirmed, {{"sent", false}, {"confirmed", true}});
+  bool low_wear = false;
+  in.flag("low_wear", low_wear);
+  if (in.has("low_wear")) source.low_wear = low_wear;
 }
 
 // One name at one site is one stream, in every key.

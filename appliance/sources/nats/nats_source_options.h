@@ -1,6 +1,7 @@
 // The settings of a NatsSource.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,10 @@ struct NatsSourceOptions {
   Nanoseconds check_every = std::chrono::minutes(1);   // whether the stream went back
   Nanoseconds look_every = std::chrono::seconds(5);    // between two requests for the consumer's state
   Nanoseconds stall_after = std::chrono::seconds(14);  // without progress, while messages are waiting
+  Nanoseconds idle_after = std::chrono::seconds(8);    // without a message; the source then polls less often
+  // See low_wear.h. Unset: off, and the status recommends it.
+  std::optional<bool> low_wear{};
+  Nanoseconds low_wear_delay = std::chrono::seconds(30);  // of an acknowledgement
 
   NatsCli cli() const { return {nats.url, domain}; }
 };

@@ -39,6 +39,12 @@ PullRequest pull_within_limits(const ConsumerConfig& consumer, std::uint64_t bat
   return request;
 }
 
+PullRequest idle_pull(PullRequest request, const ConsumerConfig& consumer) {
+  request.expires = consumer.max_expires > Nanoseconds(0) ? std::min(kIdlePull, consumer.max_expires) : kIdlePull;
+  request.heartbeat = Nanoseconds(0);
+  return request;
+}
+
 std::uint64_t PullCredit::ask(std::uint64_t batch, Nanoseconds expires, Moment now) {
   if (requests_.empty()) heard_at_ = now;
   open_ += batch;

@@ -21,6 +21,10 @@ bool ends_served_request(int status, std::string_view why);
 // A request for up to `batch` messages that the consumer's limits allow. `max_payload` is the server's.
 PullRequest pull_within_limits(const ConsumerConfig& consumer, std::uint64_t batch, std::uint64_t max_payload);
 
+// The same request for an idle source: it lasts kIdlePull, if the consumer allows that, and has no heartbeats.
+inline constexpr Nanoseconds kIdlePull = std::chrono::seconds(20);
+PullRequest idle_pull(PullRequest request, const ConsumerConfig& consumer);
+
 // Limits a batch by the size of recent messages. A full batch of large messages would take too much memory, and the
 // server would wait while it is encrypted.
 class PullSize {

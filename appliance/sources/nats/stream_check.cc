@@ -100,6 +100,7 @@ class Check {
       if (!committed.ok()) return committed.error();
       if (committed->empty() || committed->front().sequence <= above) return Agreement::unknown;
       const std::uint64_t sequence = committed->front().sequence;
+      if (sequence < stream_.first_sequence) return Agreement::unknown;  // removed, as are all earlier ones
       below = sequence - 1;
       if (ask_.in_hand(sequence)) continue;
       ++asked;

@@ -1,9 +1,11 @@
-// The JSON of nats_settings.h.
+// The JSON of nats_settings.h and nats_storage.h.
 #include <algorithm>
 #include <boost/json.hpp>
 
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/clients/nats/nats_settings.h"
+#include "forwarder/clients/nats/nats_storage.h"
+#include "spool/base/check.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -137,6 +139,30 @@ StreamHistory parse_stream_history(std::string_view json) {
   history.now = std::max(timestamp(field(root, "ts")), timestamp(field(state, "last_ts"))).value_or(Nanoseconds(0));
   history.duplicate_window = Nanoseconds(count(field(field(root, "config"), "duplicate_window")));
   return history;
+}
+
+std::string with_memory_storage(std::string_view request) {
+  Value root = parse(request);
+  CHECK(field(root, "config").is_object());
+  root.get_object()["config"].get_object()["mem_storage"] = true;
+  return boost::json::serialize(root);
+}
+
+bool is_memory_consumer(std::string_view consumer_info) {
+  return flag(field(field(parse(consumer_info), "config"), "mem_storage"));
+}
+
+bool is_from_2_10(std::string_view stream_info) {
+  return field(parse(stream_info), "ts").is_string();
+}
+
+std::string purge_subject(std::string_view stream) {
+  return std::string("$JS.API.STREAM.PURGE.").append(stream);
+}
+
+std::string purge_request(std::uint64_t before, std::string_view filter) {
+  CHECK(before > 1);
+  return boost::json::serialize(boost::json::object{{"seq", before}, {"filter", boost::json::string(filter)}});
 }
 
 std::optional<ServerGreeting> parse_greeting(std::string_view line) {
