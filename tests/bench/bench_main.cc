@@ -8,6 +8,7 @@
 
 #include "tests/bench/drain_cpu_bench.h"
 #include "tests/bench/figures.h"
+#include "tests/bench/nats_wear_bench.h"
 #include "tests/bench/restart_memory_bench.h"
 #include "tests/support/remove_tree.h"
 
@@ -42,6 +43,7 @@ int main(int argc, char** argv) {
                               {"backlog_bytes", measure_backlog_bytes},
                               {"backlog_wear", measure_backlog_wear},
                               {"wear_by_rate", measure_wear_by_rate, false},
+                              {"wear_nats_source", measure_nats_source_wear, false, false},
                               {"backlog_speed", measure_backlog_speed},
                               {"backlog_10m", measure_large_backlog, false, false},
                               {"capacity_4g", measure_capacity, false, false},

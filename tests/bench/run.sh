@@ -30,6 +30,8 @@
 #
 # drop_waiting (100,000 files in a drop directory; ten minutes) runs only when named.
 #
+# wear_nats_source (seven minutes; needs root) runs only when named. It unpacks nats-server from Debian 13 and unstable.
+#
 # stick_parts (a record of 60 MB on sticks of 25 MB) runs only when named.
 #
 # uplink consists of rate_error and idle_bytes, which can also be named. slow_link (ten minutes) and fresh_latency (a
@@ -61,6 +63,7 @@ while [ $# -gt 0 ]; do
     drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     drain_cpu) names+=("$1") ;;
+    wear_nats_source) names+=("$1") ;;
     gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     photo_link | photo_memory) names+=("$1") ;;
@@ -81,6 +84,11 @@ export PATH="$PATH:/usr/sbin"
 is_selected() { [[ " ${names[*]} " == *" $1 "* || $((${#names[@]} + ${#quick[@]})) -eq 0 ]]; }
 if is_selected wire_bytes && unpacked=$(unpack_from_debian trixie nats-server); then
   export HOLDFAST_LEAF_NATS_SERVER=$unpacked/usr/sbin/nats-server
+fi
+if [[ " ${names[*]} " == *" wear_nats_source "* ]]; then
+  HOLDFAST_NATS_2_10=$(unpack_from_debian trixie nats-server)/usr/sbin/nats-server
+  HOLDFAST_NATS_NEWEST=$(unpack_from_debian sid nats-server)/usr/sbin/nats-server
+  export HOLDFAST_NATS_2_10 HOLDFAST_NATS_NEWEST
 fi
 if is_selected coherence && unpacked=$(install_from_maven coherence); then
   export HOLDFAST_COHERENCE=$unpacked
