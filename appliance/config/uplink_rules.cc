@@ -8,6 +8,7 @@
 #include <set>
 
 #include "forwarder/net/connect_hook.h"
+#include "forwarder/net/socket_set.h"
 #include "forwarder/settings/suggest.h"
 #include "spool/base/ascii.h"
 
@@ -20,6 +21,15 @@ void warn_of_absent_interfaces(const Config& config, Findings& findings) {
     findings.warning(uplink.lines, "interface",
                      "is not present now, and the uplink stays closed until it appears; that is normal for a modem "
                      "that is off, otherwise compare the name with `ip link`");
+  }
+}
+
+void warn_of_estimated_budgets(const Config& config, Findings& findings) {
+  for (const UplinkConfig& uplink : config.uplinks) {
+    if (!uplink.budget || !uplink.interface.empty() || has_socket_counters()) continue;
+    findings.warning(uplink.lines, "budget",
+                     "is charged with estimates, because this kernel or emulator does not count a connection's "
+                     "traffic; set `interface` for exact counts");
   }
 }
 
@@ -78,6 +88,7 @@ void check_uplink_use(const Config& config, Findings& findings) {
 
 void check_uplink_environment(const Config& config, Findings& findings) {
   warn_of_absent_interfaces(config, findings);
+  warn_of_estimated_budgets(config, findings);
   warn_of_unlimited_targets(config, findings);
   for (const UplinkConfig& uplink : config.uplinks) {
     if (uplink.hours.always_open() || uplink.trust_clock || system_clock().wall().trusted) continue;

@@ -103,6 +103,7 @@ Json uplink_answer(const UplinkStatus& uplink, const WallTime& now) {
   if (uplink.budget) json.set("budget", budget_fields(*uplink.budget, clock));
   if (uplink.opened_bytes_left) json.set("opened_bytes_left", *uplink.opened_bytes_left);
   json.set("total_bytes", uplink.total_bytes);
+  if (uplink.estimated) json.set("estimated", true);
   json.set("clock_trusted", uplink.clock_trusted);
   json.set("state_error", uplink.state_error);
   json.set("targets", json_list(uplink.targets));

@@ -94,6 +94,7 @@ std::vector<std::string> uplink_detail_texts(const Json& uplink) {
     texts.push_back(billed_bytes_text(left.count()) + " left of the operator's allowance");
   if (const Json& rate = uplink["rate_bytes_per_s"]; !rate.is_null())
     texts.push_back("limited to " + billed_bytes_text(static_cast<std::uint64_t>(std::ceil(rate.number()))) + "/s");
+  if (uplink["estimated"].flag()) texts.emplace_back("traffic is estimated, because the kernel does not count it");
   if (uplink["backlog_records"].count() > 0) texts.push_back(drain_text(uplink));
   return texts;
 }

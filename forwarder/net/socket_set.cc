@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstddef>
 
 namespace holdfast {
 namespace {
@@ -24,6 +25,19 @@ void bound_sending(int fd, std::chrono::milliseconds unacknowledged) {
   const auto limit = static_cast<unsigned>(unacknowledged.count());
   (void)::setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &limit, sizeof limit);
   (void)::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsent, sizeof kUnsent);
+}
+
+bool has_socket_counters() {
+  static const bool reported = [] {
+    const int probe = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (probe < 0) return true;  // a sandbox without a network says nothing about the kernel
+    tcp_info info{};
+    socklen_t size = sizeof info;
+    const bool answered = ::getsockopt(probe, IPPROTO_TCP, TCP_INFO, &info, &size) == 0;
+    ::close(probe);
+    return answered && size > offsetof(tcp_info, tcpi_segs_in);
+  }();
+  return reported;
 }
 
 SocketSet::~SocketSet() {

@@ -31,6 +31,9 @@ struct SocketCounters {
   std::uint32_t segments = 0;  // in both directions; wraps
 };
 
+// Whether the kernel reports these counters. Otherwise they stay 0.
+bool has_socket_counters();
+
 class SocketSet final : public ConnectObserver {
  public:
   // `outer`, such as an uplink, still sees each connection and can refuse it.

@@ -13,6 +13,7 @@
 #include <sstream>
 #include <vector>
 
+#include "forwarder/net/socket_set.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -106,6 +107,8 @@ class SystemNetwork : public Network {
     std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
     return id;
   }
+
+  bool counts_socket_traffic() const override { return has_socket_counters(); }
 };
 
 }  // namespace

@@ -33,6 +33,8 @@ class Network {
   virtual std::optional<NetworkRoute> route_to(const PeerAddress& peer) const = 0;
   // Changes at every boot. Empty if it is unknown.
   virtual std::string boot_id() const = 0;
+  // Whether the traffic of a TCP socket can be read. False before Linux 4.2, and under qemu-user.
+  virtual bool counts_socket_traffic() const { return true; }
 };
 
 const Network& system_network();

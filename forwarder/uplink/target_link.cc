@@ -152,6 +152,7 @@ bool TargetLink::admit_connection(int fd, const PeerAddress& peer) {
   if (const auto rate = current_->config().rate) socket.pace(*rate);
   if (!std::exchange(connected_, true)) current_->attach();
   current_->reserve_connection();
+  has_new_connection_ = true;
   return true;
 }
 
@@ -160,9 +161,17 @@ bool TargetLink::is_metered() const {
   return current_ != nullptr && current_->access().metered;
 }
 
+// For a kernel without counters. Only an accepted record shows that a connection attempt got as far as its handshake.
+std::uint64_t TargetLink::take_estimated_bytes() {
+  if (sockets_.empty()) return 0;
+  const bool shook_hands = accepted_.records > 0 && std::exchange(has_new_connection_, false);
+  return static_cast<std::uint64_t>(prepaid_ + (shook_hands ? kConnectionBytes : 0));
+}
+
 void TargetLink::measure() {
   if (current_ == nullptr) return;
-  std::uint64_t bytes = 0;
+  const bool counted = environment_.network.counts_socket_traffic();
+  std::uint64_t bytes = counted ? 0 : take_estimated_bytes();
   for (auto socket = sockets_.begin(); socket != sockets_.end();) {
     const bool closed = socket->closed_by_owner();
     bytes += socket->take_bytes() + (closed ? socket->closing_bytes() : 0);
@@ -181,7 +190,7 @@ void TargetLink::measure() {
   sample_.measured += bytes;
   if (sample_.records < kFlightsPerSample * flight_records_) return;
   // A failed record may have been cut short, or have caused a long response.
-  if (!sample_.has_failures) estimate_.learn(sample_.bytes, sample_.records, sample_.measured);
+  if (counted && !sample_.has_failures) estimate_.learn(sample_.bytes, sample_.records, sample_.measured);
   sample_ = {};
 }
 

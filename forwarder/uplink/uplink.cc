@@ -359,6 +359,7 @@ UplinkStatus Uplink::status(std::int64_t backlog) {
   if (now.reason == UplinkReason::operator_opened && record.opened_up_to)
     status.opened_bytes_left = at_least_zero(*record.opened_up_to - record.total);
   status.total_bytes = at_least_zero(record.total);
+  status.estimated = config_.interface.empty() && !environment_.network.counts_socket_traffic();
   status.clock_trusted = account_.wall().has_value();
   status.needs_clock = !status.clock_trusted && !config_.hours.always_open();
   status.state_error = account_.error();

@@ -153,16 +153,19 @@ host_store_wins() {
 
 # Only the connect(2) hook sees the connections that a budget is charged for.
 budget_holds() {
-  if [ -n "$emulator" ]; then
-    echo "SKIP: portable budget: qemu-user passes on only four bytes of TCP_INFO, which has the byte counts"
-    return
-  fi
   configure budget 'uplinks = ["metered"]' '[[uplink]]' 'name = "metered"' 'budget = "200kB/day"' 'gather = "1s"' \
     'trust_clock = true'
   start run -c "$config"
   head -c 40000 /dev/zero | tr '\0' a >reading
   for _ in {1..8}; do post @reading; done
   eventually budget_is_spent || fail "the budget was not charged: $(holdfast uplink list -c "$config")"
+  # qemu-user passes on only four bytes of TCP_INFO, which has the byte counts.
+  local command estimated
+  for command in check status; do
+    estimated=
+    [[ $(holdfast "$command" -c "$config" 2>&1) != *"does not count"* ]] || estimated=yes
+    [ "$estimated" = "${emulator:+yes}" ] || fail "$command is wrong about whether the traffic is estimated"
+  done
   stop
   local arrived
   arrived=$(grep -c '^https a' servers.log)

@@ -151,6 +151,33 @@ class PacedDelivery : public testing::Test {
   std::map<std::uint64_t, Nanoseconds> put_at;
 };
 
+TEST_F(PacedDelivery, KernelWithoutSocketCounters_BudgetIsChargedWithEstimates) {
+  network.has_counters = false;
+  add_uplink("satellite", "", 200'000).budget.value().gather = 0s;
+  start();
+  put(100, kNormalPriority, 8000);
+  run_for(10min);
+  EXPECT_GE(hub.arrived.size(), 10);
+  const UplinkStatus status = uplinks->status(world.spool->status()).at(0);
+  EXPECT_TRUE(status.estimated);
+  EXPECT_GE(status.total_bytes, hub.arrived.size() * 8000);
+  EXPECT_LE(status.total_bytes, 200'000);
+  EXPECT_EQ(link().wait, LinkWait::budget);
+}
+
+TEST_F(PacedDelivery, KernelWithoutSocketCounters_AnOutageLeavesMostOfTheBudget) {
+  network.has_counters = false;
+  add_uplink("satellite", "", 1'000'000).budget.value().gather = 0s;
+  start();
+  hub.down = true;
+  put(10, kNormalPriority, 8000);
+  run_for(6h);
+  EXPECT_LE(uplinks->status(world.spool->status()).at(0).total_bytes, 100'000);
+  hub.down = false;
+  run_for(2h);
+  EXPECT_EQ(hub.arrived.size(), last);
+}
+
 // The records numbered up to `through` are on a stick.
 struct FakeStick : CarriedRecords {
   std::uint64_t receipts() const override { return applied; }

@@ -17,6 +17,7 @@ struct FakeNetwork : Network {
   std::map<std::string, Interface> interfaces;
   std::string route = "eth0";  // the interface that carries everything; empty: there is no route
   int boot = 1;
+  bool has_counters = true;
 
   bool is_up(const std::string& name) const override { return interfaces.contains(name) && interfaces.at(name).up; }
   std::optional<InterfaceCounter> counter(const std::string& name) const override {
@@ -26,6 +27,7 @@ struct FakeNetwork : Network {
     return route.empty() ? std::nullopt : std::optional(NetworkRoute{route, "address of " + route, 0});
   }
   std::string boot_id() const override { return std::to_string(boot); }
+  bool counts_socket_traffic() const override { return has_counters; }
 };
 
 }  // namespace holdfast
