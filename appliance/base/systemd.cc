@@ -5,6 +5,8 @@
 #include <systemd/sd-journal.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 namespace holdfast {
 
 void notify_ready() {
@@ -23,6 +25,14 @@ void notify_stopping() {
 
 void notify_watchdog() {
   ::sd_notify(0, "WATCHDOG=1");
+}
+
+Nanoseconds watchdog_interval() {
+  constexpr Nanoseconds kLongest = std::chrono::seconds(10);
+  constexpr int kCallsPerTimeout = 6;
+  std::uint64_t micros = 0;
+  if (::sd_watchdog_enabled(0, &micros) <= 0) return kLongest;
+  return std::min<Nanoseconds>(std::chrono::microseconds(micros) / kCallsPerTimeout, kLongest);
 }
 
 void notify_status(const std::string& line) {

@@ -12,6 +12,8 @@ void notify_ready();
 void notify_reloading();
 void notify_stopping();
 void notify_watchdog();
+// How often to call it: several times within WatchdogSec, and at least every ten seconds.
+Nanoseconds watchdog_interval();
 void notify_status(const std::string& line);
 // A start, reload or stop may take this much longer from now. It postpones the watchdog too.
 void notify_extend_timeout(Nanoseconds by);

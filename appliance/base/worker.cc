@@ -8,7 +8,8 @@
 
 namespace holdfast {
 
-Worker::Worker(const std::string& name, Step step) : thread_([this, step = std::move(step)] { run(step); }) {
+Worker::Worker(const std::string& name, Step step, Activity* activity)
+    : activity_(activity), thread_([this, step = std::move(step)] { run(step); }) {
   (void)::pthread_setname_np(thread_.native_handle(), name.substr(0, 15).c_str());
 }
 
@@ -23,13 +24,20 @@ void Worker::run(const Step& step) {
   while (!stopping_) {
     lock.unlock();
     const auto rest = step();
+    if (rest && rest->active > Nanoseconds(0)) sleep(*rest);
     lock.lock();
     if (!rest) break;
-    if (*rest > Nanoseconds(0)) changed_.wait_for(lock, *rest, [this] { return woken_ || stopping_; });
     woken_ = false;
   }
   ended_ = true;
   changed_.notify_all();
+}
+
+void Worker::sleep(StepPause pause) {
+  std::optional<Activity::Sleep> extended;
+  if (activity_ != nullptr) extended.emplace(*activity_, pause, [this] { wake(); });
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, extended ? extended->length() : pause.active, [this] { return woken_ || stopping_; });
 }
 
 void Worker::wake() {

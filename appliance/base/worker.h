@@ -11,6 +11,7 @@
 #include <string>
 #include <thread>
 
+#include "appliance/base/activity.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -18,10 +19,11 @@ namespace holdfast {
 class Worker {
  public:
   // How long to rest; nothing: the worker ends.
-  using Step = std::function<std::optional<Nanoseconds>()>;
+  using Step = std::function<std::optional<StepPause>()>;
 
   // `name`: at most 15 characters, for who looks at the process from outside.
-  Worker(const std::string& name, Step step);
+  // `activity` outlives it. Without one, every pause is StepPause::active.
+  Worker(const std::string& name, Step step, Activity* activity = nullptr);
   // Only when it has ended: a thread that hangs cannot be destroyed, only left.
   ~Worker();
 
@@ -34,7 +36,9 @@ class Worker {
 
  private:
   void run(const Step& step);
+  void sleep(StepPause pause);
 
+  Activity* const activity_;
   std::mutex mutex_;
   std::condition_variable changed_;
   bool woken_ = false;

@@ -121,6 +121,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   void send(std::weak_ptr<Connection> connection, ServerResponse response);
   // `newest` has to wait for its body.
   void limit_uploads(const Connection& newest);
+  // Deadlines are checked no later than at that time, but not more often than every kSweepInterval.
+  void schedule_sweep(Nanoseconds due = Nanoseconds(0));
 
   const ServerOptions options;
   const ServerHandlers handlers;
@@ -129,7 +131,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
  private:
   void accept();
   void admit(Tcp::socket socket);
-  void schedule_sweep();
+  void sweep();
   void write_responses();
   bool may_grow(const Connection& connection) const;
   void displace_most_silent();
@@ -149,7 +151,8 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   std::deque<std::weak_ptr<Connection>> waiting_;
   std::size_t surplus_ = 0;
   std::uint16_t port_ = 0;
-  bool accepting_ = false, sweeping_ = false, stopping_ = false;
+  Nanoseconds sweep_at_ = Nanoseconds::max();
+  bool accepting_ = false, stopping_ = false;
   std::thread thread_;
 };
 
@@ -170,6 +173,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   bool awaits_memory() const { return phase_ == Phase::awaiting_memory; }
   bool is_uploading() const { return phase_ == Phase::body || phase_ == Phase::awaiting_memory; }
   bool is_handled() const { return phase_ == Phase::handling; }
+  Nanoseconds next_check() const { return phase_ == Phase::idle ? deadline_ : Nanoseconds(0); }
   const ServerClient& client() const { return client_; }
   Nanoseconds heard_at() const { return heard_at_; }
   Nanoseconds request_began() const { return request_began_; }
@@ -241,6 +245,7 @@ class Connection : public std::enable_shared_from_this<Connection> {
   void enter(Phase phase, Nanoseconds limit) {
     phase_ = phase;
     deadline_ = Progress::now() + limit;
+    server_.schedule_sweep(next_check());
   }
 
   void note_input() {
@@ -611,7 +616,6 @@ void HttpServer::State::admit(Tcp::socket socket) {
   const auto connection = std::make_shared<Connection>(*this, std::move(socket), surplus);
   connections_.insert(connection);
   connection->start(certificate_.current());
-  schedule_sweep();
 }
 
 void HttpServer::State::remove(const std::shared_ptr<Connection>& connection) {
@@ -642,21 +646,29 @@ void HttpServer::State::write_responses() {
   if (more) asio::post(context, [this] { write_responses(); });
 }
 
-// One timer for all deadlines is cheaper than setting one for each read. It runs only while there are connections.
-void HttpServer::State::schedule_sweep() {
-  if (std::exchange(sweeping_, true)) return;
-  sweep_timer_.expires_after(kSweepInterval);
-  sweep_timer_.async_wait([this](const NetError&) {
-    sweeping_ = false;
-    const Nanoseconds now = Progress::now();
-    for (const auto& connection : std::vector(connections_.begin(), connections_.end()))
-      connection->check_deadline(now);
-    yield_to_handler();
-    release(0);  // the handler may have freed memory
-    displace_slow_uploads();
-    if (!connections_.empty()) schedule_sweep();
-    accept();
+// One timer for all deadlines is cheaper than setting one for each read. It repeats only while requests are in
+// progress.
+void HttpServer::State::schedule_sweep(Nanoseconds due) {
+  const Nanoseconds now = Progress::now(), at = std::max(due, now + kSweepInterval);
+  if (at >= sweep_at_) return;
+  sweep_at_ = at;
+  sweep_timer_.expires_after(at - now);
+  sweep_timer_.async_wait([this](const NetError& cancelled) {
+    if (!cancelled) sweep();
   });
+}
+
+void HttpServer::State::sweep() {
+  sweep_at_ = Nanoseconds::max();
+  const Nanoseconds now = Progress::now();
+  for (const auto& connection : std::vector(connections_.begin(), connections_.end())) connection->check_deadline(now);
+  yield_to_handler();
+  release(0);  // the handler may have freed memory
+  displace_slow_uploads();
+  Nanoseconds next = Nanoseconds::max();
+  for (const auto& connection : connections_) next = std::min(next, connection->next_check());
+  schedule_sweep(next);
+  accept();
 }
 
 // Bodies that already hold memory go first, because finishing them frees it.

@@ -100,6 +100,7 @@ void Intake::receive(std::vector<Incoming> pulled) {
   for (Incoming& one : incoming_)
     arrivals_.push_back(make_arrival(rules_, router_, std::move(one.envelope), one.unreadable));
   count_hand();
+  if (rules_.activity != nullptr) rules_.activity->note();
 }
 
 bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {

@@ -18,6 +18,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/activity.h"
 #include "appliance/base/progress.h"
 #include "appliance/intake/dead_letters.h"
 #include "appliance/intake/own_output.h"
@@ -36,6 +37,7 @@ struct IntakeRules {
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::uint64_t max_record_bytes = kMaxFrameBody;
   const OwnOutput* own_output = nullptr;  // none: no target can send to this source
+  Activity* activity = nullptr;           // told when messages have been pulled
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody

@@ -48,11 +48,13 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
 Deliveries::Deliveries(const Config& config, const Custody& custody, const DeliveriesOptions& options,
                        const EndOfLife& end)
     : config_(config), custody_(custody) {
+  Activity* const activity = options.activity;
   for (std::size_t place = 0; place < config.targets.size(); ++place) {
     const TargetConfig& target = config.targets[place];
     ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
+    if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
     auto made = make_target(target);
     if (target.order == Drain::fifo) made->ignore_priorities();
     if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
@@ -60,15 +62,21 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     made->set_device(
         {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
-                                                    options.paused.contains(target.name), end));
+                                                    options.paused.contains(target.name), end, activity));
   }
-  custody.spool->on_due([this] {
+  custody.spool->on_due([this, activity] {
+    if (activity != nullptr) activity->note();
     for (const auto& target : targets_) target->records_are_due();
   });
   if (custody.uplinks->empty()) return;
-  monitor_ = std::make_unique<Worker>("uplinks", [&uplinks = *custody.uplinks]() -> std::optional<Nanoseconds> {
+  const auto monitor = [&uplinks = *custody.uplinks] {
     uplinks.monitor();
-    return LinkGate::kPollEvery;
+    return StepPause(LinkGate::kPollEvery, LinkGate::kIdlePollEvery);
+  };
+  monitor_ = std::make_unique<Worker>("uplinks", monitor, activity);
+  network_watch_.emplace([this] {
+    monitor_->wake();
+    for (const auto& target : targets_) target->network_changed();
   });
 }
 

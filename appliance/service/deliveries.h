@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "appliance/service/custody.h"
+#include "appliance/service/network_watch.h"
 #include "appliance/service/target_loop.h"
 
 namespace holdfast {
@@ -21,6 +22,7 @@ struct DeliveriesOptions {
   bool contact_at_start = true;    // even if no record is pending
   // Called for each record that is read for a target whose output can loop back into a source.
   std::function<void(const DueRecord&)> on_read_for_loop{};
+  Activity* activity = nullptr;  // outlives the deliveries; null: they never slow down
 };
 
 // What the configuration sets for the target at `place`. The custody must outlive the result.
@@ -52,6 +54,7 @@ class Deliveries {
   std::optional<ApplianceStatus> status_;
   std::vector<std::unique_ptr<TargetLoop>> targets_;
   std::unique_ptr<Worker> monitor_;  // null without uplinks
+  std::optional<NetworkWatch> network_watch_;
 };
 
 }  // namespace holdfast

@@ -75,7 +75,7 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
   start_loops(paused);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
-  web_ = start_web_service(config_, {[this] { return view(); }, live}, log_);
+  web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_}, log_);
 }
 
 Service::OwnOutputs Service::make_own_outputs(const Config& config, const Spool& spool) {
@@ -96,6 +96,7 @@ void Service::start_loops(const std::set<std::string>& paused) {
     if (paused.contains(target.name)) paused_.insert(target.name);
   }
   options.paused = paused_;
+  options.activity = &activity_;
   options.on_read_for_loop = [this](const DueRecord& record) {
     for (const auto& [type, output] : own_outputs_) {
       if (output) output->note(record);
@@ -107,7 +108,7 @@ void Service::start_loops(const std::set<std::string>& paused) {
         source.factory->create(source, spool_), source.factory->create_dead_letters(config_.appliance.site), spool_,
         custody_.router,
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
-                    config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get()},
+                    config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), &activity_},
         end));
   // Alerts are logged only after some seconds, but an operator who sees "ready" would start sending at once.
   for (const auto& source : sources_) {
@@ -122,25 +123,28 @@ void Service::start_loops(const std::set<std::string>& paused) {
 }
 
 void Service::start_upkeep() {
-  upkeep_ = std::make_unique<Worker>("upkeep", [this]() -> std::optional<Nanoseconds> {
+  const auto maintain = [this]() -> std::optional<StepPause> {
     upkeep_progress_.begin(kSyncBound);
     const auto rest = spool_.maintain();
     if (custody_.carry) custody_.carry->maintain();
     upkeep_progress_.end();
-    if (rest) return std::min(*rest, kUpkeepRest);
+    if (rest && *rest == 0s) activity_.note();
+    if (rest) return StepPause(std::min(*rest, kUpkeepRest), kIdlePause);
     if (rest.error().kind != ErrorKind::io) return kTick;
     end_of_life(rest.error());
     return std::nullopt;
-  });
+  };
+  upkeep_ = std::make_unique<Worker>("upkeep", maintain, &activity_);
 }
 
 void Service::start_watching() {
-  watcher_ = std::make_unique<Worker>("watch", [this]() -> std::optional<Nanoseconds> {
+  const auto look = [this] {
     watch_progress_.begin(kSyncBound);
     watch();
     watch_progress_.end();
-    return kTick;
-  });
+    return StepPause(kTick, kIdlePause);
+  };
+  watcher_ = std::make_unique<Worker>("watch", look, &activity_);
 }
 
 void Service::exit_if_hung() {
@@ -189,7 +193,8 @@ void Service::watch() {
   for (const Alert& one : changes.ended)
     log_.info("resolved", {{"code", OwnWords{one.code}}, {"about", ConfigName{one.about}}});
   const std::string waiting = count_text(status.spool.in_custody) + " records queued";
-  notify_status(looks.empty() ? waiting : waiting + "; " + looks.front().text());
+  const std::string line = looks.empty() ? waiting : waiting + "; " + looks.front().text();
+  if (std::exchange(status_line_, line) != line) notify_status(line);
 }
 
 void Service::tell_notices(const SpoolStatus& spool) {
@@ -250,7 +255,10 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
                           [this](const std::string& name, TargetOrder what) { return order(name, what); },
                           custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
   Result<Json> result = run_command(premises, call.command, call.arguments);
-  if (right_of(call.command) == Right::change) note_command(call, peer, result);
+  if (right_of(call.command) == Right::change) {
+    note_command(call, peer, result);
+    activity_.note();
+  }
   if (!result.ok() && result.error().kind == ErrorKind::io) end_of_life(result.error());
   return result;
 }

@@ -93,6 +93,7 @@ class Service {
   Log& log_;
   const Nanoseconds began_ = Progress::now();
   std::atomic<bool> stopping_ = false;
+  Activity activity_;
 
   mutable std::mutex mutex_;  // guards the next two members
   std::set<std::string> paused_;
@@ -110,6 +111,7 @@ class Service {
   DropLog drop_log_{config_, custody_, log_};
   UplinkLog uplink_log_{log_};
   RefusedRequestLog refused_request_log_{log_};
+  std::string status_line_;  // the last one sent to systemd
   std::size_t notices_told_ = 0;
   std::vector<SourceView> sources_told_;  // as of the previous watch()
 };

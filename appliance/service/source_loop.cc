@@ -11,36 +11,44 @@ constexpr Nanoseconds kPullWait = 1s;       // how long one pull waits for a mes
 constexpr Nanoseconds kPausedRest = 100ms;  // before the spool is asked again
 constexpr Nanoseconds kIdleRest = 50ms;     // after a pull that did not wait: there is no connection
 constexpr Nanoseconds kKeepAlive = 1s;
+constexpr Nanoseconds kIdleSourcePause = 10s;  // replaces kPullWait and kKeepAlive while no message is unacknowledged
 constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of some seconds
 
 }  // namespace
 
 SourceLoop::SourceLoop(std::unique_ptr<Source> source, std::unique_ptr<DeadLetters> dead_letters, Spool& spool,
                        const Router& router, IntakeRules rules, EndOfLife end)
-    : source_(std::move(source)),
+    : activity_(rules.activity),
+      source_(std::move(source)),
       dead_letters_(std::move(dead_letters)),
       intake_(*source_, spool, router, *dead_letters_, std::move(rules), progress_),
       end_(std::move(end)),
       took_at_(Progress::now().count()),
-      keeper_("keep-alive",
-              [this]() -> std::optional<Nanoseconds> {
-                keeper_progress_.begin(kKeepAliveBound);
-                source_->keep_alive();
-                keeper_progress_.end();
-                return kKeepAlive;
-              }),
+      keeper_("keep-alive", [this] { return keep_alive(); }, activity_),
       worker_("intake", [this] { return step(); }) {}
+
+// A listener on hold tries its address again here.
+StepPause SourceLoop::keep_alive() {
+  keeper_progress_.begin(kKeepAliveBound);
+  source_->keep_alive();
+  const bool has_work = intake_.in_hand() > 0 || source_->status().state == SourceState::held;
+  keeper_progress_.end();
+  return {kKeepAlive, has_work ? kKeepAlive : kIdleSourcePause};
+}
 
 std::optional<Nanoseconds> SourceLoop::step() {
   const Nanoseconds began = Progress::now();
-  const auto round = intake_.step(began, kPullWait);
+  const auto round = intake_.step(began, intake_.in_hand() > 0 ? kPullWait : kIdleSourcePause);
   progress_.end();
   if (!round) {
     end_(round.error());
     return std::nullopt;
   }
   paused_.store(*round == IntakeRound::paused, std::memory_order_relaxed);
-  if (*round == IntakeRound::paused) return kPausedRest;
+  if (*round == IntakeRound::paused) {
+    if (activity_ != nullptr) activity_->note();  // maintenance must see at once when there is space again
+    return kPausedRest;
+  }
   const Nanoseconds now = Progress::now();
   if (*round == IntakeRound::idle) return now - began < kPullWait / 2 ? kIdleRest : 0s;
   took_at_.store(now.count(), std::memory_order_relaxed);

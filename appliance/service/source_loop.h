@@ -36,7 +36,9 @@ class SourceLoop {
 
  private:
   std::optional<Nanoseconds> step();
+  StepPause keep_alive();
 
+  Activity* const activity_;  // may be null
   const std::unique_ptr<Source> source_;
   const std::unique_ptr<DeadLetters> dead_letters_;
   Progress progress_, keeper_progress_;

@@ -110,7 +110,7 @@ int Supervisor::run(Custody custody) {
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
   loop_.on_signal([this](int signal) { on_signal(signal); });
   mask_reload_signal(SIG_UNBLOCK);
-  loop_.every(1s, [this] { tick(); });
+  loop_.every(watchdog_interval(), [this] { tick(); });
   notify_ready();
   const SpoolStatus status = spool.status();
   log_.info("ready", {{"site", ConfigName{config.appliance.site}},

@@ -22,21 +22,22 @@ bool hangs(const ForwarderStatus& status, Nanoseconds now) {
   return now - moved > kSyncBound + time_on_slowest_link(status.window.bytes);
 }
 
-TargetLoop::TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end)
+TargetLoop::TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end,
+                       Activity* activity)
     : name_(options.name),
       target_(std::move(target)),
       forwarder_(spool, *target_, system_clock(), std::move(options), any_seed()),
       end_(std::move(end)) {
   if (held) forwarder_.hold();
   forwarder_.on_wake([this] { worker_->wake(); });
-  worker_ = std::make_unique<Worker>("to-" + name_, [this] { return step(); });
+  worker_ = std::make_unique<Worker>("to-" + name_, [this] { return step(); }, activity);
 }
 
-std::optional<Nanoseconds> TargetLoop::step() {
+std::optional<StepPause> TargetLoop::step() {
   progress_.begin(kSyncBound);
   const auto rest = forwarder_.step();
   progress_.end();
-  if (rest) return *rest;
+  if (rest) return StepPause(*rest, forwarder_.idle_sleep());
   end_(rest.error());
   return std::nullopt;
 }

@@ -22,13 +22,16 @@ bool hangs(const ForwarderStatus& status, Nanoseconds now);
 
 class TargetLoop {
  public:
-  // The spool outlives it. With `held`, it delivers nothing until it is resumed.
-  TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end);
+  // The spool and `activity`, which may be null, outlive it.
+  // With `held`, it delivers nothing until it is resumed.
+  TargetLoop(std::unique_ptr<Target> target, Spool& spool, ForwarderOptions options, bool held, EndOfLife end,
+             Activity* activity);
 
   const std::string& name() const { return name_; }
   void records_are_due() {
     if (forwarder_.wants_records()) worker_->wake();
   }
+  void network_changed() { worker_->wake(); }
   void order(TargetOrder order);
 
   void stop() {  // a delivery under way is finished
@@ -44,7 +47,7 @@ class TargetLoop {
   TargetView view() const;
 
  private:
-  std::optional<Nanoseconds> step();
+  std::optional<StepPause> step();
 
   const std::string name_;
   const std::unique_ptr<Target> target_;

@@ -1,7 +1,5 @@
 #include "appliance/web/status_sampler.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -20,7 +18,8 @@ constexpr Nanoseconds kSaveInterval = std::chrono::minutes(15);
 
 }  // namespace
 
-StatusSampler::StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log)
+StatusSampler::StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log,
+                             Activity* activity)
     : read_(std::move(read)),
       history_path_(std::move(history_path)),
       log_(log),
@@ -30,49 +29,39 @@ StatusSampler::StatusSampler(std::function<ApplianceStatus()> read, std::string 
       save_at_(started_at_ + kFirstSave) {
   history_.mark_restart();
   latest_ = sample();
-  thread_ = std::thread([this] { run(); });
-  (void)::pthread_setname_np(thread_.native_handle(), "web-status");
+  worker_ = std::make_unique<Worker>("web-status", std::bind_front(&StatusSampler::step, this), activity);
 }
 
 StatusSampler::~StatusSampler() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  thread_.join();
+  worker_->stop();
+  worker_->ended_by(Nanoseconds::max());
   save();
 }
 
 std::shared_ptr<const StatusSample> StatusSampler::latest() {
   const Nanoseconds asked_at = Progress::now();
   std::unique_lock lock(mutex_);
-  wanted_ = true;
-  changed_.notify_all();
+  worker_->wake();
   const Nanoseconds limit = busy_since_.value_or(asked_at) + kSampleWait - asked_at;
   if (limit > Nanoseconds(0)) changed_.wait_for(lock, limit, [&] { return latest_->taken_at >= asked_at; });
   return latest_;
 }
 
-void StatusSampler::run() {
+StepPause StatusSampler::step() {
   std::unique_lock lock(mutex_);
-  for (;;) {
-    changed_.wait_for(lock, kSampleInterval, [this] { return wanted_ || stopping_; });
-    if (stopping_) return;
-    wanted_ = false;
-    busy_since_ = Progress::now();
+  busy_since_ = Progress::now();
+  lock.unlock();
+  auto next = sample();
+  lock.lock();
+  latest_ = std::move(next);
+  changed_.notify_all();
+  if (Progress::now() >= save_at_) {
     lock.unlock();
-    auto next = sample();
+    save();
     lock.lock();
-    latest_ = std::move(next);
-    changed_.notify_all();
-    if (Progress::now() >= save_at_) {
-      lock.unlock();
-      save();
-      lock.lock();
-    }
-    busy_since_.reset();
   }
+  busy_since_.reset();
+  return {kSampleInterval, kIdlePause};
 }
 
 std::shared_ptr<const StatusSample> StatusSampler::sample() {

@@ -10,9 +10,9 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
 #include "appliance/base/log.h"
+#include "appliance/base/worker.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/web/backlog_history.h"
 
@@ -26,8 +26,8 @@ struct StatusSample {
 
 class StatusSampler {
  public:
-  // Takes the first sample before it returns. `read` may block.
-  StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log);
+  // Takes the first sample before it returns. `read` may block. `activity` is as for Worker.
+  StatusSampler(std::function<ApplianceStatus()> read, std::string history_path, Log& log, Activity* activity);
   // Waits for a sample in progress, and saves the history.
   ~StatusSampler();
 
@@ -35,7 +35,7 @@ class StatusSampler {
   std::shared_ptr<const StatusSample> latest();
 
  private:
-  void run();
+  StepPause step();
   std::shared_ptr<const StatusSample> sample();
   void save();
 
@@ -53,9 +53,8 @@ class StatusSampler {
   std::condition_variable changed_;
   std::shared_ptr<const StatusSample> latest_;
   std::optional<Nanoseconds> busy_since_;
-  bool wanted_ = false, stopping_ = false;
 
-  std::thread thread_;
+  std::unique_ptr<Worker> worker_;
 };
 
 }  // namespace holdfast

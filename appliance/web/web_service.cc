@@ -15,7 +15,7 @@ namespace {
 class StatusServer final : public WebService {
  public:
   StatusServer(const Config& config, const ServiceProbe& probe, Log& log)
-      : sampler_(probe.status, config.appliance.state_dir + "/backlog.history", log) {
+      : sampler_(probe.status, config.appliance.state_dir + "/backlog.history", log, probe.activity) {
     WebContent content;
     content.live = probe.live;
     content.not_ready = [this] { return report_of(*sampler_.latest()).not_ready; };

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 
+#include "appliance/base/activity.h"
 #include "appliance/base/log.h"
 #include "appliance/config/config.h"
 #include "appliance/status/appliance_status.h"
@@ -15,6 +16,7 @@ namespace holdfast {
 struct ServiceProbe {
   std::function<ApplianceStatus()> status;  // can wait for the spool's locks
   std::function<bool()> live;               // whether the loops run; never waits
+  Activity* activity = nullptr;             // null: the status is sampled every second
 };
 
 class WebService {

@@ -18,6 +18,22 @@ constexpr int kReadsPerStep = 16, kReadsInBatch = 3;
 constexpr std::size_t kSettleTogether = 128;
 constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
 
+// Calls ForwarderOptions::on_working.
+class WorkingScope {
+ public:
+  explicit WorkingScope(const std::function<void(bool)>& notify) : notify_(notify) {
+    if (notify_) notify_(true);
+  }
+  ~WorkingScope() {
+    if (notify_) notify_(false);
+  }
+  WorkingScope(const WorkingScope&) = delete;
+  WorkingScope& operator=(const WorkingScope&) = delete;
+
+ private:
+  const std::function<void(bool)>& notify_;
+};
+
 }  // namespace
 
 const char* forwarder_state_text(ForwarderState state) {
@@ -77,7 +93,12 @@ Result<Nanoseconds> Forwarder::step() {
   window_full_ = options_.by_stick_only || backlog_.takes_nothing();
   const std::lock_guard lock(mutex_);
   status_.step_entered.reset();
-  return std::min(*sleep, options_.link ? LinkGate::kPollEvery : kLongestSleep);
+  const bool polls = options_.link || options_.by_stick_only;
+  const Nanoseconds change =
+      std::min(status_.link.waits_for.value_or(kNever), link_.access().changes_in.value_or(kNever));
+  idle_sleep_ =
+      std::min(*sleep, polls ? std::clamp(change, LinkGate::kPollEvery, LinkGate::kIdlePollEvery) : kLongestSleep);
+  return std::min(*sleep, polls ? LinkGate::kPollEvery : kLongestSleep);
 }
 
 void Forwarder::obey() {
@@ -96,7 +117,7 @@ Result<Nanoseconds> Forwarder::wait_for_stick() {
   const auto oldest = spool_.oldest_due(options_.number);
   if (!oldest.ok()) return oldest.error();
   waits_for_stick_ = oldest->has_value();
-  return LinkGate::kPollEvery;
+  return kLongestSleep;
 }
 
 // Returns how long to sleep. Errors are the spool's.
@@ -112,12 +133,14 @@ Result<Nanoseconds> Forwarder::advance() {
   }
   // A step of its own: an interrupt that ends the contact must not be followed by a delivery.
   if (contact_at() <= clock_.monotonic()) {
+    const WorkingScope working(options_.on_working);
     contact();
     return Nanoseconds(0);
   }
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
   if (plan_.first != nullptr || plan_.probes) {
+    const WorkingScope working(options_.on_working);
     if (!plan_.probes || probe()) HOLDFAST_TRY(deliver());
     link_.note_activity();
     HOLDFAST_TRY(make_plan());

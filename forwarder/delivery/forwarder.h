@@ -38,6 +38,7 @@ struct ForwarderOptions {
   std::shared_ptr<SentRecords> sent{};        // null: only records of this run's journal are known to be unsent
   // The record expires no sooner than so long after it was accepted; zero if never. Must not use the payload.
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
+  std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
 };
 
 class Forwarder : private TransferControl {
@@ -50,6 +51,9 @@ class Forwarder : private TransferControl {
   // the spool's on_due or on_wake calls: a call that comes while a step runs is for the next sleep. Only the spool
   // fails, with `io`: this life is over. A target's failures are in the status.
   Result<Nanoseconds> step();
+  // How long the sleep after that step may be on an idle device (LinkGate::kIdlePollEvery). Only polling is delayed.
+  // For the thread that calls step().
+  Nanoseconds idle_sleep() const { return idle_sleep_; }
 
   // An operator's words; they count from the next step on, and end the sleep before it.
   void hold();    // nothing is read or delivered until resume
@@ -119,7 +123,7 @@ class Forwarder : private TransferControl {
   bool none_accepted_ = false;           // since the last batch began
   bool stalled_ = false;                 // likewise, and nothing else can be sent
   Result<void> spool_result_;            // the first failure of the spool during a batch
-  Nanoseconds read_at_{0};
+  Nanoseconds read_at_{0}, idle_sleep_{0};
   std::optional<Nanoseconds> delivered_at_;
   std::optional<Nanoseconds> trouble_began_;         // since something was settled
   std::map<std::string_view, std::string> details_;  // the latest for each code

@@ -18,6 +18,8 @@ class LinkGate {
  public:
   // Uplinks open and routes change without notice, so a forwarder sleeps no longer than this.
   static constexpr Nanoseconds kPollEvery = std::chrono::seconds(1);
+  // On an idle device, whose forwarders are woken for commands and for changes of the network.
+  static constexpr Nanoseconds kIdlePollEvery = std::chrono::seconds(5);
 
   // `link` and `carried` may be null.
   LinkGate(std::shared_ptr<TargetLink> link, Target& target, const Clock& clock,
