@@ -21,6 +21,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/http/loop_loan.h"
 #include "appliance/http/request_head.h"
 #include "appliance/http/server_certificate.h"
 #include "appliance/http/server_socket.h"
@@ -103,7 +104,7 @@ ServerResponse malformed_response(std::string_view why) {
 
 }  // namespace
 
-// Everything but `context` and send() belongs to the server's thread.
+// Everything but `context`, `loan` and send() belongs to the thread that runs the context.
 class HttpServer::State : public std::enable_shared_from_this<State> {
  public:
   State(ServerOptions options_in, ServerHandlers handlers_in)
@@ -127,6 +128,7 @@ class HttpServer::State : public std::enable_shared_from_this<State> {
   const ServerOptions options;
   const ServerHandlers handlers;
   asio::io_context context{1};
+  LoopLoan loan{context};
 
  private:
   void accept();
@@ -773,6 +775,14 @@ HttpServer::HttpServer(std::shared_ptr<State> state) : state_(std::move(state)) 
 // NOLINTNEXTLINE(bugprone-exception-escape): only a failed allocation can throw here, which ends the process anyway.
 HttpServer::~HttpServer() {
   state_->stop();
+}
+
+void HttpServer::serve_until(const std::function<bool()>& done, Nanoseconds limit) {
+  state_->loan.run_until(done, limit);
+}
+
+void HttpServer::resume() {
+  state_->loan.end();
 }
 
 std::uint16_t HttpServer::port() const {

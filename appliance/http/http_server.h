@@ -1,7 +1,8 @@
 // An HTTP/1.1 server on a thread of its own, with optional TLS. Connections, headers, bodies and slow clients are
 // bounded. The server answers violations of those bounds itself, with a JSON error.
 //
-// Threads: the handlers run on the server's thread and must not block. Respond may be called from any thread.
+// Threads: the handlers run one at a time, on the server's thread or in serve_until(), and must not block. Respond may
+// be called from any thread.
 #pragma once
 
 #include <atomic>
@@ -92,6 +93,11 @@ class HttpServer {
 
   // The port that it listens on, which the kernel chooses if the options name port 0.
   std::uint16_t port() const;
+
+  // Serves on the calling thread until a handler has made `done` true, or for `limit`. That saves two thread switches
+  // per request. The server's own thread continues at resume(), or within 20 ms. Only one thread may call these two.
+  void serve_until(const std::function<bool()>& done, Nanoseconds limit);
+  void resume();
 
   class State;
 

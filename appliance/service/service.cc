@@ -8,6 +8,7 @@
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
+#include "appliance/service/listener_scheduling.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -103,13 +104,16 @@ void Service::start_loops(const std::set<std::string>& paused) {
     }
   };
   deliveries_ = std::make_unique<Deliveries>(config_, custody_, options, end);
-  for (const SourceConfig& source : config_.sources)
+  for (const SourceConfig& source : config_.sources) {
+    std::optional<ListenerScheduling> scheduling;
+    if (source.factory->listen_address()) scheduling.emplace();
     sources_.push_back(std::make_unique<SourceLoop>(
         source.factory->create(source, spool_), source.factory->create_dead_letters(config_.appliance.site), spool_,
         custody_.router,
         IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
                     config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), &activity_},
         end));
+  }
   // Alerts are logged only after some seconds, but an operator who sees "ready" would start sending at once.
   for (const auto& source : sources_) {
     const SourceStatus status = source->view().status;

@@ -14,6 +14,9 @@ namespace {
 constexpr std::string_view kFull = "the spool is full";
 constexpr std::string_view kStopping = "holdfast is stopping or reloading";
 constexpr Nanoseconds kLineAlertLasts = std::chrono::minutes(10);
+// So many requests, each alone and soon after the last, show a producer for which thread switches matter.
+constexpr std::uint64_t kLoneRequests = 4;
+constexpr Nanoseconds kLoneRequestGap = std::chrono::milliseconds(10);
 
 struct MessagePosition {
   std::uint64_t request;
@@ -79,6 +82,7 @@ void HttpSource::keep_alive() {
          .memory = body_memory_});
     if (started) {
       server_ = std::move(*started);
+      listening_ = server_.get();
     } else {
       listen_error = started.error().text;
     }
@@ -114,8 +118,10 @@ void HttpSource::submit(ServerRequest request, Respond respond) {
     const std::lock_guard lock(mutex_);
     return respond(refusal_.empty() ? std::move(*response) : not_accepting(refusal_));
   }
-  if (options_.split_lines && !request.body.empty() && has_encoded_body(request.headers))
+  if (options_.split_lines && !request.body.empty() && has_encoded_body(request.headers)) {
+    lone_requests_ = 0;  // the expander's thread cannot end serve_until()
     return expander_.add(std::move(request), std::move(respond));
+  }
   std::string client;
   // Again, because the token may have been revoked while the body was read.
   if (auto refusal = authenticate(request, client)) return respond(std::move(*refusal));
@@ -130,9 +136,27 @@ void HttpSource::submit(ServerRequest request, Respond respond) {
   arrived_.notify_one();
 }
 
+void HttpSource::serve_lone_producer(Nanoseconds wait) {
+  HttpServer* const server = listening_;
+  if (server == nullptr) return;
+  if (lone_requests_ < kLoneRequests) return server->resume();
+  const auto arrived = [this] {
+    const std::lock_guard lock(mutex_);
+    return arrivals_.size();
+  };
+  server->serve_until([&] { return arrived() > 0 || lone_requests_ == 0; }, std::min(wait, kLoneRequestGap));
+  if (arrived() != 1) server->resume();
+}
+
 bool HttpSource::start_requests(std::size_t messages, Nanoseconds wait) {
+  if (wait.count() > 0) serve_lone_producer(wait);
   std::unique_lock lock(mutex_);
-  if (wait.count() > 0) arrived_.wait_for(lock, wait, [this] { return interrupted_ || !arrivals_.empty(); });
+  if (wait.count() > 0) {
+    arrived_.wait_for(lock, wait, [this] { return interrupted_ || !arrivals_.empty(); });
+    const Nanoseconds now = Progress::now();
+    const bool is_soon = now - std::exchange(started_at_, now) < kLoneRequestGap;
+    lone_requests_ = is_soon && arrivals_.size() == 1 ? lone_requests_ + 1 : 0;
+  }
   std::size_t started = 0;
   for (; started < messages && !arrivals_.empty(); arrivals_.pop_front())
     started += started_.emplace_back(std::move(arrivals_.front())).submission.messages_left();

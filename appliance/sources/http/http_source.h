@@ -44,6 +44,8 @@ class HttpSource final : public Source {
   void submit(ServerRequest request, Respond respond);
   // Moves requests from arrivals_ to started_ until they yield `messages`. False if there are none after `wait`.
   bool start_requests(std::size_t messages, Nanoseconds wait);
+  // While requests come quickly and one at a time, receives the next on this thread.
+  void serve_lone_producer(Nanoseconds wait);
   Request& request_of(const Incoming& message);
   // Responds, if every message of the request has its verdict.
   static void respond_if_complete(Request& request);
@@ -57,6 +59,8 @@ class HttpSource final : public Source {
   std::atomic<std::uint64_t> pulled_ = 0, acknowledged_ = 0;
   std::atomic<std::uint64_t> responses_2xx_ = 0, responses_4xx_ = 0, responses_5xx_ = 0;
   ListenerGate gate_;
+  std::atomic<HttpServer*> listening_ = nullptr;  // server_, once keep_alive() has set it
+  std::atomic<std::uint64_t> lone_requests_ = 0;  // in a row; see serve_lone_producer()
 
   mutable std::mutex mutex_;
   std::condition_variable arrived_;
@@ -71,6 +75,7 @@ class HttpSource final : public Source {
   std::deque<Request> started_;
   std::uint64_t first_started_ = 0;  // the number of started_.front()
   std::uint64_t unfinished_ = 0;     // the number of the first request that may have messages to hand out
+  Nanoseconds started_at_{0};        // of the latest request
   OriginCounter origins_;
 
   const std::shared_ptr<BodyMemory> body_memory_ = std::make_shared<BodyMemory>();
