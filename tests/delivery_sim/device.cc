@@ -67,6 +67,12 @@ class Device {
   // No forwarder sleeps longer.
   Nanoseconds poll_interval() const { return scenario_.uplink ? 1s : 60s; }
 
+  // Commands and changes of the network wake an idle device, but nothing announces a change of the clock.
+  Nanoseconds time_to_notice(const Event& event) const {
+    const bool is_silent = event.kind == EventKind::clock_step || event.kind == EventKind::clock_trust;
+    return std::max(poll_interval(), is_silent ? LinkGate::kIdlePollEvery : 0s);
+  }
+
   void start_uplinks() {
     std::vector<UplinkConfig> uplinks;
     if (world_.config) uplinks.push_back(*world_.config);
@@ -174,7 +180,7 @@ class Device {
     if (status.next_attempt) stride = std::min(stride, *status.next_attempt - timeline_.monotonic());
     stride = std::min({stride, status.link.waits_for.value_or(kNever), world_.uplink.changes_in.value_or(kNever)});
     if (world_.uplink.budget) stride = std::min(stride, world_.uplink.budget->renews_in);
-    return now + std::max(stride, sleep);
+    return now + std::max({stride, sleep, idle < kEveryStepFor ? sleep : loop.forwarder->idle_sleep()});
   }
 
   void trace_status(std::size_t index, const ForwarderStatus& status) {
@@ -307,7 +313,7 @@ class Device {
       loops_[index].checks.observe();
       // A forwarder whose steps were being skipped notices the event at its next poll.
       if (const auto ends = loops_[index].sleep_ends)
-        timeline_.wake(index, *ends > world_.now() ? *ends : world_.now() + poll_interval());
+        timeline_.wake(index, *ends > world_.now() ? *ends : world_.now() + time_to_notice(event));
     }
   }
 

@@ -48,6 +48,23 @@ HttpReply post_reading(int port, int id, const std::string& reading) {
       post_request("/telemetry/a", fmt::format("{} {}", reading, id), fmt::format("Idempotency-Key: {}\r\n", id)));
 }
 
+TEST(HttpSource, OnlyItsThreads_UseNormalScheduling_AlsoAfterAReload) {
+  Appliance box(holdfast_binary(), {http_source(free_port()) + nats_target("hub", "nats://127.0.0.1:1")});
+  box.start();
+  const auto policy_of = [&](const std::string& name) {
+    for (const auto& task : std::filesystem::directory_iterator(fmt::format("/proc/{}/task", box.pid()))) {
+      if (file_text(task.path() / "comm") == name + '\n')
+        return ::sched_getscheduler(std::stoi(task.path().filename()));
+    }
+    return -1;
+  };
+  for (int round = 0; round < 2; ++round) {
+    EXPECT_TRUE(eventually([&] { return policy_of("http") == SCHED_OTHER && policy_of("intake") == SCHED_OTHER; }));
+    EXPECT_EQ(policy_of("upkeep"), SCHED_BATCH);
+    ASSERT_EQ(box.command({"reload"}).code, 0);
+  }
+}
+
 TEST(HttpSource, TwoDevicesFromOneImage_DeliverEveryRecord) {
   const NatsServer hub;
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});

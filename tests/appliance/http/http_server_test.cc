@@ -344,6 +344,47 @@ TEST_F(HttpServerTest, SlowClients_AreCutOff_ButASlowHandlerIsNot) {
   EXPECT_EQ(waiting.read().status, 201);
 }
 
+TEST_F(HttpServerTest, IdleConnection_IsClosedAfterItsTimeout) {
+  options_.idle_timeout = 1s;
+  HttpConnection client(start());
+  ASSERT_EQ(client.exchange(post_request("/", "x")).status, 200);
+  ASSERT_TRUE(eventually([&] { return client.has_input(); }));
+  EXPECT_EQ(client.read().status, 0);
+}
+
+TEST_F(HttpServerTest, RequestOnAnIdleConnection_HasItsOwnTimeout) {
+  options_.timeout = 2s;
+  options_.idle_timeout = 1h;
+  HttpConnection client(start());
+  ASSERT_EQ(client.exchange(post_request("/", "x")).status, 200);
+  ASSERT_TRUE(stays([&] { return !client.has_input(); }, 600ms));
+  client.send("POST / HTTP/1.1\r\nName: ");
+  EXPECT_EQ(client.read().status, 408);
+}
+
+TEST_F(HttpServerTest, ServeUntil_HandlesOnTheCallingThread_AndTheServerContinuesWithoutIt) {
+  std::atomic<std::thread::id> handled_on;
+  const auto handle = [&](const ServerRequest&, const Respond& respond) {
+    handled_on = std::this_thread::get_id();
+    respond({200});
+  };
+  const auto server = HttpServer::start(options_, {handle});
+  HttpConnection client((*server)->port());
+  for (const bool resumes : {false, true, false}) {
+    bool sent = false;
+    const auto is_answered = [&] {
+      sent = sent || client.send(post_request("/", "x"));
+      return client.has_input();
+    };
+    (*server)->serve_until(is_answered, 1min);
+    EXPECT_EQ(client.read().status, 200);
+    EXPECT_EQ(handled_on.load(), std::this_thread::get_id());
+    if (resumes) (*server)->resume();
+    EXPECT_EQ(client.exchange(post_request("/", "x")).status, 200);
+    EXPECT_NE(handled_on.load(), std::this_thread::get_id());
+  }
+}
+
 TEST_F(HttpServerTest, LargeBodies_WaitForMemory_WhileSmallOnesPass) {
   options_.max_buffered_bytes = 50'000;
   const int port = start();

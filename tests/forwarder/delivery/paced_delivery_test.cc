@@ -178,6 +178,29 @@ TEST_F(PacedDelivery, KernelWithoutSocketCounters_AnOutageLeavesMostOfTheBudget)
   EXPECT_EQ(hub.arrived.size(), last);
 }
 
+TEST_F(PacedDelivery, IdleSleep_DelaysPolling_ButNotTheEndOfGathering) {
+  int working = 0, uses = 0;
+  options.on_working = [&](bool begins) {
+    working += begins ? 1 : -1;
+    uses += begins ? 1 : 0;
+  };
+  hub.on_record = [&] { EXPECT_EQ(working, 1); };
+  add_uplink("satellite", "wwan0", 1'000'000).budget.value().gather = 62s;
+  start();
+  put(1);
+  int steps = 0;
+  for (; hub.arrived.empty() && steps < 100; ++steps) {
+    ASSERT_TRUE(forwarder->step().ok());
+    EXPECT_LE(forwarder->idle_sleep(), 5s);
+    world.clock.advance(forwarder->idle_sleep());
+  }
+  EXPECT_LE(steps, 16);
+  EXPECT_EQ(delay_of(last), 62s);
+  run_for(10min);
+  EXPECT_EQ(working, 0);
+  EXPECT_EQ(uses, 1);
+}
+
 // The records numbered up to `through` are on a stick.
 struct FakeStick : CarriedRecords {
   std::uint64_t receipts() const override { return applied; }
