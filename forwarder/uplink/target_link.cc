@@ -161,17 +161,11 @@ bool TargetLink::is_metered() const {
   return current_ != nullptr && current_->access().metered;
 }
 
-// For a kernel without counters. Only an accepted record shows that a connection attempt got as far as its handshake.
-std::uint64_t TargetLink::take_estimated_bytes() {
-  if (sockets_.empty()) return 0;
-  const bool shook_hands = accepted_.records > 0 && std::exchange(has_new_connection_, false);
-  return static_cast<std::uint64_t>(prepaid_ + (shook_hands ? kConnectionBytes : 0));
-}
-
 void TargetLink::measure() {
   if (current_ == nullptr) return;
   const bool counted = environment_.network.counts_socket_traffic();
-  std::uint64_t bytes = counted ? 0 : take_estimated_bytes();
+  const std::int64_t estimated = std::exchange(estimated_, 0);
+  std::uint64_t bytes = counted ? 0 : static_cast<std::uint64_t>(estimated);
   for (auto socket = sockets_.begin(); socket != sockets_.end();) {
     const bool closed = socket->closed_by_owner();
     bytes += socket->take_bytes() + (closed ? socket->closing_bytes() : 0);
@@ -252,6 +246,7 @@ void TargetLink::reported(std::size_t bytes, bool accepted, bool unsent) {
   --flight_records_;
   if (beyond_limit_ == bytes) beyond_limit_.reset();
   if (unsent) return;
+  estimated_ += estimate_.of(bytes) + (std::exchange(has_new_connection_, false) ? kConnectionBytes : 0);
   for (Sample* sample : {&sample_, accepted ? &accepted_ : &failed_}) {
     sample->bytes += bytes;
     ++sample->records;

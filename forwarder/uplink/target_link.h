@@ -83,7 +83,6 @@ class TargetLink : public ConnectObserver {
   bool carries(const Uplink& uplink, const NetworkRoute& route) const;
   LinkChoice choose_locked();
   std::int64_t cost_locked(std::size_t bytes, bool urgent) const;
-  std::uint64_t take_estimated_bytes();
   void measure();
   void close_sockets();
 
@@ -97,6 +96,7 @@ class TargetLink : public ConnectObserver {
   bool superseded_ = false;  // another uplink should be used, so no further record is admitted
   bool connected_ = false;   // since the last disconnected()
   bool has_new_connection_ = false;
+  std::int64_t estimated_ = 0;  // since measure(), which uses it if the kernel has no counters
   Attempts attempts_;
   std::list<MeteredSocket> sockets_;
   std::vector<Peer> peers_;  // the addresses that the target has tried, most recent last
