@@ -11,7 +11,7 @@ constexpr Nanoseconds kPullWait = 1s;       // how long one pull waits for a mes
 constexpr Nanoseconds kPausedRest = 100ms;  // before the spool is asked again
 constexpr Nanoseconds kIdleRest = 50ms;     // after a pull that did not wait: there is no connection
 constexpr Nanoseconds kKeepAlive = 1s;
-constexpr Nanoseconds kIdleSourcePause = 10s;  // replaces kPullWait and kKeepAlive while no message is unacknowledged
+constexpr Nanoseconds kIdleKeepAlive = 10s;  // while no message is unacknowledged
 constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of some seconds
 
 }  // namespace
@@ -33,12 +33,12 @@ StepPause SourceLoop::keep_alive() {
   source_->keep_alive();
   const bool has_work = intake_.in_hand() > 0 || source_->status().state == SourceState::held;
   keeper_progress_.end();
-  return {kKeepAlive, has_work ? kKeepAlive : kIdleSourcePause};
+  return {kKeepAlive, has_work ? kKeepAlive : kIdleKeepAlive};
 }
 
 std::optional<Nanoseconds> SourceLoop::step() {
   const Nanoseconds began = Progress::now();
-  const auto round = intake_.step(began, intake_.in_hand() > 0 ? kPullWait : kIdleSourcePause);
+  const auto round = intake_.step(began, intake_.in_hand() > 0 ? kPullWait : kIdlePause);
   progress_.end();
   if (!round) {
     end_(round.error());

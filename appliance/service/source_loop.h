@@ -30,7 +30,7 @@ class SourceLoop {
   bool overdue(Nanoseconds now) const { return progress_.overdue(now) || keeper_progress_.overdue(now); }
   // Took nothing for so long, and has nothing in hand but what there is no room for.
   bool idle_for(Nanoseconds time, Nanoseconds now) const;
-  // Measures the rate; called by one thread every second.
+  // Measures the rate; called by one thread, every second while the service is active.
   void look(Nanoseconds now);
   SourceView view() const;
 
