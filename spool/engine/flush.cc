@@ -180,6 +180,7 @@ Result<bool> Flusher::flush_lingering() {
     const auto state = catalog_.lock_state();
     state->journal_disk_bytes = storage_.journal->disk_bytes();
   }
+  if (!paused && oldest_segment_is_spent(catalog_.lock_state())) HOLDFAST_TRY(retire_oldest());
   return lingering.more;
 }
 

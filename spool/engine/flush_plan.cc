@@ -15,6 +15,12 @@ constexpr std::size_t kFlushCost = 16384, kFileCost = 4;
 // While records keep arriving, full packs stay in the journal until they have this many records between them.
 constexpr std::size_t kPackedWorthAFlush = 8192;
 constexpr Nanoseconds kIntakeIsQuiet = std::chrono::seconds(3);
+// Each record takes about 170 bytes of memory until its segment is freed, also after a restart.
+constexpr std::size_t kRecordsWorthFreeing = 8192;
+
+bool needs_its_frame(const StateLock& state, const JournalRecord& record) {
+  return state->custody.in_custody(record) || (record.place == Place::filed && record.unproven);
+}
 
 bool is_packable(const JournalRecord& record) {
   return record.spot.size <= kLargestPackedFrame && record.place == Place::journal && !record.unfiled;
@@ -98,13 +104,20 @@ std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords:
   std::vector<JournalRecord*> live;
   std::size_t cost = 0;
   for (JournalRecord& record : segment.records) {
-    const bool in_doubt = record.place == Place::filed && record.unproven;
-    if (!state->custody.in_custody(record) && !in_doubt) continue;
+    if (!needs_its_frame(state, record)) continue;
     live.push_back(&record);
     cost += flush_cost(state, record);
     if (cost >= kFlushCost) break;
   }
   return live;
+}
+
+bool oldest_segment_is_spent(const StateLock& state) {
+  const auto& segments = state->custody.records().segments();
+  if (segments.size() < 2 || segments.front().records.size() < kRecordsWorthFreeing) return false;
+  const auto& records = segments.front().records;
+  return std::none_of(records.rbegin(), records.rend(),
+                      [&](const JournalRecord& record) { return needs_its_frame(state, record); });
 }
 
 std::vector<PlannedPack> plan_packs(std::span<JournalRecord* const> records) {

@@ -20,6 +20,8 @@ struct FlushBatch {
 FlushBatch lingering_records(const StateLock& state);
 // Records that must be in files before the segment is reused.
 std::vector<JournalRecord*> live_records(const StateLock& state, JournalRecords::Segment& segment);
+// Whether the oldest segment should be freed before it is needed: that flushes nothing, and saves much memory.
+bool oldest_segment_is_spent(const StateLock& state);
 
 struct PlannedPack {
   std::vector<std::size_t> members;  // positions in the planned records, ascending
