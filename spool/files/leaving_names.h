@@ -19,9 +19,9 @@
 namespace holdfast {
 
 inline constexpr std::size_t kUnlinksBeforeSync = 4096;
-inline constexpr std::size_t kUnlinkBacklog = 131072;  // above, targets wait for names to go
+inline constexpr std::size_t kUnlinkBacklog = 16384;  // above, targets wait for names to go; 64 bytes of memory each
 // While records leave fast so many may wait, and hold as many bytes.
-inline constexpr std::size_t kNamesMayWait = 98304;
+inline constexpr std::size_t kNamesMayWait = 8192;
 inline constexpr std::uint64_t kNamesMayHold = 128u << 20;
 
 // A file whose record has left.
