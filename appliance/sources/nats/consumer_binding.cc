@@ -171,7 +171,8 @@ Result<void> ConsumerBinding::recognise_edited_stream(NatsConnection& connection
                                       parse_time(consumer->created) < parse_time(stream.created));
   if (seen_.created.empty() || seen_.created == stream.created || beginnings_->empty()) return {};
   // A new work queue would still have its first message, because nothing has consumed it.
-  if (consumer == nullptr && wants_memory_consumer(options_, stream)) same = stream.first_sequence > 1;
+  if (consumer == nullptr && wants_memory_consumer(options_, stream))
+    same = stream.first_sequence > 1 && stream.last_sequence >= owner_.known().delivered_sequence;
   if (!same && stream.only_subjects) {
     const auto last = memory_.last_committed(stream.last_sequence);
     if (!last.ok()) return last.error();

@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "appliance/sources/nats/low_wear.h"
 #include "crypto/digest.h"
 
 namespace holdfast {
@@ -133,7 +134,9 @@ Result<std::string> ConsumerNaming::choose_consumer(NatsConnection& connection, 
     if (may_be_copy && is_ours(kept->config)) rename_instead();
     return kept->config.name;
   }
-  const bool use_unique = own->exists || (plain == nullptr && leaf_network_ && !unique_name_denied_);
+  // A consumer in memory is created at every boot, often before the leaf node link is up.
+  const bool may_be_shared = leaf_network_ || wants_memory_consumer(options_, stream);
+  const bool use_unique = own->exists || (plain == nullptr && may_be_shared && !unique_name_denied_);
   return use_unique ? own_name_ : kDefaultConsumer;
 }
 

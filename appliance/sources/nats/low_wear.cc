@@ -42,36 +42,38 @@ WearPlan advise_on_wear(std::string_view action) {
   return {false, fmt::format("{} (less flash wear)", action)};
 }
 
-// Committed messages must not take the space that producers need.
+// Committed messages must not take the space that producers need, nor displace older ones.
 WearPlan plan_within_limits(const StreamSettings& stream) {
   const auto is_below = [](std::uint64_t limit, std::uint64_t ample) { return limit > 0 && limit < ample; };
   const bool tight = is_below(stream.max_messages, kAmpleMessages) || is_below(stream.max_bytes, kAmpleBytes) ||
-                     (stream.discard_new_per_subject && is_below(stream.max_messages_per_subject, kAmpleMessages));
-  if (!stream.discard_new || !tight) return {true, ""};
+                     is_below(stream.max_messages_per_subject, kAmpleMessages);
+  if (!tight) return {true, ""};
   return advise_on_wear(fmt::format("raise the limits of stream {} to {} messages and {} MiB, then restart holdfast",
                                     stream.id.name, kAmpleMessages, kAmpleBytes >> 20));
 }
 
-// The request for the committed messages at the start of the stream; empty if there are none.
+// The request for the committed messages at the start of the stream; empty if there are none. Nothing if their
+// sequences now belong to other messages.
 //
 // It always has a filter other than ">". Otherwise nats-server 2.10 may rewrite a block in place without a sync, and a
 // power cut would lose the newer messages in it. The last committed message is left to its acknowledgement, because the
 // server moves consumers to the first message that still matches the filter.
-std::string checked_purge(NatsConnection& connection, const NatsSourceOptions& options, const StreamInfo& stream,
-                          const AckBatch& committed) {
+std::optional<std::string> checked_purge(NatsConnection& connection, const NatsSourceOptions& options,
+                                         const StreamInfo& stream, const AckBatch& committed) {
   if (!stream.work_queue || stream.bytes > kLargestPurgedStream || !committed.contains(stream.first_sequence))
-    return {};
+    return "";
   std::uint64_t last = stream.first_sequence;
   while (committed.contains(last + 1)) ++last;
-  if (last == stream.first_sequence || last < 2) return {};
+  if (last == stream.first_sequence || last < 2) return "";
 
   // After a rollback or a recreation, these sequences belong to other messages.
   const auto json = request_json(connection, options, get_message_subject(options.stream), get_message_request(last));
-  if (!json) return {};
+  if (!json) return "";
   const auto parsed = parse_stored_message(*json);
   const auto* stored = std::get_if<StoredMessage>(&parsed);
   const auto ack = parse_ack_subject(committed.at(last));
-  if (stored == nullptr || !ack || stored->timestamp_ns != ack->timestamp_ns) return {};
+  if (stored == nullptr || !ack) return "";
+  if (stored->timestamp_ns != ack->timestamp_ns) return std::nullopt;
   return purge_request(last, stored->subject.find('.') == std::string::npos ? "*" : "*.>");
 }
 
@@ -121,9 +123,10 @@ WearPlan purge_committed(NatsConnection& connection, const NatsSourceOptions& op
   const auto settings = parse_stream_settings(*json);
   if (stream == nullptr || !settings) return {true, ""};
 
-  const std::string purge = checked_purge(connection, options, *stream, committed);
-  if (!purge.empty() && std::chrono::steady_clock::now() < deadline) {
-    const auto reply = request_json(connection, options, purge_subject(options.stream), purge);
+  const auto purge = checked_purge(connection, options, *stream, committed);
+  if (!purge) return {.batch_acks = true, .advice = "", .stream_changed = true};
+  if (!purge->empty() && std::chrono::steady_clock::now() < deadline) {
+    const auto reply = request_json(connection, options, purge_subject(options.stream), *purge);
     if (reply && parse_api_error(*reply)) return purge_refused(options);
   }
   return plan_within_limits(*settings);

@@ -2,7 +2,7 @@
 //
 // Such a server syncs a message, the consumer's state, and the message's removal. A work queue itself records what is
 // unacknowledged, so its consumer can live in memory and be recreated after a server restart. Removals are combined by
-// delaying acknowledgements and purging those messages first. The acknowledgements are sent in any case, so a purge
+// delaying acknowledgements and purging those messages first. The acknowledgements follow anyway, so a purge
 // that is skipped or fails costs only writes.
 //
 // Threads: the source's own. Each request to the server takes a few seconds at most.
@@ -17,7 +17,8 @@ namespace holdfast {
 
 struct WearPlan {
   bool batch_acks = false;
-  std::string advice;  // how the operator can reduce the writes; may be empty
+  std::string advice;           // how the operator can reduce the writes; may be empty
+  bool stream_changed = false;  // the batch's sequences belong to other messages, and must not be acknowledged
 };
 
 bool wants_memory_consumer(const NatsSourceOptions& options, const StreamInfo& stream);

@@ -636,6 +636,8 @@ void NatsSource::send_delayed_acks(NatsConnection& connection, bool stopping) {
     delayed_.remove(sequence);
     in_hand_.remove(sequence);
   }
+  rebind_ = wear_.stream_changed;
+  if (rebind_) return;
   lock.unlock();
   for (const auto& [sequence, reply] : batch) {
     if (!connection.publish(reply, {}, {}, as_bytes("+ACK")).ok()) return;

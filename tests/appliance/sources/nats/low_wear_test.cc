@@ -181,6 +181,34 @@ TEST_F(LowWear, SmallStream_IsNotFilledWithCommittedMessages) {
   EXPECT_TRUE(stream_shrinks_to(0));
 }
 
+TEST_F(LowWear, SmallStreamThatDiscardsOldMessages_KeepsAnUncommittedOne) {
+  StreamRequest small = queue();
+  small.max_messages = 5;
+  edit_stream(small);
+  client_->publish("plain", "for another consumer");
+  NatsSourceOptions filtered = low_wear();
+  filtered.consumer.subjects = {"s.>"};
+  const auto source = start(filtered);
+  for (const std::uint64_t first : {1U, 4U}) {
+    pass(*source, first, 3);
+    EXPECT_TRUE(stream_shrinks_to(1));
+  }
+  EXPECT_EQ(client_->stream("S").first_sequence, 1U);
+}
+
+TEST_F(LowWear, ConsumerInMemory_HasTheSitesName_BeforeAnyLeafNodeLinkIsUp) {
+  NatsSourceOptions named = low_wear();
+  named.site = "truck";
+  const auto source = start(named);
+  for (const std::uint64_t first : {1U, 6U}) {
+    pass(*source, first, 5);
+    EXPECT_TRUE(source->status().labels.at("consumer").starts_with("holdfast-truck-"));
+    expect_healthy(*source);
+    server_.stop();
+    start_server();
+  }
+}
+
 TEST_F(LowWear, DeniedPurge_FallsBackToAcknowledgements) {
   server_.stop();
   server_.options().extra = R"(no_auth_user: u
@@ -212,7 +240,7 @@ TEST_F(LowWear, Purge_SparesARecreatedStream) {
   client_->make_stream(queue());
   for (const std::uint64_t total : {6U, 12U}) {
     client_->publish_many("s.a", total, 6);
-    purge_committed(client_->connection(), options(), committed);
+    EXPECT_EQ(purge_committed(client_->connection(), options(), committed).stream_changed, total > 10);
     EXPECT_EQ(client_->stream("S").messages, total);
   }
 }
