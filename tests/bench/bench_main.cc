@@ -6,10 +6,7 @@
 #include <map>
 #include <string>
 
-#include "tests/bench/drain_cpu_bench.h"
 #include "tests/bench/figures.h"
-#include "tests/bench/nats_wear_bench.h"
-#include "tests/bench/restart_memory_bench.h"
 #include "tests/support/remove_tree.h"
 
 int main(int argc, char** argv) {
@@ -31,6 +28,8 @@ int main(int argc, char** argv) {
                               {"intake_http", measure_http_intake},
                               {"intake_mqtt", measure_mqtt_intake, false},
                               {"http", measure_http, false},
+                              {"idle", measure_idle, false},
+                              {"intake_sequential", measure_sequential_intake, false},
                               {"drain_cpu", measure_drain_cpu, false},
                               {"s3", measure_s3, false},
                               {"coherence", measure_coherence, false},

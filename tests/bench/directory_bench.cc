@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include <ctime>
 #include <filesystem>
 #include <fstream>
 
@@ -20,13 +19,6 @@ using namespace std::chrono_literals;
 
 constexpr std::uint64_t kWaitingFiles = 100'000, kFilesPerDirectory = 1000;
 constexpr double kPercentLimit = 1, kMemoryLimitMiB = 64;
-
-double processor_seconds(pid_t pid) {
-  clockid_t clock{};
-  timespec used{};
-  CHECK(::clock_getcpuclockid(pid, &clock) == 0 && ::clock_gettime(clock, &used) == 0);
-  return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
-}
 
 void measure_waiting(const Scale& scale, const std::string& drop, const std::string& name, const std::string& keys,
                      const std::string& spool = "") {

@@ -1,14 +1,14 @@
-#include "tests/bench/drain_cpu_bench.h"
-
+// CPU time and peak memory of the whole program while it drains small records in batches to an HTTP server.
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <ctime>
 #include <deque>
 #include <filesystem>
 
 #include "appliance/demo/readings.h"
 #include "spool/base/check.h"
+#include "tests/bench/figures.h"
+#include "tests/bench/meter.h"
 #include "tests/bench/record_memory.h"
 #include "tests/support/appliance.h"
 #include "tests/support/net/http_connection.h"
@@ -30,13 +30,6 @@ constexpr double kCpuLimitMicroseconds = 25, kMemoryLimitMiB = 30;
 struct DrainCosts {
   std::vector<double> microseconds, peak_mebibytes;  // of each round
 };
-
-double cpu_microseconds(pid_t pid) {
-  clockid_t clock{};
-  timespec used{};
-  CHECK(::clock_getcpuclockid(pid, &clock) == 0 && ::clock_gettime(clock, &used) == 0);
-  return (static_cast<double>(used.tv_sec) * 1e6) + (static_cast<double>(used.tv_nsec) / 1e3);
-}
 
 void post_readings(int port, std::uint64_t count) {
   std::deque<HttpConnection> producers;
@@ -74,11 +67,11 @@ void drain_once(NginxServer& nginx, std::uint64_t count, DrainCosts& costs) {
   post_readings(port, count);
   CHECK(eventually([&] { return box.status()["backlog"]["in_files"].count() == count; }, 5min, 100ms));
 
-  const double before = cpu_microseconds(box.pid());
+  const double before = processor_seconds(box.pid());
   nginx.start();
   (void)box.ask("target kick", Json(Json::Fields{{"target", "up"}}));
   CHECK(eventually([&] { return !has_record_files(box); }, 5min, 100ms));
-  costs.microseconds.push_back((cpu_microseconds(box.pid()) - before) / static_cast<double>(count));
+  costs.microseconds.push_back((processor_seconds(box.pid()) - before) * 1e6 / static_cast<double>(count));
   costs.peak_mebibytes.push_back(peak_mebibytes_of(box.pid()));
   CHECK(box.target("up")["delivered"].count() == count);
 }

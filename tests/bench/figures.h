@@ -54,6 +54,13 @@ void measure_backlog_speed(const Scale& scale);
 void measure_large_backlog(const Scale& scale);
 void measure_capacity(const Scale& scale);
 
+// What the program costs a small device.
+void measure_idle(const Scale& scale);
+void measure_sequential_intake(const Scale& scale);
+void measure_drain_cpu(const Scale& scale);
+void measure_restart_memory(const Scale& scale);
+void measure_nats_source_wear(const Scale& scale);  // needs root, $HOLDFAST_NATS_2_10 and $HOLDFAST_NATS_NEWEST
+
 // Through a gateway. The second needs root.
 void measure_wire_bytes(const Scale& scale);
 void measure_bundle_drain_thin(const Scale& scale);

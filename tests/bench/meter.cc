@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <ctime>
 #include <fstream>
 #include <limits>
 
@@ -13,6 +14,13 @@ void watch(Meter& meter, const std::function<std::uint64_t()>& count) {
   constexpr auto kBetween = std::chrono::milliseconds(20);
   constexpr auto kLimit = std::chrono::minutes(5);
   CHECK(eventually([&] { return meter.see(count()); }, kLimit, kBetween));
+}
+
+double processor_seconds(pid_t pid) {
+  clockid_t clock{};
+  timespec used{};
+  CHECK(::clock_getcpuclockid(pid, &clock) == 0 && ::clock_gettime(clock, &used) == 0);
+  return static_cast<double>(used.tv_sec) + static_cast<double>(used.tv_nsec) / 1e9;
 }
 
 double mebibytes_of(pid_t pid) {

@@ -41,6 +41,8 @@ class Meter {
 // Until the end is reached. Asked seldom enough that asking costs nothing that could be measured.
 void watch(Meter& meter, const std::function<std::uint64_t()>& count);
 
+// Processor time that a process has had.
+double processor_seconds(pid_t pid);
 // Resident memory of a process.
 double mebibytes_of(pid_t pid);
 

@@ -1,5 +1,4 @@
-#include "tests/bench/nats_wear_bench.h"
-
+// The device writes of a NATS source and its edge server at one message a second, and the losses in a power cut.
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -11,6 +10,7 @@
 
 #include "spool/base/check.h"
 #include "tests/bench/bench_disk.h"
+#include "tests/bench/figures.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
 #include "tests/support/servers/jetstream_client.h"

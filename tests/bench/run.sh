@@ -6,7 +6,7 @@
 #
 # NAME: commits, servers, intake_http, http, s3, coherence, databases, odbc, far (100 ms away), identities, backlog,
 # backlog_bytes, backlog_wear, wear_by_rate, backlog_speed, web, wire_bytes, bundle_drain_thin, gateway_throughput,
-# photo_link, photo_memory (records in parts), drain_mqtt,
+# photo_link, photo_memory (records in parts), drain_mqtt, idle, intake_sequential, restart_rss, drain_cpu,
 # uplink, device. The default is all of these; with --quick it is commits, servers, intake_http, backlog, backlog_bytes,
 # backlog_wear, backlog_speed and device. wire_bytes unpacks nats-server 2.10 from Debian 13 into the cache, for its leaf
 # node. It also reports wire_bytes_http_lines, wire_bytes_http_envelope and wire_bytes_http_source. coherence downloads the
@@ -58,12 +58,11 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
-    restart_rss) names+=("$1") ;;
     intake_mqtt) names+=("$1") ;;
     drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
-    drain_cpu) names+=("$1") ;;
-    wear_nats_source) names+=("$1") ;;
+    idle | idle_wakeups | idle_cpu) names+=(idle) ;;
+    intake_sequential | restart_rss | drain_cpu | wear_nats_source) names+=("$1") ;;
     gateway_failover) names+=("$1") ;;
     uplink | rate_error | idle_bytes | slow_link | fresh_latency) names+=("$1") ;;
     photo_link | photo_memory) names+=("$1") ;;
