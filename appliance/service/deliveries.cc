@@ -8,6 +8,9 @@
 namespace holdfast {
 namespace {
 
+// A target that is not sending checks its own uplinks.
+constexpr Nanoseconds kIdleMonitorPause = std::chrono::seconds(30);
+
 // No record expires sooner than the route that its subject takes now allows (R131).
 std::function<Nanoseconds(const DueRecord&)> expiry_of_records(const Config& config, const Custody& custody) {
   std::map<RouteNumber, Nanoseconds> expiries;
@@ -71,7 +74,7 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
   if (custody.uplinks->empty()) return;
   const auto monitor = [&uplinks = *custody.uplinks] {
     uplinks.monitor();
-    return StepPause(LinkGate::kPollEvery, LinkGate::kIdlePollEvery);
+    return StepPause(LinkGate::kPollEvery, kIdleMonitorPause);
   };
   monitor_ = std::make_unique<Worker>("uplinks", monitor, activity);
   network_watch_.emplace([this] {
