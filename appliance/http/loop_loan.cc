@@ -1,5 +1,6 @@
 #include "appliance/http/loop_loan.h"
 
+#include <boost/asio/io_context.hpp>
 #include <boost/asio/post.hpp>
 
 #include "appliance/base/progress.h"

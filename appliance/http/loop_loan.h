@@ -4,12 +4,15 @@
 // Threads: one borrower. The loop's own thread must be running it during every call.
 #pragma once
 
-#include <boost/asio/io_context.hpp>
 #include <condition_variable>
 #include <functional>
 #include <mutex>
 
 #include "spool/base/clock.h"
+
+namespace boost::asio {
+class io_context;
+}
 
 namespace holdfast {
 
