@@ -26,7 +26,7 @@ Result<void> compare_files(Spool::Parts& parts, AuditReport& report, const OnPro
     if (!compared) return compared.error();
     report.rows_without_file += compared->without_file.size();
     report.files_without_row += compared->without_row.size();
-    if (progress) progress(compared->rows.size());
+    if (progress) progress(compared->rows);
     from = first + kDirectorySequences;
   }
 }

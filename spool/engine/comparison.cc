@@ -9,59 +9,61 @@ Sequence before(Sequence first) {
   return first == 0 ? 0 : first - 1;
 }
 
-Result<std::vector<IndexedRecord>> rows_in_directory(Catalog& catalog, Sequence first) {
-  std::vector<IndexedRecord> rows;
+Result<void> rows_in_directory(Catalog& catalog, Sequence first, const RowVisitor& visit) {
   for (Sequence after = before(first);;) {
-    const auto index = catalog.lock_index();
-    auto some = index->list(after, kPage);
+    const auto some = catalog.lock_index()->list(after, kPage);
     if (!some) return some.error();
-    for (IndexedRecord& row : *some) {
-      if (row.sequence >= first + kDirectorySequences) return rows;
+    for (const IndexedRecord& row : *some) {
+      if (row.sequence >= first + kDirectorySequences) return {};
       after = row.sequence;
-      rows.push_back(std::move(row));
+      visit(row);
     }
-    if (some->size() < kPage) return rows;
+    if (some->size() < kPage) return {};
   }
 }
 
 // Of files that are on their way out: each has its tombstone.
-Result<std::vector<RecordId>> leaving_from_directory(Catalog& catalog, Sequence first) {
-  std::vector<RecordId> ids;
+Result<void> leaving_from_directory(Catalog& catalog, Sequence first,
+                                    const std::function<void(const RecordId&)>& visit) {
   for (Sequence after = before(first);;) {
-    const auto index = catalog.lock_index();
-    const auto some = index->tombstones_to_unlink(after, kPage);
+    const auto some = catalog.lock_index()->tombstones_to_unlink(after, kPage);
     if (!some) return some.error();
     for (const auto& [sequence, id] : *some) {
-      if (sequence >= first + kDirectorySequences) return ids;
+      if (sequence >= first + kDirectorySequences) return {};
       after = sequence;
-      ids.push_back(id);
+      visit(id);
     }
-    if (some->size() < kPage) return ids;
+    if (some->size() < kPage) return {};
   }
 }
 
 }  // namespace
 
-Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first) {
+Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first, const RowVisitor& visit) {
   Comparison compared;
   const auto names = storage.files.names(first, compared.ignored);
   const bool out_of_reach = !names && names.error().kind == ErrorKind::out_of_reach;
   if (!names && !out_of_reach) return names.error();
-  auto rows = rows_in_directory(catalog, first);
-  if (!rows) return rows.error();
-  compared.rows = *std::move(rows);
+  std::vector<bool> expected(out_of_reach ? 0 : names->size());
+  const auto expect = [&](const RecordId& id) {
+    const auto name = std::ranges::lower_bound(*names, id);
+    const bool found = name != names->end() && *name == id;
+    if (found) expected[static_cast<std::size_t>(name - names->begin())] = true;
+    return found;
+  };
+  HOLDFAST_TRY(rows_in_directory(catalog, first, [&](const IndexedRecord& row) {
+    ++compared.rows;
+    if (!out_of_reach && !expect(row.id)) compared.without_file.push_back(row);
+    if (visit) visit(row);
+  }));
   if (out_of_reach) {
     storage.life.notice(out_of_reach_text(record_directory(first)));
     return compared;
   }
-  auto expected = leaving_from_directory(catalog, first);
-  if (!expected) return expected.error();
-  for (const IndexedRecord& row : compared.rows) {
-    expected->push_back(row.id);
-    if (!std::ranges::binary_search(*names, row.id)) compared.without_file.push_back(row);
+  HOLDFAST_TRY(leaving_from_directory(catalog, first, expect));
+  for (std::size_t place = 0; place < expected.size(); ++place) {
+    if (!expected[place]) compared.without_row.push_back((*names)[place]);
   }
-  std::ranges::sort(*expected);
-  std::ranges::set_difference(*names, *expected, std::back_inserter(compared.without_row));
   return compared;
 }
 

@@ -2,6 +2,7 @@
 // a commit puts into the newest directories.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -11,13 +12,15 @@ namespace holdfast {
 
 // The record files of one directory, and the rows of the same sequences.
 struct Comparison {
-  std::vector<IndexedRecord> rows;
+  std::size_t rows = 0;
   std::vector<IndexedRecord> without_file;  // of these
   std::vector<RecordId> without_row;
   std::uint64_t ignored = 0;  // names that are not ours
 };
-// A directory that cannot be read is told (R82); only its rows are returned then.
-Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first);
+// A directory that cannot be read is told (R82); its rows are only counted then.
+// Each row is passed to `visit`, with neither the index nor the state locked.
+using RowVisitor = std::function<void(const IndexedRecord&)>;
+Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first, const RowVisitor& visit = {});
 
 // The first directory from there on that has files, or should.
 Result<std::optional<Sequence>> next_directory(Storage& storage, Catalog& catalog, Sequence from);

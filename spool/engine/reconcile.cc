@@ -12,11 +12,14 @@ namespace holdfast {
 namespace {
 
 // What waits for optional targets alone counts for how far they lag; above the limit it leaves without them.
-void look_at_released(const StateLock& state, const IndexedRecord& row) {
+bool is_released(const StateLock& state, const IndexedRecord& row) {
   const Route& route = state->custody.route(row.route);
   const auto optional = [&](TargetNumber target) { return is_optional(route, target); };
-  if (required_bits(route) == 0 || !std::ranges::all_of(row.waiting, optional)) return;
-  wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
+  return required_bits(route) != 0 && std::ranges::all_of(row.waiting, optional);
+}
+
+void look_at_released(const StateLock& state, const IndexedRecord& row) {
+  if (is_released(state, row)) wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
 }
 
 // Who has a sequence that a file without a row names. Another record: behind a manifest from a backup it was once given
@@ -186,13 +189,16 @@ Result<void> Reconciler::adopt_all() {
 
 // Where there is no room for the rows of what is found, it is looked at again.
 Result<void> Reconciler::compare(Sequence first, std::uint64_t& ignored) {
-  const auto compared = compare_directory(storage_, catalog_, first);
+  std::vector<IndexedRecord> released;
+  const auto compared = compare_directory(storage_, catalog_, first, [&](const IndexedRecord& row) {
+    if (is_released(catalog_.lock_state(), row)) released.push_back(row);
+  });
   if (!compared) return compared.error();
   ignored = compared->ignored;
   HOLDFAST_TRY(adopt_in_pages(first, compared->without_row, ignored));
-  for (const IndexedRecord& row : compared->rows) look_at_released(catalog_.lock_state(), row);
+  for (const IndexedRecord& row : released) look_at_released(catalog_.lock_state(), row);
   for (const IndexedRecord& row : compared->without_file) HOLDFAST_TRY(declare_lost_unless_in_journal(row));
-  if (compared->rows.size() == compared->without_file.size()) changes_.lot.note_thinned(first);
+  if (compared->rows == compared->without_file.size()) changes_.lot.note_thinned(first);
   return {};
 }
 
