@@ -13,7 +13,10 @@ class FileChanges {
  public:
   FileChanges(Storage& storage, Catalog& catalog, Crew& removers)
       : lot(storage.files, storage.run.whole_sync),
-        leaving(storage.files, lot, removers),
+        leaving(storage.files, lot, removers,
+                [&catalog](Sequence after, std::size_t limit) {
+                  return catalog.lock_index()->tombstones_to_unlink(after, limit);
+                }),
         storage_(storage),
         catalog_(catalog) {}
 

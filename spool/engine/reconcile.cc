@@ -11,13 +11,13 @@
 namespace holdfast {
 namespace {
 
-// What waits for optional targets alone counts for how far they lag; above the limit it leaves without them.
 bool is_released(const StateLock& state, const IndexedRecord& row) {
   const Route& route = state->custody.route(row.route);
   const auto optional = [&](TargetNumber target) { return is_optional(route, target); };
   return required_bits(route) != 0 && std::ranges::all_of(row.waiting, optional);
 }
 
+// What waits for optional targets alone counts for how far they lag; above the limit it leaves without them.
 void look_at_released(const StateLock& state, const IndexedRecord& row) {
   if (is_released(state, row)) wait_or_let_go(state, row.sequence, row.size, row.waiting, true);
 }

@@ -56,9 +56,36 @@ void LeavingNames::remove_later(const std::vector<LeavingFile>& left) {
   for (const LeavingFile& file : left) {
     counted_bytes_ += file.bytes;
     counted_files_ += file.bytes > 0 ? 1u : 0u;
+    if (!file.packed.is_packed()) {
+      waiting_.push_back(file);
+      continue;
+    }
+    const bool continues = !runs_.empty() && runs_.back().packed.pack == file.packed.pack &&
+                           runs_.back().first + runs_.back().count == file.sequence;
+    if (!continues) runs_.push_back({.first = file.sequence, .packed = file.packed});
+    ++runs_.back().count;
+    runs_.back().bytes += static_cast<std::uint32_t>(file.bytes);
+    ++in_runs_;
   }
-  waiting_.insert(waiting_.end(), left.begin(), left.end());
   came_ += left.size();
+}
+
+Result<bool> LeavingNames::take_runs(std::size_t names, std::vector<LeavingFile>& into) {
+  for (std::size_t taken = 0; taken < names && !runs_.empty(); runs_.pop_front()) {
+    const PackedRun& run = runs_.front();
+    auto found = tombstones_(run.first - 1, run.count);
+    if (!found) return found.error().kind == ErrorKind::io ? Result<bool>(found.error()) : false;
+    // Some are missing if the reconciler has removed their names meanwhile.
+    std::erase_if(*found, [&](const auto& tombstone) { return tombstone.first >= run.first + run.count; });
+    const std::uint64_t share = run.bytes / run.count;
+    for (const auto& [sequence, id] : *found)
+      into.push_back({id, sequence, share, sequence == run.first ? run.packed : PackPosition{run.packed.pack}});
+    counted_bytes_ -= run.bytes - share * found->size();
+    counted_files_ -= run.count - found->size();
+    in_runs_ -= run.count;
+    taken += run.count;
+  }
+  return true;
 }
 
 bool LeavingNames::may_wait(Nanoseconds now) {
@@ -67,19 +94,24 @@ bool LeavingNames::may_wait(Nanoseconds now) {
     came_ = 0;
     looked_ = now;
   }
-  return many_come_ && waiting_.size() < kNamesMayWait && counted_bytes_ < kNamesMayHold;
+  return many_come_ && waiting_.size() + in_runs_ < kNamesMayWait && counted_bytes_ < kNamesMayHold;
 }
 
 Result<bool> LeavingNames::remove_some() {
   const auto end = waiting_.begin() + static_cast<std::ptrdiff_t>(std::min(waiting_.size(), kUnlinksAtOnce));
-  const std::vector<LeavingFile> some(waiting_.begin(), end);
+  std::vector<LeavingFile> some(waiting_.begin(), end);
   waiting_.erase(waiting_.begin(), end);
   const std::size_t others = waiting_.size();
+  const auto readable = take_runs(kUnlinksAtOnce, some);
+  if (!readable) return readable.error();
   HOLDFAST_TRY(remove(some));
-  return !waiting_.empty() && waiting_.size() == others;
+  return *readable && others + in_runs_ > 0 && waiting_.size() == others;
 }
 
 Result<bool> LeavingNames::remove_waiting(const RecordId& id) {
+  std::vector<LeavingFile> packed;
+  HOLDFAST_TRY(take_runs(in_runs_, packed));
+  waiting_.insert(waiting_.end(), packed.begin(), packed.end());
   const auto at = std::ranges::find(waiting_, id, &LeavingFile::id);
   if (at == waiting_.end()) return false;
   const LeavingFile file = *at;

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -19,9 +20,9 @@
 namespace holdfast {
 
 inline constexpr std::size_t kUnlinksBeforeSync = 4096;
-inline constexpr std::size_t kUnlinkBacklog = 16384;  // above, targets wait for names to go; 64 bytes of memory each
+inline constexpr std::size_t kUnlinkBacklog = 131072;  // above, targets wait for names to go
 // While records leave fast so many may wait, and hold as many bytes.
-inline constexpr std::size_t kNamesMayWait = 8192;
+inline constexpr std::size_t kNamesMayWait = 98304;
 inline constexpr std::uint64_t kNamesMayHold = 128u << 20;
 
 // A file whose record has left.
@@ -39,7 +40,11 @@ inline LeavingFile leaving_file(const IndexedRecord& row) {
 
 class LeavingNames {
  public:
-  LeavingNames(RecordFiles& files, FileLot& lot, Crew& removers) : files_(files), lot_(lot), removers_(removers) {}
+  // As Index::tombstones_to_unlink. remove_some() and remove_waiting() call it.
+  using Tombstones = std::function<Result<std::vector<std::pair<Sequence, RecordId>>>(Sequence, std::size_t)>;
+
+  LeavingNames(RecordFiles& files, FileLot& lot, Crew& removers, Tombstones tombstones)
+      : files_(files), lot_(lot), removers_(removers), tombstones_(std::move(tombstones)) {}
 
   Result<void> remove(std::span<const LeavingFile> left);
   void remove_later(const std::vector<LeavingFile>& left);
@@ -69,10 +74,23 @@ class LeavingNames {
   std::uint64_t bytes() const { return counted_bytes_; }
 
  private:
+  // Adjacent records of one pack. Their ids would take megabytes during a drain, so they are read from the tombstones.
+  struct PackedRun {
+    Sequence first = 0;
+    std::uint32_t count = 0, bytes = 0;
+    PackPosition packed;  // of the first
+  };
+
+  // Turns the oldest runs into about so many names. False: the index cannot be read now.
+  Result<bool> take_runs(std::size_t names, std::vector<LeavingFile>& into);
+
   RecordFiles& files_;
   FileLot& lot_;
   Crew& removers_;
+  const Tombstones tombstones_;
   std::deque<LeavingFile> waiting_;
+  std::deque<PackedRun> runs_;
+  std::size_t in_runs_ = 0;  // names
   std::size_t came_ = 0;  // since the last look at how fast they come
   Nanoseconds looked_{0};
   bool many_come_ = false;

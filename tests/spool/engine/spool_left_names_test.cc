@@ -370,6 +370,26 @@ TEST(LeftNames, NamesThatCannotGo_AreNoReasonToHurry) {
 }
 
 // A stop with time left takes the names along.
+// Settled out of order and with gaps, so that a pack's names wait in several runs.
+TEST(LeftNames, PartlyDeliveredPacks_LoseExactlyTheDeliveredNames) {
+  SpoolWorld world;
+  ASSERT_TRUE(world.open() && world.put(1, 200) && world.close() && world.open() && world.settle_down());
+  DueCursor cursor;
+  const auto due = world.spool->due(world.hub, Drain::fifo, cursor, 1000, 64u << 20);
+  ASSERT_TRUE(due.ok() && due->size() == 200);
+  std::size_t pending = due->size();
+  for (const std::size_t turn : {2U, 0U, 1U}) {
+    std::vector<Settlement> settled;
+    for (std::size_t place = 0; place < due->size(); ++place) {
+      if (place / 7 % 3 == turn) settled.push_back({(*due)[place].sequence, Fate::delivered, Reason::none, ""});
+    }
+    ASSERT_TRUE(world.spool->settle(world.hub, settled).ok() && world.settle_down());
+    pending -= settled.size();
+    EXPECT_EQ(world.fs.files("records/").size(), pending);
+    EXPECT_EQ(world.due_count(world.hub), pending);
+  }
+}
+
 TEST(LeftNames, Stop_LeavesNoNameOfWhatHasLeft) {
   StuckNames names;
   names.begin(2500);
