@@ -61,10 +61,14 @@ Result<void> Commit::look_ahead(std::span<Prepared> all) {
     for (Prepared& one : all) one.fresh = !journalled(one.id) && std::ranges::none_of(one.former_ids, journalled);
   }
   const auto index = catalog_.lock_index();
-  const auto oldest = index->list(0, 1);
-  if (!oldest) return oldest.error();
-  oldest_filed_ = oldest->empty() ? std::numeric_limits<Sequence>::max() : oldest->front().sequence;
   const Ledger& ledger = index->ledger();
+  // The oldest file matters only once an id has been forgotten. Too low a value costs a search, but misses nothing.
+  oldest_filed_ = 0;
+  if (ledger.may_have_forgotten(std::nullopt, oldest_filed_)) {
+    const auto oldest = index->list(0, 1);
+    if (!oldest) return oldest.error();
+    oldest_filed_ = oldest->empty() ? std::numeric_limits<Sequence>::max() : oldest->front().sequence;
+  }
   const auto maybe_seen = [&](const RecordId& id) { return ledger.maybe_seen(id, std::nullopt); };
   for (Prepared& one : all) {
     if (one.position) {

@@ -16,7 +16,7 @@ namespace holdfast {
 class DueCache {
  public:
   // About 50 ms of a fast drain, and 256 KiB.
-  static constexpr std::size_t kReadAhead = 4096;
+  static constexpr std::size_t kReadAhead = 2048;
 
   // The result of Index::due for the same arguments, if it is known. Valid until the next change of the cache.
   std::optional<std::span<const DueRow>> find(TargetNumber target, Priority priority, Sequence after,
