@@ -110,7 +110,7 @@ TEST_F(LowWear, ServerRestarts_LoseNothingAndReportNothing) {
   for (const bool crash : {false, true, false}) {
     pass(*source, next, 300);
     StreamRequest edited = queue();  // changes the reported creation time
-    edited.max_message_bytes = 1000 + next;
+    edited.max_message_bytes = 1000 + static_cast<std::int64_t>(next);
     edit_stream(edited);
     client_->publish_many("s.a", next + 300, 5);
     pull_some(*source, 5);
