@@ -19,6 +19,14 @@ set(holdfast_separate_sources
     # tests/support
     appliance nats_relay tcp_relay nats_server swift_server wire_upstream)
 
+# A release compiles these folders for size. They take little of a record's time, and code is most of the resident memory.
+set(holdfast_small_folders
+    appliance/carry appliance/cli appliance/config appliance/control appliance/demo appliance/fleet appliance/gateway
+    appliance/service appliance/setup appliance/sources/directory appliance/status appliance/web
+    forwarder/certify forwarder/settings forwarder/targets/coherence forwarder/targets/file forwarder/targets/gateway
+    forwarder/targets/oracle_nosql forwarder/targets/s3 forwarder/targets/sql forwarder/targets/sql/mysql
+    forwarder/targets/sql/odbc forwarder/targets/sql/postgres forwarder/uplink)
+
 function(holdfast_group_by_folder target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
   get_target_property(sources ${target} SOURCES)
@@ -29,6 +37,11 @@ function(holdfast_group_by_folder target)
     string(MAKE_C_IDENTIFIER ${folder} group)
     if(NOT name IN_LIST holdfast_separate_sources)
       set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
+      # Options on the source itself would take it out of its group.
+      set(source ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_${group}_cxx.cxx)
+    endif()
+    if(folder IN_LIST holdfast_small_folders)
+      set_source_files_properties(${source} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Os>)
     endif()
   endforeach()
   if(CMAKE_UNITY_BUILD)

@@ -15,6 +15,11 @@ bool was_made_since(const ReportStamp& stamp, const FleetContact& arrived, const
   return stamp.wall && *stamp.wall > stored.at + kTrustedClockError && *stamp.wall < arrived.at + kTrustedClockError;
 }
 
+const ReportStamp& stamp_of(const DeviceHealth& health) {
+  static const ReportStamp unknown;
+  return health.stamp ? *health.stamp : unknown;
+}
+
 ReportAge older_if(bool is_older) {
   return is_older ? ReportAge::older : ReportAge::newer;
 }
@@ -34,8 +39,8 @@ ReportAge compare_stamps(const ReportStamp& arrived, const ReportStamp& stored, 
 
 ReportAge compare_reports(const FleetContact& arrived, const FleetContact& stored) {
   if (!arrived.health || !stored.health) return ReportAge::newer;
-  const ReportStamp stamp = arrived.health->stamp.value_or(ReportStamp());
-  const ReportAge age = compare_stamps(stamp, stored.health->stamp.value_or(ReportStamp()), stored.former_spool);
+  const ReportStamp& stamp = stamp_of(*arrived.health);
+  const ReportAge age = compare_stamps(stamp, stamp_of(*stored.health), stored.former_spool);
   if (age != ReportAge::older) return age;
   if (stamp.spool == kUnknownSpool ? !arrived.by_stick : was_made_since(stamp, arrived, stored))
     return ReportAge::newer;

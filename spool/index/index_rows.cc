@@ -397,7 +397,8 @@ Result<Tally> IndexRows::read_tally() {
   HOLDFAST_TRY(database_.prepare(without, "SELECT target, records FROM left_without"));
   std::optional<Tally> tally;
   HOLDFAST_TRY(each_row(state, [&] {
-    tally = Tally{{state.u64(0), state.u64(1), state.u64(2), state.u64(3), state.u64(4), {}},
+    const Totals totals{state.u64(0), state.u64(1), state.u64(2), state.u64(3), state.u64(4), {}};
+    tally = Tally{totals,
                   state.u64(5),
                   Nanoseconds(static_cast<std::int64_t>(state.u64(6))),
                   state.u64(7),
