@@ -24,6 +24,9 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
     wait.action = "no action is needed. `holdfast carry load` puts records on a stick and applies its receipts";
 
   const std::vector<const UplinkStatus*> uplinks = uplinks_of(status, target);
+  const auto is_shut = [](const UplinkStatus* uplink) { return uplink->reason == UplinkReason::operator_closed; };
+  if (link.wait == LinkWait::closed && !uplinks.empty() && std::ranges::all_of(uplinks, is_shut))
+    wait.action = fmt::format("run `holdfast uplink open {}` to resume delivery", uplinks.front()->name);
   const auto down = std::ranges::find(uplinks, UplinkReason::link_down, &UplinkStatus::reason);
   if (link.wait == LinkWait::closed && down != uplinks.end()) {
     wait.problem = fmt::format("uplink {} is down, so target {} waits", (*down)->name, target.target);

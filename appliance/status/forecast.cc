@@ -117,6 +117,8 @@ void withhold_drain_forecasts(ApplianceStatus& status, const std::set<std::strin
       // Only a budget leaves records to a stick.
       const bool leaves_to_stick = uplink.budget && on_sticks.contains(target.target);
       if (is_stopped || leaves_to_stick) uplink.drained_in.reset();
+      if (uplink.drained_in && target.link.wait == LinkWait::gathering && target.link.uplink == uplink.name)
+        uplink.drained_in = std::max(uplink.drained_in, target.link.waits_for);
       if (leaves_to_stick && !queue.optional) status.drained_in.reset();
     }
   }

@@ -53,6 +53,7 @@ class Forecaster {
 
 // An estimate of the time to deliver assumes that the links carry the whole backlog and the targets take it. Removes
 // those of the device and of its uplinks for which that is not so. `on_sticks` names the targets that await receipts.
+// An uplink's estimate is never shorter than the time for which a target still gathers records.
 void withhold_drain_forecasts(ApplianceStatus& status, const std::set<std::string>& on_sticks);
 
 }  // namespace holdfast

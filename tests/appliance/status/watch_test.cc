@@ -5,6 +5,7 @@
 #include "appliance/base/progress.h"
 #include "appliance/base/rate_meter.h"
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/assessment.h"
 #include "appliance/status/forecast.h"
 
 namespace holdfast {
@@ -175,6 +176,37 @@ TEST(DrainForecast, IsWithheldWhileRecordsAreHeldFailingOrCarried) {
   flowing.targets[0].status.link.wait = LinkWait::budget;
   EXPECT_EQ(forecasts(flowing), 2);
   EXPECT_EQ(forecasts(flowing, {"hub"}), 0);
+}
+
+ApplianceStatus waiting_for_cell(LinkWait wait) {
+  ApplianceStatus status;
+  ForwarderStatus& hub = status.targets.emplace_back().status;
+  hub.target = status.spool.targets.emplace_back().name = "hub";
+  hub.state = ForwarderState::waiting;
+  hub.link.wait = wait;
+  hub.link.uplinks = {"cell"};
+  hub.link.uplink = status.uplinks.emplace_back().name = "cell";
+  status.uplinks[0].targets = {"hub"};
+  status.spool.targets[0].waiting_records = 11;
+  return status;
+}
+
+TEST(DrainForecast, IsNotShorterThanTheTimeToGather) {
+  ApplianceStatus status = waiting_for_cell(LinkWait::gathering);
+  status.targets[0].status.link.waits_for = 59min;
+  for (const auto& [sending, expected] : {std::pair{1min, 59min}, {600min, 600min}}) {
+    status.uplinks[0].drained_in = sending;
+    withhold_drain_forecasts(status, {});
+    EXPECT_EQ(status.uplinks[0].drained_in, Nanoseconds(expected));
+  }
+}
+
+TEST(LinkWaitAdvice, UplinkClosedByTheOperator_NeedsACommand) {
+  ApplianceStatus status = waiting_for_cell(LinkWait::closed);
+  status.uplinks[0].reason = UplinkReason::outside_hours;
+  EXPECT_TRUE(assess(status).waits.at(0).action.starts_with("no action is needed"));
+  status.uplinks[0].reason = UplinkReason::operator_closed;
+  EXPECT_EQ(assess(status).waits.at(0).action, "run `holdfast uplink open cell` to resume delivery");
 }
 
 }  // namespace

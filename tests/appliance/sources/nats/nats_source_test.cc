@@ -629,5 +629,14 @@ TEST_F(SourceStall, BackPressure_RaisesNoAlert) {
   EXPECT_GT(source->status().pending, 0u);
 }
 
+TEST_F(SourceStall, PausedSource_CountsUncommittedMessagesAsPending) {
+  auto source = start_with_backlog(server_.url());
+  const auto uncommitted = pull_some(*source, 20);
+  source->pause(true);
+  EXPECT_TRUE(eventually([&] { return source->status().pending == 30; })) << source->status().pending;
+  ASSERT_TRUE(source->acknowledge(uncommitted).ok());
+  EXPECT_TRUE(eventually([&] { return source->status().pending == 10; })) << source->status().pending;
+}
+
 }  // namespace
 }  // namespace holdfast
