@@ -12,7 +12,7 @@ namespace {
 
 // A little of each record is kept until the batch ends. The last places are for urgent records.
 constexpr std::size_t kLongestBatch = 8192, kUrgentPlaces = 256;
-// With nothing in flight, ending a batch costs no round trip, so that memory is freed sooner.
+// With nothing in flight, a batch ends sooner. Only on a metered uplink would that cost a round trip.
 constexpr std::size_t kLongestDrainedBatch = 1000;
 // Targets check their upstream's retention between batches, so a batch ends after this time. It goes on while a record
 // has been open for kSlowRecord, because everything else would have to wait for that one.
@@ -83,7 +83,7 @@ bool Batch::takes(const TrackedRecord& pending, Nanoseconds now) {
   if (deliveries_.size() + (urgent ? 0 : kUrgentPlaces) >= deliveries_.capacity()) return false;
   while (oldest_open_ < entries_.size() && entries_[oldest_open_].is_reported) ++oldest_open_;
   if (oldest_open_ == entries_.size())
-    return entries_.size() < kLongestDrainedBatch && now - entries_.front().sent_at < kGrowsFor;
+    return (entries_.size() < kLongestDrainedBatch || link_.is_metered()) && now - entries_.front().sent_at < kGrowsFor;
   return urgent || now - entries_.front().sent_at < kGrowsFor || now - entries_[oldest_open_].sent_at >= kSlowRecord;
 }
 

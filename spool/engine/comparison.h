@@ -17,7 +17,7 @@ struct Comparison {
   std::vector<RecordId> without_row;
   std::uint64_t ignored = 0;  // names that are not ours
 };
-// A directory that cannot be read is told (R82); its rows are only counted then.
+// A directory that cannot be read is told (R82); its rows are then counted and visited, but not compared.
 // Each row is passed to `visit`, with neither the index nor the state locked.
 using RowVisitor = std::function<void(const IndexedRecord&)>;
 Result<Comparison> compare_directory(Storage& storage, Catalog& catalog, Sequence first, const RowVisitor& visit = {});

@@ -15,7 +15,7 @@ namespace holdfast {
 
 class DueCache {
  public:
-  // About 50 ms of a fast drain, and 256 KiB.
+  // About 25 ms of a fast drain, and 128 KiB.
   static constexpr std::size_t kReadAhead = 2048;
 
   // The result of Index::due for the same arguments, if it is known. Valid until the next change of the cache.

@@ -136,6 +136,18 @@ TEST(Forwarder, AcceptedRecords_AreFreedWhenTheBatchGrows_AndASecondReportChange
   EXPECT_EQ(world.spool->status().in_custody, 0U);
 }
 
+TEST(Forwarder, LongBatchWithNothingInFlight_Ends_AndTheNextTakesTheRest) {
+  SpoolWorld world;
+  ASSERT_TRUE(world.open());
+  ASSERT_TRUE(world.put(1, 1200));
+  RepeatingTarget target;
+  Forwarder forwarder(*world.spool, target, world.clock, {world.hub, "hub", {.records = 1}}, 1);
+  ASSERT_TRUE(forwarder.step().ok());
+  EXPECT_EQ(forwarder.status().window.fates.delivered, 1000U);
+  ASSERT_TRUE(forwarder.step().ok());
+  EXPECT_EQ(forwarder.status().window.fates.delivered, 1200U);
+}
+
 TEST(Forwarder, UnreachableTarget_ReadsNoMore_NeedsNoWakeUp_AndLaterRecordsStillArrive) {
   Box box;
   box.start({.records = 8});

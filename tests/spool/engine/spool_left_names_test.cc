@@ -369,7 +369,6 @@ TEST(LeftNames, NamesThatCannotGo_AreNoReasonToHurry) {
   world.spool.reset();
 }
 
-// A stop with time left takes the names along.
 // Settled out of order and with gaps, so that a pack's names wait in several runs.
 TEST(LeftNames, PartlyDeliveredPacks_LoseExactlyTheDeliveredNames) {
   SpoolWorld world;
@@ -390,6 +389,7 @@ TEST(LeftNames, PartlyDeliveredPacks_LoseExactlyTheDeliveredNames) {
   }
 }
 
+// A stop with time left takes the names along.
 TEST(LeftNames, Stop_LeavesNoNameOfWhatHasLeft) {
   StuckNames names;
   names.begin(2500);
