@@ -121,9 +121,10 @@ TransferControl::Grant Batch::admit_part(std::size_t place, std::size_t least, s
   TargetLink* uplinks = link_.uplinks();
   for (std::size_t bytes = most;; bytes = std::max(bytes / 2, least)) {
     std::optional<Nanoseconds> wait = Nanoseconds(0);
-    if (uplinks != nullptr)
-      wait = link_.fits_part(bytes, left, is_urgent(record)) ? uplinks->admit(message_of(record, bytes), false)
-                                                             : std::nullopt;
+    if (uplinks != nullptr) {
+      wait.reset();
+      if (link_.fits_part(bytes, left, is_urgent(record))) wait = uplinks->admit(message_of(record, bytes), false);
+    }
     if (wait == Nanoseconds(0)) {
       ++open_parts_;
       return {bytes};
