@@ -243,10 +243,14 @@ TEST_F(VictoriaMetrics, ConfirmsWhatItDrops_AndCertifyClaimsNoCopy) {
   if (::access(kProgram, X_OK) != 0) GTEST_SKIP() << kProgram << " is not installed";
   ASSERT_NO_FATAL_FAILURE(
       start_server({kProgram, "-httpListenAddr=" + address(), "-storageDataPath=" + directory_ / "data"}, "/health"));
-  expect_no_claim_about_copies(certify(http_target(url("/write"))));
-  for (const char* line : {"m v=1", "malformed", "m v=1 1000000000"}) {
+  expect_no_claim_about_copies(certify(http_target(url("/write")), "m v=1"));
+  for (const char* line : {"m v=1", "m v=1 1000000000"}) {
     EXPECT_EQ(request("POST", "/write", line).status, 204) << line;
   }
+  // Debian 12 has version 1.79, which lacks this flag, and Debian 13 has 1.112.
+  const ProgramAnswer help = run_program({kProgram, "-help"});
+  const bool rejects_bad_lines = contains(help.out + help.err, "-influx.forceStreamMode");
+  EXPECT_EQ(request("POST", "/write", "malformed").status, rejects_bad_lines ? 400 : 204);
 }
 
 class Minio : public Endpoint {

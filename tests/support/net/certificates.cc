@@ -25,6 +25,7 @@ CertificateAuthority::CertificateAuthority() : ca_(directory_ / "ca.pem"), key_(
 
 CertificateAuthority::Pair CertificateAuthority::issue(const std::string& file_name, const std::string& names,
                                                        int days) {
+  if (days < 0) return issue_between(file_name, names, "20200101000000Z", "20210101000000Z");
   const Pair pair{directory_ / (file_name + ".pem"), directory_ / (file_name + ".key")};
   const std::string request = directory_ / (file_name + ".csr");
   const std::string extension = directory_ / (file_name + ".ext");

@@ -253,7 +253,7 @@ void DatabaseServer::start() {
         if (postgres) {
           ask = {find_program("psql"), "-h", socket(), "-p", std::to_string(port_), "-U", "postgres", "-Atqc", make};
         } else {
-          ask = {find_program("mariadb"), "--no-defaults", "-S", socket(), "-u", "root", "-e", make};
+          ask = {find_program("mariadb"), "--no-defaults", "--skip-ssl", "-S", socket(), "-u", "root", "-e", make};
         }
         const ProgramAnswer answer = run_program(ask);
         code = answer.err.find("already exists") != std::string::npos ? 0 : answer.code;
@@ -275,6 +275,7 @@ std::string DatabaseServer::client_output(const std::string& statements, int& co
     ask = {
         find_program("mariadb"),           "--no-defaults",  "-S", socket(),  "-u", "root", "-N", "-B", "-D", kDatabase,
         "--default-character-set=utf8mb4", "--delimiter=//", "-e", statements};
+    ask.emplace_back("--skip-ssl");  // from MariaDB 11.4, the client would verify the test's certificate
   }
   ProgramAnswer answer = run_program(ask);
   code = answer.code;
