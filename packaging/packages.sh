@@ -131,7 +131,7 @@ packages_for() {
       pack-portable) echo ca-certificates tzdata ;;
       # To test the package and the portable archives.
       deb) echo "$(packages_for pack-deb pack-portable)" fakeroot lintian umoci skopeo ;;
-      lint) echo clang-format shellcheck mypy ;;
+      lint) echo clang-format-19 shellcheck mypy ;; # versions format differently, and both releases have 19
       clang-tidy) echo clang-tidy ;;
       fuzz) echo clang llvm ;;
       emulate) echo qemu-user ;;

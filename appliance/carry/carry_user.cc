@@ -67,7 +67,7 @@ std::string private_entry_of_another(const std::string& directory, uid_t user) {
   std::error_code error;
   std::filesystem::directory_iterator entry(directory, error);
   for (int left = kMostExamined; left > 0 && !error && entry != end(entry); --left, entry.increment(error)) {
-    struct stat info {};
+    struct stat info{};
     if (entry->path().filename() == "lost+found" || ::lstat(entry->path().c_str(), &info) != 0) continue;
     if (info.st_uid != user && (info.st_mode & (S_IRWXG | S_IRWXO)) == 0) return entry->path();
   }
@@ -94,7 +94,7 @@ Result<std::optional<FileUser>> prepare_file_user(const Config& config, const st
   if (!named.empty() && !account_by_name(named, 0)) return file_user_error("--user " + named + " is not a known user");
   for (const TargetConfig& target : config.targets) {
     const std::string path = target.factory->local_directory();
-    struct stat directory {};
+    struct stat directory{};
     if (path.empty() || ::stat(path.c_str(), &directory) != 0) continue;  // the target reports a missing directory
     auto account = named.empty() ? writer_of(directory) : account_by_name(named, directory.st_gid);
     if (!account)
@@ -124,7 +124,7 @@ Result<std::optional<FileUser>> prepare_file_user(const Config& config, const st
 }
 
 std::optional<FileUser> writer_of_directory(const std::string& path) {
-  struct stat directory {};
+  struct stat directory{};
   const auto account = ::stat(path.c_str(), &directory) == 0 ? writer_of(directory) : std::nullopt;
   return account ? std::optional(account->ids) : std::nullopt;
 }
@@ -134,7 +134,7 @@ Result<void> make_gateway_directory(const std::string& path, const std::string& 
   if (::geteuid() != 0) return {};
   std::vector<std::filesystem::path> missing;
   std::filesystem::path parent = path;
-  struct stat existing {};
+  struct stat existing{};
   for (; ::stat(parent.c_str(), &existing) != 0 && parent.has_relative_path(); parent = parent.parent_path()) {
     if (parent.has_filename()) missing.insert(missing.begin(), parent);
   }

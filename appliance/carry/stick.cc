@@ -68,7 +68,7 @@ Result<void> sync_stick_directory(int directory) {
 
 // Otherwise a later command without sudo could not use it. FAT refuses, and does not need it.
 void give_to_owner_of(int directory, int made) {
-  struct stat owner {};
+  struct stat owner{};
   if (::geteuid() != 0 || ::fstat(directory, &owner) != 0 || owner.st_uid == 0) return;
   [[maybe_unused]] const int ignored = ::fchown(made, owner.st_uid, owner.st_gid);
 }
@@ -196,7 +196,7 @@ Result<Stick> Stick::open(const std::string& directory) {
 }
 
 std::optional<StickFile> Stick::inspect(const std::string& name) const {
-  struct stat info {};
+  struct stat info{};
   if (::fstatat(directory_.get(), name.c_str(), &info, AT_SYMLINK_NOFOLLOW) != 0 || !S_ISREG(info.st_mode))
     return std::nullopt;
   constexpr std::int64_t kLatestSecond = 9'000'000'000, kPerSecond = 1'000'000'000;
@@ -228,13 +228,13 @@ Result<std::vector<StickFile>> Stick::files(std::string_view suffix) const {
 }
 
 std::uint64_t Stick::space_for_receipts() const {
-  struct statvfs info {};
+  struct statvfs info{};
   const std::uint64_t cluster = ::fstatvfs(directory_.get(), &info) == 0 ? info.f_frsize : 0;
   return std::max(kLeastReceiptSpace, kReceiptClusters * cluster);
 }
 
 std::optional<std::uint64_t> Stick::space_for_bundles() const {
-  struct statvfs info {};
+  struct statvfs info{};
   const bool is_reported = ::fstatvfs(directory_.get(), &info) == 0 && info.f_blocks > 0;
   if (!is_reported && !measured_free_) return std::nullopt;
   const std::uint64_t free = std::min(is_reported ? std::uint64_t{info.f_bavail} * info.f_frsize : UINT64_MAX,

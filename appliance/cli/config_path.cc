@@ -32,7 +32,7 @@ std::string default_device_config(const std::string& packaged) {
 }
 
 bool belongs_to_caller(const std::filesystem::path& path) {
-  struct stat facts {};
+  struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0 && facts.st_uid == ::geteuid();
 }
 

@@ -64,7 +64,7 @@ DataOutput::DataOutput() : caller_(::geteuid()) {
   (void)std::signal(SIGXFSZ, SIG_IGN);
   unfinished_output = this;
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) {
-    struct sigaction action {};
+    struct sigaction action{};
     if (::sigaction(number, nullptr, &action) != 0 || action.sa_handler != SIG_DFL) continue;  // as under nohup
     action.sa_handler = discard_output_and_die;
     action.sa_flags = static_cast<int>(SA_RESETHAND);
@@ -88,7 +88,7 @@ bool DataOutput::is_terminal() const {
 Result<void> DataOutput::open(const std::string& file) {
   if (file.empty() || file == "-") return {};
   name_ = file;
-  struct stat about {};
+  struct stat about{};
   if (::lstat(file.c_str(), &about) != 0) return errno == ENOENT ? create() : cannot_create_output(file);
   file_ = Descriptor(::open(file.c_str(), O_WRONLY | O_CLOEXEC | O_NOCTTY));
   if (!file_ || ::fstat(file_.get(), &about) != 0) return cannot_create_output(file);
@@ -121,7 +121,7 @@ Result<void> DataOutput::create() {
 Result<void> DataOutput::write(std::string_view data) {
   if (data.empty()) return {};
   if (!std::exchange(wrote_, true)) {
-    struct stat about {};
+    struct stat about{};
     const bool regular = ::fstat(descriptor(), &about) == 0 && S_ISREG(about.st_mode);
     const bool appends =
         (::fcntl(descriptor(), F_GETFL) & O_APPEND) != 0 || ::lseek(descriptor(), 0, SEEK_CUR) == about.st_size;
@@ -163,7 +163,7 @@ bool DataOutput::discard() {
   }
   if (!std::exchange(wrote_, false)) return true;
   // A larger file also holds what somebody else has appended.
-  struct stat about {};
+  struct stat about{};
   return start_ >= 0 && ::fstat(descriptor(), &about) == 0 && about.st_size <= end_ &&
          ::ftruncate(descriptor(), start_) == 0 && ::lseek(descriptor(), start_, SEEK_SET) == start_;
 }

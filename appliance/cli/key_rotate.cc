@@ -70,7 +70,7 @@ class SpoolToRotate {
 
  private:
   std::unique_ptr<FileSystem> files_;
-  struct stat owner_ {};
+  struct stat owner_{};
   bool as_root_ = ::geteuid() == 0;
 };
 
@@ -117,7 +117,7 @@ Result<RotatedKey> rotate_installed_key(const SpoolToRotate& spool, const Config
 
   std::error_code unresolved;
   const std::filesystem::path real = std::filesystem::canonical(*path, unresolved);
-  struct stat original {};
+  struct stat original{};
   if (::stat(real.c_str(), &original) != 0 || ::access(real.parent_path().c_str(), W_OK) != 0) {
     Error error = rotation_system_error("replace " + *path);
     error.text += fmt::format("; run as root, or {}", kManualRotation);

@@ -22,7 +22,7 @@ struct SpoolDisk {
 std::optional<SpoolDisk> find_spool_disk(const Config& config) {
   const std::string spool = spool_directory(config);
   std::string path = spool;
-  struct stat facts {};
+  struct stat facts{};
   while (path.size() > 1 && ::stat(path.c_str(), &facts) != 0) path = parent_path(path);
   const auto files = open_posix_file_system(path + "/.");  // it may be a symbolic link
   if (!files) return std::nullopt;

@@ -18,7 +18,7 @@ namespace {
 
 // A directory that this user may not enter counts as well: it belongs to the service.
 bool holds_spool(const std::string& state_dir) {
-  struct stat facts {};
+  struct stat facts{};
   if (::stat(state_dir.c_str(), &facts) != 0) return false;
   for (const char* manifest : {"/spool/manifest.0", "/spool/manifest.1"}) {
     if (::stat((state_dir + manifest).c_str(), &facts) == 0 || errno == EACCES) return true;

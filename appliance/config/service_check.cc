@@ -72,7 +72,7 @@ void check_unit_ports(const ServiceUnit& unit, const Config& config, const Gatew
 // At each start, systemd creates these directories, or gives them to the user with all that they hold.
 bool is_prepared_at_start(const ServiceUnit& unit, const ServiceUser& user, const std::string& path) {
   const auto prepares = [&](const std::string& directory) {
-    struct stat facts {};
+    struct stat facts{};
     return resolves_into(path, directory) && (::stat(directory.c_str(), &facts) != 0 || facts.st_uid != user.id);
   };
   return std::ranges::any_of(unit.state_directories(), prepares) ||

@@ -47,8 +47,7 @@ std::string default_gateway_name() {
   constexpr std::size_t kLongestName = 64;
   utsname system{};
   std::string name = fmt::format("gateway-{}", ::uname(&system) == 0 ? std::string(system.nodename) : "");
-  std::ranges::replace_if(
-      name, [](unsigned char c) { return c <= ' ' || c > '~' || c == '/'; }, '_');
+  std::ranges::replace_if(name, [](unsigned char c) { return c <= ' ' || c > '~' || c == '/'; }, '_');
   return name.substr(0, kLongestName);
 }
 

@@ -23,11 +23,11 @@ std::uint64_t available_bytes(const struct statvfs& disk) {
 
 // Subvolumes of a btrfs and the layers of a container have different device numbers, but share their space.
 bool shares_space(int file, const struct stat& about, const std::string& directory) {
-  struct stat spool {};
+  struct stat spool{};
   if (::stat(directory.c_str(), &spool) != 0) return false;
   if (spool.st_dev == about.st_dev) return true;
-  struct statvfs one {};
-  struct statvfs other {};
+  struct statvfs one{};
+  struct statvfs other{};
   if (::fstatvfs(file, &one) != 0 || ::statvfs(directory.c_str(), &other) != 0) return false;
   const std::uint64_t first = available_bytes(one), second = available_bytes(other);
   return one.f_blocks == other.f_blocks && std::max(first, second) - std::min(first, second) < kFreeSpaceNoise;
@@ -38,7 +38,7 @@ bool shares_space(int file, const struct stat& about, const std::string& directo
 DiskGuard::DiskGuard(int output, const Config& config, const Json& status)
     : directory_(status["spool_directory"].is_null() ? spool_directory(config) : status["spool_directory"].text()),
       configured_keep_free_(config.spool.limits.min_free_bytes + kOlderServiceMargin) {
-  struct stat about {};
+  struct stat about{};
   if (::fstat(output, &about) != 0) return;
   if (S_ISREG(about.st_mode) || S_ISDIR(about.st_mode)) {
     if (shares_space(output, about, directory_)) kind_ = Kind::same_disk;
@@ -56,7 +56,7 @@ std::uint64_t DiskGuard::keep_free(const Json& status) const {
 
 // Measured here, because the figure in the status lags behind the writes.
 std::uint64_t DiskGuard::spare_now(const Json& status) const {
-  struct statvfs disk {};
+  struct statvfs disk{};
   if (::statvfs(directory_.c_str(), &disk) != 0) return 0;
   if (disk.f_files != 0 && disk.f_favail < status["disk"]["keep_free_inodes"].count()) return 0;
   return available_bytes(disk) - std::min(available_bytes(disk), keep_free(status));
@@ -64,7 +64,7 @@ std::uint64_t DiskGuard::spare_now(const Json& status) const {
 
 // What the spool uses, and what is free.
 std::uint64_t DiskGuard::left_by_others(const Json& status) const {
-  struct statvfs disk {};
+  struct statvfs disk{};
   return status["disk"]["used_bytes"].count() + (::statvfs(directory_.c_str(), &disk) == 0 ? available_bytes(disk) : 0);
 }
 

@@ -33,8 +33,7 @@ std::optional<std::chrono::seconds> optional_duration(const Json& value) {
 // Codes and key ids reach terminals and metric labels.
 std::string fleet_word(const Json& value, std::size_t longest) {
   std::string word = value.text().substr(0, longest);
-  std::ranges::replace_if(
-      word, [](char c) { return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_'; }, '?');
+  std::ranges::replace_if(word, [](char c) { return (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_'; }, '?');
   return word;
 }
 

@@ -45,7 +45,7 @@ std::string fleet_line(const std::string& key, const FleetContact& value) {
 
 // `unload` often runs under sudo, and the gateway must be able to use what it has created.
 void give_to_owner_of(const std::filesystem::path& directory, int created) {
-  struct stat above {};
+  struct stat above{};
   if (::geteuid() != 0 || ::stat(directory.empty() ? "." : directory.c_str(), &above) != 0) return;
   [[maybe_unused]] const int ignored = ::fchown(created, above.st_uid, above.st_gid);
 }
@@ -88,8 +88,8 @@ Result<void> FleetFile::read() {
 }
 
 Result<void> FleetFile::read_from(int file) {
-  struct stat current {};
-  struct stat followed {};
+  struct stat current{};
+  struct stat followed{};
   if (::fstat(file, &current) != 0) return fleet_file_errno();
   if (!S_ISREG(current.st_mode)) return Error{ErrorKind::invalid, "it is not a regular file"};
   const auto size = static_cast<std::uint64_t>(current.st_size);
@@ -137,8 +137,8 @@ Result<Descriptor> FleetFile::open_locked() const {
       std::this_thread::sleep_for(kLockPause);
       continue;
     }
-    struct stat locked {};
-    struct stat named {};
+    struct stat locked{};
+    struct stat named{};
     // The writer that had the lock may have replaced the file.
     if (::fstat(file.get(), &locked) == 0 && ::lstat(path_.c_str(), &named) == 0 && is_same_file(locked, named))
       return file;
@@ -174,7 +174,7 @@ Result<void> FleetFile::compact(int old_file) {
   const std::string temporary = path_ + ".new";
   (void)::unlink(temporary.c_str());
   const Descriptor file = open_fleet_file(temporary, O_WRONLY | O_CREAT | O_EXCL);
-  struct stat old {};
+  struct stat old{};
   if (!file || ::fstat(old_file, &old) != 0) return fleet_file_errno();
   [[maybe_unused]] const int ignored = ::fchown(file.get(), old.st_uid, old.st_gid);
   (void)::fchmod(file.get(), old.st_mode & 0666);

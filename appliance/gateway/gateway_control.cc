@@ -13,7 +13,7 @@ namespace holdfast {
 namespace {
 
 std::optional<std::uint64_t> socket_inode(const std::string& path) {
-  struct stat facts {};
+  struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0 ? std::optional<std::uint64_t>(facts.st_ino) : std::nullopt;
 }
 

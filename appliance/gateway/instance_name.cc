@@ -30,7 +30,7 @@ std::int64_t boot_time() {
 
 // A slot is unique only within one network namespace of one running kernel.
 InstanceName::InstanceName(const std::string& service) : slot_(default_gateway_name(), service) {
-  struct stat network {};
+  struct stat network{};
   std::string origin = fmt::format("{} {} {} ", slot_.text(), service, boot_time());
   if (::stat("/proc/self/ns/net", &network) == 0) {
     origin += std::to_string(network.st_ino);

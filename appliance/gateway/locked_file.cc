@@ -39,7 +39,7 @@ Result<void> sync_directory_of_file(const std::string& path) {
 
 // The service's system call filter forbids chown(2), so it is called only to change something.
 bool give_file_to(const Descriptor& file, const struct stat& owner) {
-  struct stat now {};
+  struct stat now{};
   if (::fstat(file.get(), &now) != 0) return false;
   return (now.st_uid == owner.st_uid && now.st_gid == owner.st_gid) ||
          ::fchown(file.get(), owner.st_uid, owner.st_gid) == 0;
@@ -47,7 +47,7 @@ bool give_file_to(const Descriptor& file, const struct stat& owner) {
 
 // Does nothing for other users than root.
 bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
-  struct stat parent {};
+  struct stat parent{};
   return ::geteuid() != 0 || (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file, parent));
 }
 
@@ -74,7 +74,7 @@ Result<void> create_file_if_missing(const std::string& path, FileKind kind) {
 }
 
 Result<std::string> read_whole_descriptor(const Descriptor& file, const std::string& path, std::size_t max_bytes) {
-  struct stat facts {};
+  struct stat facts{};
   if (::fstat(file.get(), &facts) != 0) return locked_file_error("read", path);
   if (!S_ISREG(facts.st_mode)) return Error{ErrorKind::invalid, path + " is not a regular file"};
   if (static_cast<std::uint64_t>(facts.st_size) > max_bytes)
@@ -92,7 +92,7 @@ Result<std::string> read_whole_descriptor(const Descriptor& file, const std::str
 
 bool copy_file_access(const Descriptor& from, const Descriptor& to) {
   constexpr const char* kAccessList = "system.posix_acl_access";
-  struct stat facts {};
+  struct stat facts{};
   if (::fstat(from.get(), &facts) != 0 || !give_file_to(to, facts) || ::fchmod(to.get(), facts.st_mode & 0777) != 0)
     return false;
   std::array<char, 4096> list{};
@@ -117,8 +117,8 @@ Result<LockedFile> LockedFile::open(const std::string& path, FileKind kind) {
       continue;
     }
     // The previous holder of the lock may have replaced the file.
-    struct stat locked {};
-    struct stat named {};
+    struct stat locked{};
+    struct stat named{};
     if (::fstat(file.get(), &locked) == 0 && ::stat(real.c_str(), &named) == 0 && locked.st_ino == named.st_ino)
       return LockedFile(std::move(real), std::move(file));
   } while (std::chrono::steady_clock::now() < deadline);

@@ -35,7 +35,7 @@ class ActingAsOwner {
  public:
   explicit ActingAsOwner(std::filesystem::path path) {
     if (::geteuid() != 0) return;
-    struct stat facts {};
+    struct stat facts{};
     while (::stat(path.c_str(), &facts) != 0 && path.has_relative_path()) path = path.parent_path();
     if (facts.st_uid == 0) return;
     group_ = ::setfsgid(facts.st_gid);

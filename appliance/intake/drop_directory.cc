@@ -31,7 +31,7 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
     if (errno == EROFS) return because("it is read-only; check its mount and the unit's ReadWritePaths");
     return because(std::string(std::strerror(errno)) + "; give the service's user read and write access");
   }
-  struct stat facts {};
+  struct stat facts{};
   if (::geteuid() != 0 && ::stat(directory.c_str(), &facts) == 0 && (facts.st_mode & S_ISVTX) != 0 &&
       facts.st_uid != ::geteuid())
     return because("its sticky bit protects other users' files; remove the bit, or make the service's user its owner");

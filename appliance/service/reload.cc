@@ -18,7 +18,7 @@ namespace {
 // Empty if the file cannot be read.
 std::string config_file_text(const std::string& path) {
   const Descriptor file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-  struct stat facts {};
+  struct stat facts{};
   if (!file || ::fstat(file.get(), &facts) != 0 || !S_ISREG(facts.st_mode)) return "";
   std::string text(static_cast<std::size_t>(std::min<off_t>(facts.st_size, kMaxConfigBytes + 1)), '\0');
   const ssize_t got = ::read(file.get(), text.data(), text.size());
@@ -97,8 +97,8 @@ void check_same_spool(const Config& running, const Config& next, Findings& findi
 }  // namespace
 
 bool is_same_path(const std::string& first, const std::string& second) {
-  struct stat one {};
-  struct stat other {};
+  struct stat one{};
+  struct stat other{};
   return first == second || (::stat(first.c_str(), &one) == 0 && ::stat(second.c_str(), &other) == 0 &&
                              one.st_dev == other.st_dev && one.st_ino == other.st_ino);
 }

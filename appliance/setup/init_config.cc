@@ -157,7 +157,7 @@ void write_gateway_target(const GatewayAccess& gateway, const std::string& tls_c
 }
 
 // An inline table of the columns that have `value`.
-std::string column_table(const std::vector<PlannedColumn>& columns, std::string PlannedColumn::*value) {
+std::string column_table(const std::vector<PlannedColumn>& columns, std::string PlannedColumn::* value) {
   constexpr std::string_view kBareKey = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
   std::string text;
   for (const PlannedColumn& column : columns) {

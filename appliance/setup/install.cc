@@ -39,7 +39,7 @@ Error install_error(const char* verb, const fs::path& path) {
 }
 
 bool name_exists(const fs::path& path) {
-  struct stat facts {};
+  struct stat facts{};
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
@@ -251,7 +251,7 @@ class ServiceInstaller {
   Result<void> hand_over_directories() {
     for (const fs::path& directory : plan_.own_directories) {
       HOLDFAST_TRY(created_.add_directory(directory));
-      struct stat before {};
+      struct stat before{};
       if (::stat(directory.c_str(), &before) != 0) return install_error("inspect", directory);
       if (before.st_uid == user_) continue;
       handed_over_.emplace_back(directory, before);

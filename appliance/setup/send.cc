@@ -134,7 +134,7 @@ Result<OutgoingMessage> message_from(const SendOptions& options) {
 
 // A valid subject that is probably not what was meant; empty if it looks right.
 std::string subject_warning(const SendOptions& options) {
-  struct stat facts {};
+  struct stat facts{};
   if (options.file.empty() && ::stat(options.subject.c_str(), &facts) == 0 && S_ISREG(facts.st_mode))
     return fmt::format(
         "{0} is taken as the subject, and the payload is standard input; to send that file, "
@@ -151,7 +151,7 @@ std::string subject_warning(const SendOptions& options) {
 
 Result<Descriptor> open_input(const std::string& path) {
   Descriptor input(path.empty() || path == "-" ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  struct stat facts {};
+  struct stat facts{};
   if (!input || ::fstat(input.get(), &facts) != 0)
     return bad_argument(
         fmt::format("cannot open {}: {}; to send text, pipe it to standard input", path, std::strerror(errno)));

@@ -89,7 +89,7 @@ Result<LoadedTrial> read_trial(const std::string& path) {
 }
 
 Result<void> check_trial_key(const std::string& path, const Config& config) {
-  struct stat facts {};
+  struct stat facts{};
   const auto key = read_key({path, ""}, ::stat(path.c_str(), &facts) == 0 ? facts.st_uid : 0);
   if (!key) return Error{ErrorKind::invalid, key.error().text};
   const auto spool = open_posix_file_system(spool_directory(config));

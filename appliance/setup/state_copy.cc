@@ -23,7 +23,7 @@ Error state_copy_error(const fs::path& from, const std::string& why) {
 }
 
 Result<void> copy_state_entry(const fs::path& from, const fs::path& to, uid_t user, gid_t group, FirstCopies& copies) {
-  struct stat facts {};
+  struct stat facts{};
   if (::lstat(from.c_str(), &facts) != 0) return state_copy_error(from, std::strerror(errno));
   if (S_ISSOCK(facts.st_mode)) return {};
   const bool is_directory = S_ISDIR(facts.st_mode);

@@ -88,7 +88,7 @@ void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const s
 
 // A spool that was made anew, or copied, counts its runs anew. Its directory tells it from the former one.
 std::optional<ReportStamp> report_stamp(const ApplianceStatus& status) {
-  struct statx directory {};
+  struct statx directory{};
   if (::statx(AT_FDCWD, status.spool_directory.c_str(), 0, STATX_INO | STATX_BTIME, &directory) != 0)
     return std::nullopt;
   const statx_timestamp born = directory.stx_btime;

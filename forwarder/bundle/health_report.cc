@@ -34,8 +34,7 @@ std::optional<std::chrono::seconds> read_optional_seconds(VarintReader& in) {
 
 std::string read_health_text(VarintReader& in) {
   std::string text(in.text(kLongestHealthText));
-  std::ranges::replace_if(
-      text, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(text, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
   return text;
 }
 

@@ -58,8 +58,7 @@ Outcome read_outcome(VarintReader& in) {
   if (const auto wait = static_cast<std::int64_t>(in.number(kLongestRetryMilliseconds)); wait > 0)
     outcome.retry_after = std::chrono::milliseconds(wait);
   outcome.detail = in.text(kLongestOutcomeText);
-  std::ranges::replace_if(
-      outcome.detail, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  std::ranges::replace_if(outcome.detail, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
   return outcome;
 }
 

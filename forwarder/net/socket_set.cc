@@ -14,7 +14,7 @@ namespace holdfast {
 namespace {
 
 ino_t socket_inode(int fd) {
-  struct stat facts {};
+  struct stat facts{};
   return ::fstat(fd, &facts) == 0 && S_ISSOCK(facts.st_mode) ? facts.st_ino : 0;
 }
 

@@ -46,8 +46,10 @@ struct FieldWriter {
     (*this)(value.value_or(Value{}));
   }
   template <typename Number>
-  requires std::is_scalar_v<Number>
-  void operator()(Number number) { out.u64(static_cast<std::uint64_t>(number)); }
+    requires std::is_scalar_v<Number>
+  void operator()(Number number) {
+    out.u64(static_cast<std::uint64_t>(number));
+  }
 };
 
 struct FieldReader {
@@ -65,8 +67,10 @@ struct FieldReader {
     if (!present) value.reset();
   }
   template <typename Number>
-  requires std::is_scalar_v<Number>
-  void operator()(Number& number) { number = static_cast<Number>(in.u64()); }
+    requires std::is_scalar_v<Number>
+  void operator()(Number& number) {
+    number = static_cast<Number>(in.u64());
+  }
 };
 
 Bytes encode_slot(const UplinkRecord& record, std::uint64_t generation) {

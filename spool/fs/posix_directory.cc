@@ -31,7 +31,7 @@ class PosixDirectory final : public Directory {
 
   Result<std::uint64_t> file_number(const std::string& name) override {
     CHECK(is_one_name(name));
-    struct stat about {};
+    struct stat about{};
     if (::fstatat(directory_.get(), name.c_str(), &about, AT_SYMLINK_NOFOLLOW) == 0) return std::uint64_t{about.st_ino};
     return failed("inspect", name, errno, Effect::looks);
   }

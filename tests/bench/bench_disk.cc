@@ -27,7 +27,7 @@ DiskUsage allocated_under(const std::string& path) {
   std::unordered_set<ino_t> inodes;
   std::uint64_t bytes = 0;
   const auto add = [&](const std::filesystem::path& name) {
-    struct stat info {};
+    struct stat info{};
     CHECK(::lstat(name.c_str(), &info) == 0);
     if (inodes.insert(info.st_ino).second) bytes += static_cast<std::uint64_t>(info.st_blocks) * kSectorBytes;
   };
@@ -48,7 +48,7 @@ void sync_file_system(const std::string& directory) {
 // Documentation/block/stat.rst: field 7 counts the sectors written.
 double bytes_written_to_device_of(const std::string& directory) {
   sync_file_system(directory);
-  struct stat info {};
+  struct stat info{};
   CHECK(::stat(directory.c_str(), &info) == 0);
   std::ifstream stat(fmt::format("/sys/dev/block/{}:{}/stat", major(info.st_dev), minor(info.st_dev)));
   std::uint64_t field = 0;
@@ -82,7 +82,7 @@ DiskUsage BenchDisk::used() const {
 DiskUsage BenchDisk::total_used() const {
   sync_file_system(path_);
   if (!is_loop_disk()) return allocated_under(path_);
-  struct statvfs counts {};
+  struct statvfs counts{};
   CHECK(::statvfs(path_.c_str(), &counts) == 0);
   return {std::uint64_t{counts.f_blocks - counts.f_bfree} * counts.f_frsize, counts.f_files - counts.f_ffree};
 }

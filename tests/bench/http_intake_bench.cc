@@ -73,8 +73,7 @@ double unstored_rate() {
 
 void measure_http_intake(const Scale& scale) {
   std::vector<double> memory;
-  const Pair pair = alternate(
-      scale.quick ? 3 : 5, [&] { return stored_rate(memory); }, unstored_rate);
+  const Pair pair = alternate(scale.quick ? 3 : 5, [&] { return stored_rate(memory); }, unstored_rate);
   report("intake_http", pair.ours, pair.limit, "requests/s");
   report("intake_http_rss", median(memory), kMemoryLimit, "MiB");
 }

@@ -88,8 +88,8 @@ double listener_rate(const MqttLoad& load, double* memory = nullptr) {
 }
 
 void compare_with_mosquitto(const std::string& name, const MqttLoad& load, int rounds) {
-  const Pair pair = alternate(
-      rounds, [&] { return listener_rate(load); }, [&] { return publish_all(Mosquitto().port(), load); });
+  const Pair pair =
+      alternate(rounds, [&] { return listener_rate(load); }, [&] { return publish_all(Mosquitto().port(), load); });
   report(name, pair.ours, pair.limit, "messages/s");
 }
 

@@ -72,8 +72,7 @@ double loop_rate(const Scale& scale) {
 }
 
 void compare_rates(const Scale& scale, const std::string& name) {
-  const Pair pair = alternate(
-      5, [&] { return program_rate(scale); }, [&] { return loop_rate(scale); });
+  const Pair pair = alternate(5, [&] { return program_rate(scale); }, [&] { return loop_rate(scale); });
   report(name, pair.ours, pair.limit, "requests/s");
 }
 

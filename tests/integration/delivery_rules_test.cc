@@ -204,8 +204,7 @@ TEST(Retries, ReadingsThatNatsConfirmed_AreSettledAlthoughThePhotoBehindThemIsCu
   const std::size_t before = hub.link().bytes();
   ASSERT_TRUE(comes_true(device, [&] { return hub.link().bytes() > before + 100'000 || hub.count(kPhoto) > 0; }));
   hub.link().refuse(true);
-  EXPECT_TRUE(comes_true(
-      device, [&] { return device.target()["delivered"].count() >= 5; }, 20s));
+  EXPECT_TRUE(comes_true(device, [&] { return device.target()["delivered"].count() >= 5; }, 20s));
 }
 
 void keep_order_through_an_outage(const std::string& key) {

@@ -232,9 +232,8 @@ TEST(ProxyTunnel, ServerError_IsAnOutage_AndARefusalAFault) {
 }
 
 TEST_F(HttpGateway, TargetThatAnswersEveryRecordWith503_IsNotUp_ButTheGatewayStaysReady) {
-  const HttpStub busy{[](const StubRequest& request) {
-    return StubAnswer{request.body == "good" ? 204 : 503, {}, ""};
-  }};
+  const HttpStub busy{
+      [](const StubRequest& request) { return StubAnswer{request.body == "good" ? 204 : 503, {}, ""}; }};
   gateway = std::make_unique<GatewayProgram>(
       office, url, fmt::format("[[target]]\nname = 'in'\ntype = 'http'\nurl = '{}'\n", busy.url()));
   gateway->start();

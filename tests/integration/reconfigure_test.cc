@@ -447,7 +447,7 @@ TEST_F(KeyRotate, AsRoot_LeavesEveryFileWithItsOwner) {
   if (::geteuid() != 0) GTEST_SKIP() << "changing owners needs root";
   constexpr uid_t kService = 65534;
   const auto owner = [](const fs::path& path) {
-    struct stat facts {};
+    struct stat facts{};
     return ::stat(path.c_str(), &facts) == 0 ? facts.st_uid : ~uid_t{0};
   };
   ASSERT_EQ(::chown(box_.spool().c_str(), kService, kService), 0);

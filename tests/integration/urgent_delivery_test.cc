@@ -81,18 +81,10 @@ void pass_failed_photos(const FailedPhotos& photos) {
 }
 
 TEST(Alarm, OnABudget_PassesPhotosThatHaveFailed) {
-  in_parallel({[] {
-                 pass_failed_photos({"502", bare_answer(502)});
-               },
-               [] {
-                 pass_failed_photos({"no response", bare_answer(204, Manner::close_unanswered)});
-               },
-               [] {
-                 pass_failed_photos({"budget spent", bare_answer(502), true});
-               },
-               [] {
-                 pass_failed_photos({"one of 17 MB", bare_answer(502), false, "50MB", 1, 17'000'000});
-               }});
+  in_parallel({[] { pass_failed_photos({"502", bare_answer(502)}); },
+               [] { pass_failed_photos({"no response", bare_answer(204, Manner::close_unanswered)}); },
+               [] { pass_failed_photos({"budget spent", bare_answer(502), true}); },
+               [] { pass_failed_photos({"one of 17 MB", bare_answer(502), false, "50MB", 1, 17'000'000}); }});
 }
 
 TEST(Alarm, UnderAnUntrustedClock_PassesThePhotoThatOverdrewTheAllowance) {

@@ -179,7 +179,7 @@ def main() -> int:
     results = []
     if arguments.linters != "clang-tidy":
         results += [
-            passes(["clang-format", "--dry-run", "--Werror"], new_files(".cc", ".h", ".c")),
+            passes(["clang-format-19", "--dry-run", "--Werror"], new_files(".cc", ".h", ".c")),
             passes(["shellcheck", "--external-sources"], new_files(".sh")),
             passes(["mypy", "--strict", f"--cache-dir={cache}/mypy"], new_files(".py")),
         ]

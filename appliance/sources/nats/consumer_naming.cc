@@ -26,8 +26,7 @@ std::string digits(std::string_view text, std::size_t count) {
 // The digits keep sites apart that differ only in a replaced character.
 std::string name_prefix(const std::string& site) {
   std::string plain = site;
-  std::ranges::replace_if(
-      plain, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-'; }, '_');
+  std::ranges::replace_if(plain, [](unsigned char c) { return std::isalnum(c) == 0 && c != '-'; }, '_');
   return fmt::format("{}-{}-{}", kDefaultConsumer, plain, digits(site, kSiteDigits));
 }
 

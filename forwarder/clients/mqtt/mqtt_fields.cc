@@ -257,7 +257,7 @@ MqttSubscription read_subscription(FieldReader& in, MqttVersion version) {
 
 // The packet id, then at least one item.
 template <typename Packet, typename Item, typename Read>
-Packet read_list(FieldReader& in, MqttVersion version, std::vector<Item> Packet::*items, const Read& read_item) {
+Packet read_list(FieldReader& in, MqttVersion version, std::vector<Item> Packet::* items, const Read& read_item) {
   Packet packet{in.packet_id()};
   skip_property_block(in, version);
   if (in.empty()) in.fail("a list of filters or results is empty", MqttReason::protocol_error);

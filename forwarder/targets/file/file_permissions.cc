@@ -32,7 +32,7 @@ Result<gid_t> find_group(const std::string& name) {
   if (const auto number = parse_decimal<gid_t>(name)) return *number;
   for (std::size_t size = 4096; size <= kMaxEntryBytes; size *= 4) {
     std::vector<char> buffer(size);
-    struct group entry {};
+    struct group entry{};
     struct group* found = nullptr;
     if (::getgrnam_r(name.c_str(), &entry, buffer.data(), buffer.size(), &found) == ERANGE) continue;
     if (found == nullptr) break;
@@ -138,7 +138,7 @@ Result<std::unique_ptr<WithPermissions>> WithPermissions::wrap(std::unique_ptr<F
                                                                const std::string& writer) {
   auto made = std::make_unique<WithPermissions>(std::move(fs), permissions, writer);
   made->root_ = Descriptor(::open(path.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  struct stat about {};
+  struct stat about{};
   if (!made->root_ || ::fstat(made->root_.get(), &about) != 0) return permissions_unreadable(errno);
   if (!permissions.group.empty()) {
     const Result<gid_t> id = find_group(permissions.group);
@@ -152,7 +152,7 @@ Result<std::unique_ptr<WithPermissions>> WithPermissions::wrap(std::unique_ptr<F
 // `name` was just created in the top directory. The group comes first, so that the mode never admits another one.
 Result<void> WithPermissions::apply(const std::string& name, std::uint32_t mode) const {
   const Descriptor file(::openat(root_.get(), name.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC));
-  struct stat about {};
+  struct stat about{};
   if (!file || ::fstat(file.get(), &about) != 0) return permissions_unreadable(errno);
   if (!S_ISDIR(about.st_mode) && about.st_size != 0)
     return Error{ErrorKind::unavailable, "another process replaced a temporary file"};
@@ -283,7 +283,7 @@ bool has_hidden_group(const FileSystem& directory) {
 
 void check_permissions(const std::string& path, const FilePermissions& permissions, const FileTargetOptions& options,
                        const KeyLines& lines, Findings& findings) {
-  struct stat about {};
+  struct stat about{};
   if (::stat(path.c_str(), &about) != 0) return;
   if (!permissions.group.empty()) check_group_of_directory(path, about, permissions.group, lines, findings);
   if ((permissions.mode & kReadByOthers) == 0 || !has_private_parts(path, options)) return;

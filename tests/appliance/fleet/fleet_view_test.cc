@@ -860,7 +860,7 @@ TEST_F(FleetFiles, WhatRootCreates_BelongsToTheOwnerOfTheDirectory) {
   FleetFile file(path);
   ASSERT_TRUE(write(file, 0, 1));
   for (const std::string& made : {directory / "state", path}) {
-    struct stat facts {};
+    struct stat facts{};
     EXPECT_TRUE(::stat(made.c_str(), &facts) == 0 && facts.st_uid == 4321) << made;
   }
 }

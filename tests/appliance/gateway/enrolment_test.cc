@@ -163,7 +163,7 @@ TEST_F(Enrolment, Change_KeepsOwnerModeAndSymbolicLink) {
   ASSERT_EQ(::chmod(real.c_str(), 0640), 0);
   const FileStamp before = file_stamp(real);
   ASSERT_TRUE(add(1, "a").ok());
-  struct stat facts {};
+  struct stat facts{};
   ASSERT_EQ(::stat(real.c_str(), &facts), 0);
   EXPECT_NE(facts.st_ino, before.inode);
   EXPECT_EQ(facts.st_uid, owner);

@@ -344,7 +344,7 @@ TEST_F(PartsAtAGateway, UnderRoot_FilesBelongToTheDirectorysOwner) {
   ASSERT_EQ(::chown((directory / "state").c_str(), kGatewayUser, kGatewayUser), 0);
   ASSERT_TRUE(is_complete(send(truck, photo_of(10'000), {0, kMiB}, PartsBy::stick)));
   for (const std::string& path : {config.directory, cached().at(0), cached(true).at(0)}) {
-    struct stat facts {};
+    struct stat facts{};
     ASSERT_EQ(::stat(path.c_str(), &facts), 0);
     EXPECT_EQ(facts.st_uid, kGatewayUser) << path;
   }

@@ -101,7 +101,7 @@ TEST(Forecast, ChangeOfDirection_ShowsWithinSeconds_WithTheNetRate) {
 }
 
 TEST(Forecast, OnlyDeliveries_CountAsDraining) {
-  for (std::uint64_t Totals::*cause : {&Totals::expired, &Totals::discarded, &Totals::lost}) {
+  for (std::uint64_t Totals::* cause : {&Totals::expired, &Totals::discarded, &Totals::lost}) {
     for (const std::uint64_t delivered : {0U, 10U}) {
       SimulatedBacklog backlog;
       backlog.run(1, 2000, 0);

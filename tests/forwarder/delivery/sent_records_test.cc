@@ -145,8 +145,7 @@ TEST_F(SentFile, MissingFile_OfASpoolThatMayBeACopy_CountsExistingRecordsAsUnsen
   const Mark old = accept();
   ASSERT_TRUE(disk->remove("sent-hub.state").ok());
   next += kRun;
-  sent = std::make_unique<SentRecords>(
-      *disk, "hub", clock, [this] { return next; }, true);
+  sent = std::make_unique<SentRecords>(*disk, "hub", clock, [this] { return next; }, true);
   EXPECT_TRUE(send(old));
   EXPECT_FALSE(send(old));
 }

@@ -43,8 +43,7 @@ class GrowingCall {
   std::size_t size() const { return window_.size(); }
 
   // `on_grow` runs whenever the target asks for more. The target is interrupted after `limit`.
-  Result<void> run(
-      Target& target, const std::function<void()>& on_grow = [] {}) {
+  Result<void> run(Target& target, const std::function<void()>& on_grow = [] {}) {
     began_ = std::chrono::steady_clock::now();
     target.let_grow([&] {
       on_grow();

@@ -46,7 +46,7 @@ bool is_unused_port(int port) {
 }
 
 ino_t network_of_this_thread() {
-  struct stat facts {};
+  struct stat facts{};
   return ::stat("/proc/thread-self/ns/net", &facts) == 0 ? facts.st_ino : 0;
 }
 

@@ -241,9 +241,8 @@ TEST_F(MqttListenerTest, MosquittoPub_FailsWhileTheSpoolIsFull_AndForAnOversizeM
   }
   EXPECT_GE(refused("not_accepting"), 6U);
   run_intake();
-  ASSERT_TRUE(eventually([&] {
-    return mosquitto_pub(port_, {"-q", "1", "-t", "a", "-m", std::string(1024, 'x')}) == 0;
-  }));
+  ASSERT_TRUE(
+      eventually([&] { return mosquitto_pub(port_, {"-q", "1", "-t", "a", "-m", std::string(1024, 'x')}) == 0; }));
   EXPECT_EQ(payloads(), Texts{std::string(1024, 'x')});
 }
 

@@ -576,7 +576,9 @@ TEST_F(Subscriber, RemovedFilter_IsUnsubscribed) {
 
 TEST_F(Subscriber, Qos2MessageInAnAdoptedSession_IsCompleted) {
   start_broker({.extra = kLogPackets});
-  { const MosquittoSub earlier(port_, {"-c", "-i", "holdfast-s-site", "-q", "2", "-t", "sensors/#"}); }
+  {
+    const MosquittoSub earlier(port_, {"-c", "-i", "holdfast-s-site", "-q", "2", "-t", "sensors/#"});
+  }
   publish("sensors/a", "exactly once", {"-q", "2"});
   start();
   EXPECT_EQ(drain(), Texts{"exactly once"});

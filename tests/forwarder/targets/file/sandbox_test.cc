@@ -134,7 +134,7 @@ class FilePermissionsInSandbox : public testing::Test {
   static void expect_all(const TemporaryDirectory& out, mode_t of_files, mode_t of_directories, gid_t id) {
     std::size_t files = 0;
     for (const auto& entry : std::filesystem::recursive_directory_iterator(out.path())) {
-      struct stat about {};
+      struct stat about{};
       ASSERT_EQ(::lstat(entry.path().c_str(), &about), 0);
       EXPECT_EQ(about.st_mode & 07777, entry.is_directory() ? of_directories : of_files) << entry.path();
       EXPECT_EQ(about.st_gid, id) << entry.path();

@@ -97,9 +97,7 @@ TEST_P(GatewayTransport, RepliesOtherThanItsOwnReceipt_HoldTheTargetWithTheirCod
       {"receipt_foreign", [&](const Request& one) { return seal_receipt(from_another_gateway, confirming(one)); }},
       {"receipt_stale", altered([](Receipt& receipt) { receipt.bundle.front() ^= 1U; })},
       {"receipt_malformed", altered([](Receipt& receipt) { receipt.outcomes.emplace_back(); })},
-      {"site_refused", altered([](Receipt& receipt) {
-         receipt = {receipt.bundle, Refusal::site_refused, {}};
-       })},
+      {"site_refused", altered([](Receipt& receipt) { receipt = {receipt.bundle, Refusal::site_refused, {}}; })},
   };
   for (const Refusal refusal : {Refusal::bundle_version, Refusal::bundle_truncated, Refusal::bundle_altered,
                                 Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::gateway_busy})

@@ -224,7 +224,9 @@ TEST(MqttResponses, Under311_DeniedAndOversizeRecordsAreDroppedSilently_SoTheTar
 TEST(MqttResponses, FullQueueOfASubscriber_IsAcknowledged_SoRetentionIsNeverVerified) {
   const Mosquitto broker({.extra = "max_queued_messages 5\nmax_inflight_messages 5"});
   const Lines session{"-c", "-i", "away", "-q", "1", "-t", "#"};
-  { const MosquittoSub leaves(broker.port(), session); }
+  {
+    const MosquittoSub leaves(broker.port(), session);
+  }
   MqttTarget target(mqtt_options(broker.port()));
   EXPECT_EQ(deliver(target, readings(50)).count(OutcomeKind::delivered), 50U);
   EXPECT_TRUE(eventually([&] { return contains(broker.log(), "being dropped for client away"); })) << broker.log();
