@@ -12,7 +12,7 @@ CertificateFault certificate_fault_of(std::string_view words) {
   if (mentions("is not yet valid")) return CertificateFault::not_yet_valid;
   if (mentions("has expired")) return CertificateFault::expired;
   for (const char* cause : {"mismatch", "does not match", "self-signed", "self signed", "issuer certificate",
-                            "Validation of SSL server certificate"}) {
+                            "Validation of SSL server certificate", "Hostname verification failed"}) {
     if (mentions(cause)) return CertificateFault::untrusted;
   }
   return CertificateFault::unknown;

@@ -11,6 +11,7 @@ TEST(TlsWords, SayWhoseCertificateIsRefused_AndNothingOfACut) {
                              "server certificate for \"a\" does not match host name \"b\"",
                              "TLS/SSL error: self-signed certificate in certificate chain"})
     EXPECT_STREQ(code_of_tls_words(theirs), "certificate_refused") << theirs;
+  EXPECT_STREQ(code_of_tls_words("TLS/SSL error: Hostname verification failed"), "certificate_refused");
   for (const char* ours : {"SSL error: tlsv1 alert unknown ca", "SSL error: tlsv13 alert certificate required",
                            "SSL handshake error: sslv3 alert bad certificate"})
     EXPECT_STREQ(code_of_tls_words(ours), "credentials_refused") << ours;

@@ -448,7 +448,9 @@ TEST_P(SqlFaults, WithTls_TheNameAndTheAuthorityAreChecked) {
   };
   EXPECT_EQ(code("localhost", ours.ca()), "taken");
   EXPECT_EQ(code("localhost", theirs.ca()), "certificate_refused");
-  EXPECT_EQ(code("127.0.0.1", ours.ca()), "certificate_refused");
+  // libmariadb 3.4 checks only the authority if the host is spelled 127.0.0.1 or ::1.
+  EXPECT_EQ(code(scene->postgres() ? "127.0.0.1" : "127.1", ours.ca()), "certificate_refused");
+  EXPECT_EQ(code("127.0.0.1", theirs.ca()), "certificate_refused");
   EXPECT_EQ(code("localhost", ""), "certificate_refused");
   EXPECT_EQ(code("localhost", "/nonexistent/ca.pem"), "file_unusable");
   if (!scene->postgres()) return;
