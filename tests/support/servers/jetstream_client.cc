@@ -13,6 +13,8 @@ namespace {
 
 constexpr auto kLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kWindow = 4000;  // publishes that are not acknowledged yet
+constexpr auto kElectionLimit = std::chrono::minutes(1);
+constexpr int kClusterUnavailable = 10008;
 
 std::unique_ptr<NatsConnection> connect(const NatsOptions& options) {
   auto connection = NatsConnection::connect(options);
@@ -50,15 +52,19 @@ JetStreamClient::JetStreamClient(const std::string& url) : JetStreamClient(optio
 
 JetStreamClient::JetStreamClient(const NatsOptions& options) : connection_(connect(options)) {}
 
-// Until somebody answers there.
+// Repeats until JetStream answers. A cluster elects its metadata leader apart from each stream's leader, so it can
+// accept messages while its API is still unavailable.
 NatsReply JetStreamClient::ask(const std::string& subject, const std::string& request) {
   NatsReply answer;
-  const bool answered = eventually([&] {
-    const auto reply = connection_->request(subject, request, kLimit);
-    if (!reply.ok() || reply->status != 0) return false;
-    answer = *reply;
-    return true;
-  });
+  const bool answered = eventually(
+      [&] {
+        const auto reply = connection_->request(subject, request, kLimit);
+        if (!reply.ok() || reply->status != 0) return false;
+        answer = *reply;
+        const auto error = parse_api_error(answer.payload);
+        return !error || error->err_code != kClusterUnavailable;
+      },
+      kElectionLimit);
   CHECK(answered);
   return answer;
 }
