@@ -9,7 +9,8 @@ namespace {
 
 std::chrono::seconds zone_offset(std::chrono::seconds since_1970) {
   using Limits = std::numeric_limits<std::time_t>;  // 32 bits on some ARM systems
-  const std::time_t time = std::clamp<std::int64_t>(since_1970.count(), Limits::min(), Limits::max());
+  const auto time =
+      static_cast<std::time_t>(std::clamp<std::int64_t>(since_1970.count(), Limits::min(), Limits::max()));
   std::tm local{};
   return std::chrono::seconds(::localtime_r(&time, &local) != nullptr ? local.tm_gmtoff : 0);
 }
