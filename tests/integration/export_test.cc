@@ -176,7 +176,7 @@ class ExportOfFixtures : public Export {
 };
 
 TEST_F(ExportOfFixtures, ReadOnlyDisk_WithSpoolsOfEarlierReleases_HasEveryRecord) {
-  for (const std::string name : {"format-v1", "format-v2", "device-0.2.0"}) {
+  for (const std::string name : {"format-v1", "format-v2", "device-0.2.0", "device-0.3.0"}) {
     SCOPED_TRACE(name);
     fs::remove_all(box.state());
     const std::string fixture = fmt::format("{}/tests/fixtures/{}.tar.xz", source_dir(), name);

@@ -1,4 +1,4 @@
-// Opens and drains what release 0.2.0 stored on a device, on sticks and at the hub (tests/fixtures/README.md).
+// Opens and drains what each release stored on a device, on sticks and at the hub (tests/fixtures/README.md).
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
@@ -52,10 +52,10 @@ class Receiver {
   }};
 };
 
-class ReleasedDevice : public testing::Test {
+class ReleasedDevice : public testing::TestWithParam<std::string> {
  protected:
   void SetUp() override {
-    const std::string fixture = source_dir() + "/tests/fixtures/device-0.2.0.tar.xz";
+    const std::string fixture = fmt::format("{}/tests/fixtures/device-{}.tar.xz", source_dir(), GetParam());
     ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
     box.configure({fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
                                "[[uplink]]\nname = \"satellite\"\nbudget = \"300MB/month\"\ngather = 0\n"
@@ -97,7 +97,7 @@ class ReleasedDevice : public testing::Test {
   Appliance box{holdfast_binary(), {""}};
 };
 
-TEST_F(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
+TEST_P(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
   EXPECT_EQ(box.command({"spool", "verify"}).code, 0);
   box.start();
   at_gateway({"carry", "unload", path("stick-loaded")});
@@ -122,7 +122,7 @@ TEST_F(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
   EXPECT_EQ(pretty_json_text(box.status()["attention"]), pretty_json_text(Json::List()));
 }
 
-TEST_F(ReleasedDevice, RepeatedRequests_AreRecognised) {
+TEST_P(ReleasedDevice, RepeatedRequests_AreRecognised) {
   box.start();
   for (const auto& [target, number] : {std::pair{"/live", 3}, {"/live", 13}, {"/carried", 43}, {"/carried", 63}}) {
     const std::string request =
@@ -135,7 +135,7 @@ TEST_F(ReleasedDevice, RepeatedRequests_AreRecognised) {
   EXPECT_EQ(box.audit()["taken"].count(), 70U);
 }
 
-TEST_F(ReleasedDevice, UplinkStateAndCarriedLists_AreKept) {
+TEST_P(ReleasedDevice, UplinkStateAndCarriedLists_AreKept) {
   if (!why_no_clock_shift().empty()) GTEST_SKIP() << why_no_clock_shift();
   const Json written = parse_json(file_text(path("uplinks.json"))).value_or(Json())["uplinks"].list().at(0);
   const Json read = on_that_day({"uplink", "list"})["uplinks"].list().at(0);
@@ -149,7 +149,7 @@ TEST_F(ReleasedDevice, UplinkStateAndCarriedLists_AreKept) {
   EXPECT_EQ(loaded["loaded_records"].count(), 10U);
 }
 
-TEST_F(ReleasedDevice, FleetEntry_IsListed) {
+TEST_P(ReleasedDevice, FleetEntry_IsListed) {
   NatsServer server;
   server.stop();
   fs::remove_all(server.store());
@@ -158,8 +158,11 @@ TEST_F(ReleasedDevice, FleetEntry_IsListed) {
   configure_gateway(fmt::format("url = \"{}\"", server.url()));
   const Json entry = at_gateway({"fleet"})["devices"].list().at(0);
   EXPECT_EQ(entry["site"].text(), "test");
-  EXPECT_EQ(entry["version"].text(), "0.1.0");
+  // Release 0.2.0 reported itself as 0.1.0.
+  EXPECT_EQ(entry["version"].text(), GetParam() == "0.2.0" ? "0.1.0" : GetParam());
 }
+
+INSTANTIATE_TEST_SUITE_P(Releases, ReleasedDevice, testing::Values("0.2.0", "0.3.0"));
 
 }  // namespace
 }  // namespace holdfast
