@@ -64,6 +64,8 @@ Result<void> BucketSession::ensure_bucket() {
 Result<bool> BucketSession::subscribe_to_values(const std::string& inbox) {
   const Json config(Json::Fields{{"deliver_subject", inbox},
                                  {"deliver_policy", "all"},
+                                 // Without a filter, nats-server 2.9 counts some replaced values as pending.
+                                 {"filter_subject", key_prefix_ + '>'},
                                  {"ack_policy", "none"},
                                  {"max_deliver", 1},
                                  {"flow_control", true},

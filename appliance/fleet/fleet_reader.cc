@@ -66,18 +66,26 @@ void FleetReader::receive(const NatsMessage& message, NatsConnection& connection
 
   const std::lock_guard lock(mutex_);
   heard_at_ = Progress::now();
-  bool at_end = answer_to.empty();  // an idle heartbeat; the count of pending values can be too high
+  bool at_end = answer_to.empty();  // an idle heartbeat
   if (status != kControlStatus) {
     const auto place = status == 0 ? parse_ack_subject(message.reply()) : std::nullopt;
     ++received_;
     sent = place ? place->consumer_sequence : UINT64_MAX;
-    at_end = place && place->pending == 0;
+    at_end = place && has_caught_up(place->pending);
     if (place && message.subject().starts_with(key_prefix) && entries_.size() <= kMostFleetEntries)
       apply_fleet_value(entries_, message.subject().substr(key_prefix.size()), as_text(message.payload()));
   }
   if (sent > received_) failure_ = "the server interrupted the transfer";
   if (entries_.size() > kMostFleetEntries) failure_ = "it holds more than 250,000 devices";
   if (at_end && !std::exchange(complete_, true)) changed_.notify_all();
+}
+
+// The server's count of pending values can stay too high, and a busy bucket has no idle heartbeat. So the end is also
+// where the count stops falling, after as many values as were announced.
+bool FleetReader::has_caught_up(std::uint64_t pending) {
+  if (received_ == 1) announced_ = pending + 1;
+  const bool is_falling = pending < std::exchange(pending_, pending);
+  return pending == 0 || (received_ > announced_ && !is_falling);
 }
 
 void FleetReader::refused(const std::string& subject) {

@@ -29,6 +29,7 @@ class FleetReader {
   static Result<std::unique_ptr<FleetReader>> try_open(const NatsOptions& server, const std::string& bucket,
                                                        const std::stop_token& stop);
   void receive(const NatsMessage& message, NatsConnection& connection, std::string_view key_prefix);
+  bool has_caught_up(std::uint64_t pending);
   void refused(const std::string& subject);
   Result<void> wait_until_complete();
 
@@ -36,6 +37,8 @@ class FleetReader {
   std::condition_variable changed_;
   FleetEntries entries_;
   std::uint64_t received_ = 0;
+  std::uint64_t announced_ = 0;  // values in the bucket at first, by the server's count
+  std::uint64_t pending_ = 0;    // after the previous value, likewise
   bool complete_ = false;
   std::string failure_;
   Nanoseconds heard_at_{0};

@@ -7,11 +7,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
 #include <regex>
 #include <set>
+#include <thread>
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/contact_queue.h"
@@ -953,6 +955,37 @@ TEST_F(FleetBucket, LargeFleet_IsReadCompletely) {
   const auto reader = FleetReader::open(server_at(server.url()), "fleet");
   ASSERT_TRUE(reader) << reader.error().text;
   EXPECT_EQ((*reader)->view(members, kNoon, 1).totals.alert, members.size());
+}
+
+// nats-server 2.9 then counts too many pending values, and sends no idle heartbeat.
+TEST_F(FleetBucket, ValuesThatKeepBeingReplaced_DoNotProlongTheRead) {
+  constexpr std::uint64_t kKeys = 10'000, kStride = 7919;
+  const NatsServer server;
+  FleetService gateway(options_for(server.url(), false), log);
+  ASSERT_TRUE(eventually([&] { return !stream_config(server.url()).is_null(); }));
+  JetStreamClient client(server.url());
+  const auto key = [](std::uint64_t number) { return fmt::format("$KV.fleet.other.{}", number % kKeys); };
+  const std::string value(400, 'x');
+  for (std::uint64_t number = 0; number < kKeys; ++number)
+    ASSERT_TRUE(client.connection().publish(key(number), "", {}, as_bytes(value)));
+  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == kKeys; }, 60s, 50ms));
+  report(gateway, members[0], health_of(7));
+  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages > kKeys; }, 60s, 50ms));
+
+  std::atomic<std::uint64_t> replaced = 0;
+  const std::jthread writer([&](const std::stop_token& stop) {
+    const auto replace_until_stopped = [&] {
+      EXPECT_TRUE(client.connection().request(key(++replaced * kStride), value, 20s));
+      return stop.stop_requested();
+    };
+    EXPECT_TRUE(eventually(replace_until_stopped, 60s, 1ms)) << "a read waits for the writes to end";
+  });
+  ASSERT_TRUE(eventually([&] { return replaced > 100; }));
+  for (int read = 0; read < 5; ++read) {
+    const auto reader = FleetReader::open(server_at(server.url()), "fleet");
+    ASSERT_TRUE(reader) << reader.error().text;
+    EXPECT_EQ((*reader)->view(members, kNoon).totals.backlog_records, 7U);
+  }
 }
 
 TEST_F(FleetBucket, MissingPermissionOrJetStream_RaisesAnAlert) {
