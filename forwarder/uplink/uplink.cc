@@ -100,7 +100,8 @@ std::optional<Uplink::Verdict> Uplink::by_operator(const Verdict& scheduled) con
   const Nanoseconds left = *record.opened_until - record.monotonic;
   const bool is_scheduled = scheduled.state != UplinkState::closed && !scheduled.on_allowance;
   Verdict opened{UplinkState::open, UplinkReason::operator_opened, left, true, false, budget_limits()};
-  if (is_scheduled)
+  const bool lifts_budget = scheduled.state == UplinkState::urgent_only && record.opened_up_to;
+  if (is_scheduled && !lifts_budget)
     opened.changes_in = scheduled.changes_in ? std::max(*scheduled.changes_in, left) : opened.changes_in;
   if (is_scheduled && config_.hours.always_open() && !record.opened_up_to) opened.changes_in.reset();
   if (const auto up_to = record.opened_up_to) {

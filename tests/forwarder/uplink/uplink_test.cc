@@ -470,6 +470,17 @@ TEST_F(UplinkTest, Operator_OpensForATimeOrASize_AndClosesUntilFurtherNotice) {
   EXPECT_EQ(reason(), UplinkReason::scheduled);
 }
 
+TEST_F(UplinkTest, OpeningWithOnlyTheReserveLeft_ReportsItsOwnEnd) {
+  with_budget({}, 0.1);
+  start();
+  ASSERT_TRUE(uplink->set_spent(950'000).ok());
+  ASSERT_TRUE(uplink->open(5s, 100'000).ok());
+  EXPECT_EQ(reason(), UplinkReason::operator_opened);
+  EXPECT_EQ(uplink->status(0).changes_in, 5s);
+  clock.advance(5s);
+  EXPECT_EQ(uplink->status(0).state, UplinkState::urgent_only);
+}
+
 TEST_F(UplinkTest, Rate_StartsEmpty_IsSharedInTurns_AndLetsALargeRecordPass) {
   config.rate = 8192;
   start();
