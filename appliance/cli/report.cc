@@ -172,7 +172,7 @@ std::string backlog_block(const Json& status) {
   const Json& backlog = status["backlog"];
   if (backlog["records"].count() > 0 && !backlog["drained_in_s"].is_null())
     lines.push_back("  time remaining: about " + seconds_text(std::max(1.0, backlog["drained_in_s"].number())));
-  if (!backlog["full_in_s"].is_null())
+  if (backlog["records"].count() > 0 && !backlog["full_in_s"].is_null())
     lines.push_back("  growing: the spool will be full in about " +
                     rounded_duration_text(std::chrono::seconds(std::llround(backlog["full_in_s"].number()))));
   return block("backlog", lines);
@@ -232,6 +232,7 @@ std::string targets_block(const Json& status) {
   for (const Json& target : status["targets"].list()) {
     if (!target["configured"].flag() && target["waiting_records"].count() == 0) continue;  // gone, and nobody misses it
     lines.push_back(target_line(target));
+    if (gathers_beside_stick(target, status)) lines.emplace_back("  some records wait for the receipts from a stick");
     add_target_details(target, status["attention"], lines);
   }
   return block("targets", lines);

@@ -75,7 +75,7 @@ void SyncTracker::Growth::note(std::uint64_t value, bool counts) {
   last = value;
 }
 
-SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& uplinks, Nanoseconds time_left) {
+SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) {
   const std::string& name = target["name"].text();
   const std::string& state = target["state"].text();
   if (!target["configured"].flag())
@@ -86,7 +86,7 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& u
   const Json& link = target["link"];
   if (link["wait"].text() == "stick")
     return {"stick", "it " + link_wait_text(link) + "; see `holdfast carry list`", true};
-  const std::vector<const Json*> own = uplinks_of(link, uplinks);
+  const std::vector<const Json*> own = uplinks_of(link, backlog["status"]["uplinks"]);
   const auto may_send = [&](const Json* uplink) { return may_send_within(*uplink, link, time_left); };
   const bool lasting = !own.empty() && std::ranges::none_of(own, may_send);
   const std::string& wait = link["wait"].text();
@@ -99,6 +99,11 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& u
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
     return {"failing", target_failure_text(target), false, true};
+  // After a kick, a target gathers again only when it has sent all that it can.
+  const bool has_unsent =
+      target["may_be_sending"].flag() || !target["code"].text().empty() || link["needed_bytes"].count() > 0;
+  if (gathers_beside_stick(target, backlog) && !has_unsent)
+    return {"stick", "it waits for the receipts from a stick; see `holdfast carry list`", true};
   return {};
 }
 
@@ -187,9 +192,11 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
     const auto found = targets_.find(fields["name"].text());
     if (found == targets_.end() || !found->second.pending) continue;
     TrackedTarget& target = found->second;
-    target.obstacle = obstacle_of(fields, status["uplinks"], timeout_ - now);
+    target.obstacle = obstacle_of(fields, backlog, timeout_ - now);
     target.lasting_since = target.obstacle.lasting ? std::optional(target.lasting_since.value_or(now)) : std::nullopt;
     if (take_kick(target, now)) kicks.push_back(found->first);
+    // New records keep interrupting this state, so it only has to be seen once after the kick has taken effect.
+    if (target.obstacle.code == "stick") target.lasting_since = target.kicked_at;
     if (worth_waiting_for(target, now)) finished_ = false;
   }
   // The startup check may still find records that the index lacks.

@@ -60,7 +60,7 @@ class SyncTracker {
   };
 
   void note_totals(const Json& backlog, bool first);
-  static Obstacle obstacle_of(const Json& target, const Json& uplinks, Nanoseconds time_left);
+  static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
   static bool take_kick(TrackedTarget& target, Nanoseconds now);
   bool waits_for_needed() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;

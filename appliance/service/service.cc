@@ -250,7 +250,7 @@ ApplianceStatus Service::view() const {
   const std::lock_guard lock(mutex_);
   if (status.spool.in_custody > 0) status.drained_in = forecast_.drained_in;
   withhold_drain_forecasts(status, on_sticks);
-  if (!status.spool.pressure.paused()) status.full_in = forecast_.full_in;
+  if (status.spool.in_custody > 0 && !status.spool.pressure.paused()) status.full_in = forecast_.full_in;
   return status;
 }
 
@@ -259,6 +259,10 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
                           [this](const std::string& name, TargetOrder what) { return order(name, what); },
                           custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
   Result<Json> result = run_command(premises, call.command, call.arguments);
+  if (result.ok() && custody_.carry && (call.command == "status" || call.command == "backlog")) {
+    if (const auto names = custody_.carry->targets_on_sticks(); !names.empty())
+      result->set("targets_on_sticks", json_list(names));
+  }
   if (right_of(call.command) == Right::change) {
     note_command(call, peer, result);
     activity_.note();

@@ -188,6 +188,8 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   json.set("last_error", status.last_error);
   if (*status.last_error_code != '\0') json.set("last_error_code", status.last_error_code);
   if (!status.last_error.empty()) json.set("last_error_s", seconds(now - status.last_error_at));
+  // The link's status dates from before the step, which may be sending the gathered records.
+  if (status.link.wait == LinkWait::gathering && status.step_entered) json.set("may_be_sending", true);
   if (!status.link.uplinks.empty() || status.link.wait == LinkWait::stick) json.set("link", link_answer(status.link));
 }
 

@@ -133,4 +133,11 @@ std::string link_wait_text(const Json& link) {
                      interface.empty() ? "there is no route" : "the route now uses " + interface);
 }
 
+bool gathers_beside_stick(const Json& target, const Json& response) {
+  const auto is_target = [&](const Json& name) { return name.text() == target["name"].text(); };
+  return target["link"]["wait"].text() == "gathering" &&
+         target["waiting_records"].count() > target["in_window"].count() &&
+         std::ranges::any_of(response["targets_on_sticks"].list(), is_target);
+}
+
 }  // namespace holdfast

@@ -28,4 +28,7 @@ std::string link_wait_text(const Json& link);
 // The progress of records that are on their way in parts.
 std::string transfers_text(std::uint64_t records, std::uint64_t bytes, std::uint64_t arrived_bytes);
 
+// Whether the target gathers some records while others are on a stick. `response` is to `status` or `backlog`.
+bool gathers_beside_stick(const Json& target, const Json& response);
+
 }  // namespace holdfast

@@ -881,6 +881,19 @@ TEST_F(Carry, RestoredOrClonedSpool_SettlesOnlyRecordsThatStillMatch) {
   EXPECT_TRUE(hub.received().contains("lighthouse restored"));
 }
 
+TEST_F(Carry, TargetThatGathersNewRecords_StillReportsTheStick) {
+  const NatsServer server;
+  const std::string url = fmt::format("url = \"{}\"\n", server.url());
+  Device buoy(hub, "buoy", url + "uplinks = [\"sat\"]\n[[uplink]]\nname = \"sat\"\nbudget = \"300MB/month\"");
+  buoy.post_records(3);
+  EXPECT_EQ(buoy.load(stick)["loaded_records"], 3U);
+  EXPECT_EQ(buoy.box.command({"sync"}).code, 75);
+  buoy.post_records(1);
+  ASSERT_TRUE(eventually([&] { return buoy.box.target("office")["link"]["wait"].text() == "gathering"; }));
+  const Printed status(buoy.box.command({"status"}));
+  EXPECT_NE(status.text.find("some records wait for the receipts from a stick"), std::string::npos) << status.text;
+}
+
 TEST_F(Carry, UplinkWithABudget_SendsOnlyWhatIsOnNoStick_AndTheFleetSeesTheStick) {
   const NatsServer server;
   const std::string url = fmt::format("url = \"{}\"\n", server.url());

@@ -667,6 +667,13 @@ TEST(Report, Status_ShowsForecastsAndQuarantineReasons) {
   EXPECT_EQ(status_text(status).find("remaining"), std::string::npos);
 }
 
+TEST(Report, EmptyBacklog_IsNotSaidToGrow) {
+  ApplianceStatus status = good_status();
+  status.spool.in_custody = 0;
+  status.full_in = 26h;
+  EXPECT_EQ(status_text(status).find("growing"), std::string::npos) << status_text(status);
+}
+
 TEST(Report, FlowingTarget_IsNotSaidToBeRetrying) {
   ApplianceStatus status = good_status();
   status.targets[0].status.next_attempt = status.monotonic;

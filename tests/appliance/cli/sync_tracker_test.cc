@@ -49,6 +49,7 @@ class Sync : public testing::Test {
     const Json backlog = Json::Fields{{"next_sequence", next_sequence},
                                       {"oldest_sequences", Json::Fields(oldest.begin(), oldest.end())},
                                       {"dropped_in_this_run", dropped},
+                                      {"targets_on_sticks", json_list(on_sticks)},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -67,6 +68,7 @@ class Sync : public testing::Test {
 
   ApplianceStatus status;
   std::map<std::string, std::uint64_t> oldest;
+  Names on_sticks;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
@@ -85,6 +87,32 @@ TEST_F(Sync, RecordsThatArriveLater_AreNotWaitedFor) {
   note(21s);
   EXPECT_TRUE(tracker->finished());
   EXPECT_EQ(text(), "backlog delivered in 21 s; sent 100 records to hub\n");
+}
+
+TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
+  hub().link.uplinks = {"cell"};
+  hub().link.wait = LinkWait::gathering;
+  EXPECT_FALSE(gives_up());
+  on_sticks = {"hub"};
+  EXPECT_TRUE(gives_up());
+  EXPECT_NE(text().find("waits for the receipts from a stick"), std::string::npos) << text();
+  hub().step_entered = 0s;
+  EXPECT_FALSE(gives_up()) << "the gathered records may be on a slow link";
+  hub().step_entered.reset();
+  hub().window.code = "refused";
+  EXPECT_FALSE(gives_up()) << "a retry may succeed";
+}
+
+TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsAreSent) {
+  hub().link.wait = LinkWait::stick;
+  note(0s);
+  EXPECT_FALSE(tracker->finished());
+  hub().link.wait = LinkWait::none;
+  note(1s);
+  EXPECT_FALSE(tracker->finished());
+  hub().link.wait = LinkWait::stick;
+  note(1100ms);
+  EXPECT_TRUE(tracker->finished());
 }
 
 TEST_F(Sync, FailingTarget_IsKickedAtGrowingIntervals) {
