@@ -254,6 +254,8 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   if (is_accepted(outcome)) {
     ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
     proof_.note_accepted();
+    first_refused_subject_.reset();
+    refuses_several_subjects_ = false;
     held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
     // Not only at the end of the window, which can keep growing for a long time.
     if (std::exchange(accepted_any_, true)) return;
@@ -263,14 +265,24 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
   if (serves_some_routes_ && outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key))
-    outcome = with_detail(retry(kRejectedUnproven), "at the gateway's target " + name_);
+    outcome = with_detail(retry(kRejectedUnproven), std::string(kGatewayTargetMark) + name_);
   held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
   ++(outcome.kind == OutcomeKind::rejected ? rejected_ : held_);
-  if (outcome.kind != OutcomeKind::hold_target) return;
-  held_devices_.insert(device);
-  if (!hold_) hold_ = outcome;
+  if (outcome.kind == OutcomeKind::hold_target) {
+    held_devices_.insert(device);
+    if (!hold_) hold_ = outcome;
+  }
+  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.envelope.subject, outcome);
+}
+
+// Keeps a device from holding its records for the other targets too, as it would after `hold_target`, or after `retry`
+// for several subjects (D3).
+void RelayTarget::limit_to_subject(const std::string& subject, Outcome& outcome) {
+  if (!first_refused_subject_) first_refused_subject_ = subject;
+  refuses_several_subjects_ = refuses_several_subjects_ || subject != first_refused_subject_;
   const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
-  if (serves_some_routes_ && !is_stopping) outcome.kind = OutcomeKind::hold_lane;
+  if (!is_stopping && (outcome.kind != OutcomeKind::retry || refuses_several_subjects_))
+    make_route_hold(outcome, name_);
 }
 
 void RelayTarget::deliver_window() {

@@ -19,6 +19,7 @@
 #include "appliance/gateway/relay_window.h"
 #include "appliance/gateway/target_gate.h"
 #include "appliance/gateway/target_memory.h"
+#include "forwarder/route_hold.h"
 
 namespace holdfast {
 
@@ -61,6 +62,7 @@ class RelayTarget {
   void contact();
   void deliver_window();
   void observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome);
+  void limit_to_subject(const std::string& subject, Outcome& outcome);
   void handle_failure(const Outcome& outcome);
   // Holds the waiting records for which the target was given up. Returns whether there were any.
   bool skip_given_up();
@@ -68,7 +70,7 @@ class RelayTarget {
   void finish(const RelayWork& work);
   // Without the detail, the device's operator would look for the fault between the device and the gateway.
   Outcome own_hold(const char* code) const {
-    return with_detail(hold_target(code), "at the gateway's target " + name_);
+    return with_detail(hold_target(code), std::string(kGatewayTargetMark) + name_);
   }
 
   const std::string name_, type_;
@@ -109,6 +111,8 @@ class RelayTarget {
   unsigned failures_ = 0;                                  // windows in a row
   std::optional<KeyId> first_failed_;
   bool several_failed_ = false;
+  std::optional<std::string> first_refused_subject_;  // since the last accepted record
+  bool refuses_several_subjects_ = false;
   std::set<KeyId> given_up_for_;
   Outcome pause_outcome_;
   Nanoseconds paused_until_{0};

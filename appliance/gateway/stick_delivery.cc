@@ -7,6 +7,7 @@
 
 #include "appliance/fleet/alert_phrases.h"
 #include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/route_hold.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -265,7 +266,7 @@ std::string StickDelivery::returned_text(const Delivered& delivered, std::size_t
       targets += (targets.empty() ? " by target " : ", ") + target.name;
   }
   const std::string detail = detail_beyond_code(state, outcome.detail);
-  const bool adds_detail = !detail.empty() && !detail.starts_with("at the gateway's target ");
+  const bool adds_detail = !detail.empty() && !detail.starts_with(kGatewayTargetMark);
   return fmt::format("not accepted{}{}: {}", targets, adds_detail ? " (" + detail + ')' : "", code_text(state));
 }
 

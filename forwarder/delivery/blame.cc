@@ -7,6 +7,7 @@
 #include "forwarder/code.h"
 #include "forwarder/enrolment_wait.h"
 #include "forwarder/partly_delivered.h"
+#include "forwarder/route_hold.h"
 #include "forwarder/size_holds.h"
 
 namespace holdfast {
@@ -231,9 +232,9 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   const bool is_believed =
       names_lane && (attempt.tests_lane || (was_untried && ++streak_.lanes_named + 1 >= patience()));
   bool blames_lane = is_believed || (is_cut && pending.is_large() && pending.failures.attempts >= kQuickAttempts);
-  // A rejection or a held lane names its cause. Only a budget is reason enough to look for a wider one. A lane
-  // that is held for an outage has none: a gateway says so only if its other targets take other lanes.
-  const bool may_be_wider = link_.is_metered() && !(names_lane && is_outage(outcome.state));
+  // A rejection or a held lane names its cause. Only a budget is reason enough to look for a wider one. A route
+  // hold has none, nor has a lane that is held for an outage: a gateway says so only if other targets take other lanes.
+  const bool may_be_wider = link_.is_metered() && !(names_lane && is_outage(outcome.state)) && !is_route_hold(outcome);
   const bool has_no_lane = backlog_.lanes().size() >= backlog_.window().held;
   const bool is_vague = outcome.kind == OutcomeKind::retry || may_be_wider || (names_lane && has_no_lane);
   const bool is_too_many = is_new && is_vague && loses_patience(lane);

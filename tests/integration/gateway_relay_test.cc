@@ -36,11 +36,12 @@ class Receiver {
     return eventually([&] { return distinct() == count; }, limit);
   }
 
-  std::atomic<bool> is_silent = false;
+  std::atomic<bool> is_silent = false, is_failing = false;
 
  private:
   StubAnswer receive(const StubRequest& request) {
     if (is_silent || request.header("holdfast-subject") == "stuck") return {204, {}, "", {}, Manner::hang};
+    if (is_failing) return {503, {}, ""};
     const std::lock_guard lock(mutex_);
     keys_.push_back(request.header("idempotency-key"));
     return {};
@@ -86,6 +87,32 @@ TEST_P(GatewayRelay, WithOneOfTwoRequiredTargetsDown_TheOtherGetsEachRecordOnce_
   ASSERT_TRUE(truck.drains());
   EXPECT_EQ(down.distinct(), 208u);
   EXPECT_EQ(healthy.stored(), 208u);
+}
+
+TEST_P(GatewayRelay, ServerErrorsOfOneRoutesTarget_HoldOnlyItsSubjects_AndTheDeviceNamesIt) {
+  Receiver photos, api;
+  api.is_failing = true;
+  GatewayProgram split(
+      office, url,
+      photos.table("photos") + api.table("api") + route({"telemetry.photo"}, {"photos"}) + route({">"}, {"api"}));
+  Truck truck(office, url, "truck-1", kAlarmsFirst);
+  office.enroll(truck.identity.line());
+  split.start();
+  truck.box.start();
+  std::uint64_t readings = 0;
+  const auto status = [&] { return pretty_json_text(truck.box.status()); };
+  for (std::size_t round = 1; round <= 3; ++round) {
+    for (const char* subject : {"telemetry.a", "telemetry.b", "telemetry.c", kAlarm})
+      truck.publish(++readings, 1, subject);
+    JetStreamClient(truck.edge.url()).publish("telemetry.photo", std::string(30'000, 'x'));
+    ASSERT_TRUE(photos.gets(round, 30s)) << status();
+  }
+  EXPECT_TRUE(eventually([&] { return has(status(), "at the gateway's target api: HTTP 503"); }, kPatience))
+      << status();
+
+  api.is_failing = false;
+  ASSERT_TRUE(truck.drains());
+  EXPECT_EQ(api.distinct(), readings);
 }
 
 TEST_P(GatewayRelay, UrgentRecord_PassesUnansweredRecordsOfOtherDevices_EvenIfTheyFillTheWindow) {

@@ -13,6 +13,7 @@
 #include "appliance/gateway/relay_window.h"
 #include "appliance/gateway/target_gate.h"
 #include "forwarder/partly_delivered.h"
+#include "forwarder/route_hold.h"
 #include "spool/base/error_code.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"
@@ -443,6 +444,20 @@ TEST_F(Hub, FailingTargetOfSomeRoutes_HoldsOnlyTheirLanes) {
     EXPECT_EQ(deliver(round % 2 == 0 ? a : b, {"t.alarm", "t.x"}), "hold_lane:unreachable delivered");
   relay->stop();
   EXPECT_EQ(deliver(a, {"t.alarm"}), "hold_target:gateway_busy");
+}
+
+TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralSubjects_HoldsOnlyTheirLanes) {
+  start(split_routes());
+  for (const Outcome& refusal : {with_detail(retry("server_error"), "HTTP 503"), rejected(Reason::rejected)}) {
+    targets[1]->script([refusal](const Delivery&) { return refusal; });
+    const auto outcomes = relay->deliver(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
+    EXPECT_EQ(outcomes.at(1).kind, OutcomeKind::retry);
+    EXPECT_TRUE(is_route_hold(outcomes.at(2)) && is_route_hold(outcomes.at(3))) << words_of(outcomes);
+    EXPECT_EQ(outcomes.at(3).detail,
+              refusal.detail.empty() ? "at the gateway's target rest" : "at the gateway's target rest: HTTP 503");
+    targets[1]->script([](const Delivery&) { return accepted(); });
+    EXPECT_EQ(deliver(a, {"t.y"}), "delivered");
+  }
 }
 
 TEST_F(Hub, PlainMode_PassesOnRejectionsHoldsAndTimeouts) {

@@ -6,7 +6,9 @@
 #include <map>
 #include <memory>
 
+#include "forwarder/code.h"
 #include "forwarder/delivery/forwarder.h"
+#include "forwarder/route_hold.h"
 #include "forwarder/uplink/local_time.h"
 #include "forwarder/uplink/uplinks.h"
 #include "spool/fs/posix_file.h"
@@ -36,7 +38,7 @@ struct LinkTarget : Target, ReportingTarget {
       }
       if (window[place].record->envelope.subject.starts_with("down.")) {
         ++refused;
-        report(place, hold_lane("unreachable"));
+        report(place, refusal);
         continue;
       }
       arrived[message_number(window[place].record->envelope)] = clock.monotonic();
@@ -72,7 +74,8 @@ struct LinkTarget : Target, ReportingTarget {
   bool down = false;
   OutcomeKind verdict = OutcomeKind::delivered;
   int holds = 0;    // of the next records
-  int refused = 0;  // records of the subjects "down.>", whose target behind a gateway is unreachable
+  int refused = 0;  // records of the subjects "down.>", whose target behind a gateway fails
+  Outcome refusal = hold_lane("unreachable");
   std::function<void()> on_record = [] {};
   std::function<bool(bool)> news = [](bool) { return false; };
   std::function<void()> lose_connection;  // if set, it is called and the delivery fails
@@ -490,7 +493,13 @@ TEST_F(PacedDelivery, SpentBudget_StillRetriesAHeldUrgentSubject_AndReadsLittleO
   EXPECT_EQ(hub.arrived.size(), last);
 }
 
-TEST_F(PacedDelivery, Budget_OutageOfOneTargetBehindAGateway_DelaysNoPhotoForAnother) {
+class OneTargetBehindAGateway : public PacedDelivery, public testing::WithParamInterface<const char*> {};
+INSTANTIATE_TEST_SUITE_P(Failures, OneTargetBehindAGateway,
+                         testing::Values("unreachable", "credentials_refused", "rejected_unproven"));
+
+TEST_P(OneTargetBehindAGateway, Budget_ItsFailureDelaysNoPhotoForAnother) {
+  hub.refusal = hold_lane(GetParam());
+  if (!is_outage(GetParam())) make_route_hold(hub.refusal, "api");
   add_uplink("satellite", "wwan0", 10'000'000);
   start();
   for (int round = 0; round < 20; ++round) {

@@ -1,0 +1,28 @@
+// A hold by a gateway's target that only some routes use. It says nothing against the records of other subjects, which
+// may go to other targets (D3).
+//
+// The mark is the fixed beginning of the detail. It is part of the receipt format (bundle/FORMAT.md) and must not be
+// reworded. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "forwarder/outcome.h"
+
+namespace holdfast {
+
+// The target's name follows, and then perhaps a colon and an explanation.
+inline constexpr std::string_view kGatewayTargetMark = "at the gateway's target ";
+
+inline void make_route_hold(Outcome& outcome, const std::string& target) {
+  outcome.kind = OutcomeKind::hold_lane;
+  if (outcome.detail.starts_with(kGatewayTargetMark)) return;
+  outcome.detail.insert(0, std::string(kGatewayTargetMark) + target + (outcome.detail.empty() ? "" : ": "));
+}
+
+inline bool is_route_hold(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::hold_lane && outcome.detail.starts_with(kGatewayTargetMark);
+}
+
+}  // namespace holdfast
