@@ -111,8 +111,8 @@ class RelayTarget {
   unsigned failures_ = 0;                                  // windows in a row
   std::optional<KeyId> first_failed_;
   bool several_failed_ = false;
-  std::optional<std::string> first_refused_subject_;  // since the last accepted record
   bool refuses_several_subjects_ = false;
+  std::optional<std::string> first_refused_subject_;  // since the last accepted record
   std::set<KeyId> given_up_for_;
   Outcome pause_outcome_;
   Nanoseconds paused_until_{0};
