@@ -218,7 +218,7 @@ std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string
     if (!target.is_required()) continue;
     std::optional<Outcome> hold = target.expected_hold();
     if (!hold) return std::nullopt;
-    if (target.serves_some_routes()) hold->kind = OutcomeKind::hold_lane;
+    if (target.serves_some_routes()) make_route_hold(*hold, target.name());
     if (worst->kind != OutcomeKind::hold_target) worst = std::move(hold);
   }
   return worst;

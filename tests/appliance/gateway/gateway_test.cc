@@ -460,6 +460,19 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralSubjects_HoldsOnlyTheirLanes) {
   }
 }
 
+TEST_F(Hub, OfferOfParts_ForAFailingTargetOfSomeRoutes_GetsARouteHold) {
+  start(split_routes());
+  targets[0]->script([](const Delivery&) {
+    Outcome hold = hold_target("credentials_refused");
+    hold.retry_after = 5min;
+    return hold;
+  });
+  deliver(a, {"t.alarm"});
+  const auto table = authenticator->devices();
+  const auto answer = [&] { return relay->hold_for(table->devices().front(), "t.alarm").value_or(accepted()); };
+  EXPECT_TRUE(eventually([&] { return is_route_hold(answer()); })) << words_of({answer()});
+}
+
 TEST_F(Hub, PlainMode_PassesOnRejectionsHoldsAndTimeouts) {
   start(split_routes(), RelayMode::plain);
   for (const Outcome& outcome : {retry("no_answer"), rejected(Reason::rejected), hold_target("disk_full")}) {
