@@ -1,10 +1,20 @@
 #include "forwarder/clients/http/curl_sockets.h"
 
+#include <linux/sockios.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 namespace holdfast {
+namespace {
+
+// -1 if it is unknown.
+int queued_bytes(int socket, unsigned long queue) {
+  int bytes = 0;
+  return ::ioctl(socket, queue, &bytes) == 0 ? bytes : -1;
+}
+
+}  // namespace
 
 bool CurlSockets::follow(CURL* easy) {
   CurlOptions to(easy);
@@ -30,8 +40,7 @@ int CurlSockets::close_socket(void* sockets, curl_socket_t socket) {
 void CurlSockets::end_half_closed() {
   if (::poll(open_.data(), open_.size(), 0) <= 0) return;
   for (const pollfd& one : open_) {
-    int unread = 0;
-    if (one.revents == POLLRDHUP && ::ioctl(one.fd, FIONREAD, &unread) == 0 && unread == 0)
+    if (one.revents == POLLRDHUP && queued_bytes(one.fd, SIOCINQ) == 0 && queued_bytes(one.fd, SIOCOUTQ) > 0)
       (void)::shutdown(one.fd, SHUT_WR);
   }
 }

@@ -19,6 +19,8 @@ class CurlSockets {
   // Follows the sockets that this handle opens. Returns false if libcurl refuses an option.
   bool follow(CURL* easy);
   // Makes sending fail on each connection that the peer has closed, once libcurl has read all that came before.
+  // Leaves a connection alone while it has nothing to send: libcurl may not have seen yet that it was established, and
+  // would report a failed connect.
   void end_half_closed();
 
  private:
