@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 
+#include "appliance/base/alert_code.h"
 #include "forwarder/code.h"
 
 namespace holdfast {
@@ -33,10 +34,10 @@ inline Health severity_of(std::string_view code) {
 }
 
 struct Alert {
-  std::string_view code;  // a string literal, like "target_on_hold"
-  std::string about;      // a source, target or uplink; empty for the whole process
-  std::string problem;    // begins with the cause
-  std::string action{};   // empty if the problem quotes an error with its own remedy, or another alert has the remedy
+  AlertCode code;
+  std::string about;     // a source, target or uplink; empty for the whole process
+  std::string problem;   // begins with the cause
+  std::string action{};  // empty if the problem quotes an error with its own remedy, or another alert has the remedy
   Health severity = Health::attention;
   bool on_hold = false;  // something is blocked or lost, so `status` exits with 1; otherwise it is a warning
 

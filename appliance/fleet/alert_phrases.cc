@@ -11,50 +11,6 @@ namespace {
 
 using CodePhrase = std::pair<std::string_view, std::string_view>;
 
-constexpr auto kDeviceAlertPhrases = std::to_array<CodePhrase>({
-    {"budget_wasted", "failed attempts have used up its budget"},
-    {"config_changed", "its configuration has changed but was not reloaded"},
-    {"duplicate_unexpected", "a target discarded new records as duplicates"},
-    {"intake_paused", "it is full and accepts no messages"},
-    {"lane_on_hold", "a target holds some of its subjects"},
-    {"lost", "records were lost"},
-    {"mqtt_client_id_conflict", "another MQTT client uses its client id"},
-    {"mqtt_messages_dropped", "QoS 0 messages were dropped"},
-    {"mqtt_session_lost", "its MQTT broker lost the session and any queued messages"},
-    {"mqtt_state_unsaved", "it cannot save its MQTT subscriptions or sessions"},
-    {"mqtt_subscription_refused", "its MQTT broker refused a subscription"},
-    {"quarantine", "records are in quarantine"},
-    {"quarantine_full", "its quarantine is full"},
-    {"record_exceeds_budget", "a record is larger than its budget"},
-    {"records_evicted", "records were dropped to make space"},
-    {"records_expired", "records expired before delivery"},
-    {"site_changed", "it has records from a former site name"},
-    {"slow_disk", "its disk is slow"},
-    {"source_differs", "a source's stream has changed"},
-    {"source_file_blocked", "a dropped file cannot be taken"},
-    {"source_file_lost", "another program removed a dropped file before it was stored"},
-    {"source_file_too_large", "a dropped file is too large"},
-    {"source_hung", "a source hangs"},
-    {"source_no_stream", "a source's stream is missing"},
-    {"source_not_connected", "a source is not connected"},
-    {"source_on_hold", "a source is blocked"},
-    {"source_requests_refused", "it refuses a producer's requests"},
-    {"source_state_unsaved", "a source cannot save its state"},
-    {"spool_nearly_full", "its spool is nearly full"},
-    {"target_at_risk", "a target may lose records"},
-    {"target_gone", "records wait for a target that was removed"},
-    {"target_held", "an operator has paused a target"},
-    {"target_hung", "a target hangs"},
-    {"target_left_behind", "an optional target has missed records"},
-    {"target_not_reached", "a target has not been reached"},
-    {"target_not_ready", "a target lacks a usable table or stream"},
-    {"target_on_hold", "delivery to a target fails"},
-    {"target_rejects_all", "a target rejects all records"},
-    {"unsafe_file_system", "its file system can lose records"},
-    {"uplink_clock_untrusted", "its clock is not synchronised"},
-    {"uplink_state", "it cannot record an uplink's spending"},
-});
-
 // The usual texts of these codes address the device's operator.
 constexpr auto kRefusalPhrases = std::to_array<CodePhrase>({
     {"gateway_key_unknown",
@@ -76,8 +32,8 @@ std::string code_in_words(std::string_view code) {
 }
 
 std::string device_alert_phrase(std::string_view code) {
-  const auto found = std::ranges::find(kDeviceAlertPhrases, code, &CodePhrase::first);
-  return found == kDeviceAlertPhrases.end() ? code_in_words(code) : std::string(found->second);
+  const auto found = std::ranges::find(kAlertTypes, code, &AlertType::code);
+  return found == kAlertTypes.end() || found->phrase.empty() ? code_in_words(code) : std::string(found->phrase);
 }
 
 bool is_gateway_code(std::string_view code) {

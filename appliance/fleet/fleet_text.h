@@ -22,7 +22,7 @@ std::string quarantine_in_words(const DeviceHealth& health);
 // What is wrong with such a record: "too large for a target".
 std::string_view reason_phrase(Reason reason);
 
-inline constexpr std::string_view kDevicesHeld = "devices_held";
+inline constexpr AlertCode kDevicesHeld = "devices_held";
 // Alerts that name the devices that are refused, held, late or in need of attention. `view` has all rows.
 // Records stay held until their device tries again, so the advice depends on whether a target still fails.
 std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails = true);

@@ -11,13 +11,13 @@
 
 namespace holdfast {
 
-inline constexpr const char* kFleetBucketAlert = "fleet_bucket";
+inline constexpr AlertCode kFleetBucketAlert = "fleet_bucket";
 inline constexpr const char* kFleetBucketAction =
     "check that JetStream is enabled and that the gateway's user has the permissions in docs/fleet-reference.md";
 
 class StoreProblem {
  public:
-  StoreProblem(const char* code, const char* action, Log& log) : code_(code), action_(action), log_(log) {}
+  StoreProblem(AlertCode code, const char* action, Log& log) : code_(code), action_(action), log_(log) {}
 
   // An empty text ends the problem.
   void set(const std::string& text) {
@@ -31,7 +31,7 @@ class StoreProblem {
   }
 
  private:
-  const char* const code_;
+  const AlertCode code_;
   const char* const action_;
   Log& log_;
   mutable std::mutex mutex_;

@@ -24,7 +24,7 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
   const auto add = [&](const char* code, const std::string& effect, const std::string& detail) {
     const std::string more = detail_beyond_code(code, detail);
     const std::string cause = std::string(code_text(code)) + (more.empty() ? "" : " (" + more + ')');
-    alerts.push_back({code, target.name, effect + cause, "", severity_of(code)});
+    alerts.push_back({AlertCode::of_target(code), target.name, effect + cause, "", severity_of(code)});
   };
   if (*target.code != '\0') add(target.code, "", target.error);
   for (const HoldCause& hold : target.holds) {
@@ -32,7 +32,7 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
       add(hold.code, fmt::format("records are held ({}): ", hold.code), hold.detail);
   }
   for (const RetentionFinding& finding : target.retention) {
-    if (finding.risk <= Risk::weak) alerts.push_back({finding.code, target.name, finding.text});
+    if (finding.risk <= Risk::weak) alerts.push_back({AlertCode::of_target(finding.code), target.name, finding.text});
   }
 }
 

@@ -187,7 +187,7 @@ void PartService::note_outcome(const AuthenticPart& part, const std::optional<Ou
   const std::lock_guard lock(shared_->mutex);
   if (!outcome && shared_->alert && shared_->alert_about == transfer_of(part)) shared_->alert.reset();
   if (!outcome || !is_size_hold(outcome->state)) return;
-  shared_->alert = Alert{outcome->state, "", "large records are held: " + outcome->detail,
+  shared_->alert = Alert{AlertCode::of_target(outcome->state), "", "large records are held: " + outcome->detail,
                          "check parts_dir, its disk and its limits"};
   shared_->alert_at = Progress::now();
   shared_->alert_about = transfer_of(part);

@@ -7,6 +7,7 @@
 #include <functional>
 #include <string>
 
+#include "appliance/base/alert_code.h"
 #include "crypto/key_pair.h"
 #include "spool/base/clock.h"
 
@@ -28,7 +29,7 @@ class RequestServer {
 
   struct State {
     const char* transport = "";
-    const char* alert = "";  // the code for `error`
+    AlertCode alert{};       // the code for `error`
     bool attempted = false;  // the first attempt to connect or listen is over
     bool receiving = false;
     std::string error;  // why it is not receiving

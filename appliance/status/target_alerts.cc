@@ -90,7 +90,7 @@ class TargetAlerts {
   }
 
  private:
-  void add(const char* code, std::string problem, std::string action, Health severity = Health::attention,
+  void add(AlertCode code, std::string problem, std::string action, Health severity = Health::attention,
            bool on_hold = true) {
     out_.push_back({code, target_.target, std::move(problem), std::move(action), severity, on_hold});
   }

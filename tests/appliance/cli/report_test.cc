@@ -205,7 +205,7 @@ TEST(Report, SourceRemedy_IsGivenOnce) {
 }
 
 TEST(Report, SourceThatHasLostMessages_FailsTheStatus_ButStillFlows) {
-  for (const char* code : {"mqtt_session_lost", "mqtt_messages_dropped"}) {
+  for (const AlertCode code : {AlertCode("mqtt_session_lost"), AlertCode("mqtt_messages_dropped")}) {
     ApplianceStatus status = good_status();
     status.sources[0].status.alerts = {{code, "", "messages were lost", "", Health::attention, true}};
     EXPECT_TRUE(status_answer(status)["on_hold"].flag());

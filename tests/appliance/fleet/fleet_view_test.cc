@@ -386,10 +386,11 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   DeviceHealth faulty = health_of(3, 25h, {"lane_on_hold", "quarantine", "a_new_code"});
   faulty.quarantine_reasons = {{Reason::no_route, 1}};
   store(enrol("pump"), 1h, faulty);
-  status.alerts.push_back(
-      {"no_stream", "out", fmt::format("records are held (no_stream): {}", code_text("no_stream"))});
+  status.alerts.push_back({AlertCode::of_target("no_stream"), "out",
+                           fmt::format("records are held (no_stream): {}", code_text("no_stream"))});
   const std::string_view login = code_text("credentials_refused");
-  status.alerts.push_back({"credentials_refused", "out", fmt::format("{0} (HTTP 401, {0})", login)});
+  status.alerts.push_back(
+      {AlertCode::of_target("credentials_refused"), "out", fmt::format("{0} (HTTP 401, {0})", login)});
   EXPECT_TRUE(has("<p>Target out: authentication failed (HTTP 401).</p>") && has("Backlog unknown")) << page();
   details.pending_claims = 2;
   EXPECT_TRUE(has("In quarantine: 1 (without a matching route).") && has("2 devices ask to be enrolled")) << page();
@@ -410,7 +411,7 @@ TEST_F(FleetViews, GatewayPage_WaitsForATarget_OnlyIfOneFails) {
   const auto has = [&](const char* text) {
     return gateway_page("hub", status, make_fleet_view(members, entries, kNoon), {}).find(text) != std::string::npos;
   };
-  status.alerts.push_back({"unreachable", "out", "no connection", "", Health::waiting});
+  status.alerts.push_back({AlertCode::of_target("unreachable"), "out", "no connection", "", Health::waiting});
   EXPECT_TRUE(has("Waiting for a target</h1>"));
   status.alerts.clear();
   const FleetMember truck = enrol("truck");
@@ -704,7 +705,7 @@ TEST_F(FleetUpdates, FailedUnload_NamesTheStick_WhileNewRecordsPass_UntilTheNext
             "unload the stick again with `holdfast carry unload`");
   GatewayStatus status;
   status.requests.receiving = true;
-  status.alerts.push_back({"server_error", "out", "records are held", "", Health::waiting});
+  status.alerts.push_back({AlertCode::of_target("server_error"), "out", "records are held", "", Health::waiting});
   EXPECT_NE(gateway_page("hub", status, view(), {}).find("unload the stick again"), std::string::npos);
 
   unload(stamped(11, 1, 1));
