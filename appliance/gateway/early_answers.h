@@ -1,6 +1,6 @@
-// A thread that answers a bundle while a silent target still has its records, if other targets have them already
-// (RelayJob::answer_if_only_silent_remain). A device sends little more until it has a receipt, so the working targets
-// would otherwise wait for each timeout of the silent one. Threads: any.
+// A thread that answers a bundle while a silent target still has its records, if other targets have them already or
+// serve other routes (RelayJob::answer_if_only_silent_remain). A device sends little more until it has a receipt, so
+// the working targets would otherwise wait for each timeout of the silent one. Threads: any.
 #pragma once
 
 #include <condition_variable>

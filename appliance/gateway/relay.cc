@@ -29,6 +29,12 @@ SharedRecords::Targets memories_of(const std::vector<std::shared_ptr<RelayTarget
   return memories;
 }
 
+Outcome outcome_of_unsent(const RelayTarget& target) {
+  Outcome outcome = retry("no_answer");
+  if (target.serves_some_routes()) make_route_hold(outcome, target.name());
+  return outcome;
+}
+
 std::vector<std::size_t> first_indexes(std::size_t count) {
   std::vector<std::size_t> indexes(count);
   std::iota(indexes.begin(), indexes.end(), std::size_t{0});
@@ -112,10 +118,11 @@ std::size_t Relay::Setup::required_of(const Route* route) const {
   return route == nullptr ? 0 : static_cast<std::size_t>(std::ranges::count_if(route->targets, is_required));
 }
 
-// Or has shared some, before a reconfiguration.
-bool Relay::Setup::shares_records() const {
+// Whether one required target may have to go on without another, or did so before a reconfiguration.
+bool Relay::Setup::tracks_records() const {
+  const auto is_tracked = [](const auto& one) { return one->serves_some_routes() || !one->memory()->is_empty(); };
   return std::ranges::any_of(routes, [this](const Route& route) { return required_of(&route) > 1; }) ||
-         std::ranges::any_of(targets, [](const auto& target) { return !target->memory()->is_empty(); });
+         std::ranges::any_of(targets, is_tracked);
 }
 
 Relay::Targets Relay::Setup::all() const {
@@ -129,7 +136,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   const auto current = setup();
   const Targets& targets = current->targets;
   std::unique_ptr<SharedRecords> shared;
-  if (mode_ == RelayMode::live && current->shares_records())
+  if (mode_ == RelayMode::live && current->tracks_records())
     shared = std::make_unique<SharedRecords>(bundle, places, memories_of(targets));
   std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
   std::vector<TargetItems> items(targets.size());
@@ -154,10 +161,11 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     }
     for (const std::size_t target : route->targets) {
       const bool is_required = targets[target]->is_required();
-      if (is_required && shared && !shared->await(index, target)) continue;
+      if (is_required && shared && !shared->await(index, target, targets[target]->serves_some_routes())) continue;
       if (is_required) ++reports[index];
       TargetItems& own = items[target];
-      const bool gives_way = is_required && shared && required > 1 && targets[target]->is_clogged();
+      const bool may_give_way = shared && (required > 1 || targets[target]->holds_its_routes(bundle->is_joined));
+      const bool gives_way = is_required && may_give_way && targets[target]->is_clogged();
       auto& list = is_required && is_urgent(record) ? own.urgent : gives_way ? own.unsent : own.ordinary;
       list.push_back({places[index], index});
     }
@@ -178,7 +186,7 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     if (!own.urgent.empty()) target.offer({bundle, job, std::move(own.urgent), true, number});
     if (!own.ordinary.empty())
       target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
-    for (const RelayWork::Item& item : own.unsent) job->report(item.index, retry("no_answer"), number);
+    for (const RelayWork::Item& item : own.unsent) job->report(item.index, outcome_of_unsent(target), number);
   }
   return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = current->late] {
     const auto make_late = [&](std::size_t index) {

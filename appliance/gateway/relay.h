@@ -3,7 +3,7 @@
 //
 // A record is accepted only if every required target of its route accepted it. A hold or retry beats a rejection. A
 // subject that is forbidden or has no route is hold_lane. Optional targets never delay or change an outcome. In live
-// mode, required targets that share a record do not hold each other up (shared_records.h).
+// mode, required targets do not hold each other up (shared_records.h).
 //
 // Threads: any.
 #pragma once
@@ -120,7 +120,7 @@ class Relay {
 
     const Route* route_of(std::string_view subject) const;
     std::size_t required_of(const Route* route) const;
-    bool shares_records() const;
+    bool tracks_records() const;
     Targets all() const;
   };
 

@@ -103,6 +103,10 @@ bool RelayTarget::is_clogged() const {
          (joined_bytes_ > 0 && memory_->is_overdue(now));
 }
 
+bool RelayTarget::holds_its_routes(bool is_joined) const {
+  return serves_some_routes_ && memory_->is_unresponsive(is_joined, Progress::now());
+}
+
 void RelayTarget::finish(const RelayWork& work) {
   const std::lock_guard lock(mutex_);
   backlog_records_ -= work.items.size();
@@ -145,7 +149,9 @@ RelayTargetStatus RelayTarget::status() const {
   status.accepts_nothing =
       outages_in_a_row_ >= kOutagesToAcceptNothing &&
       std::ranges::any_of(status.holds, [](const HoldCause& hold) { return is_outage(hold.code); });
+  const bool holds_routes = status.queued > 0 && holds_its_routes(true);
   const std::lock_guard lock(mutex_);
+  if (holds_routes && status.holds.empty() && *code_ == '\0') status.holds.push_back({"no_answer", ""});
   status.code = code_;
   status.error = error_;
   return status;
@@ -240,10 +246,13 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
     if (bundle.is_joined) --queued_joined_;
     if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable") {
       const Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+      memory_->note_latency(bundle.is_joined, now);
       memory_->note_response(queued_ > queued_joined_, now);
       if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
-    } else if (bundle.is_joined && queued_joined_ == 0 && !memory_->is_overdue(Progress::now())) {
-      memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
+    } else {
+      memory_->note_timeout();
+      if (bundle.is_joined && queued_joined_ == 0 && !memory_->is_overdue(Progress::now()))
+        memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
     }
   }
   if (is_accepted(outcome) || outcome.kind == OutcomeKind::rejected) {
@@ -281,8 +290,9 @@ void RelayTarget::limit_to_subject(const std::string& subject, Outcome& outcome)
   if (!first_refused_subject_) first_refused_subject_ = subject;
   refuses_several_subjects_ = refuses_several_subjects_ || subject != first_refused_subject_;
   const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
-  if (!is_stopping && (outcome.kind != OutcomeKind::retry || refuses_several_subjects_))
-    make_route_hold(outcome, name_);
+  if (is_stopping) return;
+  if (outcome.kind != OutcomeKind::retry || refuses_several_subjects_) outcome.kind = OutcomeKind::hold_lane;
+  name_gateway_target(outcome, name_);
 }
 
 void RelayTarget::deliver_window() {

@@ -40,6 +40,9 @@ class RelayTarget {
   // Whether it is silent, and the bundles that wait for it already take all the memory that they should. Or whether a
   // record that arrived in parts is overdue.
   bool is_clogged() const;
+  // Whether its records get a route hold without waiting for it, because it does not respond and other routes must go
+  // on. `is_joined`: they arrived in parts.
+  bool holds_its_routes(bool is_joined) const;
   // A hold_target, unless an attempt is worthwhile.
   std::optional<Outcome> expected_hold() const;
   // Never waits for the target. An optional target drops the work if its backlog is full.

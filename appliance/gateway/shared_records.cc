@@ -5,6 +5,7 @@
 
 #include "appliance/gateway/late_outcomes.h"
 #include "forwarder/partly_delivered.h"
+#include "forwarder/route_hold.h"
 
 namespace holdfast {
 
@@ -13,6 +14,7 @@ SharedRecords::SharedRecords(std::shared_ptr<const AuthenticBundle> bundle, std:
     : bundle_(std::move(bundle)),
       places_(places.begin(), places.end()),
       targets_(std::move(targets)),
+      serves_some_routes_(targets_.size()),
       states_(places_.size() * targets_.size(), State::unrouted),
       digests_(places_.size()) {}
 
@@ -21,7 +23,8 @@ const ShortDigest& SharedRecords::digest_of(std::size_t index) {
   return digest ? *digest : digest.emplace(identity_of(*bundle_, bundle_->content.records[places_[index]]));
 }
 
-bool SharedRecords::await(std::size_t index, std::size_t target) {
+bool SharedRecords::await(std::size_t index, std::size_t target, bool serves_some_routes) {
+  serves_some_routes_[target] = serves_some_routes;
   const TargetMemory& memory = *targets_[target];
   const bool is_known = !memory.is_empty() && memory.has(digest_of(index));
   states_of(index)[target] = is_known ? State::remembered : State::awaited;
@@ -40,6 +43,7 @@ bool SharedRecords::awaits_only_silent(Nanoseconds now) const {
     for (std::size_t target = 0; target < states.size(); ++target) {
       if (states[target] != State::awaited) continue;
       const TargetMemory& memory = *targets_[target];
+      if (serves_some_routes_[target] && memory.is_unresponsive(bundle_->is_joined, now)) continue;
       const bool is_silent = bundle_->is_joined ? memory.is_overdue(now) : memory.is_silent(now);
       if (!is_silent || std::ranges::none_of(states, has_record)) return false;
     }
@@ -54,7 +58,11 @@ void SharedRecords::conclude(std::vector<Outcome>& outcomes) {
 
 void SharedRecords::conclude(std::size_t index, Outcome& outcome) {
   const std::span<const State> states = states_of(index);
-  if (*outcome.state == '\0' && std::ranges::count(states, State::awaited) > 0) outcome = retry("no_answer");
+  if (const auto awaited = std::ranges::find(states, State::awaited); awaited != states.end()) {
+    if (*outcome.state == '\0') outcome = retry("no_answer");
+    if (outcome.kind == OutcomeKind::retry && std::ranges::none_of(states, has_record))
+      make_route_hold(outcome, targets_[static_cast<std::size_t>(awaited - states.begin())]->name());
+  }
   std::string lacking;
   for (std::size_t target = 0; target < states.size(); ++target) {
     TargetMemory& memory = *targets_[target];

@@ -23,13 +23,14 @@ class SharedRecords {
   SharedRecords(std::shared_ptr<const AuthenticBundle> bundle, std::span<const std::size_t> places, Targets targets);
 
   // Returns false if the target has the record from an earlier bundle. Otherwise note() must follow.
-  bool await(std::size_t index, std::size_t target);
+  bool await(std::size_t index, std::size_t target, bool serves_some_routes);
   void note(std::size_t index, std::size_t target, const Outcome& outcome);
 
-  // Whether only silent targets are awaited, and only for records that another target has.
+  // Whether each awaited target is silent about records that another target has, or is unresponsive and serves only
+  // some routes.
   bool awaits_only_silent(Nanoseconds now) const;
-  // Once, with the combined outcomes. Records that are still awaited become retries, and holds are marked if they are
-  // partly delivered.
+  // Once, with the combined outcomes. Records that are still awaited become retries, or route holds if no target has
+  // them. Holds are marked if they are partly delivered.
   void conclude(std::vector<Outcome>& outcomes);
 
  private:
@@ -43,7 +44,8 @@ class SharedRecords {
   const std::shared_ptr<const AuthenticBundle> bundle_;
   const std::vector<std::size_t> places_;
   const Targets targets_;
-  std::vector<State> states_;  // by record, then by target
+  std::vector<bool> serves_some_routes_;  // by target
+  std::vector<State> states_;             // by record, then by target
   std::vector<std::optional<ShortDigest>> digests_;
   bool is_concluded_ = false;
 };

@@ -47,4 +47,19 @@ bool TargetMemory::is_overdue(Nanoseconds now) const {
   return overdue_at_ <= now;
 }
 
+void TargetMemory::note_timeout() {
+  has_timed_out_ = true;
+  slow_until_ = Nanoseconds::min();
+}
+
+// The first response after an outage is late too, but says nothing about the target's speed.
+void TargetMemory::note_latency(bool is_joined, Nanoseconds now) {
+  const bool is_late = is_joined ? is_overdue(now) : is_silent(now);
+  if (!has_timed_out_.exchange(false) && is_late) slow_until_ = now + kSlowFor;
+}
+
+bool TargetMemory::is_unresponsive(bool is_joined, Nanoseconds now) const {
+  return now >= slow_until_.load() && (is_silent(now) || (is_joined && is_overdue(now)));
+}
+
 }  // namespace holdfast

@@ -44,11 +44,20 @@ class TargetMemory {
   void note_large_response(bool more_are_open, Nanoseconds now);
   bool is_overdue(Nanoseconds now) const;
 
+  // Call one of these for each attempt, before note_response(). `is_joined`: the record arrived in parts.
+  void note_timeout();
+  void note_latency(bool is_joined, Nanoseconds now);
+  // Silent or overdue, unless it has recently shown that it is only slow. Its records would then be sent twice.
+  bool is_unresponsive(bool is_joined, Nanoseconds now) const;
+
  private:
   static constexpr Nanoseconds kNotSilent = Nanoseconds::max();
+  static constexpr Nanoseconds kSlowFor = std::chrono::hours(1);  // after a late response, or until a timeout
 
   const std::string name_;
   std::atomic<Nanoseconds> silent_since_{kNotSilent};
+  std::atomic<Nanoseconds> slow_until_{Nanoseconds::min()};
+  std::atomic<bool> has_timed_out_{false};  // since the last response
   mutable std::mutex mutex_;
   std::set<ShortDigest> recent_, older_;
   Nanoseconds overdue_at_ = kNotSilent;

@@ -222,7 +222,9 @@ bool Blame::loses_patience(const std::string& lane) {
 void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now) {
   if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
   const bool is_new = !attempt.pending->parked, was_untried = attempt.pending->is_untried();
-  const bool is_cut = outcome.state == std::string_view("no_answer");
+  // A failure of one of a gateway's targets says nothing about the link or about other subjects.
+  const bool is_of_one_route = names_gateway_target(outcome);
+  const bool is_cut = outcome.state == std::string_view("no_answer") && !is_of_one_route;
   const bool names_lane = outcome.kind == OutcomeKind::hold_lane, keeps_order = backlog_.window().keep_order;
   TrackedRecord pending = charge(attempt, outcome, now);
   const std::string lane = lane_name(pending.record, outcome, is_cut);
@@ -243,7 +245,7 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   if (!keeps_order && blames_lane) hold(lane, outcome, now);
 
   const bool was_failing = streak_.is_failing;
-  streak_.is_failing = was_failing || (is_too_many && (streak_.several_new_lanes || has_no_lane));
+  streak_.is_failing = was_failing || (is_too_many && ((streak_.several_new_lanes && !is_of_one_route) || has_no_lane));
   streak_.is_down = false;
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);

@@ -32,7 +32,7 @@ std::optional<Outcome> refuse_unbundled(const DueRecord& record) {
 void attribute_to_gateway(Outcome& outcome) {
   const std::string_view code = outcome.state;
   if (code.empty() || std::ranges::any_of(bundle_codes(), [&](const Code& own) { return code == own.code; })) return;
-  if (is_route_hold(outcome) && outcome.detail.find(':') != std::string::npos) return;
+  if (names_gateway_target(outcome) && outcome.detail.find(':') != std::string::npos) return;
   if (outcome.detail.starts_with("at the gateway")) {  // it only names the target
     outcome.detail = fmt::format("{}: {}", outcome.detail, code_text(outcome.state));
   } else {

@@ -12,6 +12,7 @@
 #include "appliance/gateway/nats_request_server.h"
 #include "appliance/gateway/relay_window.h"
 #include "appliance/gateway/target_gate.h"
+#include "appliance/gateway/target_memory.h"
 #include "forwarder/partly_delivered.h"
 #include "forwarder/route_hold.h"
 #include "spool/base/error_code.h"
@@ -452,6 +453,7 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralSubjects_HoldsOnlyTheirLanes) {
     targets[1]->script([refusal](const Delivery&) { return refusal; });
     const auto outcomes = relay->deliver(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
     EXPECT_EQ(outcomes.at(1).kind, OutcomeKind::retry);
+    EXPECT_TRUE(names_gateway_target(outcomes.at(1)));
     EXPECT_TRUE(is_route_hold(outcomes.at(2)) && is_route_hold(outcomes.at(3))) << words_of(outcomes);
     EXPECT_EQ(outcomes.at(3).detail,
               refusal.detail.empty() ? "at the gateway's target rest" : "at the gateway's target rest: HTTP 503");
@@ -604,6 +606,65 @@ TEST_F(Hub, WhileOneTargetHangs_FurtherBundlesOfThatDeviceAreAnswered) {
   EXPECT_EQ(photo.wait_for(0s), std::future_status::timeout);
 }
 
+TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateConfirmationCounts) {
+  start(split_routes());
+  std::promise<void> released;
+  targets[1]->script([gate = released.get_future().share()](const Delivery&) {
+    gate.wait_for(60s);
+    return std::nullopt;
+  });
+  const auto mixed = bundle(a, a.records({"t.x", "t.alarm"}));
+  const std::vector<Outcome> outcomes = relay->deliver(mixed);
+  ASSERT_EQ(words_of(outcomes), "hold_lane:no_answer delivered");
+  EXPECT_EQ(outcomes.at(0).detail, "at the gateway's target rest");
+  EXPECT_STREQ(relay->status()[1].holds.at(0).code, "no_answer");
+
+  for (int round = 0; round < 10; ++round) {
+    std::vector<DueRecord> records = a.records({"t.x"});
+    records[0].priority = kNormalPriority;
+    records[0].envelope.payload.resize(900'000);
+    EXPECT_TRUE(is_route_hold(relay->deliver(bundle(a, records)).at(0)));
+  }
+  EXPECT_LE(relay->status()[1].queued, 6u);
+
+  released.set_value();
+  ASSERT_TRUE(relay->drain(20s));
+  const std::size_t stored = targets[1]->order().size();
+  targets[1]->hang();
+  EXPECT_TRUE(is_accepted(relay->deliver(mixed, std::vector<std::size_t>{0}).at(0)));
+  EXPECT_EQ(targets[1]->order().size(), stored);
+  EXPECT_TRUE(relay->status()[1].holds.empty());
+}
+
+TEST(GatewayTargetMemory, TargetThatRespondsLate_IsSlowInsteadOfUnresponsive_UntilATimeout) {
+  for (const bool is_joined : {false, true}) {
+    TargetMemory memory("api");
+    Nanoseconds now = 1h;
+    const auto is_unresponsive_after = [&](Nanoseconds wait) {
+      is_joined ? memory.note_large_request(1000, now) : memory.note_request(now);
+      return memory.is_unresponsive(is_joined, now += wait);
+    };
+    const auto respond = [&] {
+      memory.note_latency(is_joined, now);
+      memory.note_response(false, now);
+      memory.note_large_response(false, now);
+    };
+    EXPECT_FALSE(is_unresponsive_after(7s));
+    respond();
+    EXPECT_TRUE(is_unresponsive_after(20s));
+    respond();
+    for (int round = 0; round < 200; ++round) {
+      ASSERT_FALSE(is_unresponsive_after(30s));
+      respond();
+    }
+    EXPECT_FALSE(is_unresponsive_after(60s));
+    memory.note_timeout();
+    EXPECT_TRUE(is_unresponsive_after(0s));
+    respond();
+    EXPECT_TRUE(is_unresponsive_after(20s)) << "the end of an outage is no late response";
+  }
+}
+
 TEST_F(Hub, UrgentRecord_PassesTheWaitingRecordsOfItsDevice) {
   start(target_table("one", "window = 4"));
   std::promise<void> entered, released;
@@ -680,7 +741,7 @@ TEST_F(Hub, SilentTarget_IsNotAwaitedForARecordThatAnotherHas_AndItsLateResponse
                                         std::make_shared<TargetMemory>("slow")};
   const std::vector<std::size_t> places{0};
   auto shared = std::make_unique<SharedRecords>(opened, places, memories);
-  ASSERT_TRUE(shared->await(0, 0) && shared->await(0, 1));
+  ASSERT_TRUE(shared->await(0, 0, false) && shared->await(0, 1, false));
   std::vector<std::string> answers;
   const auto done = [&](const std::vector<Outcome>& outcomes) { answers.push_back(words_of(outcomes)); };
   RelayJob job({harmless_duplicate()}, {2}, done, std::move(shared));
@@ -692,7 +753,7 @@ TEST_F(Hub, SilentTarget_IsNotAwaitedForARecordThatAnotherHas_AndItsLateResponse
   job.report(0, accepted(), 1);
   EXPECT_EQ(answers, std::vector<std::string>{"retry:no_answer"});
   SharedRecords again(opened, places, memories);
-  EXPECT_FALSE(again.await(0, 0) || again.await(0, 1));
+  EXPECT_FALSE(again.await(0, 0, false) || again.await(0, 1, false));
 }
 
 TEST_F(Hub, RecordFromParts_HasTimeForItsSize_BeforeItsTargetCountsAsSilent) {
@@ -701,7 +762,7 @@ TEST_F(Hub, RecordFromParts_HasTimeForItsSize_BeforeItsTargetCountsAsSilent) {
   const auto slow = std::make_shared<TargetMemory>("slow");
   const std::vector<std::size_t> places{0};
   SharedRecords shared(photo, places, {std::make_shared<TargetMemory>("quick"), slow});
-  ASSERT_TRUE(shared.await(0, 0) && shared.await(0, 1));
+  ASSERT_TRUE(shared.await(0, 0, false) && shared.await(0, 1, false));
   shared.note(0, 0, accepted());
   slow->note_large_request(100 * TargetMemory::kSlowestRate, 1h);
   EXPECT_FALSE(slow->is_silent(2h));

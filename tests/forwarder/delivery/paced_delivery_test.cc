@@ -493,27 +493,59 @@ TEST_F(PacedDelivery, SpentBudget_StillRetriesAHeldUrgentSubject_AndReadsLittleO
   EXPECT_EQ(hub.arrived.size(), last);
 }
 
-class OneTargetBehindAGateway : public PacedDelivery, public testing::WithParamInterface<const char*> {};
+class BehindAGateway : public PacedDelivery {
+ protected:
+  // For ten minutes, each photo follows one record of each subject whose target fails.
+  void expect_photos_to_pass(int failing_subjects, std::size_t failing_bytes) {
+    add_uplink("satellite", "wwan0", 10'000'000);
+    start();
+    for (int round = 0; round < 20; ++round) {
+      for (int topic = 0; topic < failing_subjects; ++topic) {
+        subject = fmt::format("down.{}", topic);
+        put(1, kNormalPriority, failing_bytes);
+      }
+      run_for(5s);
+      subject = "photo";
+      const std::uint64_t photo = put(1, kNormalPriority, 40'000);
+      run_for(25s);
+      ASSERT_LT(delay_of(photo), 25s) << round;
+    }
+  }
+};
+
+class OneTargetBehindAGateway : public BehindAGateway, public testing::WithParamInterface<const char*> {};
 INSTANTIATE_TEST_SUITE_P(Failures, OneTargetBehindAGateway,
                          testing::Values("unreachable", "credentials_refused", "rejected_unproven"));
 
 TEST_P(OneTargetBehindAGateway, Budget_ItsFailureDelaysNoPhotoForAnother) {
   hub.refusal = hold_lane(GetParam());
   if (!is_outage(GetParam())) make_route_hold(hub.refusal, "api");
-  add_uplink("satellite", "wwan0", 10'000'000);
+  expect_photos_to_pass(6, 400);
+  EXPECT_LT(hub.refused, 6 * 13) << "in ten minutes, a backoff that doubles from 1 s allows about a dozen tests";
+}
+
+TEST_F(BehindAGateway, Budget_TwoTargetsThatAskForRetries_DelayNoPhotoForAThird) {
+  hub.refusal = retry("server_error");
+  name_gateway_target(hub.refusal, "api");
+  add_uplink("satellite", "wwan0", 10'000'000).budget.value().gather = 0s;
   start();
   for (int round = 0; round < 20; ++round) {
-    for (int topic = 0; topic < 6; ++topic) {
-      subject = fmt::format("down.{}", topic);
+    for (int record = 0; record < 10; ++record) {
+      subject = fmt::format("down.{}", record % 2);
       put(1);
     }
-    run_for(5s);
+    run_for(1s * (round % 4));
     subject = "photo";
     const std::uint64_t photo = put(1, kNormalPriority, 40'000);
-    run_for(25s);
-    ASSERT_LT(delay_of(photo), 25s) << round;
+    run_for(30s);
+    EXPECT_LT(delay_of(photo), 1s) << round;
   }
-  EXPECT_LT(hub.refused, 6 * 13) << "in ten minutes, a backoff that doubles from 1 s allows about a dozen tests";
+}
+
+TEST_F(BehindAGateway, Budget_SilentTargetOfPhotos_DelaysNoPhotoForAnother) {
+  hub.refusal = retry("no_answer");
+  make_route_hold(hub.refusal, "api");
+  expect_photos_to_pass(1, 40'000);
 }
 
 TEST_F(PacedDelivery, MeteredFailures_BackOffToAnHour_UntilTheLinkReturns) {
