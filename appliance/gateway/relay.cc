@@ -19,7 +19,7 @@ constexpr Nanoseconds kRetiredEndWait = std::chrono::seconds(2);  // after its i
 // One target's records of a bundle.
 struct TargetItems {
   std::vector<RelayWork::Item> urgent, ordinary;
-  std::vector<RelayWork::Item> unsent;  // they would take memory that the other targets' records need
+  std::vector<RelayWork::Item> unsent;  // already queued, or they would take memory that other targets' records need
 };
 
 SharedRecords::Targets memories_of(const std::vector<std::shared_ptr<RelayTarget>>& targets) {
@@ -161,12 +161,14 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     }
     for (const std::size_t target : route->targets) {
       const bool is_required = targets[target]->is_required();
+      const bool is_unfinished = is_required && shared && shared->is_unfinished(index, target);
       if (is_required && shared && !shared->await(index, target, targets[target]->serves_some_routes())) continue;
       if (is_required) ++reports[index];
       TargetItems& own = items[target];
       const bool may_give_way = shared && (required > 1 || targets[target]->holds_its_routes(bundle->is_joined));
       const bool gives_way = is_required && may_give_way && targets[target]->is_clogged();
-      auto& list = is_required && is_urgent(record) ? own.urgent : gives_way ? own.unsent : own.ordinary;
+      const bool urgent = is_required && is_urgent(record);
+      auto& list = is_unfinished || (gives_way && !urgent) ? own.unsent : urgent ? own.urgent : own.ordinary;
       list.push_back({places[index], index});
     }
   }

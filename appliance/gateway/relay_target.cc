@@ -245,12 +245,13 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
     --queued_;
     if (bundle.is_joined) --queued_joined_;
     if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable") {
-      const Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+      Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+      if (now == Nanoseconds::max()) now = Progress::now();  // between calls, as at a stop
       memory_->note_latency(bundle.is_joined, now);
       memory_->note_response(queued_ > queued_joined_, now);
       if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
     } else {
-      memory_->note_timeout();
+      if (!outcome.retry_after) memory_->note_timeout();  // otherwise a paused lane repeats an earlier one
       if (bundle.is_joined && queued_joined_ == 0 && !memory_->is_overdue(Progress::now()))
         memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
     }

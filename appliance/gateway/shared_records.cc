@@ -23,6 +23,11 @@ const ShortDigest& SharedRecords::digest_of(std::size_t index) {
   return digest ? *digest : digest.emplace(identity_of(*bundle_, bundle_->content.records[places_[index]]));
 }
 
+bool SharedRecords::is_unfinished(std::size_t index, std::size_t target) {
+  const TargetMemory& memory = *targets_[target];
+  return memory.has_unfinished() && memory.is_unfinished(digest_of(index));
+}
+
 bool SharedRecords::await(std::size_t index, std::size_t target, bool serves_some_routes) {
   serves_some_routes_[target] = serves_some_routes;
   const TargetMemory& memory = *targets_[target];
@@ -33,8 +38,10 @@ bool SharedRecords::await(std::size_t index, std::size_t target, bool serves_som
 
 void SharedRecords::note(std::size_t index, std::size_t target, const Outcome& outcome) {
   states_of(index)[target] = is_accepted(outcome) ? State::accepted : State::failed;
+  if (!is_concluded_) return;
   // The device was told to retry, and its next attempt need not wait for this target again.
-  if (is_concluded_ && is_accepted(outcome)) targets_[target]->remember(digest_of(index));
+  if (is_accepted(outcome)) targets_[target]->remember(digest_of(index));
+  targets_[target]->set_unfinished(digest_of(index), false);
 }
 
 bool SharedRecords::awaits_only_silent(Nanoseconds now) const {
@@ -58,14 +65,16 @@ void SharedRecords::conclude(std::vector<Outcome>& outcomes) {
 
 void SharedRecords::conclude(std::size_t index, Outcome& outcome) {
   const std::span<const State> states = states_of(index);
-  if (const auto awaited = std::ranges::find(states, State::awaited); awaited != states.end()) {
-    if (*outcome.state == '\0') outcome = retry("no_answer");
-    if (outcome.kind == OutcomeKind::retry && std::ranges::none_of(states, has_record))
+  if (const auto awaited = std::ranges::find(states, State::awaited);
+      awaited != states.end() && *outcome.state == '\0') {
+    outcome = retry("no_answer");
+    if (std::ranges::none_of(states, has_record))
       make_route_hold(outcome, targets_[static_cast<std::size_t>(awaited - states.begin())]->name());
   }
   std::string lacking;
   for (std::size_t target = 0; target < states.size(); ++target) {
     TargetMemory& memory = *targets_[target];
+    if (states[target] == State::awaited) memory.set_unfinished(digest_of(index), true);
     if (is_accepted(outcome)) {
       if (states[target] == State::remembered) memory.forget(digest_of(index));
     } else if (has_record(states[target])) {

@@ -22,6 +22,8 @@ class SharedRecords {
   // `places` are those of the job's records in the bundle.
   SharedRecords(std::shared_ptr<const AuthenticBundle> bundle, std::span<const std::size_t> places, Targets targets);
 
+  // Whether the target is still working on an earlier copy. Ask before await(), or a copy may end between the two.
+  bool is_unfinished(std::size_t index, std::size_t target);
   // Returns false if the target has the record from an earlier bundle. Otherwise note() must follow.
   bool await(std::size_t index, std::size_t target, bool serves_some_routes);
   void note(std::size_t index, std::size_t target, const Outcome& outcome);

@@ -26,6 +26,25 @@ void TargetMemory::forget(const ShortDigest& record) {
   older_.erase(record);
 }
 
+void TargetMemory::set_unfinished(const ShortDigest& record, bool is_unfinished) {
+  const std::lock_guard lock(mutex_);
+  if (is_unfinished) {
+    unfinished_.insert(record);
+  } else {
+    unfinished_.erase(record);
+  }
+}
+
+bool TargetMemory::has_unfinished() const {
+  const std::lock_guard lock(mutex_);
+  return !unfinished_.empty();
+}
+
+bool TargetMemory::is_unfinished(const ShortDigest& record) const {
+  const std::lock_guard lock(mutex_);
+  return unfinished_.contains(record);
+}
+
 void TargetMemory::note_request(Nanoseconds now) {
   Nanoseconds expected = kNotSilent;
   silent_since_.compare_exchange_strong(expected, now);

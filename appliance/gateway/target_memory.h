@@ -34,6 +34,11 @@ class TargetMemory {
   void remember(const ShortDigest& record);
   void forget(const ShortDigest& record);
 
+  // Records that it is still working on, although their device was told to retry. A repeat is not queued behind them.
+  void set_unfinished(const ShortDigest& record, bool is_unfinished);
+  bool has_unfinished() const;
+  bool is_unfinished(const ShortDigest& record) const;
+
   void note_request(Nanoseconds now);
   // A timeout is no response.
   void note_response(bool more_are_open, Nanoseconds now) { silent_since_ = more_are_open ? now : kNotSilent; }
@@ -60,6 +65,7 @@ class TargetMemory {
   std::atomic<bool> has_timed_out_{false};  // since the last response
   mutable std::mutex mutex_;
   std::set<ShortDigest> recent_, older_;
+  std::set<ShortDigest> unfinished_;  // no more than the records that are queued for the target
   Nanoseconds overdue_at_ = kNotSilent;
 };
 

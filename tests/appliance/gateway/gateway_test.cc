@@ -618,6 +618,9 @@ TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateC
   ASSERT_EQ(words_of(outcomes), "hold_lane:no_answer delivered");
   EXPECT_EQ(outcomes.at(0).detail, "at the gateway's target rest");
   EXPECT_STREQ(relay->status()[1].holds.at(0).code, "no_answer");
+  const std::vector<std::size_t> first{0};
+  for (int repeat = 0; repeat < 3; ++repeat) EXPECT_TRUE(is_route_hold(relay->deliver(mixed, first).at(0)));
+  EXPECT_EQ(relay->status()[1].queued, 1u) << "a repeat is not queued behind its original";
 
   for (int round = 0; round < 10; ++round) {
     std::vector<DueRecord> records = a.records({"t.x"});
@@ -631,9 +634,23 @@ TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateC
   ASSERT_TRUE(relay->drain(20s));
   const std::size_t stored = targets[1]->order().size();
   targets[1]->hang();
-  EXPECT_TRUE(is_accepted(relay->deliver(mixed, std::vector<std::size_t>{0}).at(0)));
+  EXPECT_TRUE(is_accepted(relay->deliver(mixed, first).at(0)));
   EXPECT_EQ(targets[1]->order().size(), stored);
   EXPECT_TRUE(relay->status()[1].holds.empty());
+}
+
+TEST_F(Hub, EarlyReceipt_DoesNotBlameTheSilentTargetForTheErrorOfAnother) {
+  const SharedRecords::Targets memories{std::make_shared<TargetMemory>("all"), std::make_shared<TargetMemory>("some")};
+  const std::vector<std::size_t> places{0};
+  SharedRecords shared(bundle(a, a.records({"t.x"})), places, memories);
+  ASSERT_TRUE(shared.await(0, 0, false) && shared.await(0, 1, true));
+  std::vector<Outcome> outcomes{with_detail(retry("server_error"), "HTTP 503")};
+  shared.note(0, 0, outcomes[0]);
+  shared.conclude(outcomes);
+  EXPECT_EQ(words_of(outcomes) + ' ' + outcomes[0].detail, "retry:server_error HTTP 503");
+  EXPECT_TRUE(shared.is_unfinished(0, 1));
+  shared.note(0, 1, retry("no_answer"));
+  EXPECT_FALSE(shared.is_unfinished(0, 1)) << "the next repeat is a new attempt";
 }
 
 TEST(GatewayTargetMemory, TargetThatRespondsLate_IsSlowInsteadOfUnresponsive_UntilATimeout) {
