@@ -1,9 +1,10 @@
-// The rows of docs/targets/, so that a row that says something else than the code fails a test.
+// The rows of docs/responses.md, so that a row that says something else than the code fails a test.
 #pragma once
 
 #include <gtest/gtest.h>
 
 #include <fstream>
+#include <map>
 #include <regex>
 #include <string>
 #include <vector>
@@ -18,18 +19,47 @@ struct DocumentedAnswer {
   std::string outcome;  // the second, like "hold the lane `no_stream`"
 };
 
-// Of the tables of one target's section.
-inline std::vector<DocumentedAnswer> documented_answers(const std::string& section) {
-  std::ifstream file(source_dir() + "/docs/targets/" + section + ".md");
-  const std::regex row(R"(\| (.+?) \| (.+?) \|.*)");
-  std::vector<DocumentedAnswer> answers;
+inline constexpr const char* kSharedHttpStatuses = "HTTP statuses";
+
+// The lines under one second-level heading.
+inline std::vector<std::string> documented_lines(const std::string& section) {
+  std::ifstream file(source_dir() + "/docs/responses.md");
+  std::vector<std::string> lines;
   bool inside = false;
   for (std::string line; std::getline(file, line);) {
-    if (line.starts_with("## ")) inside = line == "## Responses";
+    if (line.starts_with("## ")) inside = line == "## " + section;
+    if (inside) lines.push_back(line);
+  }
+  EXPECT_FALSE(lines.empty()) << "docs/responses.md has no section " << section;
+  return lines;
+}
+
+// Of the tables of one target's section.
+inline std::vector<DocumentedAnswer> documented_answers(const std::string& section) {
+  const std::regex row(R"(\| (.+?) \| (.+?) \|.*)");
+  std::vector<DocumentedAnswer> answers;
+  for (const std::string& line : documented_lines(section)) {
     std::smatch cells;
-    if (inside && std::regex_match(line, cells, row)) answers.push_back({cells[1], cells[2]});
+    if (std::regex_match(line, cells, row)) answers.push_back({cells[1], cells[2]});
   }
   return answers;
+}
+
+// A row of the SQL table, split before its last column.
+struct DocumentedSqlRow {
+  std::string outcome;
+  std::string native;  // the event, the outcome, and the errors of PostgreSQL and MySQL
+  std::string oracle;
+};
+
+inline std::vector<DocumentedSqlRow> documented_sql_rows() {
+  const std::regex row(R"((\| [^|]+ \| ([^|]+) \|[^|]*\|[^|]*)\|([^|]*)\|)");
+  std::vector<DocumentedSqlRow> rows;
+  for (const std::string& line : documented_lines("SQL")) {
+    std::smatch cells;
+    if (std::regex_match(line, cells, row)) rows.push_back({cells[2], cells[1], cells[3]});
+  }
+  return rows;
 }
 
 // An outcome as a row begins to say it.
@@ -63,6 +93,37 @@ std::size_t expect_as_documented(const std::string& section, const std::regex& n
     }
   }
   return found;
+}
+
+// The HTTP statuses that a section lists without a condition, with the outcome of the first row that has each.
+inline std::map<int, std::string> documented_statuses(const std::string& section) {
+  const std::regex list(R"((?:^|; )(?:the rest of )?(\d{3}(?:(?:,| to) \d{3})*)(?=;|$))");
+  const std::regex range(R"((\d{3})(?: to (\d{3}))?)");
+  std::map<int, std::string> outcomes;
+  for (const DocumentedAnswer& row : documented_answers(section)) {
+    for (std::sregex_iterator found(row.answer.begin(), row.answer.end(), list), end; found != end; ++found) {
+      const std::string statuses = found->str(1);
+      for (std::sregex_iterator one(statuses.begin(), statuses.end(), range); one != end; ++one) {
+        const int last = std::stoi(one->str((*one)[2].matched ? 2 : 1));
+        for (int status = std::stoi(one->str(1)); status <= last; ++status) outcomes.emplace(status, row.outcome);
+      }
+    }
+  }
+  return outcomes;
+}
+
+// Each status from 300 to 599 has the outcome in the type's table, else in the shared one, else in the type's last row.
+template <typename OutcomeOf>
+void expect_statuses_as_documented(const std::string& section, OutcomeOf outcome_of) {
+  const std::vector<DocumentedAnswer> own = documented_answers(section);
+  ASSERT_TRUE(!own.empty() && own.back().answer.starts_with("any other")) << section;
+  std::map<int, std::string> outcomes = documented_statuses(section);
+  outcomes.merge(documented_statuses(kSharedHttpStatuses));
+  for (int status = 300; status < 600; ++status) {
+    const std::string& documented = outcomes.emplace(status, own.back().outcome).first->second;
+    const std::string actual = outcome_words(outcome_of(status));
+    EXPECT_TRUE(documented.starts_with(actual)) << status << " is " << actual << ", and not " << documented;
+  }
 }
 
 }  // namespace holdfast

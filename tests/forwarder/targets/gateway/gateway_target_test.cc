@@ -15,6 +15,7 @@
 #include "forwarder/targets/gateway/gateway_factory.h"
 #include "forwarder/uplink/target_link.h"
 #include "tests/forwarder/delivered.h"
+#include "tests/forwarder/targets/documented_answers.h"
 #include "tests/forwarder/targets/gateway/gateway_world.h"
 #include "tests/forwarder/targets/growing_call.h"
 #include "tests/support/net/tcp_relay.h"
@@ -197,7 +198,8 @@ TEST(GatewayTarget, DeniedPublishOrSubscription_IsNamed) {
 }
 
 TEST(GatewayTarget, EveryCode_IsRegisteredAndDocumented) {
-  const std::string page = file_text(source_dir() + "/docs/targets/gateway.md");
+  std::string page;
+  for (const std::string& line : documented_lines("gateway")) page += line;
   std::vector<std::string> codes{kNoGateway, kGatewayNotPermitted, kGatewayNoAnswer, "stick_only"};
   codes.insert(codes.end(), {kNotAGateway, kGatewayForbidden, kGatewayUnavailable, kRequestTooLarge});
   for (const Code& code : bundle_codes()) codes.emplace_back(code.code);

@@ -26,7 +26,7 @@ struct Row {
   const char* code;  // of a rejection: the reason
 };
 
-// docs/targets/http.md; a status that is not in it is a hold.
+// docs/responses.md; a status that is not in it is a hold.
 const std::vector<Row> kTable = {
     {200, OutcomeKind::delivered, ""},
     {201, OutcomeKind::delivered, ""},
@@ -93,6 +93,7 @@ TEST(HttpVerdict, EachStatusThatIsDocumented_MeansWhatItsRowSays) {
     return outcome_of_response(answer(number), {});
   };
   EXPECT_GT(expect_as_documented("http", status, outcome), 12u);
+  expect_statuses_as_documented("http", [](int number) { return outcome_of_response(answer(number), {}); });
 }
 
 TEST(HttpVerdict, RetryAfter_CountsForWhatIsNotKnown_Too) {

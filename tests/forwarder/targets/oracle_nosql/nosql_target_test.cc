@@ -7,6 +7,7 @@
 
 #include "forwarder/code.h"
 #include "forwarder/net/connect_hook.h"
+#include "forwarder/targets/oracle_nosql/nosql_outcome.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/documented_answers.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
@@ -147,7 +148,10 @@ TEST_F(OracleNosql, EveryErrorCodeAndStatus_HasItsDocumentedOutcome) {
   };
   std::map<int, std::string> errors;
   std::size_t statuses = 0;
-  for (const DocumentedAnswer& row : documented_answers("oracle_nosql")) {
+  std::vector<DocumentedAnswer> rows = documented_answers("oracle_nosql");
+  for (const DocumentedAnswer& row : documented_answers(kSharedHttpStatuses))
+    rows.push_back({"HTTP " + row.answer, row.outcome});
+  for (const DocumentedAnswer& row : rows) {
     const std::regex numbers(R"((\d+)(?: to (\d+))?)");
     for (std::sregex_iterator match(row.answer.begin(), row.answer.end(), numbers), end; match != end; ++match) {
       const int first = std::stoi((*match)[1]), last = (*match)[2].matched ? std::stoi((*match)[2]) : first;
@@ -171,6 +175,14 @@ TEST_F(OracleNosql, EveryErrorCodeAndStatus_HasItsDocumentedOutcome) {
       EXPECT_TRUE(outcome.detail.starts_with(fmt::format("NoSQL error {}, ", code))) << outcome.detail;
     }
   }
+}
+
+TEST(NosqlStatus, EveryFailure_HasItsDocumentedOutcome) {
+  expect_statuses_as_documented("oracle_nosql", [](int status) {
+    HttpResponse response;
+    response.status = status;
+    return outcome_of_nosql_status(response);
+  });
 }
 
 TEST_F(OracleNosql, ResponseWithoutAConfirmation_SettlesNothing) {

@@ -12,6 +12,7 @@
 #include "forwarder/targets/s3/s3_object.h"
 #include "forwarder/targets/s3/sigv4.h"
 #include "tests/forwarder/delivered.h"
+#include "tests/forwarder/targets/documented_answers.h"
 #include "tests/support/paths.h"
 #include "tests/support/sim/simulated_clock.h"
 #include "tests/support/sim/simulated_loss.h"
@@ -421,16 +422,13 @@ TEST(S3Error, EveryRowOfTheTable) {
   EXPECT_EQ(refusal(400, "MetadataTooLarge").reason, Reason::unencodable);
 }
 
-// docs/targets/s3.md: every code that a row names, with the outcome of that row.
+// docs/responses.md: every code that a row names, with the outcome of that row.
 TEST(S3Error, EveryCodeThatIsDocumented_MeansWhatItsRowSays) {
-  std::ifstream file(source_dir() + "/docs/targets/s3.md");
   const std::regex row(R"(\| (.+) \| .*`(\w+)`.*)"), code(R"(\b[A-Z][a-z]+[A-Z]\w+|\bX(Amz|Minio)\w+)");
   std::size_t codes = 0;
-  bool ours = false;
-  for (std::string line; std::getline(file, line);) {
-    if (line.starts_with("## ")) ours = line == "## Responses";
+  for (const std::string& line : documented_lines("s3")) {
     std::smatch cells;
-    if (!ours || !std::regex_match(line, cells, row)) continue;
+    if (!std::regex_match(line, cells, row)) continue;
     const std::string named = cells[1], state = cells[2];
     for (auto one = std::sregex_iterator(named.begin(), named.end(), code); one != std::sregex_iterator(); ++one) {
       const Outcome outcome = refusal(400, one->str());
@@ -440,6 +438,11 @@ TEST(S3Error, EveryCodeThatIsDocumented_MeansWhatItsRowSays) {
     }
   }
   EXPECT_GT(codes, 30u);
+}
+
+TEST(S3Error, StatusWithoutAListedCode_HasItsDocumentedOutcome) {
+  for (const char* code : {"", "Whatever"})
+    expect_statuses_as_documented("s3", [&](int status) { return refusal(status, code); });
 }
 
 TEST(S3Error, NoCodeThatIsNotKnown_IsAVerdictOnTheRecord) {

@@ -419,8 +419,8 @@ std::string words_of(const SqlMeaning& meaning) {
 TEST(OracleErrors, MatchTheDocumentedTable) {
   const std::regex code("ORA-([0-9]{5})");
   std::set<int> documented;
-  for (const DocumentedAnswer& row : documented_answers("odbc")) {
-    for (std::sregex_iterator one(row.answer.begin(), row.answer.end(), code), end; one != end; ++one) {
+  for (const DocumentedSqlRow& row : documented_sql_rows()) {
+    for (std::sregex_iterator one(row.oracle.begin(), row.oracle.end(), code), end; one != end; ++one) {
       const int number = std::stoi((*one)[1]);
       EXPECT_TRUE(documented.insert(number).second) << number;
       EXPECT_EQ(words_of(meaning_of_ora(number)), row.outcome) << number;

@@ -2,7 +2,6 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
-#include <fstream>
 
 #include "forwarder/code.h"
 #include "forwarder/targets/sql/sql_dialect.h"
@@ -11,7 +10,7 @@
 #include "forwarder/targets/sql/sql_row.h"
 #include "forwarder/targets/sql/sql_schema.h"
 #include "forwarder/targets/sql/sql_statement.h"
-#include "tests/support/paths.h"
+#include "tests/forwarder/targets/documented_answers.h"
 
 namespace holdfast {
 namespace {
@@ -267,11 +266,11 @@ TEST(SqlRefusal, Mysql_ByItsNumbers) {
   }
 }
 
-// The row of docs/targets/sql.md that names all of these words.
+// The row of docs/responses.md that names all of these words.
 bool documented(const std::vector<std::string>& words) {
-  std::ifstream file(source_dir() + "/docs/targets/sql.md");
-  for (std::string line; std::getline(file, line);) {
-    const auto has = [&](const std::string& word) { return line.find(word) != std::string::npos; };
+  static const std::vector<DocumentedSqlRow> kRows = documented_sql_rows();
+  for (const DocumentedSqlRow& row : kRows) {
+    const auto has = [&](const std::string& word) { return row.native.find(word) != std::string::npos; };
     if (std::ranges::all_of(words, has)) return true;
   }
   return false;
