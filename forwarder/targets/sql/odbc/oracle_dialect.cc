@@ -19,7 +19,7 @@
 namespace holdfast {
 namespace {
 
-// docs/targets/odbc.md says what the numbers mean.
+// docs/responses.md says what the numbers mean.
 std::vector<SqlRule> make_oracle_rules() {
   using enum SqlBlame;
   using enum OutcomeKind;
