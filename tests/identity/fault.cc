@@ -45,13 +45,14 @@ Aftermath kill_before_commit(Stage& stage) {
 
 // Killed when it has committed everything and none of its acknowledgements has reached the server.
 Aftermath kill_after_commit(Stage& stage) {
-  stage.relay.hold_at_ack();
+  stage.relay.drop_acks(true);
   stage.tell_new_events(kMany);
   stage.box.start();
   stage.soon("everything committed, and an acknowledgement on its way",
-             [&] { return stage.relay.holding() && stage.taken() == kMany; });
+             [&] { return stage.relay.counts().acks_dropped > 0 && stage.taken() == kMany; });
   stage.kill9();
   stage.relay.cut();
+  stage.relay.drop_acks(false);
   stage.box.start();
   return {.repeats = kMany, .may_send_again = true};
 }

@@ -101,19 +101,5 @@ TEST(NatsRelay, LosesAcknowledgementsAndNothingElse) {
   EXPECT_EQ(stage.floor(), 0u);
 }
 
-TEST(NatsRelay, HoldsTheFirstAcknowledgementUntilItIsCut) {
-  Stage stage;
-  stage.relay.hold_at_ack();
-  {
-    Reader reader(stage.relay);
-    EXPECT_TRUE(eventually([&] { return stage.relay.holding(); }));
-    EXPECT_EQ(stage.relay.counts().acks_passed, 0u);
-    stage.relay.cut();
-  }
-  EXPECT_FALSE(stage.relay.holding());
-  EXPECT_EQ(stage.floor(), 0u);
-  EXPECT_TRUE(JetStreamClient(stage.relay.url()).consumer("S", "c").has_value());
-}
-
 }  // namespace
 }  // namespace holdfast

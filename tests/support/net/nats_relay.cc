@@ -67,16 +67,6 @@ void NatsRelay::drop_acks(bool drop) {
   dropping_ = drop;
 }
 
-void NatsRelay::hold_at_ack() {
-  const std::lock_guard lock(mutex_);
-  hold_next_ack_ = true;
-}
-
-bool NatsRelay::holding() const {
-  const std::lock_guard lock(mutex_);
-  return holding_;
-}
-
 RelayCounts NatsRelay::counts() const {
   const std::lock_guard lock(mutex_);
   return counts_;
@@ -90,7 +80,6 @@ void NatsRelay::cut() {
     ::shutdown(link.client, SHUT_RDWR);
     ::shutdown(link.server, SHUT_RDWR);
   }
-  hold_next_ack_ = holding_ = false;
 }
 
 void NatsRelay::run(const std::stop_token& stop) {
@@ -100,7 +89,7 @@ void NatsRelay::run(const std::stop_token& stop) {
       const std::lock_guard lock(mutex_);
       for (const Link& link : links_) {
         for (const auto& [way, other] : {std::pair(&link.up, &link.down), std::pair(&link.down, &link.up)}) {
-          short events = !holding_ && way->out.size() < kMostOut ? POLLIN : 0;
+          short events = way->out.size() < kMostOut ? POLLIN : 0;
           if (!other->out.empty()) events |= POLLOUT;
           // One that is held is not even listened to: its end would wake us again and again.
           watched.push_back({events == 0 ? -1 : way->from, events, 0});
@@ -132,7 +121,7 @@ void NatsRelay::accept_one() {
 // What is there, as far as it may pass. False: one of the two has hung up.
 bool NatsRelay::carry(Way& way) {
   char bytes[1u << 16];
-  while (!holding_ && way.out.size() < kMostOut) {
+  while (way.out.size() < kMostOut) {
     const ssize_t got = ::recv(way.from, bytes, sizeof bytes, MSG_DONTWAIT);
     if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) {
       (void)send(way);  // the last words
@@ -146,16 +135,10 @@ bool NatsRelay::carry(Way& way) {
 }
 
 void NatsRelay::sort(Way& way) {
-  while (!holding_) {
+  for (;;) {
     const auto frame = way.frames.first();
     if (!frame) return;
-    if (frame->is_ack()) {
-      if (std::exchange(hold_next_ack_, false)) {
-        holding_ = true;
-        return;
-      }
-      ++(dropping_ ? counts_.acks_dropped : counts_.acks_passed);
-    }
+    if (frame->is_ack()) ++(dropping_ ? counts_.acks_dropped : counts_.acks_passed);
     if (frame->is_delivery()) ++way.deliveries;
     if (!frame->is_ack() || !dropping_) way.out.append(frame->bytes);
     way.frames.drop_first();

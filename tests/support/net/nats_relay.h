@@ -1,5 +1,5 @@
 // Stands between NATS clients and a nats-server on the loopback and does to acknowledgements what a bad moment does:
-// loses them, or keeps the first of them from arriving until somebody has pulled the plug. Everything else passes.
+// loses them. Everything else passes.
 //
 // Threads: one of its own carries; any may call.
 #pragma once
@@ -30,10 +30,7 @@ class NatsRelay {
   std::string url() const;
   // Until told otherwise no +ACK reaches the server.
   void drop_acks(bool drop);
-  // The next +ACK does not pass, nor does anything after it, either way, until cut().
-  void hold_at_ack();
-  bool holding() const;
-  // Ends all connections; what they held is lost. New ones pass everything.
+  // Ends all connections; what they held is lost. New ones are accepted.
   void cut();
   RelayCounts counts() const;
 
@@ -68,8 +65,6 @@ class NatsRelay {
   std::vector<Link> links_;
   RelayCounts counts_;
   bool dropping_ = false;
-  bool hold_next_ack_ = false;
-  bool holding_ = false;
 
   std::jthread thread_;  // last: stops first
 };
