@@ -2,61 +2,22 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include <ctime>
 #include <filesystem>
 #include <fstream>
-#include <map>
-#include <mutex>
 
-#include "tests/integration/scene.h"
+#include "tests/integration/released_fixture.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/http_connection.h"
-#include "tests/support/servers/http_stub.h"
 
 namespace holdfast {
 namespace {
 
 namespace fs = std::filesystem;
-using PayloadsByKey = std::multimap<std::string, std::string>;
 
-// The keys as spool/IDENTITY.md specifies them.
-PayloadsByKey messages(const std::string& path, int first, int last) {
-  PayloadsByKey made;
-  for (int number = first; number <= last; ++number)
-    made.emplace(fmt::format("req:test:in::/{}:{}", path, number), std::to_string(number));
-  return made;
-}
-
-Json json_of(const ProgramAnswer& answer) {
-  EXPECT_EQ(answer.code, 0) << answer.out << answer.err;
-  return parse_json(answer.out).value_or(Json());
-}
-
-class Receiver {
- public:
-  std::string url() const { return endpoint_.url(); }
-  PayloadsByKey take() {
-    const std::lock_guard lock(mutex_);
-    return std::exchange(received_, {});
-  }
-
- private:
-  std::mutex mutex_;
-  PayloadsByKey received_;
-  HttpStub endpoint_{[this](const StubRequest& request) {
-    const std::lock_guard lock(mutex_);
-    std::string key = request.header("idempotency-key");
-    std::erase(key, '"');
-    if (!key.empty()) received_.emplace(key, request.body);
-    return StubAnswer();
-  }};
-};
-
-class ReleasedDevice : public testing::TestWithParam<std::string> {
+class ReleasedDevice : public ReleasedFixture {
  protected:
   void SetUp() override {
-    const std::string fixture = fmt::format("{}/tests/fixtures/device-{}.tar.xz", source_dir(), GetParam());
-    ASSERT_EQ(run_program({"tar", "--no-same-owner", "-xpJf", fixture, "-C", box.directory()}).code, 0);
+    ASSERT_NO_FATAL_FAILURE(unpack("device"));
     box.configure({fmt::format("[[source]]\nname = \"in\"\ntype = \"http\"\nlisten = \"127.0.0.1:{}\"\n"
                                "[[uplink]]\nname = \"satellite\"\nbudget = \"300MB/month\"\ngather = 0\n"
                                "trust_clock = true\n"
@@ -76,25 +37,7 @@ class ReleasedDevice : public testing::TestWithParam<std::string> {
         more, path("office.key"), path("devices"), hub.url());
   }
 
-  std::string path(const std::string& name) const { return box.directory() + '/' + name; }
-  Json load(const std::string& stick) const { return json_of(box.command({"carry", "load", path(stick), "--json"})); }
-  Json at_gateway(std::vector<std::string> words) const {
-    words.insert(words.begin(), holdfast_binary());
-    words.insert(words.end(), {"--json", "--config", path("gateway.toml")});
-    return json_of(run_program(words));
-  }
-  // Budgets renew and loads are repeated as time passes, so these commands run on the day of the fixture.
-  Json on_that_day(std::vector<std::string> words) const {
-    const std::time_t shift = std::stoll(file_text(path("written-at"))) + 60 - std::time(nullptr);
-    words.insert(words.begin(), {with_clock_binary(), std::to_string(shift), holdfast_binary()});
-    words.insert(words.end(), {"--json", "--config", box.config_file()});
-    return json_of(run_program(words));
-  }
-
-  Receiver api;
-  Receiver hub;
   const int port = free_port();
-  Appliance box{holdfast_binary(), {""}};
 };
 
 TEST_P(ReleasedDevice, Drains_ByLinkAndByStick_WithKeysAndCountsIntact) {
