@@ -144,6 +144,22 @@ TEST(LargeRecordsOnABudget, RecordLargerThanTheBudget_MovesInSeveralPeriods_AndL
   EXPECT_LT(scene.link.bytes(), photo.size() * 105 / 100);
 }
 
+TEST(LargeRecordsOnABudget, ReadingsForASlowTarget_LeaveTheOneConnectionToAPhotoInTurn) {
+  CameraScene scene({.transport = Transport::http, .device_keys = on_budget("100MB/day")});
+  scene.endpoint.delay = 4s;
+  scene.start();
+  const std::string photo = random_photo(3'000'000);
+  int readings = 0;
+  const auto photo_arrives_among_readings = [&] {
+    scene.camera.post(fmt::format("/reading/{}", ++readings), "21.5");
+    if (readings == 5) scene.camera.post(kPhoto, photo);
+    return scene.endpoint.has(kPhoto);
+  };
+  ASSERT_TRUE(eventually(photo_arrives_among_readings, 60s, 1s)) << scene.camera.state();
+  ASSERT_TRUE(scene.camera.drains()) << scene.camera.state();
+  expect_photo(scene, photo);
+}
+
 TEST(LargeRecordsRefused, ForbiddenSubjectAndFullCache_CostNoUpload_AndHoldNothingElse) {
   CameraScene scene({.gateway_keys = "parts_device_bytes = \"1MiB\"\n"});
   scene.start();

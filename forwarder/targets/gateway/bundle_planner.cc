@@ -66,17 +66,19 @@ BundlePlanner::Plan BundlePlanner::clear() {
   return removed;
 }
 
-bool BundlePlanner::should_wait(double queued, Load in_flight, Nanoseconds now) const {
+bool BundlePlanner::should_wait(double queued, Load in_flight, Nanoseconds now, bool keeps_gathering) const {
+  const bool is_small = queued < (1 - kShortfall) * kPreferredBytes;
+  if (keeps_gathering && is_small && urgent_.empty()) return true;
   if (in_flight.sealed == 0) return false;
   if (!urgent_.empty()) return in_flight.bundled + urgent_.front().bundled > kMostInFlight + kUrgentReserve;
   if (in_flight.bundled + std::max(others_.front().bundled, kMostBundled) > kMostInFlight) return true;
-  return queued < (1 - kShortfall) * kPreferredBytes && now - others_.front().added_at < kLongestGathering;
+  return is_small && now - others_.front().added_at < kLongestGathering;
 }
 
-BundlePlanner::Plan BundlePlanner::next(Load in_flight, std::size_t max_bytes, Nanoseconds now) {
+BundlePlanner::Plan BundlePlanner::next(Load in_flight, std::size_t max_bytes, Nanoseconds now, bool keeps_gathering) {
   double queued = 0;
   for (const SizeClass& size_class : classes_) queued += static_cast<double>(size_class.queued) * size_class.ratio();
-  if (empty() || should_wait(queued, in_flight, now)) return {};
+  if (empty() || should_wait(queued, in_flight, now, keeps_gathering)) return {};
   const double wanted =
       std::max<double>(kPreferredBytes, (queued + static_cast<double>(in_flight.sealed)) / kBundlesInFlight);
   // Equal parts, so that no small remainder is left.

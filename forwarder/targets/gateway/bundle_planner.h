@@ -52,7 +52,8 @@ class BundlePlanner {
 
   // Takes the records of the next bundle, in window order and within the format's limits. Empty if there are none, or
   // if they should wait for bundles in flight. The bundle is likely, but not certain, to be smaller than `max_bytes`.
-  Plan next(Load in_flight, std::size_t max_bytes, Nanoseconds now);
+  // With `keeps_gathering`, ordinary records wait until they fill a bundle of the preferred size.
+  Plan next(Load in_flight, std::size_t max_bytes, Nanoseconds now, bool keeps_gathering = false);
   // Returns true if it has seen a size class for the first time. The plan was then based on a guess.
   bool learn(const Plan& plan, std::size_t sealed_bytes);
   // The record was sent in parts, which took this share of their content's size.
@@ -71,7 +72,7 @@ class BundlePlanner {
 
   static std::size_t class_of(std::size_t content);
   double estimate(std::size_t content) const;
-  bool should_wait(double queued, Load in_flight, Nanoseconds now) const;
+  bool should_wait(double queued, Load in_flight, Nanoseconds now, bool keeps_gathering) const;
   void put_back(const Entry& entry);
 
   const bool compress_;

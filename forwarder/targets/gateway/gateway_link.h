@@ -65,6 +65,8 @@ class GatewayLink {
   virtual std::size_t max_payload() const = 0;
   // Whether the server announced max_payload(). If not, it is a guess, and no reason to reject a record.
   virtual bool max_payload_is_known() const { return true; }
+  // Whether an ordinary message would have to wait for a connection.
+  virtual bool is_busy() const { return false; }
   // Returns the request's number. An urgent message may overtake others.
   virtual Result<std::uint64_t> send(ByteView message, bool urgent) = 0;
   // Waits briefly, and returns the requests that have ended, each once. If it has to wait longer, it calls `meanwhile`

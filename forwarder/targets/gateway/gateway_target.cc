@@ -19,6 +19,8 @@
 namespace holdfast {
 namespace {
 
+constexpr auto kLongestTurnOfParts = std::chrono::seconds(15);  // bounds what it adds to a reading's delay
+
 // A gateway would refuse the whole bundle because of such a record.
 std::optional<Outcome> refuse_unbundled(const DueRecord& record) {
   if (bundled_size(record) > kMaxBundledRecordBytes && !SplitRecord::fits(record))
@@ -98,6 +100,7 @@ class GatewayTarget::Exchange {
     std::optional<Moment> health_at;
     std::size_t receipts_before = 0;  // for any bundle
     std::optional<DeviceHealth> health{};
+    Moment sent_at = std::chrono::steady_clock::now();
   };
   struct Conclusion {
     BundlePlanner::Plan records;
@@ -199,6 +202,21 @@ class GatewayTarget::Exchange {
     return sites_[plan.empty() ? 0 : plan.front().group];
   }
 
+  // A bundle occupies its connection until the gateway's targets have responded. If they are slow, a stream of small
+  // bundles would queue up and leave no time for parts.
+  bool keeps_gathering() const {
+    if (!in_flight_.empty() && link_.is_busy()) return true;
+    return !parts_.is_idle() && std::chrono::steady_clock::now() < parts_turn_ends_;
+  }
+
+  // Parts that have waited for a bundle's connection get it for as long.
+  void give_parts_a_turn(const SentBundle& bundle) {
+    if (parts_.is_idle() || !link_.is_busy()) return;
+    const Moment now = std::chrono::steady_clock::now();
+    const auto turn = std::min<Moment::duration>(now - bundle.sent_at, kLongestTurnOfParts);
+    parts_turn_ends_ = std::max(parts_turn_ends_, now + turn);
+  }
+
   // A send blocks while the link is full, so the window grows between bundles.
   Result<void> send_due(const Report& report, bool takes_responses = true) {
     for (;;) {
@@ -208,7 +226,7 @@ class GatewayTarget::Exchange {
         }
         grow(report);
       }
-      BundlePlanner::Plan plan = planner_.next(load_, max_bytes(), system_clock().monotonic());
+      BundlePlanner::Plan plan = planner_.next(load_, max_bytes(), system_clock().monotonic(), keeps_gathering());
       if (!plan.empty()) {
         HOLDFAST_TRY(send_plan(std::move(plan), report));
         continue;
@@ -324,6 +342,7 @@ class GatewayTarget::Exchange {
     if (node.empty()) return {};  // its publish failed
     SentBundle& bundle = node.mapped();
     load_ = {load_.sealed - bundle.load.sealed, load_.bundled - bundle.load.bundled};
+    give_parts_a_turn(bundle);
     // Others got their receipts, so the fault lies with this bundle or with one of several gateways.
     if (response.failure != nullptr && response.failure == std::string_view(kGatewayNoAnswer) && !response.unsent &&
         receipts_ > bundle.receipts_before) {
@@ -466,6 +485,7 @@ class GatewayTarget::Exchange {
   bool was_cut_ = false, delivered_in_parts_ = false, report_is_inexact_ = false;
   std::optional<Moment> first_sent_at_;  // of the bundles
   std::optional<Moment> report_transfer_at_;
+  Moment parts_turn_ends_{};
   Sequence newest_transfer_ = 0;
   std::span<const Delivery> window_;
   std::vector<std::string> sites_{target_.options_.site};  // by the planner's group

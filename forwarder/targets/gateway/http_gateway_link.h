@@ -27,6 +27,7 @@ class HttpGatewayLink final : public GatewayLink {
   bool alive() const override { return !failure_ && !aborted_ && !outdated_; }
   std::size_t max_payload() const override;
   bool max_payload_is_known() const override { return false; }
+  bool is_busy() const override { return !waiting_.empty() || !may_start(false); }
   Result<std::uint64_t> send(ByteView message, bool urgent) override;
   Result<std::vector<Response>> receive(const std::function<void()>& meanwhile) override;
   std::vector<Response> take_responses() override;
