@@ -264,8 +264,8 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   if (is_accepted(outcome)) {
     ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
     proof_.note_accepted();
-    first_refused_subject_.reset();
-    refuses_several_subjects_ = false;
+    first_refused_key_.reset();
+    refuses_several_records_ = false;
     held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
     // Not only at the end of the window, which can keep growing for a long time.
     if (std::exchange(accepted_any_, true)) return;
@@ -282,17 +282,17 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
     held_devices_.insert(device);
     if (!hold_) hold_ = outcome;
   }
-  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.envelope.subject, outcome);
+  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.key, outcome);
 }
 
-// Keeps a device from holding its records for the other targets too, as it would after `hold_target`, or after `retry`
-// for several subjects (D3).
-void RelayTarget::limit_to_subject(const std::string& subject, Outcome& outcome) {
-  if (!first_refused_subject_) first_refused_subject_ = subject;
-  refuses_several_subjects_ = refuses_several_subjects_ || subject != first_refused_subject_;
+// Keeps a device from holding its records for the other targets too, as it would after `hold_target`. After `retry` for
+// several records, it would blame those records, because it sees the other targets accept theirs (D3).
+void RelayTarget::limit_to_subject(const std::string& key, Outcome& outcome) {
+  if (!first_refused_key_) first_refused_key_ = key;
+  refuses_several_records_ = refuses_several_records_ || key != first_refused_key_;
   const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
   if (is_stopping) return;
-  if (outcome.kind != OutcomeKind::retry || refuses_several_subjects_) outcome.kind = OutcomeKind::hold_lane;
+  if (outcome.kind != OutcomeKind::retry || refuses_several_records_) outcome.kind = OutcomeKind::hold_lane;
   name_gateway_target(outcome, name_);
 }
 

@@ -65,7 +65,7 @@ class RelayTarget {
   void contact();
   void deliver_window();
   void observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome);
-  void limit_to_subject(const std::string& subject, Outcome& outcome);
+  void limit_to_subject(const std::string& key, Outcome& outcome);
   void handle_failure(const Outcome& outcome);
   // Holds the waiting records for which the target was given up. Returns whether there were any.
   bool skip_given_up();
@@ -114,8 +114,8 @@ class RelayTarget {
   unsigned failures_ = 0;                                  // windows in a row
   std::optional<KeyId> first_failed_;
   bool several_failed_ = false;
-  bool refuses_several_subjects_ = false;
-  std::optional<std::string> first_refused_subject_;  // since the last accepted record
+  bool refuses_several_records_ = false;
+  std::optional<std::string> first_refused_key_;  // since the last accepted record
   std::set<KeyId> given_up_for_;
   Outcome pause_outcome_;
   Nanoseconds paused_until_{0};

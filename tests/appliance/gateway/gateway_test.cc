@@ -447,14 +447,14 @@ TEST_F(Hub, FailingTargetOfSomeRoutes_HoldsOnlyTheirLanes) {
   EXPECT_EQ(deliver(a, {"t.alarm"}), "hold_target:gateway_busy");
 }
 
-TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralSubjects_HoldsOnlyTheirLanes) {
+TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralRecords_HoldsOnlyTheirLanes) {
   start(split_routes());
   for (const Outcome& refusal : {with_detail(retry("server_error"), "HTTP 503"), rejected(Reason::rejected)}) {
     targets[1]->script([refusal](const Delivery&) { return refusal; });
     const auto outcomes = relay->deliver(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
-    EXPECT_EQ(outcomes.at(1).kind, OutcomeKind::retry);
-    EXPECT_TRUE(names_gateway_target(outcomes.at(1)));
-    EXPECT_TRUE(is_route_hold(outcomes.at(2)) && is_route_hold(outcomes.at(3))) << words_of(outcomes);
+    EXPECT_EQ(outcomes.at(0).kind, OutcomeKind::retry);
+    EXPECT_TRUE(names_gateway_target(outcomes.at(0)));
+    EXPECT_TRUE(std::all_of(outcomes.begin() + 1, outcomes.end(), is_route_hold)) << words_of(outcomes);
     EXPECT_EQ(outcomes.at(3).detail,
               refusal.detail.empty() ? "at the gateway's target rest" : "at the gateway's target rest: HTTP 503");
     targets[1]->script([](const Delivery&) { return accepted(); });
