@@ -571,6 +571,7 @@ TEST_F(NatsSourceTest, NarrowRightsToAStreamThatIsKeptByInterest_AreEnough) {
     auto source = start(narrow);
     client.publish_many("s.a", next, 10);
     EXPECT_EQ(take(*source, 10, seconds(10)), numbers(next, 10)) << bind_only;
+    ASSERT_TRUE(stop_until_idle(source, client));
     next += 10;
   }
   client.delete_consumer("S", "holdfast");

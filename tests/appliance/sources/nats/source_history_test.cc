@@ -2,7 +2,6 @@
 #include <filesystem>
 #include <thread>
 
-#include "appliance/base/json.h"
 #include "tests/appliance/sources/nats/source_scene.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/servers/nats_consumer_file.h"
@@ -272,16 +271,8 @@ class SkippedMessages : public NatsSourceTest {
     client_.publish_many("s.a", 1, 100);
     auto source = start(options());
     ASSERT_EQ(take(*source, 100), numbers(1, 100));
-    source.reset();
-    // Until the server notices the closed connection, it would deliver into that source's open pull requests.
-    ASSERT_TRUE(eventually([&] { return consumer_is_idle(); }));
+    ASSERT_TRUE(stop_until_idle(source, client_));
     client_.publish_many("s.a", 101, 50);
-  }
-  bool consumer_is_idle() {
-    const auto reply = client_.connection().request(consumer_info_subject("S", "holdfast"), "", seconds(5));
-    const auto info = reply.ok() ? parse_json(reply->payload) : std::nullopt;
-    return info && (*info)["name"].text() == "holdfast" && (*info)["num_waiting"].count() == 0 &&
-           (*info)["num_ack_pending"].count() == 0;
   }
   void make_foreign(const std::string& policy, std::uint64_t start_sequence = 0) {
     client_.delete_consumer("S", "holdfast");
@@ -385,7 +376,7 @@ TEST_F(NatsSourceTest, SkippedInAStreamThatIsKeptByInterest_AreHandedOutAgainAnd
   ASSERT_TRUE(reaches(*source, SourceState::flowing));
   client.publish_many("s.slow", 1, 100);
   ASSERT_EQ(take(*source, 100), numbers(1, 100));
-  source.reset();
+  ASSERT_TRUE(stop_until_idle(source, client));
   client.publish_many("s.a", 101, 50);
   ledger_.forget_above(40);
   source = start(options());

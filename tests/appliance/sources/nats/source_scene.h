@@ -8,6 +8,7 @@
 #include <mutex>
 #include <set>
 
+#include "appliance/base/json.h"
 #include "appliance/sources/nats/nats_source.h"
 #include "tests/support/servers/jetstream_client.h"
 #include "tests/support/servers/nats_server.h"
@@ -122,6 +123,17 @@ class NatsSourceTest : public ::testing::Test {
   }
   static bool reaches(const NatsSource& source, SourceState state, Nanoseconds limit = seconds(20)) {
     return eventually([&] { return source.status().state == state; }, limit);
+  }
+  // Until the server notices the closed connection, it would deliver into the source's open pull requests, and those
+  // messages would return only after ack_wait. False if the consumer does not become idle.
+  static bool stop_until_idle(std::unique_ptr<NatsSource>& source, JetStreamClient& client) {
+    source.reset();
+    return eventually([&] {
+      const auto reply = client.connection().request(consumer_info_subject("S", "holdfast"), "", seconds(5));
+      const auto info = reply.ok() ? parse_json(reply->payload) : std::nullopt;
+      return info && (*info)["name"].text() == "holdfast" && (*info)["num_waiting"].count() == 0 &&
+             (*info)["num_ack_pending"].count() == 0;
+    });
   }
   // Of "s.slow" alone, and it acknowledges nothing.
   static ConsumerConfig slow_reader() {
