@@ -55,8 +55,8 @@ struct Site {
   }
   // Once the server has saved that position of the consumer.
   void restart_edge_at(const std::string& name, std::uint64_t sequence) {
-    EXPECT_TRUE(eventually([&] { return saved_ack_floor(edge, kStream, name) == sequence; }, kLimit));
-    restart_edge();
+    EXPECT_TRUE(stop_at_ack_floor(edge, kStream, name, sequence));
+    edge.start();
   }
   Json source() { return box.status()["sources"].list().at(0); }
   std::string consumer() { return source()["consumer"].text(); }
@@ -524,21 +524,16 @@ class EditedStream : public testing::Test {
     ASSERT_TRUE(site_.starts());
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(5));
-    ASSERT_TRUE(position_is_saved(25));
-    site_.restart_edge();
+    site_.restart_edge_at(kDefaultConsumer, 25);
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(10));
-    ASSERT_TRUE(position_is_saved(30));
     site_.set_stream("UPDATE", R"("max_msgs":1000,)");
-  }
-  bool position_is_saved(std::uint64_t sequence) {
-    return eventually([&] { return saved_ack_floor(site_.edge, kStream, kDefaultConsumer) == sequence; });
   }
   Site site_;
 };
 
 TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
-  site_.restart_edge();
+  site_.restart_edge_at(kDefaultConsumer, 30);
   site_.publish(5);
   EXPECT_TRUE(site_.accepts(15));
   EXPECT_EQ(site_.source()["last_find"].text(), "");
@@ -546,7 +541,7 @@ TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
 
 TEST_F(EditedStream, WhileStoppedAndWithoutItsConsumer_SendsNoExcludedHistory) {
   ASSERT_EQ(site_.box.terminate(), 0);
-  site_.restart_edge();
+  site_.restart_edge_at(kDefaultConsumer, 30);
   site_.client().delete_consumer(kStream, "holdfast");
   site_.publish(5);
   ASSERT_TRUE(site_.starts());
