@@ -13,7 +13,8 @@ namespace holdfast {
 namespace {
 
 constexpr auto kAnswerLimit = std::chrono::seconds(5);
-constexpr auto kFormLimit = std::chrono::minutes(2);  // an election takes its seconds
+constexpr auto kFormLimit = std::chrono::seconds(30);  // an election takes its seconds
+constexpr int kFormAttempts = 4;
 
 std::string member_name(std::size_t number) {
   return fmt::format("member-{}", number);
@@ -68,14 +69,18 @@ NatsServer& NatsCluster::one_that_runs() {
 
 void NatsCluster::make_stream(StreamRequest request) {
   request.replicas = kMembers;
-  const bool made = eventually(
-      [&] {
-        const std::string answer =
-            ask(one_that_runs().url(), create_stream_subject(request.name), create_stream_request(request));
-        return !answer.empty() && !parse_api_error(answer);
-      },
-      kFormLimit);
-  CHECK(made);
+  std::string answer;
+  const auto made = [&] {
+    answer = ask(one_that_runs().url(), create_stream_subject(request.name), create_stream_request(request));
+    return !answer.empty() && !parse_api_error(answer);
+  };
+  for (int attempt = 1; !eventually(made, kFormLimit); ++attempt) {
+    fmt::print(stderr, "the cluster did not create stream {}; its last response: {}\n", request.name, answer);
+    CHECK(attempt < kFormAttempts);
+    // On a busy machine, a new cluster of nats-server 2.10 can report "no suitable peers" until it is restarted.
+    for (const auto& member : members_) member->kill();
+    for (const auto& member : members_) member->start();
+  }
 }
 
 std::optional<std::size_t> NatsCluster::leader(const std::string& stream) {

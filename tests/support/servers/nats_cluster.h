@@ -22,7 +22,7 @@ class NatsCluster {
   NatsServer& member(std::size_t number) { return *members_[number]; }
   int leaf_port(std::size_t number) const { return leaf_ports_[number]; }
   std::string url() const;  // of all of them, with commas between
-  // With a replica on each; tries until the cluster is ready for it.
+  // With a replica on each; tries until the cluster is ready for it, and restarts a cluster that does not get ready.
   void make_stream(StreamRequest request);
   // The number of the member that leads the stream's replicas, as one that runs says; nothing: none does.
   std::optional<std::size_t> leader(const std::string& stream);
