@@ -524,10 +524,15 @@ class EditedStream : public testing::Test {
     ASSERT_TRUE(site_.starts());
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(5));
+    ASSERT_TRUE(position_is_saved(25));
     site_.restart_edge_at(kDefaultConsumer, 25);
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(10));
+    ASSERT_TRUE(position_is_saved(30));
     site_.set_stream("UPDATE", R"("max_msgs":1000,)");
+  }
+  bool position_is_saved(std::uint64_t sequence) {
+    return eventually([&] { return saved_ack_floor(site_.edge, kStream, kDefaultConsumer) == sequence; });
   }
   Site site_;
 };
