@@ -9,18 +9,13 @@
 #include <string>
 
 #include "tests/support/patience.h"
+#include "tests/support/program.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
 
 inline std::string consumer_file(const NatsServer& server, const std::string& stream, const std::string& consumer) {
   return server.store() + "/jetstream/$G/streams/" + stream + "/obs/" + consumer + "/o.dat";
-}
-
-inline std::string read_consumer_file(const std::string& path) {
-  std::ostringstream state;
-  state << std::ifstream(path).rdbuf();
-  return state.str();
 }
 
 // The stream sequence up to which a consumer's state records acknowledgements; 0 if the state is empty.
@@ -41,7 +36,7 @@ inline std::uint64_t ack_floor_in(const std::string& state) {
 }
 
 inline std::uint64_t saved_ack_floor(const NatsServer& server, const std::string& stream, const std::string& consumer) {
-  return ack_floor_in(read_consumer_file(consumer_file(server, stream, consumer)));
+  return ack_floor_in(file_text(consumer_file(server, stream, consumer)));
 }
 
 // Stops the server once it has saved that position; false if it never does. The server rewrites the file in place and
@@ -51,12 +46,12 @@ inline bool stop_at_ack_floor(NatsServer& server, const std::string& stream, con
   const std::string path = consumer_file(server, stream, consumer);
   std::string state;
   const auto has_position = [&] {
-    state = read_consumer_file(path);
+    state = file_text(path);
     return ack_floor_in(state) == sequence;
   };
   const bool saved = eventually(has_position, std::chrono::minutes(1));
   server.stop();
-  if (saved && read_consumer_file(path).empty()) std::ofstream(path) << state;
+  if (saved && file_text(path).empty()) std::ofstream(path) << state;
   return saved;
 }
 
