@@ -10,10 +10,10 @@ namespace holdfast {
 
 void measure_start(Appliance& box, NatsServer& hub, std::uint64_t records, const std::string& suffix,
                    double limit_seconds) {
-  constexpr Nanoseconds kPatience = std::chrono::minutes(30);
+  constexpr Nanoseconds kStartTimeout = std::chrono::minutes(30);
   hub.kill();
   box.start();
-  CHECK(eventually([&] { return !box.status()["reconciling"].flag(); }, kPatience));
+  CHECK(eventually([&] { return !box.status()["reconciling"].flag(); }, kStartTimeout));
   CHECK(box.status()["backlog"]["in_files"].count() == records);
   report("rss_" + suffix, mebibytes_of(box.pid()), 64, "MiB");
   box.kill9();
@@ -23,7 +23,7 @@ void measure_start(Appliance& box, NatsServer& hub, std::uint64_t records, const
   JetStreamClient client(hub.url());
   const Nanoseconds began = system_clock().monotonic();
   box.launch();
-  CHECK(eventually([&] { return client.stream("HUB").messages > 0; }, kPatience));
+  CHECK(eventually([&] { return client.stream("HUB").messages > 0; }, kStartTimeout));
   report("restart_" + suffix, seconds_since(began), limit_seconds, "s");
   box.kill9();
 }

@@ -162,7 +162,7 @@ void measure_idle_bytes(const Scale& scale) {
 
 void measure_uplink(const Scale& scale) {
   const std::jthread idle(measure_idle_bytes, scale);
-  measure_rate_error(scale);
+  holdfast::measure_rate_error(scale);
 }
 
 void measure_slow_link(const Scale& scale) {

@@ -65,7 +65,7 @@ def batches(sources: list[str]) -> list[list[str]]:
     separate = re.split(r"[()]", Path("cmake/unity.cmake").read_text().partition("holdfast_separate_sources")[2])[0]
     groups: dict[Path, list[str]] = {}
     for path in map(Path, sources):
-        own_flags = path.match("tests/fuzz/*") or path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc")
+        own_flags = path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc")
         alone = own_flags or is_test_program(path.name) or path.stem in separate.split()
         groups.setdefault(path if alone else path.parent, []).append(str(path))
     merged: dict[tuple[str, ...], list[list[str]]] = {}
@@ -81,12 +81,14 @@ def batches(sources: list[str]) -> list[list[str]]:
 
 
 def concatenated(files: list[str]) -> bytes:
-    """Each test program gets a namespace of its own, because their file-local names may clash."""
+    """Each test program and benchmark gets a namespace of its own, because their file-local names may clash."""
     texts = [Path(file).read_bytes() for file in files]
     for number, file in enumerate(files):
-        if is_test_program(file):
+        if is_test_program(file) or file.endswith("_bench.cc"):
             own = b"namespace holdfast::program_%d {" % number
             texts[number] = re.sub(rb"^namespace holdfast \{$", own, texts[number], flags=re.MULTILINE)
+        # Every fuzz case defines this entry point.
+        texts[number] = texts[number].replace(b"LLVMFuzzerTestOneInput", b"fuzz_case_%d" % number)
     return b"".join(texts)
 
 

@@ -207,10 +207,11 @@ TEST(SqlSession, CallThatIsLeftBehind_IsEndedAndCannotConnectAgain) {
 }
 
 }  // namespace
-}  // namespace holdfast
 
 // Wraps the library's function, which is the last call of each connection attempt.
 extern "C" void nats_ReleaseThreadMemory() {
-  if (holdfast::after_nats_handshake) std::exchange(holdfast::after_nats_handshake, nullptr)();
+  if (after_nats_handshake) std::exchange(after_nats_handshake, nullptr)();
   reinterpret_cast<void (*)()>(::dlsym(RTLD_NEXT, "nats_ReleaseThreadMemory"))();
 }
+
+}  // namespace holdfast
