@@ -39,8 +39,13 @@ int open_for_appending(const std::string& path) {
 void Program::start(const std::vector<std::string>& argv, const Files& files,
                     const std::vector<std::string>& environment) {
   CHECK(pid_ < 0 && !argv.empty());
+  // The child must not take a lock before exec, because another thread may have held it during fork. That rules out
+  // putenv, getpwnam and, under a sanitizer, malloc.
+  std::vector<std::string> command = environment;
+  if (!command.empty()) command.insert(command.begin(), "/usr/bin/env");
+  command.insert(command.end(), argv.begin(), argv.end());
   std::vector<char*> words;
-  for (const std::string& word : argv) words.push_back(const_cast<char*>(word.c_str()));
+  for (std::string& word : command) words.push_back(word.data());
   words.push_back(nullptr);
   const int out = open_for_appending(files.out);
   const int err = open_for_appending(files.err);
@@ -51,7 +56,6 @@ void Program::start(const std::vector<std::string>& argv, const Files& files,
   if (pid_ == 0) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (::getppid() != parent) ::_exit(kNotStarted);
-    for (const std::string& line : environment) ::putenv(const_cast<char*>(line.c_str()));
     const int in = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
     // Sockets of the test's own client library are not closed by exec, and the program would keep them open.
     ::close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);

@@ -1,14 +1,8 @@
 #include "tests/support/servers/database_server.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <grp.h>
-#include <linux/close_range.h>
-#include <pwd.h>
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -23,7 +17,6 @@
 #include "spool/base/check.h"
 #include "tests/support/net/network_namespace.h"
 #include "tests/support/patience.h"
-#include "tests/support/program.h"
 #include "tests/support/servers/nats_server.h"
 
 namespace holdfast {
@@ -32,6 +25,9 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr auto kStartLimit = std::chrono::seconds(60);
+// For creating a data directory and for an orderly stop, both of which are slow on a busy disk.
+constexpr auto kFinishLimit = std::chrono::minutes(5);
+constexpr unsigned kNobody = 65534;  // the user and the group
 
 std::string find_program(const std::string& name) {
   std::vector<std::string> places{"/usr/sbin/" + name, "/usr/bin/" + name, "/usr/local/bin/" + name};
@@ -53,50 +49,33 @@ bool is_postgres(const DatabaseServerOptions& options) {
   return options.dialect == DatabaseKind::postgres;
 }
 
-// Whom it runs as.
-const passwd* owner() {
-  return ::geteuid() == 0 ? ::getpwnam("nobody") : ::getpwuid(::geteuid());
-}
-
-void become_owner() {
-  const passwd* who = owner();
-  if (::geteuid() != 0) return;
-  if (::setgroups(0, nullptr) != 0 || ::setgid(who->pw_gid) != 0 || ::setuid(who->pw_uid) != 0) ::_exit(126);
-}
-
 void give_away(const std::string& path) {
-  CHECK(::chown(path.c_str(), owner()->pw_uid, owner()->pw_gid) == 0);
+  if (::geteuid() == 0) CHECK(::chown(path.c_str(), kNobody, kNobody) == 0);
 }
 
-// In a process group of its own: a database is several processes.
-pid_t launch(const std::vector<std::string>& argv, const std::string& log) {
-  std::vector<std::string> copy = argv;
-  std::vector<char*> words;
-  for (std::string& word : copy) words.push_back(word.data());
-  words.push_back(nullptr);
-  const pid_t pid = ::fork();
-  CHECK(pid >= 0);
-  if (pid > 0) return pid;
-  const int out = ::open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-  ::dup2(out, 1);
-  ::dup2(out, 2);
-  ::close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);
-  ::setpgid(0, 0);
-  become_owner();
-  ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // after the change of user, which clears it
-  ::setenv("LC_ALL", "C", 1);
-  if (::chdir("/") != 0) ::_exit(126);
-  ::execv(words[0], words.data());
-  ::_exit(127);
+void launch(Program& program, std::vector<std::string> argv, const std::string& log) {
+  argv.insert(argv.begin(), {"env", "--chdir=/", "LC_ALL=C"});
+  if (::geteuid() == 0) {
+    const std::string id = std::to_string(kNobody);
+    argv.insert(argv.begin(), {"setpriv", "--reuid", id, "--regid", id, "--clear-groups", "--pdeathsig=keep"});
+  }
+  program.start(argv, {log, log});
 }
 
 void run_to_the_end(const std::vector<std::string>& argv, const std::string& log) {
-  int status = 0;
-  const pid_t pid = launch(argv, log);
-  ::waitpid(pid, &status, 0);
-  if (status == 0) return;
-  std::fprintf(stderr, "%s fails:\n%s\n", argv[0].c_str(), file_text(log).c_str());
+  Program program;
+  launch(program, argv, log);
+  const std::optional<int> code = program.wait(kFinishLimit);
+  if (code == 0) return;
+  std::fprintf(stderr, "%s %s:\n%s\n", argv[0].c_str(), code ? "failed" : "timed out", file_text(log).c_str());
   std::abort();
+}
+
+std::vector<pid_t> children_of(pid_t parent) {
+  std::ifstream list(fmt::format("/proc/{0}/task/{0}/children", parent));
+  std::vector<pid_t> children;
+  for (pid_t child = 0; list >> child;) children.push_back(child);
+  return children;
 }
 
 void write_file(const std::string& path, const std::string& text) {
@@ -239,9 +218,8 @@ std::vector<std::string> DatabaseServer::command() const {
 }
 
 void DatabaseServer::start() {
-  CHECK(pid_ < 0);
   const std::string log = directory_ / "server.log";
-  pid_ = launch(command(), log);
+  launch(program_, command(), log);
   const bool postgres = is_postgres(options_);
   std::string make = postgres ? fmt::format("CREATE DATABASE {}", kDatabase)
                               : fmt::format("CREATE DATABASE IF NOT EXISTS {}", kDatabase);
@@ -292,37 +270,20 @@ std::string DatabaseServer::query(const std::string& statements) const {
   std::abort();
 }
 
-void DatabaseServer::signal_all(int number) const {
-  if (pid_ > 0) ::kill(-pid_, number);
-}
-
-void DatabaseServer::end(int number) {
-  if (pid_ <= 0) return;
-  // PostgreSQL leaves at once, without waiting for sessions, on SIGINT.
-  if (number == SIGKILL) {
-    signal_all(SIGKILL);
-  } else {
-    ::kill(pid_, is_postgres(options_) ? SIGINT : SIGTERM);
-  }
-  int status = 0;
-  ::waitpid(pid_, &status, 0);
-  pid_ = -1;
-}
-
 void DatabaseServer::stop() {
-  end(SIGTERM);
+  if (!program_.running()) return;
+  // PostgreSQL leaves at once, without waiting for sessions, on SIGINT.
+  program_.signal(is_postgres(options_) ? SIGINT : SIGTERM);
+  CHECK(program_.wait(kFinishLimit).has_value());
 }
 
 // PostgreSQL gives each of its children a group of its own: they leave when they see that their parent is gone.
 void DatabaseServer::kill() {
-  if (pid_ <= 0) return;
-  std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pid_));
-  std::vector<pid_t> found;
-  for (pid_t child = 0; children >> child;) found.push_back(child);
-  const pid_t was = pid_;
-  ::kill(was, SIGSTOP);
+  if (!program_.running()) return;
+  program_.signal(SIGSTOP);
+  const std::vector<pid_t> found = children_of(program_.pid());
   for (const pid_t child : found) ::kill(child, SIGKILL);
-  end(SIGKILL);
+  program_.kill();
   // The lock of a data directory is in its pid file; nobody of the old life may still be there.
   CHECK(eventually([&] {
     for (const pid_t child : found) {
@@ -333,15 +294,13 @@ void DatabaseServer::kill() {
 }
 
 void DatabaseServer::freeze() {
-  std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pid_));
-  ::kill(pid_, SIGSTOP);
-  for (pid_t child = 0; children >> child;) ::kill(child, SIGSTOP);
+  program_.signal(SIGSTOP);
+  for (const pid_t child : children_of(program_.pid())) ::kill(child, SIGSTOP);
 }
 
 void DatabaseServer::thaw() {
-  std::ifstream children(fmt::format("/proc/{0}/task/{0}/children", pid_));
-  for (pid_t child = 0; children >> child;) ::kill(child, SIGCONT);
-  ::kill(pid_, SIGCONT);
+  for (const pid_t child : children_of(program_.pid())) ::kill(child, SIGCONT);
+  program_.signal(SIGCONT);
 }
 
 bool PgBouncer::installed() {
@@ -357,13 +316,8 @@ PgBouncer::PgBouncer(const DatabaseServer& server, int pool_size) : port_(static
                                    "pool_mode = transaction\ndefault_pool_size = {}\n",
                                    DatabaseServer::kDatabase, server.port(), port_, users, pool_size));
   for (const std::string& path : {directory_.path(), users, settings}) give_away(path);
-  pid_ = launch({find_program("pgbouncer"), settings}, log);
+  launch(program_, {find_program("pgbouncer"), settings}, log);
   CHECK(eventually([&] { return file_text(log).find("process up") != std::string::npos; }, kStartLimit));
-}
-
-PgBouncer::~PgBouncer() {
-  ::kill(pid_, SIGKILL);
-  ::waitpid(pid_, nullptr, 0);
 }
 
 DatabaseServer& shared_server(DatabaseKind dialect) {

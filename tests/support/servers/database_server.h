@@ -7,12 +7,11 @@
 // If HOLDFAST_MYSQL_DIR names the installation prefix of Oracle MySQL, that server takes MariaDB's place.
 #pragma once
 
-#include <sys/types.h>
-
 #include <string>
 #include <vector>
 
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "tests/support/program.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -72,22 +71,17 @@ class DatabaseServer {
   void make_data() const;
   std::vector<std::string> command() const;
   std::string client_output(const std::string& statements, int& code) const;
-  void signal_all(int number) const;
-  void end(int number);
 
   const DatabaseServerOptions options_;
   TemporaryDirectory directory_;
   int port_ = 0;
-  pid_t pid_ = -1;
+  Program program_;
 };
 
 // A real PgBouncer in transaction mode in front of a PostgreSQL server.
 class PgBouncer {
  public:
   PgBouncer(const DatabaseServer& server, int pool_size);
-  ~PgBouncer();
-  PgBouncer(const PgBouncer&) = delete;
-  PgBouncer& operator=(const PgBouncer&) = delete;
 
   static bool installed();
   std::uint16_t port() const { return port_; }
@@ -95,7 +89,7 @@ class PgBouncer {
  private:
   TemporaryDirectory directory_;
   std::uint16_t port_ = 0;
-  pid_t pid_ = -1;
+  Program program_;
 };
 
 // The program's one of this kind; made when it is first asked for, and running.
