@@ -15,20 +15,26 @@ namespace fs = std::filesystem;
 class StreamThatGoesBack : public NatsSourceTest {
  protected:
   fs::path stream_directory() const { return fs::path(server_.store()) / "jetstream" / "$G" / "streams" / "S"; }
+  void stop_server() {
+    if (acknowledged_ == 0) return server_.stop();
+    EXPECT_TRUE(stop_at_ack_floor(server_, "S", "holdfast", acknowledged_));
+    acknowledged_ = 0;
+  }
   void keep_copy() {
-    server_.stop();
+    stop_server();
     fs::remove_all(copy_ / "msgs");
     fs::copy(stream_directory() / "msgs", fs::path(copy_ / "msgs"), fs::copy_options::recursive);
     server_.start();
   }
   void go_back() {
-    server_.stop();
+    stop_server();
     fs::remove_all(stream_directory() / "msgs");
     fs::copy(fs::path(copy_ / "msgs"), stream_directory() / "msgs", fs::copy_options::recursive);
     server_.start();
   }
   // The server has taken in the last acknowledgement, and keeps that over a restart.
   bool all_acknowledged(std::uint64_t floor) {
+    acknowledged_ = floor;
     return eventually([&] {
       return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence == floor &&
              saved_ack_floor(server_, "S", "holdfast") == floor;
@@ -60,6 +66,7 @@ class StreamThatGoesBack : public NatsSourceTest {
     return eventually([&] { return JetStreamClient(server_.url()).stream("S").messages == 0; });
   }
   TemporaryDirectory copy_;
+  std::uint64_t acknowledged_ = 0;  // the position that the next stop must preserve, if any
 };
 
 TEST_F(StreamThatGoesBack, WhileWeLive_NothingNewIsSkipped) {
