@@ -1,6 +1,7 @@
 // Tests start servers from several threads at once. A forked child inherits the locks that other threads hold.
 #include <gtest/gtest.h>
 #include <pwd.h>
+#include <unistd.h>
 
 #include <chrono>
 #include <cstdlib>
@@ -16,7 +17,10 @@ namespace {
 TEST(TestServers, Database_StartsWhileAnotherThreadLooksUpUsers) {
   if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
   const std::jthread lookups([](const std::stop_token& stop) {
-    while (!stop.stop_requested()) ::getpwnam("nobody");
+    while (!stop.stop_requested()) {
+      ::getpwnam("nobody");
+      ::getpwuid(::geteuid());
+    }
   });
   const DatabaseServer server({.dialect = DatabaseKind::postgres});
   EXPECT_EQ(server.query("SELECT 1"), "1\n");

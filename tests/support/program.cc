@@ -42,7 +42,10 @@ void Program::start(const std::vector<std::string>& argv, const Files& files,
   // The child must not take a lock before exec, because another thread may have held it during fork. That rules out
   // putenv, getpwnam and, under a sanitizer, malloc.
   std::vector<std::string> command = environment;
-  if (!command.empty()) command.insert(command.begin(), "/usr/bin/env");
+  if (!command.empty()) {
+    CHECK(argv[0].find('=') == std::string::npos);  // env would take it for a variable
+    command.insert(command.begin(), "/usr/bin/env");
+  }
   command.insert(command.end(), argv.begin(), argv.end());
   std::vector<char*> words;
   for (std::string& word : command) words.push_back(word.data());

@@ -277,7 +277,7 @@ void DatabaseServer::stop() {
   CHECK(program_.wait(kFinishLimit).has_value());
 }
 
-// PostgreSQL gives each of its children a group of its own: they leave when they see that their parent is gone.
+// Stops the parent first, so that it cannot start more children while they are killed.
 void DatabaseServer::kill() {
   if (!program_.running()) return;
   program_.signal(SIGSTOP);

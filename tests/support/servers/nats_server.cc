@@ -20,12 +20,14 @@
 #include "spool/base/check.h"
 #include "tests/support/net/network_namespace.h"
 #include "tests/support/paths.h"
+#include "tests/support/patience.h"
 #include "tests/support/program.h"
 
 namespace holdfast {
 namespace {
 
 constexpr auto kStartLimit = std::chrono::seconds(20);
+constexpr auto kServerExitLimit = std::chrono::minutes(5);  // it flushes its store, which is slow on a busy disk
 constexpr auto kPause = std::chrono::milliseconds(10);  // between two looks at a condition
 
 sockaddr_in loopback(int port) {
@@ -131,8 +133,8 @@ void NatsServer::wait_until_it_answers() const {
 void NatsServer::end(int signal) {
   if (pid_ <= 0) return;
   ::kill(pid_, signal);
-  int status = 0;
-  ::waitpid(pid_, &status, 0);
+  CHECK(eventually([&] { return ::waitpid(pid_, nullptr, WNOHANG) != 0; }, kServerExitLimit,
+                   std::chrono::milliseconds(1)));
   pid_ = -1;
 }
 

@@ -33,6 +33,7 @@ class StreamThatGoesBack : public NatsSourceTest {
     server_.start();
   }
   // The server has taken in the last acknowledgement, and keeps that over a restart.
+  // The next stop_server() preserves this position.
   bool all_acknowledged(std::uint64_t floor) {
     acknowledged_ = floor;
     return eventually([&] {
@@ -102,10 +103,12 @@ TEST_F(StreamThatGoesBack, WorkQueueWhileWeAreDown_NothingNewIsSkipped) {
   auto source = start(options());
   ASSERT_EQ(take(*source, 100), numbers(1, 100));
   ASSERT_TRUE(is_empty());
+  ASSERT_TRUE(all_acknowledged(100));
   keep_copy();
   { JetStreamClient(server_.url()).publish_many("s.a", 101, 50); }
   ASSERT_EQ(take(*source, 50), numbers(101, 50));
   ASSERT_TRUE(is_empty());
+  ASSERT_TRUE(all_acknowledged(150));
   source.reset();
   go_back();
   { JetStreamClient(server_.url()).publish_many("s.a", 1001, 60); }
