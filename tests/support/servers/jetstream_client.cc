@@ -4,9 +4,12 @@
 
 #include <algorithm>
 #include <atomic>
+#include <filesystem>
 #include <mutex>
 
 #include "spool/base/check.h"
+#include "tests/support/servers/nats_server.h"
+#include "tests/support/servers/nats_stores.h"
 
 namespace holdfast {
 namespace {
@@ -15,6 +18,7 @@ constexpr auto kLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kWindow = 4000;  // publishes that are not acknowledged yet
 constexpr auto kElectionLimit = std::chrono::minutes(1);
 constexpr int kClusterUnavailable = 10008;
+constexpr int kStatusNoResponders = 503;
 
 std::unique_ptr<NatsConnection> connect(const NatsOptions& options) {
   auto connection = NatsConnection::connect(options);
@@ -91,6 +95,11 @@ void JetStreamClient::ask_until_gone(const std::string& subject, ApiCode gone) {
 void JetStreamClient::delete_stream(const std::string& name) {
   check_done(ask(stream_info_subject(name), ""));
   ask_until_gone("$JS.API.STREAM.DELETE." + name, ApiCode::stream_not_found);
+  // nats-server 2.15 renames the stream's directory to ".NAME" and removes that in the background. Until it is gone,
+  // deleting another stream of that name leaves the messages behind, and the next such stream inherits them.
+  if (!server_is_at_least(2, 11)) return;
+  if (const auto store = find_nats_store(connection_->server_id()))
+    CHECK(eventually([&] { return !std::filesystem::exists(*store + "/jetstream/$G/streams/." + name); }));
 }
 
 void JetStreamClient::delete_messages(const std::string& stream_name, const std::string& subject) {
@@ -172,6 +181,7 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
   struct Pile {
     std::mutex mutex;
     std::vector<SeenMessage> messages;
+    std::atomic<bool> unanswered = false;  // the last pull request reached no consumer
   };
   const auto pile = std::make_shared<Pile>();
   const std::uint64_t wanted = stream(stream_name).messages;
@@ -179,6 +189,7 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
   CHECK(connection_
             ->subscribe(inbox,
                         [pile](const NatsMessage& message) {
+                          if (message.status() == kStatusNoResponders) pile->unanswered = true;
                           const auto position = parse_ack_subject(message.reply());
                           if (!position) return;
                           const std::lock_guard lock(pile->mutex);
@@ -198,9 +209,12 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
   for (std::uint64_t asked = 0; asked < wanted;) {
     const std::uint64_t some = std::min<std::uint64_t>(wanted - asked, 10'000);
     asked += some;
-    CHECK(connection_->publish(next, inbox, {}, as_bytes(fmt::format(R"({{"batch":{}}})", some))).ok());
+    const std::string pull = fmt::format(R"({{"batch":{}}})", some);
+    CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
     CHECK(eventually(
         [&] {
+          // A cluster can confirm a new consumer before this server has a route to it.
+          if (pile->unanswered.exchange(false)) CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
           const std::lock_guard lock(pile->mutex);
           return pile->messages.size() >= asked;
         },

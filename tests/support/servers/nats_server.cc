@@ -22,6 +22,7 @@
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/program.h"
+#include "tests/support/servers/nats_stores.h"
 
 namespace holdfast {
 namespace {
@@ -63,6 +64,7 @@ bool says_info(int port) {
 }  // namespace
 
 NatsServer::NatsServer(NatsServerOptions options) : options_(std::move(options)), port_(free_port()) {
+  register_nats_store(store(), log_file());
   start();
 }
 
