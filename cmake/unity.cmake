@@ -22,6 +22,8 @@ set(holdfast_separate_sources
 # A release compiles these folders for size. They take little of a record's time, and code is most of the resident memory.
 set(holdfast_small_folders
     appliance/carry appliance/cli appliance/config appliance/control appliance/demo appliance/fleet appliance/gateway
+    appliance/cli/sync appliance/gateway/devices appliance/gateway/parts appliance/gateway/relay appliance/gateway/service
+    appliance/gateway/status appliance/gateway/transport appliance/gateway/unload appliance/install appliance/terminal
     appliance/service appliance/setup appliance/sources/directory appliance/status appliance/web
     forwarder/certify forwarder/settings forwarder/targets/coherence forwarder/targets/file forwarder/targets/gateway
     forwarder/targets/oracle_nosql forwarder/targets/s3 forwarder/targets/sql forwarder/targets/sql/mysql

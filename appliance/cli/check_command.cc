@@ -5,12 +5,12 @@
 #include <algorithm>
 #include <optional>
 
-#include "appliance/cli/console.h"
 #include "appliance/cli/verbs.h"
 #include "appliance/config/packaged_unit.h"
 #include "appliance/config/service_check.h"
 #include "appliance/config/surroundings.h"
-#include "appliance/gateway/gateway_check.h"
+#include "appliance/gateway/service/gateway_check.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 namespace {

@@ -7,9 +7,9 @@
 #include "appliance/base/build_commit.h"
 #include "appliance/cli/completion.h"
 #include "appliance/cli/config_path.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/usage_error.h"
 #include "appliance/setup/init_plan.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 namespace {

@@ -5,8 +5,8 @@
 
 #include <cerrno>
 
-#include "appliance/cli/console.h"
 #include "appliance/setup/init_plan.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 

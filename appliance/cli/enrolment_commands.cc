@@ -6,12 +6,12 @@
 #include <algorithm>
 #include <memory>
 
-#include "appliance/cli/console.h"
 #include "appliance/cli/gateway_config_option.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
-#include "appliance/gateway/claim_acceptance.h"
-#include "appliance/gateway/enrolment_tokens.h"
+#include "appliance/gateway/devices/claim_acceptance.h"
+#include "appliance/gateway/devices/enrolment_tokens.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/settings/quantity.h"
 

@@ -9,13 +9,13 @@
 #include <memory>
 
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/gateway_config_option.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "appliance/status/uplink_text.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/key_files.h"
 #include "forwarder/settings/quantity.h"

@@ -2,11 +2,11 @@
 
 #include "appliance/base/exit_code.h"
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/enrolment_commands.h"
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/cli/setup_commands.h"
-#include "appliance/gateway/gateway_service.h"
+#include "appliance/gateway/service/gateway_service.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 

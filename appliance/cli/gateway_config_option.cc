@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "appliance/cli/config_path.h"
-#include "appliance/cli/console.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/setup/init_plan.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal_text.h"
 
 namespace holdfast {
 namespace {

@@ -6,11 +6,11 @@
 #include <sstream>
 
 #include "appliance/base/exit_code.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/session.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
-#include "appliance/gateway/gateway_socket.h"
+#include "appliance/gateway/service/gateway_socket.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 namespace {

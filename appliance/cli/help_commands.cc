@@ -6,8 +6,8 @@
 #include "appliance/base/build_commit.h"
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/usage_error.h"
+#include "appliance/terminal/console.h"
 
 namespace holdfast {
 namespace {

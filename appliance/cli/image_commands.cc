@@ -8,10 +8,10 @@
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/image_prepare.h"
-#include "appliance/cli/terminal.h"
 #include "appliance/config/disk_limits.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal.h"
 
 namespace holdfast {
 namespace {

@@ -7,9 +7,9 @@
 #include <filesystem>
 
 #include "appliance/cli/respondent.h"
-#include "appliance/cli/terminal.h"
 #include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source_state.h"
+#include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/stored_facts.h"
 

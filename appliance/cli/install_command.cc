@@ -13,9 +13,9 @@
 #include <string>
 
 #include "appliance/base/exit_code.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/setup_commands.h"
-#include "appliance/setup/install.h"
+#include "appliance/install/install.h"
+#include "appliance/terminal/console.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {

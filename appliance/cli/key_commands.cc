@@ -11,10 +11,10 @@
 #include <memory>
 
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/key_rotate.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/service_user.h"
+#include "appliance/terminal/console.h"
 #include "spool/fs/path.h"
 #include "spool/fs/posix_file.h"
 #include "spool/fs/transient_path.h"

@@ -11,10 +11,10 @@
 #include <filesystem>
 
 #include "appliance/base/systemd.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/session.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
+#include "appliance/terminal/console.h"
 #include "spool/fs/posix_file.h"
 #include "spool/key_rotation.h"
 

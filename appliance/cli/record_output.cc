@@ -5,14 +5,14 @@
 
 #include <algorithm>
 
-#include "appliance/cli/console.h"
-#include "appliance/cli/data_output.h"
-#include "appliance/cli/progress_bar.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/control/disk_guard.h"
 #include "appliance/control/record_filter.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/data_output.h"
+#include "appliance/terminal/progress_bar.h"
+#include "appliance/terminal/terminal_text.h"
 #include "crypto/text.h"
 
 namespace holdfast {

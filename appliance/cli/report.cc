@@ -5,10 +5,10 @@
 #include <algorithm>
 #include <cmath>
 
-#include "appliance/cli/terminal_text.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
+#include "appliance/terminal/terminal_text.h"
 #include "forwarder/code.h"
 #include "forwarder/settings/quantity.h"
 

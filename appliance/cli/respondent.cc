@@ -9,10 +9,10 @@
 #include <utility>
 
 #include "appliance/carry/carry_user.h"
-#include "appliance/cli/console.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/commands.h"
+#include "appliance/terminal/console.h"
 #include "spool/fs/block_store.h"
 #include "spool/spool_view.h"
 

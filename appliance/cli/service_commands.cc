@@ -10,7 +10,6 @@
 #include "appliance/base/log.h"
 #include "appliance/base/systemd.h"
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/sync_locks.h"
@@ -18,6 +17,7 @@
 #include "appliance/control/control_client.h"
 #include "appliance/service/socket_note.h"
 #include "appliance/service/supervisor.h"
+#include "appliance/terminal/console.h"
 #include "crypto/text.h"
 #include "spool/base/error_code.h"
 

@@ -9,8 +9,8 @@
 #include <future>
 #include <sstream>
 
-#include "appliance/cli/console.h"
-#include "appliance/cli/progress_bar.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/progress_bar.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -11,9 +11,9 @@
 #include <memory>
 
 #include "appliance/cli/command_tree.h"
-#include "appliance/cli/console.h"
 #include "appliance/setup/init.h"
 #include "appliance/setup/send.h"
+#include "appliance/terminal/console.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {

@@ -7,12 +7,12 @@
 #include <cstdio>
 #include <thread>
 
-#include "appliance/cli/console.h"
 #include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
-#include "appliance/cli/terminal.h"
-#include "appliance/gateway/gateway_socket.h"
+#include "appliance/gateway/service/gateway_socket.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {

@@ -9,17 +9,17 @@
 #include <optional>
 
 #include "appliance/base/systemd.h"
-#include "appliance/cli/console.h"
 #include "appliance/cli/gateway_verbs.h"
-#include "appliance/cli/progress_bar.h"
 #include "appliance/cli/record_output.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
-#include "appliance/cli/terminal.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/progress_bar.h"
+#include "appliance/terminal/terminal.h"
+#include "appliance/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
 #include "spool/base/error_code.h"
 

@@ -6,9 +6,9 @@
 
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
-#include "appliance/gateway/authenticator.h"
-#include "appliance/gateway/part_cache.h"
-#include "appliance/gateway/request_server.h"
+#include "appliance/gateway/devices/authenticator.h"
+#include "appliance/gateway/parts/part_cache.h"
+#include "appliance/gateway/transport/request_server.h"
 
 namespace holdfast {
 

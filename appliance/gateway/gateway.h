@@ -14,15 +14,15 @@
 #include "appliance/base/progress.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/fleet/fleet_service.h"
-#include "appliance/gateway/bundle_queue.h"
-#include "appliance/gateway/claim_receiver.h"
-#include "appliance/gateway/gateway_readiness.h"
-#include "appliance/gateway/part_service.h"
+#include "appliance/gateway/devices/claim_receiver.h"
+#include "appliance/gateway/devices/shared_key_sites.h"
+#include "appliance/gateway/parts/part_service.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
-#include "appliance/gateway/relay.h"
-#include "appliance/gateway/request_servers.h"
-#include "appliance/gateway/shared_key_sites.h"
+#include "appliance/gateway/relay/relay.h"
+#include "appliance/gateway/transport/bundle_queue.h"
+#include "appliance/gateway/transport/gateway_readiness.h"
+#include "appliance/gateway/transport/request_servers.h"
 
 namespace holdfast {
 

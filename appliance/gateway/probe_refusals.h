@@ -10,7 +10,7 @@
 #include <span>
 #include <string_view>
 
-#include "appliance/gateway/authenticator.h"
+#include "appliance/gateway/devices/authenticator.h"
 
 namespace holdfast {
 

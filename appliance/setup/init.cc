@@ -12,7 +12,7 @@
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/surroundings.h"
-#include "appliance/gateway/gateway_check.h"
+#include "appliance/gateway/service/gateway_check.h"
 #include "appliance/setup/init_config.h"
 #include "appliance/setup/new_files.h"
 #include "appliance/setup/next_steps.h"

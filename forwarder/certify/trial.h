@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "forwarder/certify/certification.h"
-#include "forwarder/keyed_readback.h"
 #include "forwarder/net/bounded_call.h"
-#include "forwarder/subscriber_readback.h"
+#include "forwarder/readback/keyed_readback.h"
+#include "forwarder/readback/subscriber_readback.h"
 
 namespace holdfast {
 

@@ -1,5 +1,5 @@
 // Any bytes as a gateway's devices file. A device gets only former names that the file spells out.
-#include "appliance/gateway/device_table.h"
+#include "appliance/gateway/devices/device_table.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 

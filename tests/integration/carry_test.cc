@@ -11,7 +11,7 @@
 #include <regex>
 #include <set>
 
-#include "appliance/gateway/pending_claims.h"
+#include "appliance/gateway/devices/pending_claims.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
 #include "tests/integration/pseudo_terminal.h"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks every project #include of the product against allowed_includes.txt."""
+"""Checks every project #include of the product against allowed_includes.txt, and files against root_files.txt."""
 
 import os
 import re
@@ -7,6 +7,7 @@ import sys
 from pathlib import Path, PurePath
 
 TABLE = "tests/lint/allowed_includes.txt"
+ROOT_FILES = "tests/lint/root_files.txt"
 MODULES = ["crypto", "spool", "forwarder", "appliance"]
 
 
@@ -31,10 +32,18 @@ def read_table() -> dict[PurePath, set[PurePath]]:
     return allowed
 
 
+def root_file_errors() -> list[str]:
+    listed = {Path(row) for row in Path(ROOT_FILES).read_text().splitlines() if row and not row.startswith("#")}
+    folders = {path.parent for path in listed}
+    found = {file.with_suffix("") for folder in folders for file in folder.iterdir() if file.suffix in (".h", ".cc")}
+    unlisted = [f"{name}: is not in {ROOT_FILES}; move it to a subfolder" for name in sorted(found - listed)]
+    return unlisted + [f"{name}: does not exist; remove it from {ROOT_FILES}" for name in sorted(listed - found)]
+
+
 def main() -> int:
     os.chdir(Path(__file__).resolve().parents[2])
     allowed = read_table()
-    errors, count = [], 0
+    errors, count = root_file_errors(), 0
     for file in sorted(path for top in MODULES for path in Path(top).rglob("*") if path.suffix in (".h", ".cc")):
         if file.parent not in allowed:
             errors.append(f"{file}: its folder has no row in {TABLE}")

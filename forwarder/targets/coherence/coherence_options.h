@@ -6,7 +6,7 @@
 #include <string>
 
 #include "forwarder/clients/http/http_client.h"
-#include "forwarder/on_existing.h"
+#include "forwarder/clients/on_existing.h"
 
 namespace holdfast {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "forwarder/on_existing.h"
+#include "forwarder/clients/on_existing.h"
 #include "forwarder/targets/file/archive_segment.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_name.h"

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "forwarder/path_layout_rules.h"
+#include "forwarder/clients/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/file/file_directory.h"

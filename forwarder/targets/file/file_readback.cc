@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "forwarder/removal_forecast.h"
+#include "forwarder/readback/removal_forecast.h"
 #include "forwarder/targets/file/archive_segment.h"
 #include "forwarder/targets/file/file_directory.h"
 

@@ -25,10 +25,10 @@
 #include <functional>
 #include <memory>
 
+#include "forwarder/clients/on_existing.h"
 #include "forwarder/encoding/compression.h"
 #include "forwarder/encoding/dropped_file.h"
 #include "forwarder/encoding/file_content.h"
-#include "forwarder/on_existing.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/file/file_name.h"
 

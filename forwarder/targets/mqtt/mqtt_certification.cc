@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "forwarder/clients/mqtt/mqtt_writer.h"
-#include "forwarder/subscriber_readback.h"
+#include "forwarder/readback/subscriber_readback.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/mqtt/mqtt_target.h"
 #include "forwarder/targets/mqtt/mqtt_wire.h"

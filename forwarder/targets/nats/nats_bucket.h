@@ -10,9 +10,9 @@
 #include <string_view>
 
 #include "forwarder/clients/nats/nats_messages.h"
-#include "forwarder/on_existing.h"
-#include "forwarder/target.h"
+#include "forwarder/clients/on_existing.h"
 #include "forwarder/clients/subject_template.h"
+#include "forwarder/target.h"
 
 namespace holdfast {
 

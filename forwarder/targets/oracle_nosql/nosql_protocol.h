@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "forwarder/on_existing.h"
+#include "forwarder/clients/on_existing.h"
 #include "forwarder/targets/oracle_nosql/nosql_table.h"
 
 namespace holdfast {

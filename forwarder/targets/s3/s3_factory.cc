@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/http_config.h"
+#include "forwarder/clients/path_layout_rules.h"
 #include "forwarder/encoding/hex_escape.h"
-#include "forwarder/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/suggest.h"
 #include "forwarder/targets/s3/s3_conditions.h"

@@ -19,8 +19,8 @@
 #include <memory>
 
 #include "forwarder/clients/http/request_loop.h"
+#include "forwarder/clients/on_existing.h"
 #include "forwarder/net/secret_file.h"
-#include "forwarder/on_existing.h"
 #include "forwarder/readback.h"
 #include "forwarder/targets/s3/s3_bucket.h"
 #include "forwarder/targets/s3/s3_credentials.h"

@@ -4,8 +4,8 @@
 #include <map>
 
 #include "forwarder/certification_mark.h"
-#include "forwarder/keyed_readback.h"
-#include "forwarder/removal_forecast.h"
+#include "forwarder/readback/keyed_readback.h"
+#include "forwarder/readback/removal_forecast.h"
 #include "forwarder/targets/sql/sql_inspection.h"
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_privileges.h"

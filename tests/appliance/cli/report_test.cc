@@ -6,11 +6,11 @@
 
 #include <sstream>
 
-#include "appliance/cli/progress_bar.h"
 #include "appliance/cli/session.h"
-#include "appliance/cli/terminal_text.h"
 #include "appliance/status/status_answer.h"
 #include "appliance/status/uplink_text.h"
+#include "appliance/terminal/progress_bar.h"
+#include "appliance/terminal/terminal_text.h"
 #include "forwarder/code.h"
 
 namespace holdfast {

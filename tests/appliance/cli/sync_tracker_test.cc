@@ -1,4 +1,4 @@
-#include "appliance/cli/sync_tracker.h"
+#include "appliance/cli/sync/sync_tracker.h"
 
 #include <gtest/gtest.h>
 

@@ -9,8 +9,8 @@
 #include <sstream>
 #include <thread>
 
-#include "appliance/gateway/claim_acceptance.h"
-#include "appliance/gateway/claim_receiver.h"
+#include "appliance/gateway/devices/claim_acceptance.h"
+#include "appliance/gateway/devices/claim_receiver.h"
 #include "forwarder/bundle/claim_files.h"
 #include "forwarder/delivery/heartbeat.h"
 #include "forwarder/net/secret_file.h"

@@ -8,11 +8,11 @@
 #include <future>
 
 #include "appliance/control/control_socket.h"
-#include "appliance/gateway/gateway_socket.h"
-#include "appliance/gateway/nats_request_server.h"
-#include "appliance/gateway/relay_window.h"
-#include "appliance/gateway/target_gate.h"
-#include "appliance/gateway/target_memory.h"
+#include "appliance/gateway/relay/relay_window.h"
+#include "appliance/gateway/relay/target_gate.h"
+#include "appliance/gateway/relay/target_memory.h"
+#include "appliance/gateway/service/gateway_socket.h"
+#include "appliance/gateway/transport/nats_request_server.h"
 #include "forwarder/partly_delivered.h"
 #include "forwarder/route_hold.h"
 #include "spool/base/error_code.h"

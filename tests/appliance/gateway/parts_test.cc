@@ -7,7 +7,7 @@
 #include <random>
 #include <sstream>
 
-#include "appliance/gateway/part_receiver.h"
+#include "appliance/gateway/parts/part_receiver.h"
 #include "crypto/key_slot.h"
 #include "forwarder/targets/gateway/part_choice.h"
 #include "tests/appliance/gateway/enrolled.h"

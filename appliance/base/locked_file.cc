@@ -1,0 +1,161 @@
+#include "appliance/base/locked_file.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <array>
+#include <chrono>
+#include <cstring>
+#include <filesystem>
+#include <thread>
+
+namespace holdfast {
+namespace {
+
+constexpr auto kFileLockLimit = std::chrono::seconds(10);
+constexpr auto kFileLockPoll = std::chrono::milliseconds(5);
+constexpr int kLockedFileFlags = O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+
+Error locked_file_error(const char* verb, const std::string& path) {
+  const bool denied = errno == EACCES || errno == EPERM;
+  return {ErrorKind::io, fmt::format("cannot {} {}: {}{}", verb, path, std::strerror(errno),
+                                     denied ? "; run the command as its owner or as root" : "")};
+}
+
+std::string directory_of_file(const std::string& path) {
+  const std::filesystem::path parent = std::filesystem::path(path).parent_path();
+  return parent.empty() ? "." : parent.string();
+}
+
+Result<void> sync_directory_of_file(const std::string& path) {
+  const Descriptor directory(::open(directory_of_file(path).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!directory || ::fsync(directory.get()) != 0) return locked_file_error("sync the directory of", path);
+  return {};
+}
+
+// The service's system call filter forbids chown(2), so it is called only to change something.
+bool give_file_to(const Descriptor& file, const struct stat& owner) {
+  struct stat now{};
+  if (::fstat(file.get(), &now) != 0) return false;
+  return (now.st_uid == owner.st_uid && now.st_gid == owner.st_gid) ||
+         ::fchown(file.get(), owner.st_uid, owner.st_gid) == 0;
+}
+
+// Does nothing for other users than root.
+bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
+  struct stat parent{};
+  return ::geteuid() != 0 || (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file, parent));
+}
+
+Result<void> make_state_directory_for(const std::string& path) {
+  const std::string directory = directory_of_file(path);
+  std::error_code ignored;
+  if (std::filesystem::is_directory(directory, ignored)) return {};
+  std::filesystem::create_directories(directory_of_file(directory), ignored);
+  if (::mkdir(directory.c_str(), 0700) != 0)
+    return errno == EEXIST ? Result<void>() : locked_file_error("create", directory);
+  const Descriptor made(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | kLockedFileFlags));
+  if (!give_to_owner_of_parent(made, directory)) return locked_file_error("set the owner of", directory);
+  return sync_directory_of_file(directory);
+}
+
+Result<void> create_file_if_missing(const std::string& path, FileKind kind) {
+  if (::faccessat(AT_FDCWD, path.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0) return {};
+  if (kind == FileKind::state) HOLDFAST_TRY(make_state_directory_for(path));
+  const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | kLockedFileFlags, 0600));
+  if (!file) return errno == EEXIST ? Result<void>() : locked_file_error("create", path);
+  const bool ready = kind == FileKind::state ? give_to_owner_of_parent(file, path) : ::fchmod(file.get(), 0644) == 0;
+  if (!ready) return locked_file_error("set the owner and mode of", path);
+  return {};
+}
+
+Result<std::string> read_whole_descriptor(const Descriptor& file, const std::string& path, std::size_t max_bytes) {
+  struct stat facts{};
+  if (::fstat(file.get(), &facts) != 0) return locked_file_error("read", path);
+  if (!S_ISREG(facts.st_mode)) return Error{ErrorKind::invalid, path + " is not a regular file"};
+  if (static_cast<std::uint64_t>(facts.st_size) > max_bytes)
+    return Error{ErrorKind::invalid, fmt::format("{} is larger than {} bytes", path, max_bytes)};
+  std::string content(static_cast<std::size_t>(facts.st_size), '\0');
+  for (std::size_t done = 0; done < content.size();) {
+    const ssize_t got = uninterrupted(
+        [&] { return ::pread(file.get(), &content[done], content.size() - done, static_cast<off_t>(done)); });
+    if (got < 0) return locked_file_error("read", path);
+    if (got == 0) content.resize(done);
+    done += static_cast<std::size_t>(got);
+  }
+  return content;
+}
+
+bool copy_file_access(const Descriptor& from, const Descriptor& to) {
+  constexpr const char* kAccessList = "system.posix_acl_access";
+  struct stat facts{};
+  if (::fstat(from.get(), &facts) != 0 || !give_file_to(to, facts) || ::fchmod(to.get(), facts.st_mode & 0777) != 0)
+    return false;
+  std::array<char, 4096> list{};
+  const ssize_t size = ::fgetxattr(from.get(), kAccessList, list.data(), list.size());
+  return size <= 0 || ::fsetxattr(to.get(), kAccessList, list.data(), static_cast<std::size_t>(size), 0) == 0;
+}
+
+}  // namespace
+
+Result<LockedFile> LockedFile::open(const std::string& path, FileKind kind) {
+  std::error_code error;
+  std::string real = kind == FileKind::state ? path : std::filesystem::weakly_canonical(path, error).string();
+  if (error) return Error{ErrorKind::io, fmt::format("cannot open {}: {}", path, error.message())};
+  const auto deadline = std::chrono::steady_clock::now() + kFileLockLimit;
+  do {
+    HOLDFAST_TRY(create_file_if_missing(real, kind));
+    Descriptor file(::open(real.c_str(), O_RDONLY | kLockedFileFlags));
+    if (!file) return locked_file_error("open", path);
+    if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
+      if (errno != EWOULDBLOCK) return locked_file_error("lock", path);
+      std::this_thread::sleep_for(kFileLockPoll);
+      continue;
+    }
+    // The previous holder of the lock may have replaced the file.
+    struct stat locked{};
+    struct stat named{};
+    if (::fstat(file.get(), &locked) == 0 && ::stat(real.c_str(), &named) == 0 && locked.st_ino == named.st_ino)
+      return LockedFile(std::move(real), std::move(file));
+  } while (std::chrono::steady_clock::now() < deadline);
+  return Error{ErrorKind::unavailable, "another process has locked " + path + "; try again"};
+}
+
+Result<std::string> LockedFile::read(std::size_t max_bytes) const {
+  return read_whole_descriptor(file_, path_, max_bytes);
+}
+
+Result<void> LockedFile::replace(std::string_view content) const {
+  const std::string temporary = path_ + ".unfinished";
+  const auto write = [&]() -> Result<void> {
+    (void)::unlink(temporary.c_str());
+    const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | kLockedFileFlags, 0600));
+    if (!file) return locked_file_error("create a file beside", path_);
+    if (!copy_file_access(file_, file)) return locked_file_error("keep the owner and mode of", path_);
+    while (!content.empty()) {
+      const ssize_t written = uninterrupted([&] { return ::write(file.get(), content.data(), content.size()); });
+      if (written <= 0) return locked_file_error("write", path_);
+      content.remove_prefix(static_cast<std::size_t>(written));
+    }
+    if (::fsync(file.get()) != 0) return locked_file_error("sync", path_);
+    if (::rename(temporary.c_str(), path_.c_str()) != 0) return locked_file_error("replace", path_);
+    return {};
+  };
+  Result<void> written = write();
+  if (written) return sync_directory_of_file(path_);
+  (void)::unlink(temporary.c_str());
+  return written;
+}
+
+Result<std::string> read_state_file(const std::string& path, std::size_t max_bytes) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | kLockedFileFlags));
+  if (file) return read_whole_descriptor(file, path, max_bytes);
+  if (errno == ENOENT) return std::string();
+  return locked_file_error("open", path);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,85 @@
+#include "appliance/cli/sync/local_delivery.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kLocalTick = std::chrono::seconds(1);
+// From the beginning of a stop. A service that waits for the spool allows 30 s.
+constexpr Nanoseconds kInterruptAfter = std::chrono::seconds(3);
+constexpr Nanoseconds kDeliveriesEndWithin = std::chrono::seconds(9);
+constexpr Nanoseconds kUpkeepEndsWithin = std::chrono::seconds(15);
+constexpr Nanoseconds kFlushTime = std::chrono::seconds(1);  // the rest stays in the journal
+
+DeliveriesOptions local_options(const Config& config, const std::string& only_target) {
+  DeliveriesOptions options;
+  options.contact_at_start = false;
+  for (const TargetConfig& target : config.targets) {
+    if (!only_target.empty() && target.name != only_target) options.paused.insert(target.name);
+  }
+  return options;
+}
+
+}  // namespace
+
+LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::string& only_target)
+    : config_(config),
+      custody_(std::move(custody)),
+      log_(LogLevel::warning, config.appliance.log_format),
+      drop_log_(config_, custody_, log_),
+      deliveries_(config_, custody_, local_options(config, only_target), [this](const Error& error) { fail(error); }),
+      upkeep_("upkeep", [this] { return maintain(); }) {}
+
+std::optional<Nanoseconds> LocalDelivery::maintain() {
+  const auto rest = custody_.spool->maintain();
+  drop_log_.tick(Progress::now());
+  if (rest) return std::min(*rest, kLocalTick);
+  if (rest.error().kind != ErrorKind::io) return kLocalTick;
+  fail(rest.error());
+  return std::nullopt;
+}
+
+void LocalDelivery::fail(const Error& error) {
+  const std::lock_guard lock(mutex_);
+  if (health_) health_ = error;
+}
+
+Result<Json> LocalDelivery::ask(const std::string& command, const Json& arguments) {
+  if (const std::lock_guard lock(mutex_); !health_) return health_.error();
+  const auto status = [this] {
+    ApplianceStatus view = idle_status(config_, custody_);
+    for (const auto& target : deliveries_.targets()) view.targets.push_back(target->view());
+    return view;
+  };
+  const auto order = [this](const std::string& name, TargetOrder what) -> Result<void> {
+    for (const auto& target : deliveries_.targets()) {
+      if (target->name() == name) target->order(what);
+    }
+    return {};
+  };
+  return run_command({*custody_.spool, custody_.router, config_.sources, status, order}, command, arguments);
+}
+
+Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
+  LocalDelivery* const self = delivery.release();  // destroyed only if every thread ends
+  const Nanoseconds began = Progress::now();
+  self->deliveries_.stop();
+  const bool ended = self->deliveries_.ended_by(began + kInterruptAfter, began + kDeliveriesEndWithin);
+  self->upkeep_.stop();
+  if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
+    return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
+  self->drop_log_.flush();
+  Result<Json> last = self->ask("backlog", Json());
+  Spool& spool = *self->custody_.spool;
+  const Result<void> closed = spool.close(system_clock().monotonic() + kFlushTime);
+  if (ended) {
+    spool.on_due({});
+    delivery.reset(self);
+  }
+  if (!closed) return Error{ErrorKind::io, "cannot close the spool: " + closed.error().text};
+  return last;
+}
+
+}  // namespace holdfast

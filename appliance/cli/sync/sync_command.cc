@@ -1,0 +1,175 @@
+// `holdfast sync`: delivers the backlog now, and waits for the result.
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <condition_variable>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <mutex>
+
+#include "appliance/cli/command_tree.h"
+#include "appliance/cli/completion.h"
+#include "appliance/cli/sync/sync_backend.h"
+#include "appliance/cli/sync/sync_tracker.h"
+#include "appliance/cli/sync_locks.h"
+#include "appliance/control/control_wire.h"
+#include "appliance/control/interruptible.h"
+#include "appliance/terminal/console.h"
+#include "appliance/terminal/progress_bar.h"
+#include "appliance/terminal/terminal_text.h"
+#include "forwarder/settings/quantity.h"
+#include "forwarder/settings/suggest.h"
+#include "spool/base/error_code.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kLongestSync = std::chrono::days(366);
+// For one response of the service, which sends none while it reloads.
+constexpr Nanoseconds kSyncResponseLimit = std::chrono::seconds(5);
+
+struct SyncOptions {
+  std::optional<std::string> target;
+  std::string timeout = "10m";
+};
+
+Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
+  const auto timeout = parse_duration(text);
+  if (!timeout) return Error{ErrorKind::invalid, "--timeout " + duration_problem(text)};
+  if (*timeout <= Nanoseconds(0) || *timeout > kLongestSync)
+    return Error{ErrorKind::invalid, "--timeout must be more than 0 and at most 366d"};
+  return *timeout;
+}
+
+Result<void> check_sync_target(const SyncOptions& options, const std::vector<std::string_view>& known) {
+  if (!options.target || std::ranges::count(known, *options.target) > 0) return {};
+  const auto closest = closest_word(*options.target, known);
+  return Error{ErrorKind::invalid, fmt::format("target \"{}\" not found. {}", escape_line(*options.target),
+                                               closest ? fmt::format("Did you mean {}?", *closest)
+                                                       : "`holdfast target list` shows the names.")};
+}
+
+std::vector<std::string_view> targets_in(const Json& backlog) {
+  std::vector<std::string_view> names;
+  for (const Json& target : backlog["status"]["targets"].list()) {
+    if (target["configured"].flag() || target["waiting_records"].count() > 0) names.emplace_back(target["name"].text());
+  }
+  return names;
+}
+
+void pause_unless_stopped(const std::stop_token& stop, Nanoseconds pause) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, pause, [] { return false; });
+}
+
+// Returns the result of sync_tracker.h.
+Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanoseconds timeout,
+                         const std::stop_token& stop) {
+  const Nanoseconds began = system_clock().monotonic();
+  const auto elapsed = [began] { return system_clock().monotonic() - began; };
+  SyncTracker tracker(options.target.value_or(""), timeout);
+  std::optional<ProgressBar> bar;
+  const auto poll = [&]() -> Result<void> {
+    const auto backlog = backend.ask("backlog", Json(), kSyncResponseLimit);
+    if (!backlog && has_code(backlog.error(), kUnknownCommand))
+      return Error{ErrorKind::not_found, "the running version cannot sync; restart the service"};
+    if (!backlog) return backlog.error();
+    if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
+    for (const std::string& target : tracker.note(*backlog, elapsed())) {
+      // The next response shows if the target has just been paused or removed, or the service has restarted.
+      const auto kicked = backend.ask("target kick", Json::Fields{{"target", target}}, kSyncResponseLimit);
+      if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
+    }
+    if (!bar) bar.emplace("Delivering", tracker.total());
+    bar->update(tracker.done());
+    return {};
+  };
+  Result<void> polled;
+  for (;;) {
+    polled = poll();
+    if (!polled && polled.error().kind != ErrorKind::unavailable) break;
+    if (tracker.finished() || stop.stop_requested() || elapsed() >= timeout) break;
+    pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
+  }
+  const Nanoseconds ended = elapsed();
+  const Result<Json> last = backend.finish();
+  if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
+  if (!last) return last.error();
+  if (!last->is_null()) tracker.note_counts(*last, ended);
+  return tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
+}
+
+// Nothing was ever accepted, so there is nothing to deliver.
+Result<Json> sync_without_spool(const Config& config, const SyncOptions& options) {
+  std::vector<std::string_view> names(config.targets.size());
+  std::ranges::transform(config.targets, names.begin(), &TargetConfig::name);
+  HOLDFAST_TRY(check_sync_target(options, names));
+  SyncTracker tracker("", Nanoseconds(0));
+  tracker.note_counts(Json(), Nanoseconds(0));
+  return tracker.result(Nanoseconds(0), false, "");
+}
+
+Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& common, const SyncOptions& options,
+                          Nanoseconds timeout) {
+  const Config& config = loaded.config;
+  // With errors in the file, the state directory is unknown, and the service is running.
+  const Result<Descriptor> lock = loaded.has_errors ? Descriptor(-1) : lock_for_sync(config);
+  if (!lock) return lock.error();
+  if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
+                           errno == ENOENT && !ControlClient::connect(config.control.socket).ok())
+    return sync_without_spool(config, options);
+  SyncBackend backend(loaded, offline_key_file(loaded.config, common), options.target.value_or(""));
+  const std::stop_source stop;
+  Result<Json> result = Json();
+  run_interruptible(stop, std::string(can_draw_progress() ? "\r\x1b[K" : "") + "holdfast: stopping",
+                    [&] { result = follow_sync(backend, options, timeout, stop.get_token()); });
+  return result;
+}
+
+int run_sync(const CommonOptions& common, const SyncOptions& options) {
+  const auto timeout = parse_sync_timeout(options.timeout);
+  if (!timeout) return fail(timeout.error(), kExitUsage);
+  const auto loaded = config_for_command(common.config);
+  if (!loaded) return kExitUsage;
+  if (!guard_secrets()) return kExitTemporary;
+  ::umask(077);
+  (void)std::signal(SIGPIPE, SIG_IGN);
+  const auto result = sync_backlog(*loaded, common, options, *timeout);
+  if (!result) return fail(result.error(), exit_code(result.error()));
+  // The exit code holds even if nobody reads the output.
+  const std::string text =
+      common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));
+  std::fputs(text.c_str(), stdout);
+  std::fflush(stdout);
+  return (*result)["delivered"].flag() ? kExitGood : kExitTemporary;
+}
+
+}  // namespace
+
+void add_sync_command(CommandTree& tree) {
+  const auto options = std::make_shared<SyncOptions>();
+  CLI::App* command =
+      tree.add_configured(tree.root(), "sync", "Deliver the backlog now and wait for the result",
+                          "  holdfast sync\n  holdfast sync --target hub --timeout 2m && poff satellite\n\n"
+                          "Works with or without the service. Respects the hours, rate and budget of\n"
+                          "uplinks; `holdfast uplink open` overrides hours and budget.\n"
+                          "Exit codes: 0 delivered, 2 usage or configuration error, 75 not delivered.");
+  command
+      ->add_option_function<std::string>(
+          "--target", [options](const std::string& name) { options->target = name; }, "Only this target (default: all)")
+      ->type_name(kTargetType);
+  command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
+  tree.add_json(command);
+  tree.add_key_file(command);
+  tree.on_run(command, [&tree, options]() -> int {
+    // LocalDelivery may have left a hung thread behind, which static destructors would disturb.
+    std::_Exit(run_sync(tree.common(), *options));
+  });
+}
+
+}  // namespace holdfast

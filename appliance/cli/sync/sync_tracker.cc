@@ -1,0 +1,282 @@
+#include "appliance/cli/sync/sync_tracker.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+#include "appliance/cli/report.h"
+#include "appliance/status/uplink_text.h"
+#include "forwarder/code.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kFirstKickInterval = std::chrono::seconds(5);
+constexpr Nanoseconds kLongestKickInterval = std::chrono::minutes(1);
+// A target's status lags behind a command such as `target resume`, which a script may have run just before.
+constexpr Nanoseconds kStatusLag = std::chrono::seconds(1);
+// How long an optional target may go without progress: if it reports a problem, and if it is merely silent.
+constexpr Nanoseconds kOptionalFailing = std::chrono::seconds(2);
+constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
+
+bool happens_within(const Json& seconds, Nanoseconds limit) {
+  return !seconds.is_null() && seconds.number() < std::chrono::duration<double>(limit).count();
+}
+
+// An uplink that is down counts, because a modem may be dialling.
+bool may_send_within(const Json& uplink, const Json& link, Nanoseconds limit) {
+  const std::string& state = uplink["state"].text();
+  const std::string& wait = link["wait"].text();
+  if (state == "closed") return uplink["reason"].text() == "link_down" || happens_within(uplink["changes_in_s"], limit);
+  const bool is_chosen = link["uplink"].text().empty() || link["uplink"].text() == uplink["name"].text();
+  const bool lacks_budget = (wait == "budget" && is_chosen) || (wait == "closed" && state == "urgent_only");
+  if (lacks_budget && state == "urgent_only" && uplink["reason"].text() == "clock_untrusted")
+    return happens_within(uplink["changes_in_s"], limit);
+  return !lacks_budget || happens_within(uplink["budget"]["renews_in_s"], limit);
+}
+
+std::vector<const Json*> uplinks_of(const Json& link, const Json& uplinks) {
+  std::vector<const Json*> found;
+  for (const Json& name : link["uplinks"].list()) {
+    for (const Json& uplink : uplinks.list()) {
+      if (uplink["name"].text() == name.text()) found.push_back(&uplink);
+    }
+  }
+  return found;
+}
+
+std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Json& link) {
+  std::string text;
+  for (const Json* uplink : uplinks) {
+    const bool open = (*uplink)["state"].text() == "open";
+    if (open && link["wait"].text() != "budget") continue;
+    text +=
+        fmt::format("{}uplink {} {}; {}", text.empty() ? "" : ". Also, ", (*uplink)["name"].text(),
+                    open ? "has too little budget left for the next record" : "is " + uplink_condition_text(*uplink),
+                    uplink_remedy_text(*uplink));
+  }
+  return text;
+}
+
+std::string target_failure_text(const Json& target) {
+  const std::string& code = target["code"].text();
+  const std::string_view cause = target["detail"].text().empty() ? code_text(code) : target["detail"].text();
+  if (code.empty() || cause.empty()) return "delivery is failing; see `holdfast status`";
+  return fmt::format("delivery is failing ({}): {}", code, cause);
+}
+
+}  // namespace
+
+void SyncTracker::Growth::note(std::uint64_t value, bool counts) {
+  if (counts && value > last) sum += value - last;
+  last = value;
+}
+
+SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left) {
+  const std::string& name = target["name"].text();
+  const std::string& state = target["state"].text();
+  if (!target["configured"].flag())
+    return {"not_configured",
+            fmt::format("it is no longer configured; restore it, or run `holdfast spool retarget {} NEW`", name), true};
+  if (state == "held_by_operator")
+    return {"paused", fmt::format("it is paused; run `holdfast target resume {}`", name), true};
+  const Json& link = target["link"];
+  if (link["wait"].text() == "stick")
+    return {"stick", "it " + link_wait_text(link) + "; see `holdfast carry list`", true};
+  const std::vector<const Json*> own = uplinks_of(link, backlog["status"]["uplinks"]);
+  const auto may_send = [&](const Json* uplink) { return may_send_within(*uplink, link, time_left); };
+  const bool lasting = !own.empty() && std::ranges::none_of(own, may_send);
+  const std::string& wait = link["wait"].text();
+  if (lasting || wait == "closed" || wait == "budget") {
+    const std::string text = shut_uplinks_text(own, link);
+    return {wait == "budget" ? "uplink_budget" : "uplink_closed", text.empty() ? "it " + link_wait_text(link) : text,
+            lasting};
+  }
+  if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
+  if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
+  if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
+    return {"failing", target_failure_text(target), false, true};
+  // After a kick, a target gathers again only when it has sent all that it can.
+  const bool has_unsent =
+      target["may_be_sending"].flag() || !target["code"].text().empty() || link["needed_bytes"].count() > 0;
+  if (gathers_beside_stick(target, backlog) && !has_unsent)
+    return {"stick", "it waits for the receipts from a stick; see `holdfast carry list`", true};
+  return {};
+}
+
+bool SyncTracker::take_kick(TrackedTarget& target, Nanoseconds now) {
+  if (target.obstacle.code == "not_configured" || target.obstacle.code == "paused") return false;
+  if (!target.kicked_at) {
+    target.kick_interval = kFirstKickInterval;
+  } else if (target.obstacle.failing && now - *target.kicked_at >= target.kick_interval) {
+    target.kick_interval = std::min(target.kick_interval * 2, kLongestKickInterval);
+  } else {
+    return false;
+  }
+  target.kicked_at = now;
+  return true;
+}
+
+bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
+  if (!target.pending || (target.lasting_since && now - *target.lasting_since >= kStatusLag)) return false;
+  if (target.needed) return true;
+  return now - target.progress_at <
+         std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
+}
+
+bool SyncTracker::waits_for_needed() const {
+  return std::ranges::any_of(targets_, [](auto& one) { return one.second.needed && one.second.pending; });
+}
+
+// The totals survive a restart, but do not tell which target a record was for.
+void SyncTracker::note_totals(const Json& backlog, bool first) {
+  const Json& totals = backlog["status"]["accounting"];
+  const std::uint64_t dropped = dropped_.sum, lost = lost_.sum;
+  quarantined_.note(totals["quarantined"].count(), !first);
+  dropped_.note(totals["expired"].count() + totals["discarded"].count() + totals["lost"].count(), !first);
+  lost_.note(totals["lost"].count(), !first);
+  // A service of an earlier release has no counts by target.
+  const bool any_counts = only_target_.empty() || backlog["dropped_in_this_run"].is_null();
+  if (waits_for_needed() && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
+}
+
+void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
+  const bool first = !backlog_end_;
+  const std::uint64_t end = backlog_end_.value_or(backlog["next_sequence"].count());
+  backlog_end_ = end;
+  const Json& status = backlog["status"];
+  const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
+  note_totals(backlog, first);
+  for (const Json& fields : status["targets"].list()) {
+    const std::string& name = fields["name"].text();
+    if (!only_target_.empty() && name != only_target_) continue;
+    const Json& oldest = backlog["oldest_sequences"][name];
+    const bool pending = !oldest.is_null() && oldest.count() < end;
+    const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
+    // Without the service, this sync has opened the spool, and records may have expired before the first response.
+    const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
+    if (!pending && !dropped_at_start && !targets_.contains(name)) continue;
+    const auto [place, added] = targets_.try_emplace(name);
+    TrackedTarget& target = place->second;
+    if (restarted) {
+      // A new run counts from 0, and knows nothing of earlier kicks.
+      target.delivered.last = target.rejected.last = target.dropped.last = 0;
+      target.kicked_at.reset();
+    }
+    const std::uint64_t settled = target.delivered.sum + target.rejected.sum;
+    target.delivered.note(fields["delivered"].count(), !added);
+    target.rejected.note(fields["rejected"].count(), !added);
+    // New records that pass a stuck backlog are not progress for ever.
+    const bool counted = settled < target.queued_at_start && target.delivered.sum + target.rejected.sum > settled;
+    const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
+    if (restarted || counted || advanced) target.progress_at = now;
+    target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
+    target.dropped.note(dropped, target.pending || dropped_at_start);
+    target.skipped.note(fields["left_without"].count(), target.pending);
+    if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
+    target.pending = pending;
+    target.queued = fields["waiting_records"].count();
+    if (added) target.queued_at_start = target.queued;
+  }
+}
+
+std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
+  note_counts(backlog, now);
+  const Json& status = backlog["status"];
+  std::vector<std::string> kicks;
+  finished_ = true;
+  for (const Json& fields : status["targets"].list()) {
+    const auto found = targets_.find(fields["name"].text());
+    if (found == targets_.end() || !found->second.pending) continue;
+    TrackedTarget& target = found->second;
+    target.obstacle = obstacle_of(fields, backlog, timeout_ - now);
+    target.lasting_since = target.obstacle.lasting ? std::optional(target.lasting_since.value_or(now)) : std::nullopt;
+    if (take_kick(target, now)) kicks.push_back(found->first);
+    // New records keep interrupting this state, so it only has to be seen once after the kick has taken effect.
+    if (target.obstacle.code == "stick") target.lasting_since = target.kicked_at;
+    if (worth_waiting_for(target, now)) finished_ = false;
+  }
+  // The startup check may still find records that the index lacks.
+  if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
+  return kicks;
+}
+
+std::uint64_t SyncTracker::total() const {
+  std::uint64_t sum = 0;
+  for (const auto& [name, target] : targets_) sum += target.queued_at_start;
+  return sum;
+}
+
+std::uint64_t SyncTracker::done() const {
+  std::uint64_t sum = 0;
+  for (const auto& [name, target] : targets_) {
+    // Newer records may overtake the backlog, so the counters alone could reach the total too early.
+    const std::uint64_t most = target.queued_at_start - std::min<std::uint64_t>(target.queued_at_start, 1);
+    sum += target.pending ? std::min(target.delivered.sum + target.rejected.sum, most) : target.queued_at_start;
+  }
+  return sum;
+}
+
+Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {
+  const bool emptied = backlog_end_.has_value() && !waits_for_needed();
+  std::uint64_t dropped = dropped_.sum;
+  Json::List targets;
+  for (const auto& [name, target] : targets_) {
+    dropped = std::max(dropped, target.dropped.sum);
+    Json& fields = targets.emplace_back(Json::Fields{{"name", name},
+                                                     {"complete", !target.pending},
+                                                     {"required", target.needed},
+                                                     {"delivered_records", target.delivered.sum},
+                                                     {"rejected_records", target.rejected.sum},
+                                                     {"skipped_records", target.skipped.sum},
+                                                     {"waiting_records", target.queued}});
+    if (!target.pending) continue;
+    const bool unhindered = target.obstacle.code.empty();
+    fields.set("reason", unhindered ? "in_progress" : target.obstacle.code);
+    fields.set("text", unhindered ? "delivery had not finished; run `holdfast sync` again" : target.obstacle.text);
+  }
+  const char* unfinished = interrupted ? "interrupted" : finished_ ? "blocked" : "timeout";
+  const char* ending = missed_ ? "dropped" : "delivered";
+  return Json::Fields{{"delivered", emptied && !missed_},
+                      {"outcome", emptied ? ending : unfinished},
+                      {"elapsed_s", std::round(std::chrono::duration<double>(now).count() * 1000) / 1000},
+                      {"quarantined_records", quarantined_.sum},
+                      {"dropped_records", dropped},
+                      {"error", error},
+                      {"targets", std::move(targets)}};
+}
+
+std::string sync_report_text(const Json& result) {
+  const std::string& outcome = result["outcome"].text();
+  const std::string elapsed = duration_text(std::chrono::seconds(std::llround(result["elapsed_s"].number())));
+  std::string text = outcome == "delivered"     ? "backlog delivered in " + elapsed
+                     : outcome == "timeout"     ? "backlog not delivered within " + elapsed
+                     : outcome == "interrupted" ? "backlog not delivered: interrupted after " + elapsed
+                                                : "backlog not delivered";
+  if (outcome == "delivered" && result["targets"].list().empty()) text = "nothing to deliver";
+  std::string left;
+  const char* separator = "; sent ";
+  for (const Json& target : result["targets"].list()) {
+    const std::string& name = target["name"].text();
+    if (const std::uint64_t records = target["delivered_records"].count(); records > 0)
+      text += fmt::format("{}{} to {}", std::exchange(separator, ", "), records_text(records), name);
+    if (const std::uint64_t records = target["rejected_records"].count(); records > 0)
+      left += fmt::format("  target {} rejected {}\n", name, records_text(records));
+    if (const std::uint64_t records = target["skipped_records"].count(); records > 0)
+      left += fmt::format("  {} skipped optional target {}\n", records_text(records), name);
+    if (!target["complete"].flag())
+      left += fmt::format("  {}target {} has {} left: {}\n", target["required"].flag() ? "" : "optional ", name,
+                          records_text(target["waiting_records"].count()), target["text"].text());
+  }
+  if (const std::uint64_t records = result["quarantined_records"].count(); records > 0)
+    left += fmt::format("  {} quarantined meanwhile; see `holdfast quarantine list`\n", records_text(records));
+  if (const std::uint64_t records = result["dropped_records"].count(); records > 0)
+    left += fmt::format("  {} expired, discarded or lost meanwhile; see `holdfast audit`\n", records_text(records));
+  if (!result["error"].text().empty()) left += "  " + result["error"].text() + '\n';
+  return text + '\n' + left;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,282 @@
+#include "appliance/gateway/relay/relay.h"
+
+#include <algorithm>
+#include <future>
+#include <iterator>
+#include <numeric>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "appliance/gateway/relay/relay_target.h"
+#include "forwarder/uplink/target_link.h"
+#include "spool/record/subject.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kRetiredEndWait = std::chrono::seconds(2);  // after its interruption
+
+// One target's records of a bundle.
+struct TargetItems {
+  std::vector<RelayWork::Item> urgent, ordinary;
+  std::vector<RelayWork::Item> unsent;  // already queued, or they would take memory that other targets' records need
+};
+
+SharedRecords::Targets memories_of(const std::vector<std::shared_ptr<RelayTarget>>& targets) {
+  SharedRecords::Targets memories;
+  memories.reserve(targets.size());
+  for (const auto& target : targets) memories.push_back(target->memory());
+  return memories;
+}
+
+Outcome outcome_of_unsent(const RelayTarget& target) {
+  Outcome outcome = retry("no_answer");
+  if (target.serves_some_routes()) make_route_hold(outcome, target.name());
+  return outcome;
+}
+
+std::vector<std::size_t> first_indexes(std::size_t count) {
+  std::vector<std::size_t> indexes(count);
+  std::iota(indexes.begin(), indexes.end(), std::size_t{0});
+  return indexes;
+}
+
+}  // namespace
+
+Relay::Relay(const Config& config, RelayMode mode, MakeTarget make, PrepareThread prepare)
+    : mode_(mode), make_(std::move(make)), prepare_(std::move(prepare)) {
+  reconfigure(config, {}, Nanoseconds(0));
+}
+
+Relay::~Relay() {
+  stop();
+}
+
+std::shared_ptr<const Relay::Setup> Relay::setup() const {
+  const std::lock_guard lock(mutex_);
+  return setup_;
+}
+
+void Relay::use(Setup setup) {
+  auto other = std::make_shared<const Setup>(std::move(setup));  // the previous one is freed without the lock
+  const std::lock_guard lock(mutex_);
+  setup_.swap(other);
+}
+
+void Relay::reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace) {
+  const auto before = setup();
+  Setup next{{}, {}, before->retired, before->generation + 1};
+  for (const auto& target : before->targets) {
+    if (!unchanged.contains(target->name())) next.retired.push_back(target);
+  }
+  for (const RouteConfig& route : config.routes) {
+    Route& added = next.routes.emplace_back(Route{route.subjects, {}});
+    for (std::size_t index = 0; index < config.targets.size(); ++index) {
+      if (std::ranges::count(route.targets, config.targets[index].name) > 0) added.targets.push_back(index);
+    }
+  }
+  if (next.routes.empty()) next.routes.push_back({{">"}, first_indexes(config.targets.size())});
+  for (std::size_t index = 0; index < config.targets.size(); ++index) {
+    const TargetConfig& target = config.targets[index];
+    const auto uses_it = [index](const Route& route) { return std::ranges::count(route.targets, index) > 0; };
+    const bool on_every_route = std::ranges::all_of(next.routes, uses_it);
+    const auto has_its_name = [&](const auto& other) { return other->name() == target.name; };
+    const auto running = std::ranges::find_if(before->targets, has_its_name);
+    if (running != before->targets.end() && unchanged.contains(target.name)) {
+      next.targets.emplace_back(*running)->set_on_every_route(on_every_route);
+      continue;
+    }
+    Targets predecessors;
+    std::ranges::copy_if(next.retired, std::back_inserter(predecessors), has_its_name);
+    next.targets.push_back(
+        std::make_shared<RelayTarget>(target, make_(target), mode_, on_every_route, prepare_, std::move(predecessors)));
+  }
+  use(next);
+
+  const Nanoseconds deadline = Progress::now() + grace;
+  for (const auto& target : next.retired) {
+    if (target->idle_by(Nanoseconds(0))) target->stop();  // so that a busy one does not delay its successor
+  }
+  for (const auto& target : next.retired) {
+    (void)target->idle_by(deadline);
+    target->stop();
+  }
+  const Nanoseconds end = Progress::now() + kRetiredEndWait;
+  std::erase_if(next.retired, [end](const auto& target) { return target->ended_by(end); });
+  use(std::move(next));
+}
+
+const Relay::Route* Relay::Setup::route_of(std::string_view subject) const {
+  const auto matches = [subject](const std::string& pattern) { return subject_matches(pattern, subject); };
+  const auto found =
+      std::ranges::find_if(routes, [&](const Route& route) { return std::ranges::any_of(route.subjects, matches); });
+  return found == routes.end() ? nullptr : &*found;
+}
+
+std::size_t Relay::Setup::required_of(const Route* route) const {
+  const auto is_required = [this](std::size_t target) { return targets[target]->is_required(); };
+  return route == nullptr ? 0 : static_cast<std::size_t>(std::ranges::count_if(route->targets, is_required));
+}
+
+// Whether one required target may have to go on without another, or did so before a reconfiguration.
+bool Relay::Setup::tracks_records() const {
+  const auto is_tracked = [](const auto& one) { return one->serves_some_routes() || !one->memory()->is_empty(); };
+  return std::ranges::any_of(routes, [this](const Route& route) { return required_of(&route) > 1; }) ||
+         std::ranges::any_of(targets, is_tracked);
+}
+
+Relay::Targets Relay::Setup::all() const {
+  Targets both = targets;
+  both.insert(both.end(), retired.begin(), retired.end());
+  return both;
+}
+
+Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places,
+                             Done done) {
+  const auto current = setup();
+  const Targets& targets = current->targets;
+  std::unique_ptr<SharedRecords> shared;
+  if (mode_ == RelayMode::live && current->tracks_records())
+    shared = std::make_unique<SharedRecords>(bundle, places, memories_of(targets));
+  std::vector<Outcome> outcomes(places.size(), harmless_duplicate());
+  std::vector<TargetItems> items(targets.size());
+  std::vector<std::size_t> reports(places.size());
+  std::vector<std::pair<std::size_t, std::shared_ptr<LateOutcome>>> repeated;  // by index
+  for (std::size_t index = 0; index < places.size(); ++index) {
+    const DueRecord& record = bundle->content.records.at(places[index]);
+    if (!bundle->device.may_send(record.envelope.subject)) {
+      outcomes[index] = bundle->device.forbidden_subject();
+      continue;
+    }
+    const Route* route = current->route_of(record.envelope.subject);
+    const std::size_t required = current->required_of(route);
+    if (required == 0) {
+      outcomes[index] = hold_lane(kGatewayNoRoute);
+      continue;
+    }
+    if (auto late = current->late->find(*bundle, record)) {
+      reports[index] = 1;
+      repeated.emplace_back(index, std::move(late));
+      continue;
+    }
+    for (const std::size_t target : route->targets) {
+      const bool is_required = targets[target]->is_required();
+      const bool is_unfinished = is_required && shared && shared->is_unfinished(index, target);
+      if (is_required && shared && !shared->await(index, target, targets[target]->serves_some_routes())) continue;
+      if (is_required) ++reports[index];
+      TargetItems& own = items[target];
+      const bool may_give_way = shared && (required > 1 || targets[target]->holds_its_routes(bundle->is_joined));
+      const bool gives_way = is_required && may_give_way && targets[target]->is_clogged();
+      const bool urgent = is_required && is_urgent(record);
+      auto& list = is_unfinished || (gives_way && !urgent) ? own.unsent : urgent ? own.urgent : own.ordinary;
+      list.push_back({places[index], index});
+    }
+  }
+  if (std::ranges::count(reports, 0) == std::ssize(reports)) {
+    if (shared) shared->conclude(outcomes);
+    done(std::move(outcomes));
+    return [] { return std::nullopt; };
+  }
+  const bool may_answer_early = shared != nullptr;
+  const auto job =
+      std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done), std::move(shared));
+  for (const auto& [index, late] : repeated) job->follow(index, *late);
+  if (may_answer_early) early_answers_.watch(job);
+  for (std::size_t number = 0; number < targets.size(); ++number) {
+    RelayTarget& target = *targets[number];
+    TargetItems& own = items[number];
+    if (!own.urgent.empty()) target.offer({bundle, job, std::move(own.urgent), true, number});
+    if (!own.ordinary.empty())
+      target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
+    for (const RelayWork::Item& item : own.unsent) job->report(item.index, outcome_of_unsent(target), number);
+  }
+  return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = current->late] {
+    const auto make_late = [&](std::size_t index) {
+      return late->add(*bundle, bundle->content.records[places[index]]);
+    };
+    const auto running = weak.lock();
+    return running ? running->interim(make_late) : std::nullopt;
+  };
+}
+
+Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) {
+  const std::vector<std::size_t> places = first_indexes(bundle->content.records.size());
+  return submit(bundle, places, std::move(done));
+}
+
+std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>& bundle,
+                                    std::span<const std::size_t> places) {
+  const auto promise = std::make_shared<std::promise<std::vector<Outcome>>>();
+  auto future = promise->get_future();
+  submit(bundle, places, [promise](std::vector<Outcome> outcomes) { promise->set_value(std::move(outcomes)); });
+  return future.get();
+}
+
+std::vector<Outcome> Relay::deliver(const std::shared_ptr<const AuthenticBundle>& bundle) {
+  const std::vector<std::size_t> places = first_indexes(bundle->content.records.size());
+  return deliver(bundle, places);
+}
+
+std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string_view subject) const {
+  if (!device.may_send(subject)) return device.forbidden_subject();
+  const auto current = setup();
+  const Route* route = current->route_of(subject);
+  std::optional<Outcome> worst = hold_lane(kGatewayNoRoute);
+  if (route == nullptr) return worst;
+  for (const std::size_t index : route->targets) {
+    const RelayTarget& target = *current->targets[index];
+    if (!target.is_required()) continue;
+    std::optional<Outcome> hold = target.expected_hold();
+    if (!hold) return std::nullopt;
+    if (target.serves_some_routes()) make_route_hold(*hold, target.name());
+    if (worst->kind != OutcomeKind::hold_target) worst = std::move(hold);
+  }
+  return worst;
+}
+
+std::optional<Outcome> Relay::outage() const {
+  const auto current = setup();
+  std::optional<Outcome> hold;
+  for (const auto& target : current->targets) {
+    if (!target->is_required()) continue;
+    hold = target->expected_hold();
+    if (!hold) break;
+  }
+  return hold;
+}
+
+bool Relay::has_failing_target() const {
+  const auto current = setup();
+  return std::ranges::any_of(current->targets,
+                             [](const auto& target) { return target->is_required() && target->expected_hold(); });
+}
+
+bool Relay::drain(Nanoseconds limit) {
+  const Nanoseconds deadline = Progress::now() + limit;
+  return std::ranges::all_of(setup()->all(), [&](const auto& target) { return target->idle_by(deadline); });
+}
+
+void Relay::stop() {
+  for (const auto& target : setup()->all()) target->stop();
+}
+
+bool Relay::stopped_within(Nanoseconds limit) {
+  const Nanoseconds deadline = Progress::now() + limit;
+  return std::ranges::all_of(setup()->all(), [&](const auto& target) { return target->ended_by(deadline); });
+}
+
+std::vector<RelayTargetStatus> Relay::status() const {
+  std::vector<RelayTargetStatus> all;
+  const auto current = setup();
+  all.reserve(current->targets.size());
+  for (const auto& target : current->targets) all.push_back(target->status());
+  return all;
+}
+
+Nanoseconds Relay::longest_silence() const {
+  Nanoseconds longest{0};
+  for (const auto& target : setup()->all()) longest = std::max(longest, target->silence());
+  return longest;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,139 @@
+// Routes the records of authentic bundles to the gateway's targets, and combines what the targets report. It stores
+// nothing and retries nothing. Each target has one instance and one thread.
+//
+// A record is accepted only if every required target of its route accepted it. A hold or retry beats a rejection. A
+// subject that is forbidden or has no route is hold_lane. Optional targets never delay or change an outcome. In live
+// mode, required targets do not hold each other up (shared_records.h).
+//
+// Threads: any.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "appliance/config/config.h"
+#include "appliance/gateway/devices/authenticator.h"
+#include "appliance/gateway/relay/early_answers.h"
+#include "appliance/gateway/relay/held_subjects.h"
+#include "appliance/gateway/relay/late_outcomes.h"
+
+namespace holdfast {
+
+class RelayTarget;
+
+struct RelayTargetStatus {
+  std::string name;
+  bool required = true;
+  const char* code = "";  // why the target as a whole fails; empty if it does not
+  std::string error{};
+  std::uint64_t queued = 0;  // records without an outcome
+  std::uint64_t delivered = 0, duplicates = 0, rejected = 0, held = 0;
+  std::uint64_t dropped = 0;  // not offered to an optional target, because its backlog was full
+  std::vector<RetentionFinding> retention{};
+  std::vector<HoldCause> holds{};  // why single subjects wait
+  bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
+  std::string type{};
+  // It responds, but its latest records have all failed as in an outage, such as HTTP 503, and some still wait.
+  bool accepts_nothing = false;
+};
+
+enum class RelayMode : std::uint8_t {
+  // Passes on what the targets report; the caller must judge rejections itself. A target that keeps failing as a whole
+  // is given up, first for one device and then for all.
+  plain,
+  // For devices that deliver live, and see all targets as one. A subject that times out is paused for its device. If a
+  // target serves only some routes, its failure holds only their lanes, and its rejections must be proven.
+  live,
+};
+
+class Relay {
+ public:
+  using MakeTarget = std::function<std::unique_ptr<Target>(const TargetConfig&)>;
+  // Called first on each target's thread.
+  using PrepareThread = std::function<void(const TargetConfig&)>;
+  using Done = std::function<void(std::vector<Outcome>)>;
+  // The outcomes so far, with `retry` for unfinished records. Empty once all have finished. If those
+  // records are submitted again, they get the outcome of this delivery (late_outcomes.h).
+  using Interim = std::function<std::optional<std::vector<Outcome>>()>;
+
+  // Uses config.targets and config.routes. Each target connects in the background.
+  explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, MakeTarget make = make_target,
+                 PrepareThread prepare = {});
+  // Calls stop() and waits for the threads.
+  ~Relay();
+
+  // Delivers the records at `places` (indexes into bundle->content.records), or all, and waits. Returns one outcome
+  // for each of `places`, in that order.
+  std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle,
+                               std::span<const std::size_t> places);
+  std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle);
+  // Delivers all records without waiting. `done` is called once, by this thread or a target's, and must return soon.
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done);
+
+  // These two deliver nothing and return at once. A failing target counts as working again when a probe reaches it, and
+  // also after a wait, so that an attempt can find out (target_gate.h).
+  //
+  // The hold that a record would get; empty if at least one of its required targets may take it now.
+  std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const;
+  // The hold_target of one required target if all of them fail as a whole.
+  std::optional<Outcome> outage() const;
+  // Whether any required target does.
+  bool has_failing_target() const;
+
+  // Later bundles use these routes and targets. The targets named in `unchanged` keep running. The others get `grace`
+  // to finish their records, and the rest become hold_target. One thread at a time, and not after stop().
+  void reconfigure(const Config& config, const std::set<std::string>& unchanged, Nanoseconds grace);
+
+  // Waits until the optional targets have finished too. Returns false if `limit` passes first.
+  bool drain(Nanoseconds limit);
+  // Counts the reconfigurations. An outcome from an earlier one says nothing about the present targets.
+  std::uint64_t generation() const { return setup()->generation; }
+
+  // Interrupts the targets. Records without an outcome, and later ones, become hold_target.
+  void stop();
+  // After stop(): whether all threads ended within `limit`. If not, the destructor may hang.
+  bool stopped_within(Nanoseconds limit);
+
+  std::vector<RelayTargetStatus> status() const;
+  // The longest time for which a target's current call has reported nothing.
+  Nanoseconds longest_silence() const;
+
+ private:
+  struct Route {
+    std::vector<std::string> subjects;
+    std::vector<std::size_t> targets;
+  };
+
+  using Targets = std::vector<std::shared_ptr<RelayTarget>>;
+  struct Setup {
+    std::vector<Route> routes;
+    Targets targets;
+    Targets retired;  // by a reconfiguration; they may not have ended yet
+    std::uint64_t generation = 0;
+    std::shared_ptr<LateOutcomes> late = std::make_shared<LateOutcomes>();  // an Interim may outlive the relay
+
+    const Route* route_of(std::string_view subject) const;
+    std::size_t required_of(const Route* route) const;
+    bool tracks_records() const;
+    Targets all() const;
+  };
+
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, std::span<const std::size_t> places, Done done);
+  std::shared_ptr<const Setup> setup() const;
+  void use(Setup setup);
+
+  const RelayMode mode_;
+  const MakeTarget make_;
+  const PrepareThread prepare_;
+  mutable std::mutex mutex_;
+  std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
+  EarlyAnswers early_answers_;
+};
+
+}  // namespace holdfast

@@ -1,0 +1,99 @@
+#include "appliance/gateway/relay/relay_job.h"
+
+#include <numeric>
+#include <utility>
+
+namespace holdfast {
+namespace {
+
+// A rejection ends the record's delivery, so it must wait until no other target still needs the record. One target's
+// duplicate may be a loss there, so another's success must not hide it.
+int precedence_of(const Outcome& outcome) {
+  switch (outcome.kind) {
+    case OutcomeKind::duplicate:
+      return outcome.harmless ? 0 : 2;
+    case OutcomeKind::delivered:
+      return 1;
+    case OutcomeKind::rejected:
+      return 3;
+    case OutcomeKind::retry:
+      return 4;
+    case OutcomeKind::hold_lane:
+      return 5;
+    case OutcomeKind::hold_target:
+      break;
+  }
+  return 6;
+}
+
+}  // namespace
+
+RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,
+                   std::unique_ptr<SharedRecords> shared)
+    : outcomes_(std::move(outcomes)),
+      awaited_by_record_(std::move(reports)),
+      awaited_(std::accumulate(awaited_by_record_.begin(), awaited_by_record_.end(), std::size_t{0})),
+      done_(std::move(done)),
+      shared_(std::move(shared)) {}
+
+void RelayJob::report(std::size_t index, Outcome outcome, std::size_t target) {
+  std::unique_lock lock(mutex_);
+  if (shared_) shared_->note(index, target, outcome);
+  combine(std::move(lock), index, std::move(outcome));
+}
+
+void RelayJob::follow(std::size_t index, LateOutcome& late) {
+  {
+    const std::lock_guard lock(mutex_);
+    following_.insert(index);
+  }
+  late.listen([job = shared_from_this(), index](const Outcome& outcome) {
+    std::unique_lock lock(job->mutex_);
+    job->following_.erase(index);
+    job->combine(std::move(lock), index, outcome);
+  });
+}
+
+void RelayJob::combine(std::unique_lock<std::mutex> lock, std::size_t index, Outcome outcome) {
+  CHECK(awaited_by_record_.at(index) > 0);
+  --awaited_by_record_[index];
+  --awaited_;
+  if (is_answered_) return;
+  Outcome& combined = outcomes_.at(index);
+  if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
+  if (awaited_ == 0) answer(std::move(lock));
+}
+
+bool RelayJob::answer_if_only_silent_remain(Nanoseconds now) {
+  std::unique_lock lock(mutex_);
+  if (is_answered_) return true;
+  if (!shared_ || !following_.empty() || !shared_->awaits_only_silent(now)) return false;
+  answer(std::move(lock));
+  return true;
+}
+
+void RelayJob::answer(std::unique_lock<std::mutex> lock) {
+  is_answered_ = true;
+  if (shared_) shared_->conclude(outcomes_);
+  std::vector<Outcome> outcomes = std::move(outcomes_);
+  const auto late = std::exchange(late_, {});
+  lock.unlock();
+  for (const auto& [index, outcome] : late) outcome->set(outcomes[index]);
+  done_(std::move(outcomes));
+}
+
+std::optional<std::vector<Outcome>> RelayJob::interim(
+    const std::function<std::shared_ptr<LateOutcome>(std::size_t)>& make_late) {
+  const std::lock_guard lock(mutex_);
+  if (is_answered_) return std::nullopt;
+  std::vector<Outcome> outcomes = outcomes_;
+  const Outcome unfinished = retry("in_progress");
+  for (std::size_t index = 0; index < outcomes.size(); ++index) {
+    if (awaited_by_record_[index] == 0) continue;
+    if (precedence_of(outcomes[index]) < precedence_of(unfinished)) outcomes[index] = unfinished;
+    if (!following_.contains(index) && !late_.contains(index)) late_.emplace(index, make_late(index));
+  }
+  return outcomes;
+}
+
+}  // namespace holdfast

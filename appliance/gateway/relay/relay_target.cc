@@ -1,0 +1,368 @@
+#include "appliance/gateway/relay/relay_target.h"
+
+#include <pthread.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "forwarder/delivery/forwarder_status.h"
+#include "forwarder/lane_finding.h"
+#include "forwarder/net/backoff.h"
+
+namespace holdfast {
+namespace {
+
+// Short, because each device adds its own backoff.
+constexpr BackoffOptions kTargetPause{.first = std::chrono::milliseconds(250), .cap = std::chrono::seconds(2)};
+constexpr Nanoseconds kIdleContactInterval = std::chrono::seconds(5);
+// In plain mode. Each failed window may have cost a connection timeout.
+constexpr unsigned kFailuresToGiveUp = 3;
+constexpr std::size_t kDevicesToGiveUpForAll = 3;
+constexpr std::uint64_t kOutagesToAcceptNothing = 2;                   // one failed record says little about the target
+constexpr std::uint64_t kSilentBacklogBytes = std::uint64_t{4} << 20;  // a tenth of the gateway's memory for bundles
+constexpr Nanoseconds kPredecessorPoll = std::chrono::milliseconds(100);
+
+Outcome stopping_outcome() {
+  return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), "the gateway is stopping");
+}
+
+}  // namespace
+
+RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> target, RelayMode mode,
+                         bool on_every_route, const Relay::PrepareThread& prepare,
+                         std::vector<std::shared_ptr<RelayTarget>> predecessors)
+    : name_(config.name),
+      type_(config.type),
+      required_(config.required),
+      pauses_lanes_(mode == RelayMode::live && required_),
+      gives_up_(mode == RelayMode::plain && required_),
+      serves_some_routes_(mode == RelayMode::live && required_ && !on_every_route),
+      backlog_limit_(config.backlog),
+      factory_(config.factory),
+      target_(std::move(target)),
+      memory_(std::make_shared<TargetMemory>(name_)),
+      window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
+  target_->let_grow([this] {
+    take_offers();
+    return window_.grow(Progress::now());
+  });
+  thread_ = std::thread([this, config, prepare, predecessors = std::move(predecessors)]() mutable {
+    if (prepare) prepare(config);
+    wait_for(std::exchange(predecessors, {}));
+    run();
+  });
+  (void)::pthread_setname_np(thread_.native_handle(), ("to " + name_).substr(0, 15).c_str());
+}
+
+RelayTarget::~RelayTarget() {
+  stop();
+  thread_.join();
+}
+
+void RelayTarget::offer(RelayWork work) {
+  const std::size_t records = work.items.size(), bytes = work.bundle->bytes;
+  std::unique_lock lock(mutex_);
+  const bool fits =
+      backlog_records_ + records <= backlog_limit_.records && backlog_bytes_ + bytes <= backlog_limit_.bytes;
+  if (!required_ && (stopping_ || !fits)) {
+    dropped_ += records;
+    return;
+  }
+  if (stopping_) {
+    lock.unlock();
+    for (const RelayWork::Item& item : work.items) work.job->report(item.index, stopping_outcome(), work.target);
+    return;
+  }
+  backlog_records_ += records;
+  backlog_bytes_ += bytes;
+  queued_ += records;
+  if (work.bundle->is_joined) {
+    joined_bytes_ += bytes;
+    ++queued_joined_;
+    memory_->note_large_request(bytes, Progress::now());
+  } else {
+    memory_->note_request(Progress::now());
+  }
+  offers_.emplace_back(new RelayWork(std::move(work)), [this](const RelayWork* released) {
+    const std::unique_ptr<const RelayWork> owned(released);
+    finish(*owned);
+  });
+  lock.unlock();
+  offered_.notify_one();
+}
+
+std::optional<Outcome> RelayTarget::expected_hold() const {
+  return gate_.hold(Progress::now());
+}
+
+bool RelayTarget::is_clogged() const {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = Progress::now();
+  return (backlog_bytes_ - joined_bytes_ >= kSilentBacklogBytes && memory_->is_silent(now)) ||
+         (joined_bytes_ > 0 && memory_->is_overdue(now));
+}
+
+bool RelayTarget::holds_its_routes(bool is_joined) const {
+  return serves_some_routes_ && memory_->is_unresponsive(is_joined, Progress::now());
+}
+
+void RelayTarget::finish(const RelayWork& work) {
+  const std::lock_guard lock(mutex_);
+  backlog_records_ -= work.items.size();
+  backlog_bytes_ -= work.bundle->bytes;
+  if (work.bundle->is_joined) joined_bytes_ -= work.bundle->bytes;
+  if (backlog_records_ == 0) finished_.notify_all();
+}
+
+bool RelayTarget::idle_by(Nanoseconds deadline) {
+  std::unique_lock lock(mutex_);
+  return finished_.wait_for(lock, deadline - Progress::now(), [this] { return backlog_records_ == 0; });
+}
+
+void RelayTarget::stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(stopping_, true)) return;
+  }
+  offered_.notify_one();
+  target_->interrupt();
+}
+
+bool RelayTarget::ended_by(Nanoseconds deadline) {
+  std::unique_lock lock(mutex_);
+  return finished_.wait_for(lock, deadline - Progress::now(), [this] { return ended_; });
+}
+
+RelayTargetStatus RelayTarget::status() const {
+  RelayTargetStatus status{name_, required_};
+  status.type = type_;
+  status.queued = queued_;
+  status.delivered = delivered_;
+  status.duplicates = duplicates_;
+  status.rejected = rejected_;
+  status.held = held_;
+  status.dropped = dropped_;
+  status.skipped = skipped_;
+  status.retention = target_->retention().findings();
+  status.holds = held_subjects_.causes(Progress::now());
+  status.accepts_nothing =
+      outages_in_a_row_ >= kOutagesToAcceptNothing &&
+      std::ranges::any_of(status.holds, [](const HoldCause& hold) { return is_outage(hold.code); });
+  const bool holds_routes = status.queued > 0 && holds_its_routes(true);
+  const std::lock_guard lock(mutex_);
+  if (holds_routes && status.holds.empty() && *code_ == '\0') status.holds.push_back({"no_answer", ""});
+  status.code = code_;
+  status.error = error_;
+  return status;
+}
+
+Nanoseconds RelayTarget::silence() const {
+  const Nanoseconds heard_at = heard_at_, now = Progress::now();
+  return heard_at < now ? now - heard_at : Nanoseconds(0);
+}
+
+void RelayTarget::wait_for(const std::vector<std::shared_ptr<RelayTarget>>& predecessors) {
+  for (const auto& predecessor : predecessors) {
+    while (!predecessor->ended_by(Progress::now() + kPredecessorPoll)) {
+      const std::lock_guard lock(mutex_);
+      if (stopping_) return;
+    }
+  }
+}
+
+void RelayTarget::run() {
+  while (wait_for_work()) {
+    take_offers();
+    if (skip_given_up()) continue;
+    heard_at_ = Progress::now();
+    if (!window_.has_waiting()) {
+      contact();
+    } else if (Progress::now() < paused_until_) {
+      window_.fail_waiting(pause_outcome_);
+    } else {
+      deliver_window();
+    }
+    heard_at_ = Nanoseconds::max();
+  }
+  take_offers();
+  window_.fail_waiting(stopping_outcome());
+  const std::lock_guard lock(mutex_);
+  ended_ = true;
+  finished_.notify_all();
+}
+
+bool RelayTarget::wait_for_work() {
+  std::unique_lock lock(mutex_);
+  const auto has_work = [this] { return stopping_ || !offers_.empty() || window_.has_waiting(); };
+  if (contact_at_) {
+    offered_.wait_for(lock, *contact_at_ - Progress::now(), has_work);
+  } else {
+    offered_.wait(lock, has_work);
+  }
+  return !stopping_;
+}
+
+void RelayTarget::take_offers() {
+  std::vector<std::shared_ptr<const RelayWork>> offers;
+  {
+    const std::lock_guard lock(mutex_);
+    offers.swap(offers_);
+  }
+  for (auto& work : offers) window_.add(std::move(work));
+}
+
+void RelayTarget::set_failure(const char* code, std::string error) {
+  const std::lock_guard lock(mutex_);
+  if (stopping_) return;
+  code_ = code;
+  error_ = std::move(error);
+}
+
+void RelayTarget::contact() {
+  if (const Result<void> reached = target_->contact(); !reached) {
+    const char* code = code_of(reached.error());
+    if (is_lane_finding(code)) {
+      gate_.note_contact();
+    } else {
+      gate_.note_failed_contact(own_hold(code), Progress::now());
+    }
+    set_failure(code, reached.error().text);
+    failure_stands_until_ = Nanoseconds(0);
+    contact_at_ = Progress::now() + kIdleContactInterval;
+    return;
+  }
+  gate_.note_contact();
+  contact_at_.reset();
+  if (Progress::now() >= failure_stands_until_) return set_failure("", "");
+  if (failure_stands_until_ != Nanoseconds::max()) contact_at_ = failure_stands_until_;
+}
+
+void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome) {
+  const KeyId device = bundle.channel.device();
+  {
+    const std::lock_guard lock(mutex_);  // so that offer() cannot come between the counts and their use
+    --queued_;
+    if (bundle.is_joined) --queued_joined_;
+    if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable") {
+      Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+      if (now == Nanoseconds::max()) now = Progress::now();  // between calls, as at a stop
+      memory_->note_latency(bundle.is_joined, now);
+      memory_->note_response(queued_ > queued_joined_, now);
+      if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
+    } else {
+      if (!outcome.retry_after) memory_->note_timeout();  // otherwise a paused lane repeats an earlier one
+      if (bundle.is_joined && queued_joined_ == 0 && !memory_->is_overdue(Progress::now()))
+        memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
+    }
+  }
+  if (is_accepted(outcome) || outcome.kind == OutcomeKind::rejected) {
+    outages_in_a_row_.store(0, std::memory_order_relaxed);
+  } else if (is_outage(outcome.state)) {
+    ++outages_in_a_row_;
+  }
+  if (is_accepted(outcome)) {
+    ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
+    proof_.note_accepted();
+    first_refused_key_.reset();
+    refuses_several_records_ = false;
+    held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
+    // Not only at the end of the window, which can keep growing for a long time.
+    if (std::exchange(accepted_any_, true)) return;
+    set_failure("", "");
+    gate_.note_success();
+    return;
+  }
+  if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
+  if (serves_some_routes_ && outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key))
+    outcome = with_detail(retry(kRejectedUnproven), std::string(kGatewayTargetMark) + name_);
+  held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
+  ++(outcome.kind == OutcomeKind::rejected ? rejected_ : held_);
+  if (outcome.kind == OutcomeKind::hold_target) {
+    held_devices_.insert(device);
+    if (!hold_) hold_ = outcome;
+  }
+  if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.key, outcome);
+}
+
+// Keeps a device from holding its records for the other targets too, as it would after `hold_target`. After `retry` for
+// several records, it would blame those records, because it sees the other targets accept theirs (D3).
+void RelayTarget::limit_to_subject(const std::string& key, Outcome& outcome) {
+  if (!first_refused_key_) first_refused_key_ = key;
+  refuses_several_records_ = refuses_several_records_ || key != first_refused_key_;
+  const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
+  if (is_stopping) return;
+  if (outcome.kind != OutcomeKind::retry || refuses_several_records_) outcome.kind = OutcomeKind::hold_lane;
+  name_gateway_target(outcome, name_);
+}
+
+void RelayTarget::deliver_window() {
+  accepted_any_ = false;
+  held_devices_.clear();
+  hold_.reset();
+  const std::span<const Delivery> window = window_.grow(Progress::now());
+  if (window.empty()) return;
+  const Result<void> result = target_->deliver(window, [this](std::size_t place, Outcome outcome) {
+    heard_at_.store(Progress::now(), std::memory_order_relaxed);
+    window_.report(place, std::move(outcome));
+  });
+  bool stopping = false;
+  {
+    const std::lock_guard lock(mutex_);
+    stopping = stopping_;
+  }
+  const char* code = result ? "unreported" : code_of(result.error());
+  if (!result) set_failure(code, result.error().text);
+  const bool target_named_hold = hold_.has_value();
+  window_.close(stopping ? stopping_outcome() : own_hold(code));
+
+  const Nanoseconds now = Progress::now();
+  failure_stands_until_ = result ? Nanoseconds::max() : now + kIdleContactInterval;
+  contact_at_ = result ? std::nullopt : std::optional(failure_stands_until_);
+  if (!hold_) gate_.note_success();
+  if (accepted_any_ || !hold_) {
+    failures_ = 0;
+    first_failed_.reset();
+    several_failed_ = false;
+    given_up_for_.clear();
+  }
+  if (result) set_failure(hold_ ? hold_->state : "", hold_ ? hold_->detail : "");
+  if (!hold_) return;
+  const Outcome hold = *hold_;
+  handle_failure(hold);
+  if (gives_up_) return;
+  if (!accepted_any_) gate_.note_failure(hold, target_named_hold || several_failed_, now);
+  contact_at_ = now;  // to find out whether a contact shows this fault, and so its end
+}
+
+bool RelayTarget::skip_given_up() {
+  const bool for_all = given_up_for_.size() >= kDevicesToGiveUpForAll;
+  const auto waiting =
+      std::ranges::find_if(given_up_for_, [this](const KeyId& one) { return window_.has_waiting(one); });
+  if (for_all ? !window_.has_waiting() : waiting == given_up_for_.end()) return false;
+  skipped_ = true;
+  if (for_all) {
+    window_.fail_waiting(pause_outcome_);
+  } else {
+    window_.fail_waiting(*waiting, pause_outcome_);
+  }
+  return true;
+}
+
+void RelayTarget::handle_failure(const Outcome& outcome) {
+  ++failures_;
+  pause_outcome_ = outcome;
+  if (gives_up_ && failures_ >= kFailuresToGiveUp) {
+    given_up_for_.insert(held_devices_.begin(), held_devices_.end());
+    contact_at_.reset();
+  }
+  for (const KeyId& device : std::exchange(held_devices_, {})) {
+    if (!first_failed_) first_failed_ = device;
+    several_failed_ = several_failed_ || device != first_failed_;
+    window_.fail_waiting(device, outcome);
+  }
+  if (gives_up_ || failures_ < 2 || !several_failed_) return;
+  paused_until_ = Progress::now() + Backoff::ceiling(kTargetPause, failures_ - 1);
+}
+
+}  // namespace holdfast

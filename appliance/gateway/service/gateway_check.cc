@@ -1,0 +1,85 @@
+#include "appliance/gateway/service/gateway_check.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+
+#include "appliance/gateway/devices/device_table.h"
+#include "appliance/http/server_certificate.h"
+#include "forwarder/bundle/key_files.h"
+#include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/settings/file_keys.h"
+
+namespace holdfast {
+namespace {
+
+// Warns if so. The service may run as a user who can read it.
+bool is_hidden_from_user(const std::string& path, const char* key, const KeyLines& lines, Findings& findings) {
+  return ::access(path.c_str(), R_OK) != 0 && errno == EACCES && !check_file(path, key, lines, findings);
+}
+
+bool others_have(const std::string& path, std::filesystem::perms rights) {
+  std::error_code error;
+  const auto mode = std::filesystem::status(path, error).permissions();
+  return !error && (mode & rights) != std::filesystem::perms::none;
+}
+
+void check_gateway_key(const std::string& path, const KeyLines& lines, Findings& findings) {
+  if (is_hidden_from_user(path, "key_files", lines, findings)) return;
+  if (const auto pair = read_key_pair_file(path); !pair) {
+    findings.error(lines, "key_files", secret_problem(pair.error()));
+  } else if (others_have(path, std::filesystem::perms::others_read | std::filesystem::perms::others_write)) {
+    findings.warning(lines, "key_files", path + " is open to other users; run chmod o= on it");
+  }
+}
+
+void check_own_keys_absent(const GatewayConfig& config, const DeviceTable& table, Findings& findings) {
+  for (const std::string& path : config.key_files) {
+    const auto pair = read_key_pair_file(path);
+    const EnrolledDevice* device = pair ? table.find(pair->public_key().id()) : nullptr;
+    if (device == nullptr) continue;
+    const Finding own{device->line, "", "has the gateway's own public key; use the content of the device's .pub file"};
+    findings.warning(config.lines, "devices", finding_text(config.devices, own));
+  }
+}
+
+std::size_t check_devices_file(const GatewayConfig& config, Findings& findings) {
+  const std::string& path = config.devices;
+  const KeyLines& lines = config.lines;
+  if (is_hidden_from_user(path, "devices", lines, findings)) return 0;
+  const auto table = DeviceTable::read(path);
+  if (!table) {
+    findings.error(lines, "devices", table.error().text);
+    return 0;
+  }
+  if (others_have(path, std::filesystem::perms::others_write))
+    findings.warning(lines, "devices", "any user can enroll a device in " + path + "; run chmod o-w on it");
+  if (table->bad_lines() > table->problems().size())
+    findings.warning(lines, "devices", fmt::format("{} has {} bad lines", path, table->bad_lines()));
+  for (const Finding& problem : table->problems()) findings.warning(lines, "devices", finding_text(path, problem));
+  for (const Finding& warning : table->warnings()) findings.warning(lines, "devices", finding_text(path, warning));
+  check_own_keys_absent(config, *table, findings);
+  if (table->devices().empty()) findings.warning(lines, "devices", path + " enrolls no device yet");
+  return table->devices().size();
+}
+
+void check_listener_certificate(const GatewayListener& listener, const KeyLines& lines, Findings& findings) {
+  const bool has_cert = check_file(listener.tls_cert, "tls_cert", lines, findings);
+  if (!check_file(listener.tls_key, "tls_key", lines, findings) || !has_cert) return;
+  if (const auto loaded = load_server_certificate(listener.tls_cert, listener.tls_key); !loaded)
+    findings.error(lines, "tls_cert", loaded.error().text);
+}
+
+}  // namespace
+
+std::size_t check_gateway_environment(const GatewayConfig& config, Findings& findings) {
+  if (config.nats) check_address_files(*config.nats, config.lines, findings);
+  if (config.listener) check_listener_certificate(*config.listener, config.lines, findings);
+  for (const std::string& path : config.key_files) check_gateway_key(path, config.lines, findings);
+  for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+  return check_devices_file(config, findings);
+}
+
+}  // namespace holdfast

@@ -1,0 +1,257 @@
+#include "appliance/gateway/service/gateway_service.h"
+
+#include <fmt/format.h>
+#include <sched.h>
+#include <signal.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <filesystem>
+#include <mutex>
+#include <utility>
+
+#include "appliance/base/allocator.h"
+#include "appliance/base/exit_code.h"
+#include "appliance/base/quoting.h"
+#include "appliance/base/systemd.h"
+#include "appliance/control/commands.h"
+#include "appliance/fleet/fleet_text.h"
+#include "appliance/gateway/gateway.h"
+#include "appliance/gateway/service/gateway_control.h"
+#include "appliance/gateway/service/gateway_reload.h"
+#include "appliance/gateway/service/gateway_socket.h"
+#include "appliance/gateway/status/gateway_answer.h"
+#include "appliance/gateway/status/gateway_web.h"
+#include "appliance/status/status_text.h"
+#include "appliance/status/watch.h"
+#include "appliance/web/read_only_server.h"
+
+namespace holdfast {
+namespace {
+
+// A changed file is read within two ticks.
+constexpr timespec kGatewayTick{.tv_sec = 0, .tv_nsec = 100'000'000};
+constexpr Nanoseconds kNotifyInterval = std::chrono::milliseconds(500);
+constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);  // a reload takes up to seven
+
+sigset_t block_gateway_signals() {
+  sigset_t signals;
+  ::sigemptyset(&signals);
+  for (const int number : {SIGTERM, SIGINT, SIGHUP}) ::sigaddset(&signals, number);
+  ::pthread_sigmask(SIG_BLOCK, &signals, nullptr);
+  (void)::signal(SIGPIPE, SIG_IGN);
+  return signals;
+}
+
+// As for `holdfast run`: its files are private, and threads that wake each other do not preempt each other.
+void prepare_gateway_process() {
+  ::umask(077);
+  const sched_param none{};
+  (void)::sched_setscheduler(0, SCHED_BATCH, &none);
+  configure_allocator();
+}
+
+void log_config_errors(Log& log, const std::string& file, const LoadedGatewayConfig& loaded) {
+  for (const Finding& finding : loaded.errors)
+    log.error("configuration", {{"what", OwnWords{finding_text(file, finding)}}});
+  if (loaded.errors_left_out > 0) log.error("configuration", {{"more_errors", std::uint64_t{loaded.errors_left_out}}});
+}
+
+class GatewayProcess {
+ public:
+  GatewayProcess(std::string file, GatewayConfigs& configs, Authenticator& authenticator, Gateway& gateway, Log& log)
+      : file_(std::move(file)),
+        configs_(configs),
+        authenticator_(authenticator),
+        gateway_(gateway),
+        log_(log),
+        devices_file_(configs.at_start().loaded.config.devices),
+        values_(configs.at_start().values) {
+    log_devices();
+  }
+
+  // Returns false if the gateway hangs.
+  bool supervise(const sigset_t& signals) {
+    for (;;) {
+      const int number = ::sigtimedwait(&signals, nullptr, &kGatewayTick);
+      if (number == SIGTERM || number == SIGINT) return true;
+      if (number == SIGHUP) {
+        (void)reload();
+      } else if (const std::unique_lock lock(reload_mutex_, std::try_to_lock); lock.owns_lock()) {
+        log_changes(authenticator_.refresh(false));
+      }
+      if (gateway_.is_hung()) return false;
+      const GatewayStatus status = gateway_.status();
+      log_alerts(status.alerts);
+      notify(status);
+    }
+  }
+
+  // On a thread of the control server.
+  CallAnswer answer(const CommandCall& call, const Peer& peer) {
+    if (call.command == "status") return {status()};
+    if (call.command != "reload") return {unknown_command()};
+    if (may(Right::change, peer.uid, ::geteuid())) return {reload()};
+    log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
+    return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};
+  }
+
+ private:
+  Json status() {
+    const GatewayStatus current = gateway_.status();
+    std::vector<Alert> alerts = fleet_alerts(gateway_.fleet_view(), any_target_fails(current));
+    const ConfigValues in_file = read_config_values(file_);
+    {
+      const std::lock_guard lock(values_mutex_);
+      if (in_file != values_) alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
+      if (!needs_restart_.empty())
+        alerts.push_back({"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
+    }
+    const GatewayConfig& config = configs_.at_start().loaded.config;
+    const auto claims = PendingClaims(config.state_dir).read(*authenticator_.devices());
+    return gateway_status_answer(current, config.appliance.site, alerts, claims ? claims->size() : 0);
+  }
+
+  Result<Json> reload() {
+    const std::lock_guard reloading(reload_mutex_);
+    GatewayConfigs::Candidate candidate = configs_.prepare();
+    const GatewayConfig& config = candidate.file.loaded.config;
+    if (candidate.errors.empty()) {
+      const Result<void> used = authenticator_.use_files(config.key_files, config.devices);
+      if (!used) candidate.errors.push_back(used.error().text);
+    }
+    if (!candidate.errors.empty()) return refuse_reload(candidate.errors);
+
+    log_.configure(config.appliance.log_level, config.appliance.log_format);
+    devices_file_ = config.devices;
+    log_devices();
+    gateway_.reconfigure(config, candidate.unchanged_targets);
+    configs_.adopt(candidate);
+    release_free_memory();
+    const std::string keys = fmt::format("{}", fmt::join(candidate.needs_restart, ", "));
+    {
+      const std::lock_guard lock(values_mutex_);
+      values_ = candidate.file.values;
+      needs_restart_ = keys;
+    }
+    for (const std::string& warning : candidate.warnings) log_.warning("configuration", {{"what", OwnWords{warning}}});
+    if (!keys.empty()) log_.warning("some settings need a restart", {{"keys", OwnWords{keys}}});
+    log_.info("reloaded", {{"file", ConfigName{file_}}});
+    return Json(Json::Fields{{"reloaded", true},
+                             {"config", file_},
+                             {"warnings", json_list(candidate.warnings)},
+                             {"needs_restart", json_list(candidate.needs_restart)}});
+  }
+
+  // The files that are in use are read again all the same, so that an error cannot delay a revocation.
+  Error refuse_reload(const std::vector<std::string>& reasons) {
+    Error error{ErrorKind::invalid, "reload failed; the gateway keeps its previous configuration"};
+    for (const std::string& reason : reasons) {
+      log_.error("reload failed; keeping the previous configuration", {{"what", OwnWords{reason}}});
+      error.text.append("\n").append(reason);
+    }
+    log_changes(authenticator_.refresh(true));
+    return error;
+  }
+
+  void log_changes(Authenticator::Changes changes) {
+    if (changes.keys) log_.info("read the gateway's keys");
+    if (changes.devices) log_devices();
+  }
+
+  void log_devices() {
+    const auto table = authenticator_.devices();
+    for (const Finding& problem : table->problems())
+      log_.warning("devices file", {{"what", OwnWords{finding_text(devices_file_, problem)}}});
+    log_.info("read the devices file",
+              {{"keys", std::uint64_t{table->devices().size()}}, {"bad_lines", std::uint64_t{table->bad_lines()}}});
+  }
+
+  void log_alerts(std::vector<Alert> alerts) {
+    // These are logged where they arise.
+    std::erase_if(alerts, [](const Alert& alert) {
+      return alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite &&
+             alert.code != "no_devices";
+    });
+    const Watch::Changes changes = watch_.look(Progress::now(), alerts);
+    for (const Alert& alert : changes.began)
+      log_.warning(
+          "alert raised",
+          {{"code", OwnWords{alert.code}}, {"target", ConfigName{alert.about}}, {"why", OwnWords{alert.text()}}});
+    for (const Alert& alert : changes.ended)
+      log_.info("alert cleared", {{"code", OwnWords{alert.code}}, {"target", ConfigName{alert.about}}});
+  }
+
+  // Ready even if the first connection failed: a restart would not bring the server back.
+  void notify(const GatewayStatus& status) {
+    if (status.requests.attempted && !std::exchange(ready_, true)) notify_ready();
+    if (Progress::now() < notify_at_) return;
+    notify_at_ = Progress::now() + kNotifyInterval;
+    notify_watchdog();
+    notify_status(status.alerts.empty()
+                      ? fmt::format("{} keys enrolled, {} bundles relayed", status.devices, status.bundles)
+                      : status.alerts.front().text());
+  }
+
+  const std::string file_;
+  GatewayConfigs& configs_;
+  Authenticator& authenticator_;
+  Gateway& gateway_;
+  Log& log_;
+  std::mutex reload_mutex_;  // guards changes to configs_ and authenticator_, and devices_file_
+  std::string devices_file_;
+  std::mutex values_mutex_;  // guards the next two
+  ConfigValues values_;
+  std::string needs_restart_;
+  Watch watch_{Nanoseconds(0)};
+  bool ready_ = false;
+  Nanoseconds notify_at_{0};
+};
+
+}  // namespace
+
+int run_gateway(const std::string& config_file) {
+  const sigset_t signals = block_gateway_signals();
+  prepare_gateway_process();
+  std::error_code ignored;
+  const std::string absolute = std::filesystem::absolute(config_file, ignored);
+  GatewayConfigs configs(config_file);
+  LoadedGatewayConfig loaded = configs.at_start().loaded;
+  const GatewayConfig& config = loaded.config;
+  Log log(config.appliance.log_level, config.appliance.log_format);
+  if (loaded.ok() && !config.nats && !config.listener)
+    loaded.errors.push_back({config.lines.line, "gateway.url",
+                             "is missing; without url or listen, this file serves only `holdfast carry unload`"});
+  log_config_errors(log, config_file, loaded);
+  if (!loaded.ok()) return kExitUsage;
+  for (const Finding& finding : loaded.warnings)
+    log.warning("configuration", {{"what", OwnWords{finding_text(config_file, finding)}}});
+  const auto authenticator = Authenticator::create(config.key_files, config.devices);
+  if (!authenticator) {
+    log.error("cannot start", {{"error", authenticator.error()}});
+    return kExitUsage;
+  }
+
+  log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
+  Gateway gateway(config, **authenticator, log);
+  GatewayProcess process(absolute, configs, **authenticator, gateway, log);
+  GatewayControl control(
+      config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,
+      [&process](const CommandCall& call, const Peer& peer) { return process.answer(call, peer); }, log);
+  const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config, **authenticator), log);
+  // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
+  if (!process.supervise(signals)) {
+    log.error("a thread hangs; exiting, to be restarted");
+    std::_Exit(kExitTemporary);
+  }
+  notify_stopping();
+  log.info("gateway stopping");
+  if (!control.stop(kFinishCommandsLimit) || !gateway.stop()) {
+    log.warning("a target does not stop; exiting without it");
+    std::_Exit(kExitGood);
+  }
+  return kExitGood;
+}
+
+}  // namespace holdfast

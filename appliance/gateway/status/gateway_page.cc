@@ -1,0 +1,208 @@
+#include "appliance/gateway/status/gateway_page.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/fleet_text.h"
+#include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/status/gateway_answer.h"
+#include "appliance/web/page_summary.h"
+#include "appliance/web/read_only_server.h"
+#include "crypto/text.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::chrono::seconds kGatewayPageRefresh{30};
+constexpr std::size_t kGatewayListBytes = std::size_t{4} << 10;
+
+Html gateway_list(const std::vector<Html>& items) {
+  Html list;
+  std::size_t omitted = 0;
+  for (const Html& item : items) {
+    if (omitted == 0 && list.source().size() + item.source().size() <= kGatewayListBytes) {
+      list += Html::markup("<li>{}</li>", {item});
+    } else {
+      ++omitted;
+    }
+  }
+  if (omitted > 0) list += Html::markup("<li><small>And {} more.</small></li>", {count_text(omitted)});
+  return Html::markup("<ul>{}</ul>", {list});
+}
+
+// An alert is worded for the log, where the code helps.
+Alert alert_for_page(Alert alert) {
+  const std::string code = fmt::format(" ({})", alert.code);
+  if (const std::size_t at = alert.problem.find(code); at != std::string::npos) alert.problem.erase(at, code.size());
+  // A target's alert is "CAUSE; REMEDY (DETAIL)", and the detail may repeat both.
+  const std::string text(code_text(alert.code));
+  if (const std::size_t at = alert.problem.find(text); !text.empty() && at != std::string::npos) {
+    Alert parts = with_separate_action({"", "", text});
+    const std::string detail = detail_beyond_code(alert.code, alert.problem.substr(at + text.size()));
+    alert.problem = alert.problem.substr(0, at) + parts.problem + detail;
+    if (alert.action.empty()) alert.action = std::move(parts.action);
+  }
+  if (!alert.about.empty()) alert.problem = fmt::format("target {}: {}", alert.about, alert.problem);
+  alert = with_separate_action(std::move(alert));
+  if (alert.action.empty() && alert.severity == Health::waiting && !alert.about.empty())
+    alert.action = "if this lasts, check the target and the network";
+  return alert;
+}
+
+bool is_about_target(const Alert& alert) {
+  return !alert.about.empty() || alert.code == kDevicesHeld;
+}
+
+Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
+  std::vector<Alert> alerts = status.alerts;
+  const bool target_fails = std::ranges::any_of(alerts, [](const Alert& alert) { return !alert.about.empty(); });
+  const bool needs_unload = std::ranges::any_of(fleet.rows, [](const FleetRow& row) { return !row.on_stick.empty(); });
+  for (Alert& alert : fleet_alerts(fleet, any_target_fails(status))) {
+    // The target's own alert has the cause, and the fleet's list has the devices. But a stick has its own remedy.
+    if (!target_fails || needs_unload || alert.code != kDevicesHeld) alerts.push_back(std::move(alert));
+  }
+  std::ranges::stable_sort(alerts, std::greater(), &Alert::severity);
+  std::vector<Html> entries;
+  entries.reserve(alerts.size());
+  for (const Alert& alert : alerts) entries.push_back(summary_entry(alert_for_page(alert)));
+
+  if (!status.is_ready()) {
+    if (entries.empty()) entries.push_back(html_sentence(status.stopping ? "it is stopping" : "it is starting"));
+  } else if (entries.empty()) {
+    const Alert well{"", "", "the gateway accepts the devices' records and delivers them", "nothing"};
+    return summary_card(Health::ok, "All is well", gateway_list({summary_entry(well)}));
+  }
+  const Health health = status.is_ready() ? alerts.front().severity : Health::attention;
+  const bool only_targets = target_fails && std::ranges::all_of(alerts, is_about_target);
+  const char* headline = health != Health::waiting ? "Needs attention"
+                         : only_targets            ? "Waiting for a target"
+                                                   : "Waiting";
+  return summary_card(health, status.is_ready() ? headline : "Not receiving",
+                      Html::markup("{}<p class=\"safety\">Devices keep their records until a target has them.</p>",
+                                   {gateway_list(entries)}));
+}
+
+Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details) {
+  const auto figure = [](const char* label, const std::string& value, const std::string& note) {
+    return Html::markup("<div><dt>{}</dt><dd><b>{}</b><small>{}</small></dd></div>", {label, value, note});
+  };
+  Html figures = figure("Records received", count_text(status.records), "since the start");
+  figures += figure("Bundles received", count_text(status.bundles), bytes_text(status.bundle_bytes));
+  figures += figure("Requests in progress", count_text(status.requests.in_progress), "");
+  if (details.parts.records > 0)
+    figures += figure("Arriving in parts", count_text(details.parts.records),
+                      bytes_text(details.parts.arrived_bytes) + " of " + bytes_text(details.parts.bytes));
+  if (details.parts.idle_records > 0)
+    figures += figure("Paused in parts", count_text(details.parts.idle_records), "nothing arrived for two hours");
+  figures += figure("Running for", duration_text(status.uptime), "");
+  return Html::markup("<section id=\"figures\"><dl>{}</dl></section>", {figures});
+}
+
+Html gateway_row(std::string_view name, Health health, std::string_view badge, const Html& note) {
+  return Html::markup(R"(<div class="head"><b>{}</b><span class="badge {}">{}</span></div><small>{}</small>)",
+                      {name, health_name(health), badge, note});
+}
+
+Html gateway_section(const char* id, const char* title, const std::vector<Html>& rows) {
+  if (rows.empty()) return {};
+  return Html::markup(R"(<section id="{}" class="rows"><h2>{}</h2>{}</section>)", {id, title, gateway_list(rows)});
+}
+
+Html gateway_targets(const GatewayStatus& status) {
+  std::vector<Html> rows;
+  rows.reserve(status.targets.size());
+  for (const RelayTargetStatus& target : status.targets) {
+    const char* code = *target.code != '\0' || target.holds.empty() ? target.code : target.holds.front().code;
+    const Health health = *code == '\0' ? Health::ok : severity_of(code);
+    std::string counts = count_text(target.delivered) + " delivered";
+    for (const auto& [count, what] : {std::pair{target.duplicates, "duplicate"},
+                                      {target.rejected, "rejected"},
+                                      {target.held, "returned for a retry"},
+                                      {target.dropped, "dropped"}}) {
+      if (count > 0) counts += fmt::format(" · {} {}", count_text(count), what);
+    }
+    rows.push_back(gateway_row(target.name, health, health_text(health), counts));
+  }
+  return gateway_section("targets", "Targets", rows);
+}
+
+Html gateway_transports(const GatewayStatus& status, const GatewayDetails& details) {
+  std::vector<Html> rows;
+  rows.reserve(status.transports.size());
+  for (const RequestServer::State& transport : status.transports) {
+    const bool is_nats = std::string_view(transport.transport) == "nats";
+    const Health down = transport.attempted ? Health::attention : Health::waiting;
+    const Health health = transport.receiving ? Health::ok : down;
+    const char* listener = details.listener_has_tls ? "HTTPS" : "HTTP";
+    rows.push_back(gateway_row(is_nats ? "NATS" : listener, health, health_text(health),
+                               is_nats ? "Subject " + details.subject : "Address " + details.listener));
+  }
+  return gateway_section("transports", "Receives over", rows);
+}
+
+Html gateway_claims(const GatewayDetails& details) {
+  if (details.pending_claims == 0) return {};
+  const std::string text = fmt::format(
+      "{} to be enrolled. `holdfast gateway pending` lists the fingerprints to compare, and `holdfast "
+      "gateway accept` enrols a device",
+      details.pending_claims == 1 ? "1 device asks" : count_text(details.pending_claims) + " devices ask");
+  return Html::markup(R"(<section id="claims"><h2>Waiting for enrolment</h2><p>{}</p></section>)",
+                      {html_sentence(text)});
+}
+
+// Empty if it has ended.
+std::optional<Health> refusal_severity(const RecentRefusal& refusal, const FleetView& fleet) {
+  if (refusal.is_rejection) return Health::waiting;
+  const std::string key = refusal.device ? to_hex(*refusal.device) : "";
+  const auto row =
+      std::ranges::find_if(fleet.rows, [&](const FleetRow& one) { return one.fingerprint.starts_with(key); });
+  if (key.empty() || row == fleet.rows.end()) return Health::waiting;
+  if (std::ranges::count(row->refused, refusal.code) > 0) return severity_of(refusal.code);
+  // The fleet view does not show these at once, because anybody can cause them.
+  const bool is_unproven = refusal.code == refusal_code(Refusal::gateway_key_unknown).code ||
+                           refusal.code == refusal_code(Refusal::bundle_altered).code;
+  if (is_unproven && row->last_contact < fleet.now - refusal.age) return Health::waiting;
+  return std::nullopt;
+}
+
+Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {
+  std::vector<Html> rows, ended;
+  for (const RecentRefusal& refusal : details.refusals) {
+    const std::optional<Health> severity = refusal_severity(refusal, fleet);
+    std::string sender = refusal.site;
+    if (sender.empty()) sender = refusal.device ? "Unknown key " + to_hex(*refusal.device) : "Unknown sender";
+    std::string cause =
+        refusal.is_rejection
+            ? fmt::format("rejected as {}", reason_phrase(reason_from_text(refusal.code).value_or(Reason::none)))
+            : explain_refusal(refusal.code).problem;
+    if (severity && !refusal.why.empty()) cause = refusal.why;
+    const char* counting = refusal.is_rejection && refusal.count > 1 ? ", counting each attempt of each record" : "";
+    const std::string when = fmt::format("{} time{}{}, last {} ago", count_text(refusal.count),
+                                         refusal.count == 1 ? "" : "s", counting, duration_text(refusal.age));
+    const char* badge = refusal.is_rejection ? "rejected" : "refused";
+    (severity ? rows : ended)
+        .push_back(gateway_row(sender, severity.value_or(Health::ok), severity ? badge : "ended",
+                               Html::markup("{} {}", {html_sentence(cause), html_sentence(when)})));
+  }
+  rows.insert(rows.end(), ended.begin(), ended.end());
+  return gateway_section("refusals", "Refusals since the start", rows);
+}
+
+}  // namespace
+
+std::string gateway_page(const std::string& name, const GatewayStatus& status, const FleetView& fleet,
+                         const GatewayDetails& details) {
+  Html sections;
+  for (const Html& section :
+       {gateway_summary(status, fleet), fleet_section(fleet), gateway_claims(details), gateway_figures(status, details),
+        gateway_targets(status), gateway_transports(status, details), gateway_refusals(fleet, details)})
+    sections += section;
+  return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});
+}
+
+}  // namespace holdfast

@@ -1,0 +1,129 @@
+#include "appliance/gateway/unload/stick_parts.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <utility>
+
+#include "appliance/carry/carried_lists.h"
+#include "appliance/fleet/alert_phrases.h"
+#include "appliance/gateway/unload/earlier_outcomes.h"
+#include "forwarder/settings/quantity.h"
+
+namespace holdfast {
+
+PartUnloader::PartUnloader(Stick& stick, const PartsConfig& config, const Authenticator& authenticator,
+                           StickDelivery& delivery, CarryReport& report, Refuse refuse, Conclude conclude)
+    : stick_(stick),
+      directory_(config.directory),
+      receiver_(config),
+      authenticator_(authenticator),
+      delivery_(delivery),
+      report_(report),
+      refuse_(std::move(refuse)),
+      conclude_(std::move(conclude)) {}
+
+Result<void> PartUnloader::unload(const StickFile& file, const std::function<void(std::uint64_t)>& reached) {
+  std::optional<Received> last;
+  Bytes reply;
+  const auto scan = stick_.scan(file, [&](const MessageHeader&, ByteView message, std::uint64_t end) {
+    reached(end);
+    return receive(file, message, last, reply);
+  });
+  if (!scan) {
+    report_.add(scan.error());
+    return {};
+  }
+  if (!scan->stopped) report_.add_scan(file.name, *scan, "bundle_altered", "bundle_truncated");
+  if (!last && reply.empty()) return {};
+  // The device knows the file by its offer, which may be the damaged message.
+  const ShortDigest name = parse_short_digest(file.bundle()).value_or(ShortDigest{});
+  auto answers = stick_.create_reply(name, kAnswersSuffix);  // first, so that a read-only stick causes no duplicates
+  if (!answers) return answers.error();
+  bool finished = false;
+  if (last) {
+    PartAnswer answer = conclude(*last);
+    answer.request = name;
+    finished = scan->is_whole() && (answer.outcome ? is_final(*answer.outcome) : sync_cache());
+    reply = seal_answer(last->request, answer);
+    report_.count("part_files");
+  }
+  HOLDFAST_TRY(answers->append(reply));
+  HOLDFAST_TRY(stick_.finish_reply(*answers));
+  return finished ? stick_.remove_if_unchanged(file) : Result<void>();
+}
+
+// A hold or a refusal ends the scan, because it applies to the whole record.
+MessageCheck PartUnloader::receive(const StickFile& file, ByteView message, std::optional<Received>& last,
+                                   Bytes& refusal) {
+  if (!is_offer_or_part(message)) return MessageCheck::damaged;
+  OpenedPart opened = authenticator_.open_part(message);
+  if (const auto* refused = std::get_if<RefusedBundle>(&opened)) {
+    // After intact parts, another key id is damage.
+    if (!refused->authentic && last) return MessageCheck::damaged;
+    if (refused->authentic) refusal = refused->reply;
+    return refuse_(file, *refused) == MessageCheck::damaged ? MessageCheck::damaged : MessageCheck::stop;
+  }
+  auto& request = std::get<AuthenticPart>(opened);
+  const bool is_same_record = !last || (request.part.offer == last->request.part.offer &&
+                                        request.sender.channel.device() == last->request.sender.channel.device());
+  if (!is_same_record || request.part.is_finished) return MessageCheck::damaged;
+  PartAnswer answer = receiver_.receive(request, message, PartsBy::stick);
+  const bool is_held = answer.outcome.has_value();
+  if (!is_held) report_.count("part_bytes", request.part.data.size());
+  request.part.data = {};
+  last = Received{std::move(request), std::move(answer)};
+  return is_held ? MessageCheck::stop : MessageCheck::authentic;
+}
+
+PartAnswer PartUnloader::conclude(const Received& received) {
+  const AuthenticPart& request = received.request;
+  const TransferId& transfer = received.answer.transfer;
+  if (const auto known = concluded_.find(transfer); known != concluded_.end()) return known->second;
+  incomplete_.erase(transfer);
+  const PartReceiver::Joined joined =
+      is_complete(received.answer) ? receiver_.join(request) : PartReceiver::Joined{nullptr, received.answer};
+  PartAnswer answer = joined.answer;
+  if (joined.bundle) {
+    delivery_.begin_file(joined.is_repeat);
+    std::vector<StickDelivery::Concluded> delivered = delivery_.deliver(joined.bundle);
+    if (delivered.empty()) delivered = delivery_.end_file();
+    answer = receiver_.conclude(request, joined, delivered.at(0).outcomes.at(0));
+  } else if (answer.outcome) {
+    report_hold(request, *answer.outcome);
+  }
+  if (answer.outcome) {
+    conclude_(request.sender, *answer.outcome);
+    concluded_[transfer] = answer;
+  } else {
+    incomplete_[transfer] = {request.sender.device.site, request.part.offer.size, total_size(answer.missing)};
+  }
+  return answer;
+}
+
+void PartUnloader::report_hold(const AuthenticPart& request, const Outcome& outcome) {
+  const std::string detail = detail_beyond_code(outcome.state, outcome.detail);
+  report_.count("returned_records");
+  report_.add(CarrySeverity::temporary, outcome.state,
+              fmt::format("from device {} not accepted in parts ({}): {}", request.sender.device.site,
+                          detail.empty() ? "subject: " + request.part.offer.subject : detail, code_text(outcome.state)),
+              1, "record");
+}
+
+// The cache itself syncs nothing, and losing a stick's parts would cost a whole trip.
+bool PartUnloader::sync_cache() const {
+  const Descriptor directory(::open(directory_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  return directory && ::syncfs(directory.get()) == 0;
+}
+
+void PartUnloader::finish() {
+  for (const auto& [transfer, record] : incomplete_)
+    report_.add(CarrySeverity::note, "record_incomplete",
+                fmt::format("from device {} still without {} of its {}; its parts are kept for the next stick",
+                            record.site, bytes_text(record.missing), bytes_text(record.size)),
+                1, "record");
+  receiver_.cache().remove_old();
+}
+
+}  // namespace holdfast
