@@ -12,7 +12,7 @@
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kPatience = std::chrono::minutes(5);
+constexpr Nanoseconds kWholeDrainLimit = std::chrono::minutes(5);
 constexpr Fault kFar{FaultKind::delay, 1, std::chrono::milliseconds(100)};
 
 double drain_by_program(Edge& edge, const Upstream& upstream) {
@@ -21,7 +21,7 @@ double drain_by_program(Edge& edge, const Upstream& upstream) {
   const std::string target = "[[target]]\nname = \"up\"\n" + upstream.target(upstream.address) + "\n";
   Appliance box(holdfast_binary(), {edge.source() + target, "linger = \"100ms\""});
   box.start();
-  CHECK(eventually([&] { return box.status()["backlog"]["in_files"].count() == edge.count(); }, kPatience));
+  CHECK(eventually([&] { return box.status()["backlog"]["in_files"].count() == edge.count(); }, kWholeDrainLimit));
   upstream.start();
   Json kick;
   kick.set("target", "up");

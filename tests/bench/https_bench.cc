@@ -13,6 +13,7 @@
 #include "tests/integration/gateway_scene.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/net/tcp_relay.h"
+#include "tests/support/seed.h"
 #include "tests/support/servers/web_proxies.h"
 
 namespace holdfast {
@@ -160,7 +161,7 @@ void measure_https_fleet(const Scale& /*scale*/) {
   office.enroll(lines);
   const HttpsHub hub(office, authority.issue("hub", "IP:127.0.0.1"));
   const int port = port_of(hub.url);
-  std::mt19937_64 random(std::random_device{}());
+  std::mt19937_64 random(test_seed());
   std::string photo(kUploadBytes, '\0');
   std::ranges::generate(photo, [&] { return static_cast<char>(random()); });
 

@@ -52,7 +52,7 @@ class EdgeDevice {
 
   // The copy of the mounted image lacks whatever is only in the page cache. Some messages are only at the edge server.
   void cut_power() {
-    holdfast_.signal(SIGSTOP);
+    holdfast_.freeze();
     for (int i = 0; i < 10; ++i) publish();
     edge_.kill();
     holdfast_.kill();

@@ -5,6 +5,8 @@
 
 #include <random>
 
+#include "tests/support/seed.h"
+
 namespace holdfast {
 namespace {
 
@@ -102,9 +104,7 @@ TEST(ByteReader, HostileLengths_ReadNothing) {
 }
 
 TEST(ByteReader, AnythingInAnyOrder_StaysInsideItsBytes) {
-  const std::uint32_t seed = std::random_device{}();
-  SCOPED_TRACE(seed);
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   for (int round = 0; round < 2000; ++round) {
     Bytes bytes(random() % 64);
     for (std::uint8_t& byte : bytes) byte = random() % 4 == 0 ? static_cast<std::uint8_t>(random()) : 0;

@@ -7,6 +7,7 @@
 
 #include "crypto/digest.h"
 #include "tests/crypto/primitives.h"
+#include "tests/support/seed.h"
 
 namespace holdfast {
 namespace {
@@ -39,9 +40,7 @@ TEST(Crc32c, KnownValues_ByInstruction) {
 }
 
 TEST(Crc32c, TableInstructionAndDefinition_Agree_AtEveryLengthAndAlignment) {
-  const std::uint32_t seed = std::random_device{}();
-  SCOPED_TRACE(seed);
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   Bytes bytes(400);
   for (std::uint8_t& byte : bytes) byte = static_cast<std::uint8_t>(random());
   for (std::size_t from = 0; from < 9; ++from) {

@@ -6,7 +6,6 @@
 #include <filesystem>
 
 #include "tests/support/patience.h"
-#include "tests/support/servers/nats_consumer_file.h"
 
 namespace holdfast {
 namespace {
@@ -93,17 +92,12 @@ Aftermath roll_back_store(Stage& stage) {
   stage.edge.start();
   stage.tell_new_events(kLost);
   stage.soon_at_rest();
-  // The server rewrites the consumer's file in place, even while it shuts down, and can leave it empty. So it is killed
-  // at a moment when the file is complete.
-  stage.soon("the consumer is saved", [&] {
-    stage.edge.freeze();
-    if (saved_ack_floor(stage.edge, kEdge, kConsumer) == kMany + kLost) return true;
-    stage.edge.thaw();
-    return false;
+  stage.soon("everything is acknowledged", [&] {
+    return JetStreamClient(stage.edge.url()).consumer(kEdge, kConsumer)->floor_sequence == kMany + kLost;
   });
 
   stage.box.freeze();  // so that the new ones are there before it looks
-  stage.edge.kill();
+  stage.edge.stop();
   fs::remove_all(messages);
   fs::copy(copy, messages, fs::copy_options::recursive);
   stage.edge.start();

@@ -5,12 +5,12 @@
 #include <utility>
 
 #include "tests/support/paths.h"
+#include "tests/support/patience.h"
 
 namespace holdfast {
 namespace {
 
 constexpr const char* kSubject = "telemetry.a";
-constexpr auto kPatience = std::chrono::seconds(60);  // for a loaded machine; usually a second or two
 constexpr auto kPause = std::chrono::milliseconds(10);
 
 // As long as a site is away, and longer than a cell: so the hub keeps what is sent again out of its stream, as it is

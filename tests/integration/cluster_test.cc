@@ -4,6 +4,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
+#include "tests/support/polled_value.h"
 #include "tests/support/servers/nats_cluster.h"
 
 namespace holdfast {
@@ -50,7 +51,7 @@ TEST(Cluster, LeaderKilledInTheMiddleOfADrain_ThenASecondMember_NothingIsLost) {
                          kPatience))
       << pretty_json_text(box.status());
   EXPECT_TRUE(stays([&] { return delivered_so_far() == kBefore; }, 2s)) << "no quorum can have taken it";
-  EXPECT_EQ(box.target("hub")["waiting_records"].count(), kAfter);
+  EXPECT_TRUE(eventually_equals([&] { return box.target("hub")["waiting_records"].count(); }, kAfter));
   EXPECT_EQ(box.status()["quarantine"]["records"].count(), 0u);
 
   hub.member(*second).start();

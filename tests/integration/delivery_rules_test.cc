@@ -6,7 +6,6 @@
 #include <mutex>
 #include <numeric>
 #include <sstream>
-#include <thread>
 
 #include "tests/integration/field_scene.h"
 #include "tests/support/net/network_namespace.h"
@@ -71,17 +70,7 @@ void retry_a_record_that_is_always_cut(HubType type) {
   SCOPED_TRACE(name);
   RelayedHub hub(type);
   hub.link().slow_down(200'000);
-  const std::jthread cutter([&](const std::stop_token& stop) {
-    std::size_t cut_at = 0;
-    const auto cut_if_due = [&] {
-      if (hub.link().bytes() >= cut_at + 400'000) {
-        hub.link().cut();
-        cut_at = hub.link().bytes();
-      }
-      return stop.stop_requested();
-    };
-    (void)eventually(cut_if_due, 10min);
-  });
+  hub.link().cut_every(400'000);
   FieldDevice device({hub.target(), "budget = \"10MB/month\""});
   device.post(kPhoto, 800'000);
   expect_alert_for_record(device, 800'000);
@@ -173,6 +162,7 @@ void refuse_some_records(int status) {
     for (std::size_t posts = 0; posts < 2 * kBad && refusals < refused + kBad; ++posts) {
       const std::size_t accepted = hub.count(kReading);
       device.post(kReading);
+      // Limit: paces the readings, and may expire.
       eventually([&] { return hub.count(kReading) > accepted; }, 1s, 1ms);
     }
     return false;

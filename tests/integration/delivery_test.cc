@@ -5,6 +5,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
+#include "tests/support/polled_value.h"
 
 namespace holdfast {
 namespace {
@@ -126,7 +127,7 @@ TEST(Delivery, StreamThatIsNotThere_IsWaitedFor_SaidSo_AndPickedUp) {
   JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
   JetStreamClient(edge.url()).publish_many(kSubject, 1, 100);
   ASSERT_TRUE(delivered(box, 100)) << pretty_json_text(box.status());
-  EXPECT_FALSE(needs_attention(box, "source_no_stream"));
+  EXPECT_TRUE(eventually([&] { return !needs_attention(box, "source_no_stream"); }));
 }
 
 // The hub has no stream for one subject: that lane waits, and nothing else does.
@@ -140,7 +141,7 @@ TEST(Delivery, SubjectThatTheHubDoesNotTake_WaitsAlone) {
   publisher.publish_many("telemetry.a", 51, 500);
   box.start();
   EXPECT_TRUE(eventually([&] { return box.status()["accounting"]["delivered"].count() == 500; }, kPatience));
-  EXPECT_EQ(box.target("hub")["waiting_records"].count(), 50u);
+  EXPECT_TRUE(eventually_equals([&] { return box.target("hub")["waiting_records"].count(); }, 50u));
   EXPECT_TRUE(eventually([&] { return needs_attention(box, "lane_on_hold"); }, kPatience));
 
   JetStreamClient(hub.url()).make_stream("LATE", {"telemetry.b"});

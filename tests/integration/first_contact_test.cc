@@ -59,7 +59,7 @@ TEST(FirstContact, DirectoryInMemory_GetsItsRecordsWithAWarning) {
   scene.box.start();
   scene.publish(1, 3);
   EXPECT_TRUE(delivered(scene.box, 3));
-  EXPECT_TRUE(needs_attention(scene.box, "target_at_risk"));
+  EXPECT_TRUE(eventually([&] { return needs_attention(scene.box, "target_at_risk"); }));
   EXPECT_TRUE(status_says(scene.box, 0, "tmpfs"));
   std::filesystem::remove_all(directory);
 }

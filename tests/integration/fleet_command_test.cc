@@ -66,7 +66,8 @@ class FleetCommand : public testing::Test {
     return {};
   }
   bool serves(const std::string& path, const std::string& text) const {
-    return eventually([&] { return web_request(web_port, path).body.find(text) != std::string::npos; }, 20s, 50ms);
+    return eventually([&] { return web_request(web_port, path).body.find(text) != std::string::npos; }, kPatience,
+                      50ms);
   }
 
   TemporaryDirectory directory;
@@ -87,7 +88,8 @@ TEST_F(FleetCommand, ListsEnrolledDevices_AndExitsByWhetherOneIsLate) {
   start_gateway();
   Appliance truck(holdfast_binary(), truck_setup(server.url()));
   truck.start();
-  ASSERT_TRUE(eventually([&] { return listed()["totals"]["never_seen"].count() == 1; }, 20s, 100ms)) << truck.log();
+  ASSERT_TRUE(eventually([&] { return listed()["totals"]["never_seen"].count() == 1; }, kPatience, 100ms))
+      << truck.log();
   const Json devices = listed()["devices"];
   const Json& entry = devices.list().at(devices.list().at(0)["site"].text() == "truck" ? 0 : 1);
   EXPECT_EQ(entry["fingerprint"].text(), key_of("truck").fingerprint());
@@ -157,7 +159,7 @@ class FleetStores : public FleetCommand, public testing::WithParamInterface<cons
       (void)truck.ask("target kick", Json::Fields{{"target", "office"}});
       return false;
     };
-    return eventually(matches, 30s, 200ms);
+    return eventually(matches, kPatience, 200ms);
   }
   void stop_gateway() {
     gateway.signal(SIGTERM);
@@ -242,7 +244,7 @@ TEST_P(FleetStores, OlderStick_DoesNotReplaceTheNewerReport) {
   EXPECT_EQ(row_of("truck")["unloaded_records"].count(), 15U);
   EXPECT_EQ(fleet().code, 0);
   configure(server.url(), std::string(GetParam()) + "\nstick_late_after = '1s'");
-  EXPECT_TRUE(eventually([&] { return fleet().code == 1; }, 20s, 200ms));
+  EXPECT_TRUE(eventually([&] { return fleet().code == 1; }, kPatience, 200ms));
 }
 
 TEST_F(FleetCommand, RejectedRecords_AreLoggedWithTheirDevice_AndTheRulesUseServedMetrics) {
@@ -259,7 +261,7 @@ TEST_F(FleetCommand, RejectedRecords_AreLoggedWithTheirDevice_AndTheRulesUseServ
     JetStreamClient(edge.url()).publish_many("edge.reading", next++, 1);
     return truck.status()["accounting"]["quarantined"].count() == 1;
   };
-  ASSERT_TRUE(eventually(quarantines, 30s, 200ms)) << truck.log();
+  ASSERT_TRUE(eventually(quarantines, kPatience, 200ms)) << truck.log();
   const std::string log = file_text(directory / "log");
   EXPECT_TRUE(std::regex_search(log, std::regex("rejected a device's records.*oversize.*site=truck"))) << log;
   EXPECT_TRUE(serves("/", "In quarantine: 1 (too large for a target)."));

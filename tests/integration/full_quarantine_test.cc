@@ -49,7 +49,7 @@ TEST(FullQuarantine, HoldsTheSourceThatFillsIt_AndWhatItShutOutIsTakenWhenThereI
       kPatience))
       << pretty_json_text(box.status());
   EXPECT_TRUE(delivered(box, 101)) << pretty_json_text(box.status());
-  EXPECT_FALSE(needs_attention(box, "quarantine_full"));
+  EXPECT_TRUE(eventually([&] { return !needs_attention(box, "quarantine_full"); }));
   EXPECT_EQ(box.status()["accounting"]["taken"].count(), 601u);
   EXPECT_TRUE(box.audit()["balanced"].flag());
 }

@@ -191,6 +191,7 @@ TEST(FailoverOverNats, GatewayThatFreezesAfterDelivering_IsLeftSoon_AndTheDuplic
   ASSERT_EQ(HttpConnection(port).exchange(post_request("/telemetry/a", "1\n2\n3\n")).status, 201);
   ASSERT_TRUE(eventually([&] { return pair.stored() == 3; }));
   pair[0].freeze();
+  // Limit: below the target's timeout.
   EXPECT_TRUE(eventually([&] { return box.target("office")["duplicates"].count() == 3; }, 12s, 50ms))
       << pretty_json_text(box.status());
   EXPECT_FALSE(has(pretty_json_text(box.status()), "\"code\": \"duplicate_unexpected\""));

@@ -287,6 +287,7 @@ TEST_F(HttpGateway, RealDeviceOverTls_NamesAnUntrustedCertificate_Delivers_AndIs
   ASSERT_TRUE(taken(truck.box, 50) && truck.drains());
   EXPECT_EQ(endpoint.requests(), 50);
   const std::size_t bytes = link.bytes();
+  // Limit: the wait is expected to expire.
   EXPECT_FALSE(eventually([&] { return link.bytes() != bytes; }, 1s));
 }
 

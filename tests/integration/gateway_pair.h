@@ -52,12 +52,7 @@ class GatewayPair {
 
   class Member {
    public:
-    // Other threads go on until the main thread has taken the signal.
-    void freeze() {
-      program_.signal(SIGSTOP);
-      const std::string status = fmt::format("/proc/{}/status", program_.pid());
-      CHECK(eventually([&] { return file_text(status).find("(stopped)") != std::string::npos; }));
-    }
+    void freeze() { program_.freeze(); }
     void kill() { program_.kill(); }
     std::string log() const { return file_text(directory_ / "log"); }
     double metric(const std::string& series) const {
@@ -98,7 +93,7 @@ class GatewayPair {
         "[gateway]\n{}\nkey_files = [\"{}\"]\ndevices = \"devices\"\n[web]\nlisten = \"127.0.0.1:{}\"\n{}", transport,
         files_ / "office.key", member.web_port_, targets.empty() ? stream_target() : targets);
     member.program_.start({holdfast_binary(), "gateway", "--config", config}, {log, log});
-    CHECK(eventually([&] { return web_request(member.web_port_, "/ready").status == 200; }, std::chrono::minutes(1)));
+    CHECK(eventually([&] { return web_request(member.web_port_, "/ready").status == 200; }));
   }
   void start_without_target(std::size_t index) {
     start(index, nats_target("hub", fmt::format("nats://127.0.0.1:{}", closed_port_)));

@@ -151,6 +151,7 @@ TEST_P(GatewayRelay, WhileTheTargetIsDown_ADeviceOnlyProbes_AndShowsTheCause) {
       truck.box.ask("target kick", Json::Fields{{"target", "office"}});
       return truck.box.target("office")["failed_tries"].count() >= failures;
     };
+    // Limit: the retry must come within it.
     ASSERT_TRUE(eventually(has_failed_again, 30s, 50ms)) << pretty_json_text(truck.box.target("office"));
   }
   EXPECT_LE(single.metric("records_total"), 2) << "the first kick may precede the gateway's own probe";

@@ -10,6 +10,7 @@
 #include "tests/integration/gateway_scene.h"
 #include "tests/support/net/http_connection.h"
 #include "tests/support/notify_socket.h"
+#include "tests/support/seed.h"
 #include "tests/support/servers/database_server.h"
 #include "tests/support/servers/nats_cluster.h"
 #include "tests/support/servers/web_proxies.h"
@@ -542,10 +543,7 @@ HOLDFAST_OVER_BOTH_TRANSPORTS(GatewayCluster);
 TEST_P(GatewayCluster, KillingGatewaysHubNodesAndTheDevice_LosesNothing) {
   const bool over_nats = GetParam() == Transport::nats;
   if (!over_nats && !why_no_nginx().empty()) GTEST_SKIP() << why_no_nginx();
-  const char* given = std::getenv("HOLDFAST_SEED");
-  const auto seed = given != nullptr ? std::stoul(given) : std::random_device()();
-  SCOPED_TRACE(fmt::format("HOLDFAST_SEED={}", seed));
-  std::mt19937_64 random(seed);
+  std::mt19937_64 random(test_seed());
   NatsCluster hub;
   StreamRequest stream;
   stream.name = kHubStream;

@@ -14,6 +14,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/http_connection.h"
+#include "tests/support/seed.h"
 #include "tests/support/web_client.h"
 
 namespace holdfast {
@@ -155,9 +156,7 @@ TEST(HttpSource, RenameByReload_RetryGetsItsFirstAnswer_AndRecordsKeepTheirSite)
 
 // The 4 MiB journal turns over several times, so most messages arrive after the ledger has entries.
 TEST(HttpSource, UnderRepeatedKills_EveryRequestThatGotA2xxArrives) {
-  const unsigned seed = std::random_device()();
-  SCOPED_TRACE(fmt::format("seed {}", seed));
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   const NatsServer hub;
   JetStreamClient(hub.url()).make_stream(kHubStream, {"telemetry.>"});
   const int port = free_port();

@@ -10,6 +10,7 @@
 #include "tests/support/net/http_connection.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
+#include "tests/support/polled_value.h"
 #include "tests/support/servers/http_inbox.h"
 
 namespace holdfast {
@@ -97,8 +98,8 @@ TEST(HttpUpstream, WhosePacketsVanish_HoldsNoOther_AndSaysSo) {
     EXPECT_TRUE(eventually([&] { return near.held().size() == sent + 200; }, kPatience));
   }
   EXPECT_TRUE(eventually([&] { return box.target("far")["code"].text() == "unreachable"; }, kPatience));
-  EXPECT_EQ(box.target("far")["state"].text(), "holding");
-  EXPECT_EQ(box.target("far")["waiting_records"].count(), 800u);
+  EXPECT_TRUE(eventually_equals([&] { return box.target("far")["state"].text(); }, "holding"));
+  EXPECT_TRUE(eventually_equals([&] { return box.target("far")["waiting_records"].count(); }, 800u));
   EXPECT_TRUE(eventually([&] { return box.target("near")["waiting_records"].count() == 0; }, kPatience));
   EXPECT_EQ(box.target("near")["code"].text(), "");
   EXPECT_EQ(far.held().size(), 200u);

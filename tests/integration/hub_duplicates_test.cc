@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/integration/scene.h"
+#include "tests/support/net/tcp_relay.h"
 
 namespace holdfast {
 namespace {
@@ -33,22 +34,21 @@ class HubDuplicates : public testing::Test {
 
   // A backlog is being delivered when the box loses its power: some of what the hub has confirmed is not written down.
   void lose_power_in_the_drain() {
+    const std::string hub_url = "nats://127.0.0.1:" + std::to_string(link_.port());
+    scene_.box.configure({nats_source(scene_.edge.url(), kEdgeStream) + nats_target("hub", hub_url), kPromptFiles});
+    link_.hold_answer_to(std::to_string(kCount / 2) + "...");  // the payload in the middle
     scene_.hub.kill();
     scene_.publish(1, kCount);
     scene_.box.start();
     ASSERT_TRUE(in_files(scene_.box, kCount));
     scene_.hub.start();
     JetStreamClient hub(scene_.hub.url());
-    // The kill can fall between two batches, when every confirmation is on disk. Then it is repeated.
-    for (std::uint64_t settled = 0; settled < kCount; scene_.box.start()) {
-      ASSERT_TRUE(eventually([&] { return hub.stream(kHubStream).messages > settled; }, kPatience));
-      scene_.box.kill9();
-      const Json audit = parse_json(scene_.box.command({"audit", "--json"}).out).value_or(Json());
-      ASSERT_EQ(audit["taken"].count(), kCount) << pretty_json_text(audit);
-      settled = kCount - audit["in_custody"].count();
-      if (hub.stream(kHubStream).messages > settled) return;
-    }
-    FAIL() << "no kill left a confirmed record pending";
+    ASSERT_TRUE(eventually([&] { return link_.holding() && hub.stream(kHubStream).messages >= kCount / 2; }));
+    scene_.box.kill9();
+    link_.cut();
+    const Json audit = parse_json(scene_.box.command({"audit", "--json"}).out).value_or(Json());
+    ASSERT_EQ(audit["taken"].count(), kCount) << pretty_json_text(audit);
+    ASSERT_GT(hub.stream(kHubStream).messages, kCount - audit["in_custody"].count());
   }
 
   void expect_everything_delivered() {
@@ -62,6 +62,7 @@ class HubDuplicates : public testing::Test {
   }
 
   Scene scene_{kPromptFiles};
+  TcpRelay link_{scene_.hub.port()};
 };
 
 TEST_F(HubDuplicates, WithAWindowShorterThanTheRetry_TheSecondCopyHasTheSameKey) {

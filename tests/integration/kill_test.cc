@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "tests/integration/scene.h"
+#include "tests/support/seed.h"
 
 namespace holdfast {
 namespace {
@@ -15,11 +16,6 @@ namespace {
 constexpr int kKills = 60;
 constexpr int kKillsPerHubState = 6;  // the hub is there for so many, and away for the next
 constexpr std::uint64_t kPerKill = 300;
-
-std::uint64_t seed() {
-  const char* given = std::getenv("HOLDFAST_SEED");
-  return given != nullptr ? std::strtoull(given, nullptr, 10) : std::random_device{}();
-}
 
 // Publishes 1, 2, 3, ... in a thread of its own, as far as it was let.
 class Publisher {
@@ -37,6 +33,7 @@ class Publisher {
   void run(const std::string& url) {
     JetStreamClient client(url);
     while (!done_) {
+      // Limit: outlasts any wait of the main thread.
       if (!eventually([&] { return done_ || published_ < allowed_; }, std::chrono::minutes(5)) || done_) return;
       client.publish_many(kSubject, published_ + 1, 50, 700);
       published_ += 50;
@@ -50,9 +47,7 @@ class Publisher {
 };
 
 TEST(Kill, ManyTimesUnderLoad_LosesNothing_AndNothingArrivesTwice) {
-  const std::uint64_t with = seed();
-  SCOPED_TRACE("HOLDFAST_SEED=" + std::to_string(with));
-  std::mt19937_64 random(with);
+  std::mt19937_64 random(test_seed());
   const auto up_to = [&](int milliseconds) {
     return std::chrono::milliseconds(std::uniform_int_distribution<int>(0, milliseconds)(random));
   };

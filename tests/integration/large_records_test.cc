@@ -155,6 +155,7 @@ TEST(LargeRecordsOnABudget, ReadingsForASlowTarget_LeaveTheOneConnectionToAPhoto
     if (readings == 5) scene.camera.post(kPhoto, photo);
     return scene.endpoint.has(kPhoto);
   };
+  // Limit: the readings must not hold the photo back for longer.
   ASSERT_TRUE(eventually(photo_arrives_among_readings, 60s, 1s)) << scene.camera.state();
   ASSERT_TRUE(scene.camera.drains()) << scene.camera.state();
   expect_photo(scene, photo);

@@ -12,6 +12,7 @@
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/mqtt_socket.h"
+#include "tests/support/seed.h"
 
 namespace holdfast {
 namespace {
@@ -44,9 +45,7 @@ struct PahoScene {
 
   // Calls `disturb` so many times, each while the clients are sending.
   Arrivals run(std::uint64_t times, const std::function<void()>& disturb) {
-    const unsigned seed = std::random_device()();
-    SCOPED_TRACE(fmt::format("seed {}", seed));
-    std::mt19937 random(seed);
+    std::mt19937 random(test_seed());
     const std::uint64_t share = total / times;
     for (std::uint64_t round = 0; round < times; ++round) {
       std::filesystem::resize_file(files / "allowance", (round + 1) * share / 2);

@@ -12,6 +12,7 @@
 #include "tests/integration/scene.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/tcp_relay.h"
+#include "tests/support/seed.h"
 
 namespace holdfast {
 namespace {
@@ -50,9 +51,7 @@ class MqttSubscription : public testing::Test {
   // Publishes `count` numbers in each round, and calls `interrupt` while they arrive.
   Arrivals interrupted_rounds(std::uint64_t rounds, std::uint64_t count,
                               const std::function<void(std::uint64_t round)>& interrupt) {
-    const unsigned seed = std::random_device()();
-    std::cout << "seed " << seed << '\n';
-    std::mt19937 random(seed);
+    std::mt19937 random(test_seed());
     start();
     for (std::uint64_t round = 0; round < rounds; ++round) {
       const std::uint64_t due = source()["pulled"].count() + 1 + random() % (count / 2);

@@ -8,7 +8,8 @@
 
 #include "appliance/sources/nats/consumer_fit.h"
 #include "tests/integration/scene.h"
-#include "tests/support/servers/nats_consumer_file.h"
+#include "tests/support/patience.h"
+#include "tests/support/polled_value.h"
 
 namespace holdfast {
 namespace {
@@ -16,7 +17,6 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr const char* kStream = "TELEMETRY";
-constexpr Nanoseconds kLimit = 60s;
 
 // An edge server and an appliance that delivers to files. Every site has the same site name.
 struct Site {
@@ -36,7 +36,7 @@ struct Site {
   std::string subject() const { return fmt::format("t{}.a", edge.port()); }
   void publish(std::uint64_t count) const { client().publish_many(subject(), 1, count); }
   void request(const std::string& api, const std::string& body) const {
-    const auto reply = client().connection().request("$JS.API." + api, body, kLimit);
+    const auto reply = client().connection().request("$JS.API." + api, body, kPatience);
     ASSERT_TRUE(reply.ok());
     ASSERT_FALSE(parse_api_error(reply->payload)) << reply->payload;
   }
@@ -53,15 +53,10 @@ struct Site {
     edge.stop();
     edge.start();
   }
-  // Once the server has saved that position of the consumer.
-  void restart_edge_at(const std::string& name, std::uint64_t sequence) {
-    EXPECT_TRUE(stop_at_ack_floor(edge, kStream, name, sequence));
-    edge.start();
-  }
   Json source() { return box.status()["sources"].list().at(0); }
   std::string consumer() { return source()["consumer"].text(); }
   testing::AssertionResult reaches(const std::function<bool()>& condition) {
-    if (eventually(condition, kLimit, 50ms)) return testing::AssertionSuccess();
+    if (eventually(condition, kPatience, 50ms)) return testing::AssertionSuccess();
     const Json status = box.status();
     return testing::AssertionFailure() << json_text(status["sources"]) << json_text(status["attention"]);
   }
@@ -107,7 +102,7 @@ class Leaves : public testing::Test {
     JetStreamClient sender(from.url()), receiver(to.url());
     const std::string inbox = receiver.connection().new_inbox();
     return receiver.connection().subscribe(inbox, [&](const NatsMessage&) { heard = true; }).ok() &&
-           eventually([&] { return sender.connection().publish(inbox, "", {}, {}).ok() && heard; }, kLimit);
+           eventually([&] { return sender.connection().publish(inbox, "", {}, {}).ok() && heard; });
   }
   static void expect_separate_acknowledgements(Site& a, Site& b) {
     ASSERT_TRUE(linked(a.edge, b.edge));
@@ -162,7 +157,7 @@ TEST_F(Leaves, LostSpoolAndRenamedServer_KeepTheConsumer) {
   ASSERT_EQ(site.box.terminate(), 0);
   std::filesystem::remove_all(site.box.spool());
   site.edge.options() = leaf("other");
-  site.restart_edge_at(name, 5);
+  site.restart_edge();
   site.publish(3);
   ASSERT_TRUE(site.starts());
   EXPECT_EQ(site.consumer(), name);
@@ -221,7 +216,7 @@ TEST_F(Leaves, RenamedSite_WhoseServerMayBeACopy_RenamesTheConsumerAtItsPosition
     ASSERT_TRUE(site.accepts(5));
     ASSERT_EQ(site.box.terminate(), 0);
     site.edge.options().domain = domain;
-    site.restart_edge_at(name, 5);
+    site.restart_edge();
     site.publish(3);
     ASSERT_NO_FATAL_FAILURE(start_as(site, "truck-12", site.edge));
     EXPECT_TRUE(site.accepts(8));
@@ -284,7 +279,7 @@ TEST_F(Leaves, StandaloneServerBecomesALeaf_ConsumerIsRenamedAtItsPosition) {
     EXPECT_TRUE(site.has_no_source_alert());
     ASSERT_EQ(site.box.terminate(), 0);
     site.edge.options() = leaf(fmt::format("edge{}", site.edge.port()));
-    site.restart_edge_at(kDefaultConsumer, 5);
+    site.restart_edge();
     site.publish(7);
     ASSERT_TRUE(site.starts());
     EXPECT_TRUE(site.accepts(12));
@@ -321,7 +316,7 @@ TEST_F(Leaves, DefaultName_SendsNoProbeOverTheLink) {
     ++(message.subject().ends_with(".0.0.0") ? probes : acknowledgements);
   };
   ASSERT_TRUE(other_site.connection().subscribe("$JS.ACK.TELEMETRY.holdfast.>", count).ok());
-  ASSERT_TRUE(other_site.connection().flush(kLimit).ok() && linked(site.edge, hub_));
+  ASSERT_TRUE(other_site.connection().flush(kPatience).ok() && linked(site.edge, hub_));
   ASSERT_TRUE(site.starts());
   site.publish(1);
   ASSERT_TRUE(site.reaches([&] { return acknowledgements > 0; }));
@@ -371,7 +366,7 @@ TEST(SourcePermissions, AsDocumented_AreEnough) {
   site.publish(5);
   ASSERT_TRUE(site.accepts(5));
   site.edge.options().domain = "edge";
-  site.restart_edge_at(site.consumer(), 5);
+  site.restart_edge();
   site.publish(5);
   EXPECT_TRUE(site.accepts(10));
   EXPECT_TRUE(site.has_no_source_alert());
@@ -417,7 +412,7 @@ TEST(SourcePermissions, ConsumerListIsDroppedSilently_ExistingConsumerIsUsed) {
   Site site({.domain = "edge", .extra = kNoConsumerList});
   JetStreamClient silent(site.edge.url());
   ASSERT_TRUE(silent.connection().subscribe("nowhere", [](const NatsMessage&) {}).ok());
-  ASSERT_TRUE(silent.connection().flush(kLimit).ok());
+  ASSERT_TRUE(silent.connection().flush(kPatience).ok());
   site.add_consumer("");
   site.publish(5);
   ASSERT_TRUE(site.starts());
@@ -524,21 +519,23 @@ class EditedStream : public testing::Test {
     ASSERT_TRUE(site_.starts());
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(5));
-    ASSERT_TRUE(position_is_saved(25));
-    site_.restart_edge_at(kDefaultConsumer, 25);
+    ASSERT_TRUE(position_is(25));
+    site_.restart_edge();
     site_.publish(5);
     ASSERT_TRUE(site_.accepts(10));
-    ASSERT_TRUE(position_is_saved(30));
+    ASSERT_TRUE(position_is(30));
     site_.set_stream("UPDATE", R"("max_msgs":1000,)");
   }
-  bool position_is_saved(std::uint64_t sequence) {
-    return eventually([&] { return saved_ack_floor(site_.edge, kStream, kDefaultConsumer) == sequence; });
+  testing::AssertionResult position_is(std::uint64_t sequence) {
+    return eventually_equals(
+        [&] { return site_.client().consumer(kStream, kDefaultConsumer).value_or(ConsumerInfo()).floor_sequence; },
+        sequence);
   }
   Site site_;
 };
 
 TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
-  site_.restart_edge_at(kDefaultConsumer, 30);
+  site_.restart_edge();
   site_.publish(5);
   EXPECT_TRUE(site_.accepts(15));
   EXPECT_EQ(site_.source()["last_find"].text(), "");
@@ -546,7 +543,7 @@ TEST_F(EditedStream, WhileRunning_SendsNoExcludedHistory) {
 
 TEST_F(EditedStream, WhileStoppedAndWithoutItsConsumer_SendsNoExcludedHistory) {
   ASSERT_EQ(site_.box.terminate(), 0);
-  site_.restart_edge_at(kDefaultConsumer, 30);
+  site_.restart_edge();
   site_.client().delete_consumer(kStream, "holdfast");
   site_.publish(5);
   ASSERT_TRUE(site_.starts());

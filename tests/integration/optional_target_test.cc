@@ -7,6 +7,7 @@
 
 #include "tests/integration/scene.h"
 #include "tests/support/paths.h"
+#include "tests/support/polled_value.h"
 
 namespace holdfast {
 namespace {
@@ -72,7 +73,7 @@ TEST(OptionalTarget, ThatIsDown_HoldsNobodyUp_AndGetsItsShareWhenItIsBack) {
       << pretty_json_text(box.status());
   EXPECT_EQ(arrivals(scene.hub, kHubStream, 5000), kEachOnce);
   EXPECT_EQ(box.status()["accounting"]["in_custody"].count(), 100u);
-  EXPECT_EQ(box.target("archive")["lagging_records"].count(), 100u);
+  EXPECT_TRUE(eventually_equals([&] { return box.target("archive")["lagging_records"].count(); }, 100u));
   EXPECT_TRUE(needs_attention(box, "target_left_behind"));
   const Json audit = box.audit();
   EXPECT_EQ(audit["left_without"]["archive"].count(), 4900u) << pretty_json_text(audit);
@@ -117,8 +118,8 @@ TEST(OptionalTarget, WithRoutesThatShareIt_AndSeveralRequired_EachRecordGoesWher
   ASSERT_TRUE(delivered(box, 300)) << pretty_json_text(box.status());
   EXPECT_EQ(arrivals(scene.hub, kHubStream, 200), kEachOnce);
   EXPECT_EQ(arrivals(scene.archive, kHubStream, 300), kEachOnce);
-  EXPECT_EQ(box.target("shore")["delivered"].count(), 300u);
-  EXPECT_EQ(box.target("shelf")["delivered"].count(), 200u);
+  EXPECT_TRUE(eventually_equals([&] { return box.target("shore")["delivered"].count(); }, 300u));
+  EXPECT_TRUE(eventually_equals([&] { return box.target("shelf")["delivered"].count(); }, 200u));
 }
 
 TEST(TargetAddedLater, RequiredOrOptional_GetsWhatIsTakenFromThenOn) {

@@ -66,7 +66,7 @@ class PseudoTerminal {
 
   // Waits for `text` to appear after whatever was last waited for.
   bool shows(const std::string& text) {
-    if (!eventually([&] { return output().find(text, seen_) != std::string::npos; }, kLimit)) return false;
+    if (!eventually([&] { return output().find(text, seen_) != std::string::npos; })) return false;
     seen_ = output_.find(text, seen_) + text.size();
     return true;
   }
@@ -74,14 +74,12 @@ class PseudoTerminal {
   // The exit code; -1 if the program does not end or is ended by a signal.
   int end() {
     int status = 0;
-    if (!eventually([&] { return (output(), ::waitpid(pid_, &status, WNOHANG) == pid_); }, kLimit)) return -1;
+    if (!eventually([&] { return (output(), ::waitpid(pid_, &status, WNOHANG) == pid_); })) return -1;
     pid_ = -1;
     return WIFEXITED(status) ? WEXITSTATUS(status) : -1;
   }
 
  private:
-  static constexpr auto kLimit = std::chrono::seconds(60);  // for a loaded machine
-
   const int master_;
   int slave_ = -1;
   pid_t pid_ = -1;

@@ -26,7 +26,7 @@ namespace {
 using namespace std::chrono_literals;
 using Texts = std::vector<std::string>;
 
-constexpr Nanoseconds kLimit = 90s, kPause = 50ms;
+constexpr Nanoseconds kPause = 50ms;
 constexpr const char* kPython = "/usr/bin/python3";  // the one that sees Debian's modules
 
 std::string replaced(std::string text, std::string_view from, std::string_view to) {
@@ -54,12 +54,12 @@ class Server {
   void start() {
     program_.start(command_, {directory / "log", directory / "log"});
     const auto is_ready = [&] { return web_request(port, ready_path_).status / 100 == 2; };
-    ASSERT_TRUE(eventually([&] { return !program_.running() || is_ready(); }, kLimit, kPause) && program_.running())
+    ASSERT_TRUE(eventually([&] { return !program_.running() || is_ready(); }, kPatience, kPause) && program_.running())
         << file_text(directory / "log");
   }
   void stop() {
     program_.signal(SIGTERM);
-    ASSERT_TRUE(program_.wait(kLimit).has_value());
+    ASSERT_TRUE(program_.wait(kPatience).has_value());
   }
   std::string address() const { return fmt::format("127.0.0.1:{}", port); }
 
@@ -144,7 +144,7 @@ class Recipe : public testing::Test {
   }
 
   testing::AssertionResult comes_true(const std::function<bool()>& condition) {
-    if (eventually(condition, kLimit, kPause)) return testing::AssertionSuccess();
+    if (eventually(condition, kPatience, kPause)) return testing::AssertionSuccess();
     return testing::AssertionFailure() << json_text(box_.status()) << '\n' << box_.log();
   }
   std::uint64_t target(const char* counter) { return box_.target("server")[counter].count(); }

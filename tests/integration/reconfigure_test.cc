@@ -185,7 +185,8 @@ TEST(Reload, UnusableConfiguration_ChangesNothing_AndSaysWhy) {
 
 TEST(Reload, ConfigurationThatOnlyTheSpoolRefuses_RestoresThePreviousOne) {
   ApplianceSetup setup = without_servers();
-  setup.state_dir = fmt::format("/dev/shm/holdfast-reload-{}", ::getpid());
+  const TemporaryDirectory in_memory("/dev/shm");
+  setup.state_dir = in_memory / "state";
   Appliance box(holdfast_binary(), setup);
   box.start();
   edit(box, "allow_unsafe_fs = true", "");
@@ -196,7 +197,6 @@ TEST(Reload, ConfigurationThatOnlyTheSpoolRefuses_RestoresThePreviousOne) {
   EXPECT_TRUE(box.target("hub")["configured"].flag());
   EXPECT_TRUE(box.target("late").is_null());
   EXPECT_EQ(box.terminate(), 0);
-  fs::remove_all(setup.state_dir);
 }
 
 TEST(Reload, ChangedSocketAndLogFormat_TakeEffect_AndNothingLeaks) {
@@ -336,7 +336,7 @@ TEST(Status, DuringAnOutage_EstimatesWhenTheSpoolIsFull) {
     edge.publish(kSubject, "21.5");
     return scene.box.status()["backlog"]["full_in_s"].number() > 0;
   };
-  EXPECT_TRUE(eventually(estimated, 60s, 50ms)) << pretty_json_text(scene.box.status());
+  EXPECT_TRUE(eventually(estimated, kPatience, 50ms)) << pretty_json_text(scene.box.status());
 }
 
 TEST(Log, RejectedMessages_AreCountedByReason) {

@@ -10,6 +10,7 @@
 #include "tests/support/net/certificates.h"
 #include "tests/support/net/tcp_relay.h"
 #include "tests/support/paths.h"
+#include "tests/support/polled_value.h"
 #include "tests/support/servers/nginx_server.h"
 
 namespace holdfast {
@@ -67,7 +68,7 @@ class S3Upstream : public testing::Test {
   void expect_each_once() {
     ASSERT_TRUE(delivered(*box, sent)) << pretty_json_text(box->status());
     EXPECT_TRUE(eventually([&] { return !needs_attention(*box, "target_on_hold"); }, kPatience));
-    EXPECT_EQ(box->target("store")["code"].text(), "");
+    EXPECT_TRUE(eventually_equals([&] { return box->target("store")["code"].text(); }, ""));
     std::multiset<std::uint64_t> numbers;
     for (const auto& [key, payload] : store->upstream()) numbers.insert(std::stoull(payload));
     EXPECT_EQ(numbers.size(), sent);
@@ -95,7 +96,7 @@ TEST_F(S3Upstream, ACertificateThatExpires_AndAStoreThatFallsSilent_WithRestarts
   EXPECT_TRUE(troubled_by("certificate_refused")) << pretty_json_text(box->status());
   restart();
   EXPECT_TRUE(troubled_by("certificate_refused")) << pretty_json_text(box->status());
-  EXPECT_EQ(box->target("store")["waiting_records"].count(), kEach);
+  EXPECT_TRUE(eventually_equals([&] { return box->target("store")["waiting_records"].count(); }, kEach));
   show("renewed", 30);
   expect_each_once();
 
@@ -106,7 +107,7 @@ TEST_F(S3Upstream, ACertificateThatExpires_AndAStoreThatFallsSilent_WithRestarts
   box->kill9();
   box->start();
   EXPECT_TRUE(troubled_by("unreachable")) << pretty_json_text(box->status());
-  EXPECT_EQ(box->target("store")["waiting_records"].count(), kEach);
+  EXPECT_TRUE(eventually_equals([&] { return box->target("store")["waiting_records"].count(); }, kEach));
   relay->swallow(false);
   relay->cut();
   expect_each_once();

@@ -19,8 +19,6 @@ namespace holdfast {
 inline constexpr const char* kEdgeStream = "EDGE";
 inline constexpr const char* kHubStream = "HUB";
 inline constexpr const char* kSubject = "telemetry.a";
-// For a loaded machine; usually it takes a second or two.
-inline constexpr Nanoseconds kPatience = std::chrono::minutes(3);
 // Without `linger`, small records stay in the journal until their pack is full.
 inline constexpr const char* kPromptFiles = "linger = \"1s\"";
 

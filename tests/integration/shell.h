@@ -30,7 +30,7 @@ using Lines = std::vector<std::string>;
 using Texts = std::multiset<std::string>;
 using Replacements = std::vector<std::pair<std::string, std::string>>;
 
-inline constexpr Nanoseconds kLimit = std::chrono::seconds(60);
+inline constexpr Nanoseconds kLimit = kPatience;
 inline constexpr Nanoseconds kPause = std::chrono::milliseconds(50);
 
 #define EXPECT_CONTAINS(text, part) EXPECT_NE((text).find(part), std::string::npos) << (text)

@@ -3,7 +3,6 @@
 #include <pwd.h>
 #include <unistd.h>
 
-#include <chrono>
 #include <cstdlib>
 #include <thread>
 
@@ -36,7 +35,7 @@ TEST(TestServers, Program_GetsItsEnvironmentWhileAnotherThreadHoldsTheEnvironmen
   for (int start = 0; start < 20; ++start) {
     Program program;
     program.start({"printenv", "HOME"}, {directory / "out", directory / "err"}, {"HOME=/else where"});
-    ASSERT_EQ(program.wait(std::chrono::seconds(20)), 0);
+    ASSERT_EQ(program.wait(kPatience), 0);
     expected += "/else where\n";
   }
   EXPECT_EQ(file_text(directory / "out"), expected);

@@ -28,7 +28,7 @@ cannot() {
   exit 0
 }
 
-install=yes cuts='' states='' flushes='' seed=$((RANDOM * 32768 + RANDOM)) fs=ext4 build=build/release mutant='' workload=''
+install=yes cuts='' states='' flushes='' seed='' fs=ext4 build=build/release mutant='' workload=''
 while [ $# -gt 0 ]; do
   case "$1" in
     --no-install) install=no; shift; continue ;;
@@ -49,6 +49,7 @@ while [ $# -gt 0 ]; do
   shift 2
 done
 case "$cuts$states$flushes$seed" in *[!0-9]*) die "--cuts, --states, --flushes and --seed are numbers" ;; esac
+seed=$(tests/support/seed.sh "$seed") || exit
 if [ -z "$cuts$states$flushes" ]; then
   cuts=10
   if [ -n "$mutant" ]; then cuts=40 states=40; fi

@@ -70,6 +70,11 @@ class Feed(threading.Thread):
         return sum(len(self.acknowledged - site.endpoint.received[path]) for path in paths)
 
 
+def choose_seed(given: str) -> int:
+    script = Path(__file__).resolve().parent.parent / "support/seed.sh"
+    return int(subprocess.run([script, given], stdout=subprocess.PIPE, check=False).stdout)
+
+
 def start_feeds(site: Site, rate: float, seed: int) -> list[Feed]:
     producers = {
         "http": HttpProducer(site.ports["http"]),
@@ -133,7 +138,7 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--minutes", type=float, default=120, help="default: 120")
     parser.add_argument("--reloads", type=int, default=50, help="of both device and gateway; default: 50")
     parser.add_argument("--rate", type=float, default=1, help="readings a second for each source; default: 1")
-    parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="for the messages")
+    parser.add_argument("--seed", type=choose_seed, default="", help="for the messages; default: $HOLDFAST_SEED")
     parser.add_argument("--directory", type=Path, help="a new directory for samples.jsonl, logs and state; it is kept")
     options = parser.parse_args()
     if options.minutes <= 0 or options.rate <= 0 or options.reloads < 0:

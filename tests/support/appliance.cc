@@ -15,19 +15,18 @@
 #include "spool/fs/file_system.h"
 #include "tests/support/patience.h"
 #include "tests/support/remove_tree.h"
+#include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
 
 namespace fs = std::filesystem;
 
-constexpr auto kStartLimit = std::chrono::seconds(30);
 constexpr auto kStopLimit = std::chrono::seconds(30);  // above the 20 s that are promised: the test is to see it
 constexpr auto kAnswerLimit = std::chrono::seconds(20);
 
 std::string make_directory() {
-  const char* parent = std::getenv("TMPDIR");
-  std::string path = std::string(parent != nullptr && *parent != '\0' ? parent : "/var/tmp") + "/holdfast-XXXXXX";
+  std::string path = temporary_root("/var/tmp") + "/holdfast-XXXXXX";
   CHECK(::mkdtemp(path.data()) != nullptr);
   return path;
 }
@@ -99,7 +98,7 @@ void Appliance::launch(const std::vector<std::string>& environment) {
 
 void Appliance::start() {
   launch();
-  const bool answers = eventually([&] { return !running() || !status().is_null(); }, kStartLimit);
+  const bool answers = eventually([&] { return !running() || !status().is_null(); });
   if (answers && running()) return;
   std::fprintf(stderr, "the appliance does not start:\n%s\n", log_of_this_start().c_str());
   std::abort();
@@ -112,7 +111,7 @@ int Appliance::terminate() {
 
 int Appliance::run_to_the_end() {
   launch();
-  return program_.wait(kStartLimit).value_or(-1);
+  return program_.wait(kPatience).value_or(-1);
 }
 
 int Appliance::end() {

@@ -48,8 +48,8 @@ class Appliance {
   bool running() { return program_.running(); }
   pid_t pid() const { return program_.pid(); }
   void kill9() { program_.kill(); }
-  void freeze() { program_.signal(SIGSTOP); }
-  void thaw() { program_.signal(SIGCONT); }
+  void freeze() { program_.freeze(); }
+  void thaw() { program_.thaw(); }
   // SIGTERM, and its exit code; aborts the test when it does not end.
   int terminate();
   // The exit code of a start that is not expected to last.
@@ -64,7 +64,7 @@ class Appliance {
   Json target(const std::string& name);
 
   // `holdfast ARGUMENTS... --config FILE`.
-  ProgramAnswer command(std::vector<std::string> arguments, Nanoseconds limit = std::chrono::minutes(1)) const;
+  ProgramAnswer command(std::vector<std::string> arguments, Nanoseconds limit = kPatience) const;
 
   std::string log() const { return file_text(log_file()); }  // of all starts
   std::string log_of_this_start() const { return log().substr(log_begin_); }

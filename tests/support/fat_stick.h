@@ -59,7 +59,7 @@ class FatStick {
     return eventually([&] { return !driver_.running() || is_mounted(); }) && driver_.running();
   }
   void unplug() {
-    if (::umount2(path().c_str(), MNT_DETACH) == 0) (void)driver_.wait(std::chrono::minutes(3));
+    if (::umount2(path().c_str(), MNT_DETACH) == 0) (void)driver_.wait(kPatience);
     driver_.kill();
     if (!loop_.empty()) (void)shell("losetup -d \"$3\"");
     loop_.clear();

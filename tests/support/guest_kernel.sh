@@ -5,7 +5,13 @@
 #                                     False: there is none to be had, and `why_no_kernel` says so.
 #     copy_modules DIR INTO MODULE...   those that there are, under names that sort in this order
 
+# Clones share DIR, so only one may fill it at a time.
 unpack_kernel() {
+  mkdir -p "$(dirname "$1")"
+  { flock 9 && unpack_kernel_locked "$1"; } 9>"$1.lock"
+}
+
+unpack_kernel_locked() {
   local directory=$1 package
   if [ ! -e "$directory/done" ]; then
     rm -rf "$directory"
@@ -15,7 +21,7 @@ unpack_kernel() {
     [ -n "$package" ] || return 1
     why_no_kernel="$package cannot be fetched"
     (cd "$directory/packages" && apt-get download "$package" >/dev/null 2>&1) || return 1
-    dpkg -x "$directory"/packages/*.deb "$directory"
+    dpkg -x "$directory"/packages/*.deb "$directory" || return 1
     rm -rf "$directory/packages"
     touch "$directory/done"
   fi

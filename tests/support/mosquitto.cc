@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <signal.h>
-#include <sys/wait.h>
 
 #include <cstdio>
 #include <cstdlib>
@@ -17,13 +16,12 @@
 namespace holdfast {
 namespace {
 
-constexpr std::chrono::minutes kMosquittoLimit{2};
 constexpr std::string_view kMessageMark = "\nmessage:";  // tells messages from mosquitto_sub's debug lines
 
 // Waits until `program` has written `wanted` to `log`, after its first `from` bytes.
 void await_mosquitto_output(Program& program, const std::string& log, std::size_t from, std::string_view wanted) {
   const auto is_there = [&] { return file_text(log).find(wanted, from) != std::string::npos; };
-  (void)eventually([&] { return is_there() || !program.running(); }, kMosquittoLimit);
+  (void)eventually([&] { return is_there() || !program.running(); });
   if (is_there()) return;
   std::fprintf(stderr, "Mosquitto or its client does not start (packaging/packages.sh, test):\n%s\n",
                file_text(log).c_str());
@@ -105,7 +103,7 @@ void Mosquitto::stop() {
     program_.signal(SIGTERM);
     return program_.wait(std::chrono::milliseconds(500)).has_value();
   };
-  CHECK(!running() || eventually(has_stopped, kMosquittoLimit));
+  CHECK(!running() || eventually(has_stopped));
 }
 
 void Mosquitto::kill() {
@@ -113,13 +111,11 @@ void Mosquitto::kill() {
 }
 
 void Mosquitto::freeze() {
-  program_.signal(SIGSTOP);
-  int status = 0;
-  ::waitpid(pid(), &status, WUNTRACED);
+  program_.freeze();
 }
 
 void Mosquitto::thaw() {
-  program_.signal(SIGCONT);
+  program_.thaw();
 }
 
 int mosquitto_pub(int port, const std::vector<std::string>& arguments, const std::string& input) {
@@ -128,7 +124,7 @@ int mosquitto_pub(int port, const std::vector<std::string>& arguments, const std
   Program program;
   program.start(with_broker({"sh", "-c", R"(exec mosquitto_pub "$@" <"$0")", directory / "input"}, port, arguments),
                 {directory / "log", directory / "log"});
-  return program.wait(kMosquittoLimit).value_or(128 + SIGKILL);
+  return program.wait(kPatience).value_or(128 + SIGKILL);
 }
 
 MosquittoSub::MosquittoSub(int port, const std::vector<std::string>& arguments, const std::string& format) {
@@ -150,7 +146,7 @@ std::vector<std::string> MosquittoSub::messages() const {
 }
 
 std::vector<std::string> MosquittoSub::wait_for(std::size_t count) const {
-  (void)eventually([&] { return messages().size() >= count; }, kMosquittoLimit, std::chrono::milliseconds(20));
+  (void)eventually([&] { return messages().size() >= count; }, kPatience, std::chrono::milliseconds(20));
   return messages();
 }
 

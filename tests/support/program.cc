@@ -11,6 +11,8 @@
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
+#include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <thread>
@@ -32,6 +34,19 @@ int open_for_appending(const std::string& path) {
   const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
   CHECK(fd >= 0);
   return fd;
+}
+
+// For a process that this one cannot wait for.
+bool has_running_thread(pid_t process) {
+  std::error_code gone;
+  for (std::filesystem::directory_iterator task("/proc/" + std::to_string(process) + "/task", gone), end;
+       !gone && task != end; task.increment(gone)) {
+    std::string line;
+    std::getline(std::ifstream(task->path() / "stat"), line);
+    const std::size_t name_end = line.rfind(") ");
+    if (name_end != std::string::npos && std::strchr("TtZX", line[name_end + 2]) == nullptr) return true;
+  }
+  return false;
 }
 
 }  // namespace
@@ -81,6 +96,35 @@ bool Program::running() {
 
 void Program::signal(int number) {
   if (running()) ::kill(pid_, number);
+}
+
+std::vector<pid_t> Program::children() const {
+  const std::string id = std::to_string(pid_);
+  std::ifstream list("/proc/" + id + "/task/" + id + "/children");
+  return {std::istream_iterator<pid_t>(list), std::istream_iterator<pid_t>()};
+}
+
+void Program::freeze() {
+  if (!running()) return;
+  ::kill(pid_, SIGSTOP);
+  const auto has_stopped = [&] {
+    siginfo_t info{};
+    CHECK(::waitid(P_PID, static_cast<id_t>(pid_), &info, WSTOPPED | WEXITED | WNOWAIT | WNOHANG) == 0);
+    return info.si_pid != 0;
+  };
+  CHECK(eventually(has_stopped, kPatience, kPause));
+}
+
+void Program::freeze_with_children() {
+  freeze();  // first, so that it starts no more children
+  const std::vector<pid_t> all = children();
+  for (const pid_t child : all) ::kill(child, SIGSTOP);
+  for (const pid_t child : all) CHECK(eventually([&] { return !has_running_thread(child); }));
+}
+
+void Program::thaw() {
+  for (const pid_t child : children()) ::kill(child, SIGCONT);
+  signal(SIGCONT);
 }
 
 std::optional<int> Program::wait(Nanoseconds limit) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "spool/base/clock.h"
+#include "tests/support/patience.h"
 
 namespace holdfast {
 
@@ -29,9 +30,14 @@ class Program {
              const std::vector<std::string>& environment = {});
   bool running();
   pid_t pid() const { return pid_; }
+  std::vector<pid_t> children() const;  // of its main thread
   void signal(int number);
+  // Returns once every thread has stopped, or the program has ended. The signal alone lets threads run on for a while.
+  void freeze();
+  void freeze_with_children();
+  void thaw();  // also its children
   // The exit code, 128 + signal when a signal ended it; nothing when it still runs after the limit.
-  std::optional<int> wait(Nanoseconds limit);
+  std::optional<int> wait(Nanoseconds limit = kPatience);
   void kill();  // SIGKILL, and waits
 
  private:
@@ -46,7 +52,7 @@ struct ProgramAnswer {
 };
 
 // Runs to the end; aborts the test when there is none within the limit.
-ProgramAnswer run_program(const std::vector<std::string>& argv, Nanoseconds limit = std::chrono::seconds(60));
+ProgramAnswer run_program(const std::vector<std::string>& argv, Nanoseconds limit = kPatience);
 
 std::string file_text(const std::string& path);  // empty when there is none
 

@@ -7,9 +7,14 @@
 
 namespace holdfast {
 
-TemporaryDirectory::TemporaryDirectory() {
-  const char* parent = std::getenv("TMPDIR");
-  path_ = std::string(parent != nullptr && *parent != '\0' ? parent : "/tmp") + "/holdfast-XXXXXX";
+std::string temporary_root(const char* fallback) {
+  const char* chosen = std::getenv("TMPDIR");
+  return chosen != nullptr && *chosen != '\0' ? chosen : fallback;
+}
+
+TemporaryDirectory::TemporaryDirectory() : TemporaryDirectory(temporary_root("/tmp")) {}
+
+TemporaryDirectory::TemporaryDirectory(const std::string& parent) : path_(parent + "/holdfast-XXXXXX") {
   CHECK(::mkdtemp(path_.data()) != nullptr);
 }
 

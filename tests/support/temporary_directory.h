@@ -5,9 +5,13 @@
 
 namespace holdfast {
 
+// $TMPDIR, else `fallback`.
+std::string temporary_root(const char* fallback);
+
 class TemporaryDirectory {
  public:
   TemporaryDirectory();  // under $TMPDIR, else /tmp; 0700
+  explicit TemporaryDirectory(const std::string& parent);
   ~TemporaryDirectory();
   TemporaryDirectory(const TemporaryDirectory&) = delete;
   TemporaryDirectory& operator=(const TemporaryDirectory&) = delete;

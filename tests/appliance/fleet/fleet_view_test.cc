@@ -903,7 +903,7 @@ class FleetBucket : public testing::Test {
     return reply ? parse_json(reply->payload).value_or(Json())["config"] : Json();
   }
   bool shows(const FleetService& gateway, std::uint64_t backlog) {
-    return eventually([&] { return gateway.view(members).totals.backlog_records == backlog; }, 60s, 50ms);
+    return eventually([&] { return gateway.view(members).totals.backlog_records == backlog; }, kPatience, 50ms);
   }
 
   Log log{LogLevel::error, LogFormat::text};
@@ -952,7 +952,7 @@ TEST_F(FleetBucket, LargeFleet_IsReadCompletely) {
   for (const FleetMember& device : members) report(gateway, device, health_of(1, 25h, Texts(8, std::string(40, 'x'))));
   ASSERT_TRUE(eventually([&] { return !stream_config(server.url()).is_null(); }));
   JetStreamClient client(server.url());
-  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == members.size(); }, 60s, 50ms));
+  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == members.size(); }, kPatience, 50ms));
   const auto reader = FleetReader::open(server_at(server.url()), "fleet");
   ASSERT_TRUE(reader) << reader.error().text;
   EXPECT_EQ((*reader)->view(members, kNoon, 1).totals.alert, members.size());
@@ -969,9 +969,9 @@ TEST_F(FleetBucket, ValuesThatKeepBeingReplaced_DoNotProlongTheRead) {
   const std::string value(400, 'x');
   for (std::uint64_t number = 0; number < kKeys; ++number)
     ASSERT_TRUE(client.connection().publish(key(number), "", {}, as_bytes(value)));
-  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == kKeys; }, 60s, 50ms));
+  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages == kKeys; }, kPatience, 50ms));
   report(gateway, members[0], health_of(7));
-  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages > kKeys; }, 60s, 50ms));
+  ASSERT_TRUE(eventually([&] { return client.stream("KV_fleet").messages > kKeys; }, kPatience, 50ms));
 
   std::atomic<std::uint64_t> replaced = 0;
   const std::jthread writer([&](const std::stop_token& stop) {
@@ -979,6 +979,7 @@ TEST_F(FleetBucket, ValuesThatKeepBeingReplaced_DoNotProlongTheRead) {
       EXPECT_TRUE(client.connection().request(key(++replaced * kStride), value, 20s));
       return stop.stop_requested();
     };
+    // Limit: ends the writer, so that a read which waits for it fails.
     EXPECT_TRUE(eventually(replace_until_stopped, 60s, 1ms)) << "a read waits for the writes to end";
   });
   ASSERT_TRUE(eventually([&] { return replaced > 100; }));

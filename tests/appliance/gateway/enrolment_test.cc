@@ -340,7 +340,9 @@ TEST_F(Enrolment, Flood_CostsFewWrites_AndDoesNotDelayAClaimWithAToken) {
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
   EXPECT_LE(writes, 1 + std::log2(1 + took / 250ms));
   EXPECT_EQ(receiver.receive(seal_claim(new_key_pair(), office.public_key(), "a", &token)), Refusal::device_unknown);
-  EXPECT_TRUE(eventually([&] { return has(file_text(state + "/claims-with-token"), " a "); }));
+  // Limit: the flood must not delay this claim.
+  EXPECT_TRUE(
+      eventually([&] { return has(file_text(state + "/claims-with-token"), " a "); }, std::chrono::seconds(20)));
   EXPECT_FALSE(receiver.alert().has_value());
 }
 

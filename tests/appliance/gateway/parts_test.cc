@@ -13,6 +13,7 @@
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
+#include "tests/support/seed.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -166,9 +167,7 @@ class PartsAtAGateway : public testing::Test {
 };
 
 TEST_F(PartsAtAGateway, PartsInAnyOrder_OverlappingAndTwice_GiveTheRecordWithAllItsFields) {
-  const unsigned seed = std::random_device()();
-  SCOPED_TRACE("seed " + std::to_string(seed));
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   DueRecord record = photo_of(100'000);
   std::ranges::generate(record.envelope.payload, [&] { return static_cast<std::uint8_t>(random()); });
   record.envelope.headers.push_back({"Long", std::string(20'000, 'h')});

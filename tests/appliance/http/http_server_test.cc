@@ -239,11 +239,14 @@ TEST_F(HttpServerTest, GrowingBodies_StayWithinTheMemoryLimit) {
   std::list<HttpConnection> clients;
   for (int i = 0; i < 3; ++i) {
     clients.emplace_back(port).send(post_request("/held", std::string(100'000, 'x')));
-    ASSERT_TRUE(eventually([&] { return held() == std::min<std::size_t>(clients.size(), 2); }));
+    // Limit: below the timeout, which also frees memory.
+    ASSERT_TRUE(
+        eventually([&] { return held() == std::min<std::size_t>(clients.size(), 2); }, std::chrono::seconds(20)));
   }
   EXPECT_TRUE(stays([&] { return held() == 2; }, 100ms));
   release();
-  EXPECT_TRUE(eventually([&] { return held() == 1; }));
+  // Limit: below the timeout, which also frees memory.
+  EXPECT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
   release();
   for (HttpConnection& client : clients) EXPECT_EQ(client.read().status, 201);
 }
@@ -266,7 +269,8 @@ TEST_F(HttpServerTest, WithDisplacement_ANewConnectionEndsTheMostSilent_ButNoneT
   const int port = start();
   HttpConnection waiting(port);
   waiting.send(post_request("/held", "a"));
-  ASSERT_TRUE(eventually([&] { return held() == 1; }));
+  // Limit: below the timeout, which also frees memory.
+  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
   HttpConnection active(port), silent(port);
   EXPECT_EQ(silent.exchange(post_request("/", "b")).body, "b");
   EXPECT_EQ(active.exchange(post_request("/", "c")).body, "c");
@@ -293,7 +297,8 @@ TEST_F(HttpServerTest, WithDisplacement_AStalledUploadGivesUpItsMemory_AndAHandl
   ASSERT_TRUE(eventually([&] { return memory->received == 100'000; }));
   prompt.send(request);
   EXPECT_EQ(stalled.read().status, 0);
-  EXPECT_TRUE(eventually([&] { return held() == 1 && memory->received == 0; }));
+  // Limit: below the timeout, which also frees memory.
+  EXPECT_TRUE(eventually([&] { return held() == 1 && memory->received == 0; }, std::chrono::seconds(20)));
   release();
   EXPECT_EQ(prompt.read().status, 201);
 }
@@ -335,10 +340,12 @@ TEST_F(HttpServerTest, SlowClients_AreCutOff_ButASlowHandlerIsNot) {
   slow_body.send("POST / HTTP/1.1\r\nContent-Length: 9000\r\n\r\n");
   // Both keep sending, at 20 bytes a second.
   const auto drip = [](const HttpConnection& client) { return client.has_input() || !client.send("x"); };
+  // Limit: a longer timeout must not be what cuts them off.
   EXPECT_TRUE(eventually([&] { return int{drip(slow_headers)} + int{drip(slow_body)} == 2; }, 60s, 50ms));
   EXPECT_EQ(slow_headers.read().status, 408);
   EXPECT_EQ(slow_body.read().status, 408);
-  EXPECT_TRUE(eventually([&] { return silent.has_input(); }));
+  // Limit: below the fixture's timeout.
+  EXPECT_TRUE(eventually([&] { return silent.has_input(); }, std::chrono::seconds(20)));
   EXPECT_EQ(silent.read().status, 0);
   release();
   EXPECT_EQ(waiting.read().status, 201);
@@ -348,7 +355,8 @@ TEST_F(HttpServerTest, IdleConnection_IsClosedAfterItsTimeout) {
   options_.idle_timeout = 1s;
   HttpConnection client(start());
   ASSERT_EQ(client.exchange(post_request("/", "x")).status, 200);
-  ASSERT_TRUE(eventually([&] { return client.has_input(); }));
+  // Limit: below the fixture's timeout.
+  ASSERT_TRUE(eventually([&] { return client.has_input(); }, std::chrono::seconds(20)));
   EXPECT_EQ(client.read().status, 0);
 }
 
@@ -390,7 +398,8 @@ TEST_F(HttpServerTest, LargeBodies_WaitForMemory_WhileSmallOnesPass) {
   const int port = start();
   HttpConnection first(port), second(port);
   first.send(post_request("/held", std::string(60'000, 'x')));
-  ASSERT_TRUE(eventually([&] { return held() == 1; }));
+  // Limit: below the timeout, which also frees memory.
+  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
   second.send(post_request("/", std::string(20'000, 'x')));
   EXPECT_EQ(HttpConnection(port).exchange(post_request("/", "small")).body, "small");
   EXPECT_TRUE(stays([&] { return !second.has_input(); }, 100ms));
@@ -403,10 +412,12 @@ TEST_F(HttpServerTest, Stopping_SendsGivenResponses_AndFreesThePort) {
   const int port = start();
   HttpConnection idle(port), answered(port), abandoned(port);
   answered.send(post_request("/held", ""));
-  ASSERT_TRUE(eventually([&] { return held() == 1; }));
+  // Limit: below the timeout, which also frees memory.
+  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
   release();
   abandoned.send(post_request("/held", ""));
-  ASSERT_TRUE(eventually([&] { return held() == 1; }));
+  // Limit: below the timeout, which also frees memory.
+  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
   const ListenAddress address{"127.0.0.1", server_->port()};
   EXPECT_NE(can_listen(address).error().text.find("stop the program that uses the port"), std::string::npos);
   server_.reset();

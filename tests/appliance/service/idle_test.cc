@@ -70,7 +70,8 @@ TEST_F(ActivityTest, IdleWorker_SleepsUntilTheNextActivity) {
   const auto stepped_once = [&] { return steps == 1; };
   EXPECT_TRUE(eventually(stepped_once) && stays(stepped_once, 50ms));
   activity.note();
-  EXPECT_TRUE(eventually([&] { return steps > 10; }));
+  // Limit: the activity must wake the worker before its sleep ends.
+  EXPECT_TRUE(eventually([&] { return steps > 10; }, std::chrono::seconds(20)));
   worker.stop();
   EXPECT_TRUE(worker.ended_by(Progress::now() + 1min));
 }

@@ -12,6 +12,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "spool/record/identity.h"
 #include "tests/support/paths.h"
+#include "tests/support/seed.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -145,9 +146,7 @@ TEST_F(BundleTest, EveryFlippedBitAndEveryCut_IsRefused) {
 }
 
 TEST_F(BundleTest, RecordsOfEveryIdentity_ComeBackUnchanged_AlsoFromARenamedDevice) {
-  const unsigned seed = std::random_device()();
-  SCOPED_TRACE("seed " + std::to_string(seed));
-  std::mt19937_64 random(seed);
+  std::mt19937_64 random(test_seed());
   const std::vector<IdentityRule> rules{{Strategy::stream_sequence},
                                         {Strategy::request},
                                         {Strategy::message_id, MessageIdScope::global},

@@ -206,7 +206,7 @@ TEST(FaultProxy, AReaderThatIsSlow_HoldsUpTheSender_InBoundedMemory) {
         const std::size_t now = sent;
         return now > 0 && now == std::exchange(before, now);
       },
-      seconds(20), milliseconds(300)));
+      kPatience, milliseconds(300)));
   EXPECT_LT(sent, 64u << 20);
   done = true;
   client.close();
@@ -303,6 +303,7 @@ TEST(FaultProxy, Delay_HoldsAnswersBack_AndNoRequests) {
   proxy->set({FaultKind::delay, 1, milliseconds(400)});
   const auto began = steady_clock::now();
   ASSERT_TRUE(client.send("aaaa"));
+  // Limit: below the delay.
   EXPECT_TRUE(eventually([&] { return !upstream.heard().empty(); }, milliseconds(350)));
   EXPECT_EQ(client.read(4), "AAAA");
   EXPECT_GE(steady_clock::now() - began, milliseconds(400));

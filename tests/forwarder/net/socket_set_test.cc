@@ -165,7 +165,8 @@ TEST(NatsConnect, CancellationAsTheHandshakeFinishes_ReturnsNoDeadConnection) {
   std::stop_source stop;
   after_nats_handshake = [stop, sockets]() mutable {
     stop.request_stop();
-    EXPECT_TRUE(eventually([&] { return sockets->ended(); }));
+    // Limit: below the connect timeout.
+    EXPECT_TRUE(eventually([&] { return sockets->ended(); }, std::chrono::seconds(20)));
   };
   EXPECT_FALSE(NatsConnection::connect(nats_options(server.url(), 60s), {}, stop.get_token()).ok());
 }
@@ -203,7 +204,8 @@ TEST(SqlSession, CallThatIsLeftBehind_IsEndedAndCannotConnectAgain) {
   SqlServer server;
   server.connect_limit = 60s;
   EXPECT_FALSE(session_opener(server, hang, false)(stop.get_token()).ok());
-  EXPECT_TRUE(eventually([&] { return ended->load(); }));
+  // Limit: below the connect timeout.
+  EXPECT_TRUE(eventually([&] { return ended->load(); }, std::chrono::seconds(20)));
 }
 
 }  // namespace

@@ -137,16 +137,14 @@ class BadLink : public ::testing::TestWithParam<Kind> {
   // By tries as the forwarder makes them.
   void carry(const std::vector<DueRecord>& records) {
     std::set<std::size_t> accepted;
-    EXPECT_TRUE(eventually(
-        [&] {
-          const Delivered some = deliver(*target, records);
-          expect_nobody_blamed(some);
-          for (std::size_t place = 0; place < records.size(); ++place) {
-            if (is_accepted(some.outcomes[place])) accepted.insert(place);
-          }
-          return accepted.size() == records.size();
-        },
-        60s));
+    EXPECT_TRUE(eventually([&] {
+      const Delivered some = deliver(*target, records);
+      expect_nobody_blamed(some);
+      for (std::size_t place = 0; place < records.size(); ++place) {
+        if (is_accepted(some.outcomes[place])) accepted.insert(place);
+      }
+      return accepted.size() == records.size();
+    }));
   }
   void expect_one_copy_each(std::size_t count) const {
     const auto held = shore.held();

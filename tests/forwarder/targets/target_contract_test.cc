@@ -28,6 +28,7 @@
 #include "tests/forwarder/targets/sql/odbc_worlds.h"
 #include "tests/forwarder/targets/sql/sql_worlds.h"
 #include "tests/forwarder/targets/target_worlds.h"
+#include "tests/support/patience.h"
 #include "tests/support/servers/jetstream_client.h"
 #include "tests/support/servers/nats_server.h"
 #include "tests/support/sim/scripted_target.h"
@@ -465,7 +466,7 @@ TEST_P(TargetContract, UrgentRecord_OvertakesThoseThatHaveNotStarted) {
   if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
   const auto target = world->target();
   GrowingCall call;
-  call.limit = std::chrono::minutes(2);  // only the order counts, and Swift is slow on a busy machine
+  call.limit = kPatience;  // only the order counts, and Swift is slow on a busy machine
   std::mt19937 random(1);  // payloads that compress would all fit into one bundle
   for (std::uint64_t number = 2; call.size() < 150; ++number) {
     DueRecord record = ordinary_record(number, std::string(100, 'x'));

@@ -7,6 +7,7 @@
 
 #include "spool/engine/age_marks.h"
 #include "spool/engine/eviction_budget.h"
+#include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -157,9 +158,7 @@ TEST_P(Retention, LongBacklog_ExpiresInBoundedSteps_AndIsExaminedOnce) {
 }
 
 TEST_P(Retention, ClockJumpsAndRestarts_NeverExpireARecordEarly) {
-  const unsigned seed = ::testing::UnitTest::GetInstance()->random_seed();
-  SCOPED_TRACE(fmt::format("--gtest_random_seed={}", seed));
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   device.expiries = {60s};
   ASSERT_TRUE(device.start());
   Nanoseconds ran{0};

@@ -7,6 +7,7 @@
 #include <future>
 #include <thread>
 
+#include "tests/support/patience.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -105,7 +106,7 @@ TEST(SpoolThreads, NextSegmentIsMade_WhileOthersCommit) {
     waited_in_vain = committed.get_future().wait_for(std::chrono::seconds(10)) != std::future_status::ready;
   });
   std::thread upkeep([&] { EXPECT_TRUE(world.spool->maintain().ok()); });
-  const bool is_made = making.get_future().wait_for(std::chrono::seconds(10)) == std::future_status::ready;
+  const bool is_made = making.get_future().wait_for(kPatience) == std::future_status::ready;
   EXPECT_TRUE(is_made);  // at the next round, not when a commit needs it
   EXPECT_TRUE(world.put(2, 1));
   committed.set_value();

@@ -16,6 +16,7 @@
 #include "tests/support/document.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
+#include "tests/support/seed.h"
 #include "tests/support/sim/simulated_loss.h"
 
 namespace holdfast {
@@ -472,10 +473,7 @@ void add_field_key(Keys& keys, const std::string& path, const std::string& type,
 }
 
 TEST(Identity, NoTwoRandomOrigins_ShareAKey_AcrossAllStrategies) {
-  const char* given = std::getenv("HOLDFAST_SEED");
-  const std::uint64_t seed = given != nullptr ? std::strtoull(given, nullptr, 10) : 0x6b6579;
-  SCOPED_TRACE("HOLDFAST_SEED=" + std::to_string(seed));
-  Components components(seed);
+  Components components(test_seed(0x6b6579));
   Keys keys;
   for (int round = 0; round < 50'000; ++round) {
     add_all_keys(keys, components.bytes(), components.bytes(), components.bytes());

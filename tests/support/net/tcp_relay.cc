@@ -136,6 +136,7 @@ void TcpRelay::hold_answer_to(std::string word, std::string also) {
   const std::lock_guard lock(mutex_);
   words_ = {std::move(word), std::move(also)};
   std::erase(words_, "");
+  for (Link& link : links_) link.tail.clear();
   holding_ = false;
 }
 
@@ -152,6 +153,12 @@ void TcpRelay::cut_after(std::size_t bytes) {
 bool TcpRelay::cut_is_due() const {
   const std::lock_guard lock(mutex_);
   return until_cut_.has_value();
+}
+
+void TcpRelay::cut_every(std::size_t bytes) {
+  const std::lock_guard lock(mutex_);
+  cut_every_ = bytes;
+  next_cut_ = bytes_ + bytes;
 }
 
 void TcpRelay::cut() {
@@ -192,6 +199,10 @@ void TcpRelay::run(const std::stop_token& stop) {
     for (Link& link : links_) {
       if (!link.over && (!carry_up(link) || !carry_down(link))) link.over = true;
     }
+    if (cut_every_ > 0 && bytes_ == next_cut_) {
+      end_all();
+      next_cut_ += cut_every_;
+    }
     std::erase_if(links_, [](const Link& link) {
       if (!link.over) return false;
       ::close(link.client);
@@ -227,9 +238,20 @@ void TcpRelay::pass_time() {
 
 bool TcpRelay::receive(int from, std::string& into, std::size_t most) {
   const std::size_t before = into.size();
+  if (cut_every_ > 0) most = std::min(most, before + (next_cut_ - bytes_));
   const bool open = take(from, into, most);
   bytes_ += into.size() - before;
   return open;
+}
+
+void TcpRelay::watch_for_words(Link& link, std::size_t from) {
+  if (words_.empty()) return;
+  link.tail.append(link.up, from);
+  std::erase_if(words_, [&](const std::string& word) { return link.tail.find(word) != std::string::npos; });
+  if (words_.empty()) link.deaf = true;
+  std::size_t longest = 0;
+  for (const std::string& word : words_) longest = std::max(longest, word.size());
+  if (link.tail.size() > longest) link.tail.erase(0, link.tail.size() - longest);
 }
 
 bool TcpRelay::carry_up(Link& link) {
@@ -240,8 +262,7 @@ bool TcpRelay::carry_up(Link& link) {
       per_second_ == 0 ? kMostOut : held + static_cast<std::size_t>(std::min<double>(kPacket, may_pass_));
   const bool open = receive(link.client, link.up, most);
   if (per_second_ > 0) may_pass_ -= static_cast<double>(link.up.size() - held);
-  const auto sent = [&](const std::string& word) { return link.up.find(word) != std::string::npos; };
-  if (std::erase_if(words_, sent) > 0 && words_.empty()) link.deaf = true;
+  watch_for_words(link, held);
   return give(link.server, link.up) && open;
 }
 

@@ -47,6 +47,8 @@ class TcpRelay {
   // The next `bytes` that the server says still reach the client; at one more all connections end.
   void cut_after(std::size_t bytes);
   bool cut_is_due() const;  // it has not come to that yet
+  // Ends all connections each time that so many more bytes have passed, counting both directions.
+  void cut_every(std::size_t bytes);
   // Ends all connections. New ones pass everything.
   void cut();
 
@@ -58,12 +60,14 @@ class TcpRelay {
     std::string down = {};  // to the client
     bool deaf = false;      // the client's: its answer is held
     bool over = false;
+    std::string tail = {};  // the last bytes from the client, because a word can span two reads
   };
 
   void run(const std::stop_token& stop);
   void accept_one();
   void pass_time();
   bool receive(int from, std::string& into, std::size_t most);
+  void watch_for_words(Link& link, std::size_t from);
   bool carry_up(Link& link);
   bool carry_up_buffered(Link& link);
   bool carry_down(Link& link);
@@ -88,6 +92,8 @@ class TcpRelay {
   bool losing_ = false;  // and swallowing, then
   std::optional<std::size_t> until_cut_;
   std::size_t bytes_ = 0;
+  std::size_t cut_every_ = 0;  // 0: never
+  std::size_t next_cut_ = 0;   // a value of bytes_
 
   std::jthread thread_;  // last: stops first
 };

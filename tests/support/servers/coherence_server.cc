@@ -1,7 +1,5 @@
 #include "tests/support/servers/coherence_server.h"
 
-#include <sys/wait.h>
-
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -17,7 +15,6 @@ namespace holdfast {
 namespace {
 
 constexpr const char* kDebianPython = "/usr/bin/python3";  // another python3 on PATH may lack Debian's modules
-constexpr Nanoseconds kJavaLimit = std::chrono::minutes(3);
 
 std::string coherence_directory() {
   const char* directory = std::getenv("HOLDFAST_COHERENCE");
@@ -93,19 +90,17 @@ void CoherenceServer::start() {
   const std::string log = directory_ / ("log-" + std::to_string(++starts_));
   program_.start(coherence_is_real() ? real_command() : fake_command(), {log, log});
   const auto ready = [&] { return file_text(log).find("Started Coherence") != std::string::npos; };
-  eventually([&] { return ready() || !program_.running(); }, kJavaLimit, std::chrono::milliseconds(50));
+  eventually([&] { return ready() || !program_.running(); }, kPatience, std::chrono::milliseconds(50));
   if (!ready()) std::fprintf(stderr, "Coherence did not start:\n%s\n", file_text(log).c_str());
   CHECK(ready());
 }
 
 void CoherenceServer::freeze() {
-  program_.signal(SIGSTOP);
-  siginfo_t info{};
-  ::waitid(P_PID, static_cast<id_t>(program_.pid()), &info, WSTOPPED | WEXITED | WNOWAIT);  // until every thread stops
+  program_.freeze();
 }
 
 void CoherenceServer::thaw() {
-  program_.signal(SIGCONT);
+  program_.thaw();
 }
 
 std::map<std::string, std::string> CoherenceServer::entries(const std::string& cache) const {
@@ -116,7 +111,7 @@ std::map<std::string, std::string> CoherenceServer::entries(const std::string& c
                            "PrintCache");
   }
   command.push_back(cache);
-  const ProgramAnswer answer = run_program(command, kJavaLimit);
+  const ProgramAnswer answer = run_program(command, kPatience);
   if (answer.code != 0) std::fprintf(stderr, "cannot read the cache:\n%s\n", answer.err.c_str());
   CHECK(answer.code == 0);
   std::map<std::string, std::string> entries;

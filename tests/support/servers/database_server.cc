@@ -24,9 +24,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr auto kStartLimit = std::chrono::seconds(60);
 // For creating a data directory and for an orderly stop, both of which are slow on a busy disk.
-constexpr auto kFinishLimit = std::chrono::minutes(5);
 constexpr unsigned kNobody = 65534;  // the user and the group
 
 std::string find_program(const std::string& name) {
@@ -65,17 +63,10 @@ void launch(Program& program, std::vector<std::string> argv, const std::string& 
 void run_to_the_end(const std::vector<std::string>& argv, const std::string& log) {
   Program program;
   launch(program, argv, log);
-  const std::optional<int> code = program.wait(kFinishLimit);
+  const std::optional<int> code = program.wait(kPatience);
   if (code == 0) return;
   std::fprintf(stderr, "%s %s:\n%s\n", argv[0].c_str(), code ? "failed" : "timed out", file_text(log).c_str());
   std::abort();
-}
-
-std::vector<pid_t> children_of(pid_t parent) {
-  std::ifstream list(fmt::format("/proc/{0}/task/{0}/children", parent));
-  std::vector<pid_t> children;
-  for (pid_t child = 0; list >> child;) children.push_back(child);
-  return children;
 }
 
 void write_file(const std::string& path, const std::string& text) {
@@ -237,7 +228,7 @@ void DatabaseServer::start() {
         code = answer.err.find("already exists") != std::string::npos ? 0 : answer.code;
         return code == 0;
       },
-      kStartLimit, std::chrono::milliseconds(50));
+      kPatience, std::chrono::milliseconds(50));
   if (answers) return;
   std::fprintf(stderr, "the database does not start:\n%s\n", file_text(log).c_str());
   std::abort();
@@ -274,14 +265,14 @@ void DatabaseServer::stop() {
   if (!program_.running()) return;
   // PostgreSQL leaves at once, without waiting for sessions, on SIGINT.
   program_.signal(is_postgres(options_) ? SIGINT : SIGTERM);
-  CHECK(program_.wait(kFinishLimit).has_value());
+  CHECK(program_.wait(kPatience).has_value());
 }
 
 // Stops the parent first, so that it cannot start more children while they are killed.
 void DatabaseServer::kill() {
   if (!program_.running()) return;
-  program_.signal(SIGSTOP);
-  const std::vector<pid_t> found = children_of(program_.pid());
+  program_.freeze();
+  const std::vector<pid_t> found = program_.children();
   for (const pid_t child : found) ::kill(child, SIGKILL);
   program_.kill();
   // The lock of a data directory is in its pid file; nobody of the old life may still be there.
@@ -294,13 +285,11 @@ void DatabaseServer::kill() {
 }
 
 void DatabaseServer::freeze() {
-  program_.signal(SIGSTOP);
-  for (const pid_t child : children_of(program_.pid())) ::kill(child, SIGSTOP);
+  program_.freeze_with_children();
 }
 
 void DatabaseServer::thaw() {
-  for (const pid_t child : children_of(program_.pid())) ::kill(child, SIGCONT);
-  program_.signal(SIGCONT);
+  program_.thaw();
 }
 
 bool PgBouncer::installed() {
@@ -317,7 +306,7 @@ PgBouncer::PgBouncer(const DatabaseServer& server, int pool_size) : port_(static
                                    DatabaseServer::kDatabase, server.port(), port_, users, pool_size));
   for (const std::string& path : {directory_.path(), users, settings}) give_away(path);
   launch(program_, {find_program("pgbouncer"), settings}, log);
-  CHECK(eventually([&] { return file_text(log).find("process up") != std::string::npos; }, kStartLimit));
+  CHECK(eventually([&] { return file_text(log).find("process up") != std::string::npos; }));
 }
 
 DatabaseServer& shared_server(DatabaseKind dialect) {

@@ -8,15 +8,15 @@
 #include <mutex>
 
 #include "spool/base/check.h"
+#include "tests/support/patience.h"
 #include "tests/support/servers/nats_server.h"
 #include "tests/support/servers/nats_stores.h"
 
 namespace holdfast {
 namespace {
 
-constexpr auto kLimit = std::chrono::seconds(10);
+constexpr auto kRepeatRequestAfter = std::chrono::seconds(10);
 constexpr std::uint64_t kWindow = 4000;  // publishes that are not acknowledged yet
-constexpr auto kElectionLimit = std::chrono::minutes(1);
 constexpr int kClusterUnavailable = 10008;
 constexpr int kStatusNoResponders = 503;
 
@@ -60,15 +60,13 @@ JetStreamClient::JetStreamClient(const NatsOptions& options) : connection_(conne
 // accept messages while its API is still unavailable.
 NatsReply JetStreamClient::ask(const std::string& subject, const std::string& request) {
   NatsReply answer;
-  const bool answered = eventually(
-      [&] {
-        const auto reply = connection_->request(subject, request, kLimit);
-        if (!reply.ok() || reply->status != 0) return false;
-        answer = *reply;
-        const auto error = parse_api_error(answer.payload);
-        return !error || error->err_code != kClusterUnavailable;
-      },
-      kElectionLimit);
+  const bool answered = eventually([&] {
+    const auto reply = connection_->request(subject, request, kRepeatRequestAfter);
+    if (!reply.ok() || reply->status != 0) return false;
+    answer = *reply;
+    const auto error = parse_api_error(answer.payload);
+    return !error || error->err_code != kClusterUnavailable;
+  });
   CHECK(answered);
   return answer;
 }
@@ -152,7 +150,7 @@ void JetStreamClient::publish(const std::string& subject, const std::string& pay
                         })
             .ok());
   CHECK(connection_->publish(subject, inbox, headers, as_bytes(payload)).ok());
-  CHECK(eventually([&] { return acknowledged->load(); }, kLimit));
+  CHECK(eventually([&] { return acknowledged->load(); }));
 }
 
 void JetStreamClient::publish_many(const std::string& subject, std::uint64_t first, std::uint64_t count,
@@ -167,14 +165,14 @@ void JetStreamClient::publish_many(const std::string& subject, std::uint64_t fir
                         })
             .ok());
   for (std::uint64_t i = 0; i < count; ++i) {
-    CHECK(eventually([&] { return i - *acknowledged < kWindow; }, kLimit));
+    CHECK(eventually([&] { return i - *acknowledged < kWindow; }));
     std::string payload = std::to_string(first + i);
     if (payload.size() < size) payload.append(size - payload.size(), '.');
     std::vector<Header> headers;
     if (!ids.empty()) headers.push_back({"message-id", ids + std::to_string(first + i)});
     CHECK(connection_->publish(subject, inbox, headers, as_bytes(payload)).ok());
   }
-  CHECK(eventually([&] { return *acknowledged == count; }, kLimit));
+  CHECK(eventually([&] { return *acknowledged == count; }));
 }
 
 std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_name) {
@@ -211,14 +209,12 @@ std::vector<SeenMessage> JetStreamClient::read_all(const std::string& stream_nam
     asked += some;
     const std::string pull = fmt::format(R"({{"batch":{}}})", some);
     CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
-    CHECK(eventually(
-        [&] {
-          // A cluster can confirm a new consumer before this server has a route to it.
-          if (pile->unanswered.exchange(false)) CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
-          const std::lock_guard lock(pile->mutex);
-          return pile->messages.size() >= asked;
-        },
-        2 * kLimit));
+    CHECK(eventually([&] {
+      // A cluster can confirm a new consumer before this server has a route to it.
+      if (pile->unanswered.exchange(false)) CHECK(connection_->publish(next, inbox, {}, as_bytes(pull)).ok());
+      const std::lock_guard lock(pile->mutex);
+      return pile->messages.size() >= asked;
+    }));
   }
   ask_until_gone(delete_consumer_subject(stream_name, name), ApiCode::consumer_not_found);
   const std::lock_guard lock(pile->mutex);

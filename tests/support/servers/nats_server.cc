@@ -1,35 +1,27 @@
 #include "tests/support/servers/nats_server.h"
 
 #include <arpa/inet.h>
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <linux/close_range.h>
 #include <netinet/in.h>
 #include <signal.h>
-#include <sys/prctl.h>
 #include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
-#include <thread>
 
 #include "spool/base/check.h"
 #include "tests/support/net/network_namespace.h"
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/program.h"
+#include "tests/support/servers/nats_consumer_states.h"
 #include "tests/support/servers/nats_stores.h"
 
 namespace holdfast {
 namespace {
-
-constexpr auto kStartLimit = std::chrono::seconds(20);
-constexpr auto kServerExitLimit = std::chrono::minutes(5);  // it flushes its store, which is slow on a busy disk
-constexpr auto kPause = std::chrono::milliseconds(10);  // between two looks at a condition
 
 sockaddr_in loopback(int port) {
   sockaddr_in address{};
@@ -63,7 +55,8 @@ bool says_info(int port) {
 
 }  // namespace
 
-NatsServer::NatsServer(NatsServerOptions options) : options_(std::move(options)), port_(free_port()) {
+NatsServer::NatsServer(NatsServerOptions options)
+    : options_(std::move(options)), port_(free_port()), monitor_port_(free_port()) {
   register_nats_store(store(), log_file());
   start();
 }
@@ -80,6 +73,7 @@ std::string NatsServer::url() const {
 void NatsServer::write_configuration() const {
   std::ofstream file(directory_ / "server.conf");
   file << fmt::format("listen: \"{}:{}\"\nmax_payload: {}\n", server_listen_address(), port_, options_.max_payload);
+  file << fmt::format("http: \"127.0.0.1:{}\"\n", monitor_port_);
   const std::string domain = options_.domain.empty() ? "" : ", domain: " + options_.domain;
   if (options_.jetstream)
     file << fmt::format("jetstream {{ store_dir: \"{}\"{}\n{}\n}}\n", store(), domain, options_.jetstream_extra);
@@ -97,65 +91,37 @@ void NatsServer::write_configuration() const {
 }
 
 void NatsServer::start() {
-  CHECK(pid_ < 0);
+  CHECK(!running());
   write_configuration();
   std::vector<std::string> argv{binary(), "-c", directory_ / "server.conf"};
   if (options_.clock_shift.count() != 0) {
     argv.insert(argv.begin(), {with_clock_binary(), std::to_string(options_.clock_shift.count())});
   }
-  std::vector<char*> words;
-  for (std::string& word : argv) words.push_back(word.data());
-  words.push_back(nullptr);
-  const std::string log = directory_ / "server.log";
-  pid_ = ::fork();
-  CHECK(pid_ >= 0);
-  if (pid_ == 0) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    ::close_range(3, ~0u, CLOSE_RANGE_CLOEXEC);  // or it keeps connections of the test's own open
-    const int out = ::open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
-    ::dup2(out, 1);
-    ::dup2(out, 2);
-    ::execvp(words[0], words.data());
-    ::_exit(127);
-  }
-  wait_until_it_answers();
-}
-
-void NatsServer::wait_until_it_answers() const {
-  const auto deadline = std::chrono::steady_clock::now() + kStartLimit;
-  while (!says_info(port_)) {
-    if (std::chrono::steady_clock::now() > deadline) {
-      std::fprintf(stderr, "nats-server does not start; %s/server.log\n", directory_.path().c_str());
-      std::abort();
-    }
-    std::this_thread::sleep_for(kPause);
-  }
-}
-
-void NatsServer::end(int signal) {
-  if (pid_ <= 0) return;
-  ::kill(pid_, signal);
-  CHECK(eventually([&] { return ::waitpid(pid_, nullptr, WNOHANG) != 0; }, kServerExitLimit,
-                   std::chrono::milliseconds(1)));
-  pid_ = -1;
+  program_.start(argv, {log_file(), log_file()});
+  if (eventually([&] { return !program_.running() || says_info(port_); }) && running()) return;
+  std::fprintf(stderr, "nats-server does not start:\n%s\n", file_text(log_file()).c_str());
+  std::abort();
 }
 
 void NatsServer::stop() {
-  end(SIGTERM);
+  if (!program_.running()) return;
+  thaw();
+  const auto states = options_.jetstream ? await_consumer_states(monitor_port_, store()) : NatsConsumerStates();
+  program_.signal(SIGTERM);
+  CHECK(program_.wait().has_value());
+  restore_consumer_states(states);
 }
 
 void NatsServer::kill() {
-  end(SIGKILL);
+  program_.kill();
 }
 
 void NatsServer::freeze() {
-  ::kill(pid_, SIGSTOP);
-  int status = 0;
-  ::waitpid(pid_, &status, WUNTRACED);  // until every thread of it has stopped
+  program_.freeze();
 }
 
 void NatsServer::thaw() {
-  ::kill(pid_, SIGCONT);
+  program_.thaw();
 }
 
 NatsServerOptions leaf_hub_options(int leaf_port) {

@@ -4,13 +4,12 @@
 // Goes with the test: it is killed when the thread that started it ends.
 #pragma once
 
-#include <sys/types.h>
-
 #include <chrono>
 #include <string>
 #include <vector>
 
 #include "tests/support/net/free_port.h"
+#include "tests/support/program.h"
 #include "tests/support/temporary_directory.h"
 
 namespace holdfast {
@@ -39,11 +38,12 @@ class NatsServer {
   std::string url() const;  // nats://127.0.0.1:<port>, or tls://localhost:<port>
   std::string store() const { return directory_ / "store"; }
   std::string log_file() const { return directory_ / "server.log"; }
-  bool running() const { return pid_ > 0; }
+  bool running() const { return program_.pid() > 0; }
 
   // Until it accepts connections; aborts the test when it does not.
   void start();
-  void stop();    // SIGTERM, and waits
+  // SIGTERM, and waits. Every consumer keeps its position. Call it in the network namespace of start().
+  void stop();
   void kill();    // SIGKILL, and waits
   void freeze();  // SIGSTOP: accepts connections (the kernel does), answers nothing
   void thaw();
@@ -52,13 +52,12 @@ class NatsServer {
 
  private:
   void write_configuration() const;
-  void wait_until_it_answers() const;
-  void end(int signal);
 
   NatsServerOptions options_;
   TemporaryDirectory directory_;
   int port_ = 0;
-  pid_t pid_ = -1;
+  int monitor_port_ = 0;
+  Program program_;
 };
 
 // A hub that accepts leaf nodes on `leaf_port`, and a leaf node that connects there. Each has its own server name and

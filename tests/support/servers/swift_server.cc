@@ -25,7 +25,6 @@ namespace holdfast {
 namespace {
 
 constexpr std::array<const char*, 4> kNames = {"proxy", "account", "container", "object"};
-constexpr Nanoseconds kStartLimit = std::chrono::minutes(5);  // four programs that read half of Python each
 
 std::string new_directory() {
   const char* chosen = std::getenv("TMPDIR");
@@ -107,8 +106,8 @@ void SwiftServer::start() {
     const std::string name = kNames[n], log = file(name + ".log");
     servers_[n].start({fmt::format("swift-{}-server", name), file(name + ".conf")}, {log, log});
   }
-  const bool up = eventually(
-      [&] { return std::all_of(ports_.begin(), ports_.end(), [](int port) { return accepts(port); }); }, kStartLimit);
+  const bool up =
+      eventually([&] { return std::all_of(ports_.begin(), ports_.end(), [](int port) { return accepts(port); }); });
   if (!up) std::fprintf(stderr, "swift does not start; %s/*.log\n", directory_.c_str());
   CHECK(up);
 }
@@ -118,11 +117,11 @@ void SwiftServer::stop() {
 }
 
 void SwiftServer::freeze() {
-  servers_[0].signal(SIGSTOP);
+  servers_[0].freeze();
 }
 
 void SwiftServer::thaw() {
-  servers_[0].signal(SIGCONT);
+  servers_[0].thaw();
 }
 
 std::string why_no_swift() {

@@ -18,7 +18,6 @@ namespace holdfast {
 namespace {
 
 constexpr std::size_t kHeadBytes = 24, kReadingsPerPost = 5'000;
-constexpr Nanoseconds kFieldStartLimit = std::chrono::minutes(1);
 
 void post_to_source(int port, const std::string& subject, const std::string& body) {
   const HttpReply reply = HttpConnection(port).exchange(post_request('/' + subject, body));
@@ -81,7 +80,7 @@ void RelayedHub::start_gateway(const std::string& tables) {
     const auto reply = nats_->client.connection().request("holdfast.gateway", "?", std::chrono::seconds(1));
     return reply.ok() && reply->status == 0;
   };
-  CHECK(eventually(responds, kFieldStartLimit, std::chrono::milliseconds(20)));
+  CHECK(eventually(responds, kPatience, std::chrono::milliseconds(20)));
 }
 
 std::string RelayedHub::target(const std::string& keys) const {
@@ -165,8 +164,7 @@ void FieldDevice::start() {
     return HttpConnection(port).exchange("GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").status != 0;
   };
   const auto is_ready = [&] { return !box_.status().is_null() && listens(port_) && listens(lines_port_); };
-  const bool has_started =
-      eventually([&] { return !box_.running() || is_ready(); }, kFieldStartLimit) && box_.running();
+  const bool has_started = eventually([&] { return !box_.running() || is_ready(); }) && box_.running();
   if (!has_started) std::fprintf(stderr, "holdfast does not start:\n%s\n", box_.log().c_str());
   CHECK(has_started);
 }

@@ -72,7 +72,7 @@ class HttpSourceTest : public ::testing::Test {
   HttpReply exchange(const std::string& request) {
     HttpConnection client(port_);
     client.send(request);
-    EXPECT_TRUE(eventually([&] { return !intake_->step(1h, 1ms).ok() || client.has_input(); }, 60s, 0s));
+    EXPECT_TRUE(eventually([&] { return !intake_->step(1h, 1ms).ok() || client.has_input(); }, kPatience, 0s));
     return client.read();
   }
   HttpReply post(std::string_view target, std::string_view body, std::string_view headers = "") {

@@ -28,6 +28,7 @@
 #include "tests/support/paths.h"
 #include "tests/support/patience.h"
 #include "tests/support/program.h"
+#include "tests/support/seed.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -36,7 +37,6 @@ namespace {
 using namespace std::chrono_literals;
 using Texts = std::vector<std::string>;
 
-constexpr Nanoseconds kLongWait = 2min;
 constexpr std::size_t kOneMebibyte = std::size_t{1} << 20;
 
 LoadedConfig with_listener(const std::string& keys, const std::string& state_dir = "/state") {
@@ -75,6 +75,7 @@ class MqttListenerTest : public ::testing::Test {
   // Without this, nothing is committed unless the test steps the intake.
   void run_intake() {
     stepper_ = std::jthread([this](const std::stop_token& stop) {
+      // Limit: runs until the test ends.
       eventually([&] { return stop.stop_requested() || !intake_->step(1h, 10ms).ok(); }, 1h, 1ms);
     });
   }
@@ -111,7 +112,7 @@ class MqttListenerTest : public ::testing::Test {
     return texts;
   }
   bool has_taken(std::uint64_t count) {
-    return eventually([&] { return world_.spool->status().totals.taken >= count; }, kLongWait);
+    return eventually([&] { return world_.spool->status().totals.taken >= count; });
   }
   std::uint64_t counter(std::string_view name) const { return source_->status().counters.at(name); }
   std::uint64_t refused(std::string_view code) const {
@@ -124,7 +125,7 @@ class MqttListenerTest : public ::testing::Test {
   }
   // Whether `status` would exit with 1 for so many dropped messages.
   bool reports_dropped(std::uint64_t count) const {
-    if (!eventually([&] { return counter("qos0_dropped") >= count; }, kLongWait)) return false;
+    if (!eventually([&] { return counter("qos0_dropped") >= count; })) return false;
     return counter("qos0_dropped") == count && std::ranges::any_of(source_->status().alerts, [](const Alert& alert) {
              return alert.code == "mqtt_messages_dropped" && alert.on_hold;
            });
@@ -176,7 +177,7 @@ TEST_F(MqttListenerTest, MosquittoPub_InThreeVersionsAtThreeQosLevels_IsStoredOn
     }
   }
   logged_in({.will = MqttWill{"pump/gone", "will", 1}});  // leaves without DISCONNECT
-  ASSERT_TRUE(eventually([&] { return counter("connections") == 0; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return counter("connections") == 0; }));
   EXPECT_EQ(payloads(), sent);
   for (const DueRecord& record : stored()) EXPECT_EQ(record.envelope.subject, "pump.7");
   EXPECT_TRUE(source_->status().refused_requests.empty());
@@ -253,10 +254,10 @@ TEST_F(MqttListenerTest, Paho_InThreeVersions_ResendsWhatAFullSpoolDidNotTake) {
   start_paho(clients[0], {"--protocol", "31", "--first", "1", "--count", "30"});
   start_paho(clients[1], {"--protocol", "311", "--first", "31", "--count", "30", "--qos", "2"});
   start_paho(clients[2], {"--protocol", "5", "--first", "61", "--count", "30"});
-  ASSERT_TRUE(eventually([&] { return counter("lasting_sessions") == 3 && refused("not_accepting") >= 9; }, kLongWait))
+  ASSERT_TRUE(eventually([&] { return counter("lasting_sessions") == 3 && refused("not_accepting") >= 9; }))
       << paho_log();
   run_intake();
-  for (Program& client : clients) ASSERT_EQ(client.wait(kLongWait), 0) << paho_log();
+  for (Program& client : clients) ASSERT_EQ(client.wait(kPatience), 0) << paho_log();
   const Texts all = payloads();
   EXPECT_EQ(std::set(all.begin(), all.end()).size(), 90U);
 }
@@ -271,11 +272,11 @@ TEST_F(MqttListenerTest, Paho_BeyondReceiveMaximum_IsSlowedAndNotDisconnected) {
     for (Incoming& one : *source_->pull(kCount, 1ms)) held.push_back(std::move(one));
     return held.size();
   };
-  ASSERT_TRUE(eventually([&] { return pull() >= kListenerReceiveMaximum; }, kLongWait)) << paho_log();
+  ASSERT_TRUE(eventually([&] { return pull() >= kListenerReceiveMaximum; })) << paho_log();
   EXPECT_TRUE(stays([&] { return pull() == kListenerReceiveMaximum; }, 300ms)) << held.size();
   ASSERT_TRUE(source_->acknowledge(held).ok());
   run_intake();
-  ASSERT_EQ(paho.wait(kLongWait), 0) << paho_log();
+  ASSERT_EQ(paho.wait(kPatience), 0) << paho_log();
   EXPECT_EQ(stored().size(), kCount - kListenerReceiveMaximum) << "a disconnect would have caused repeats";
   EXPECT_TRUE(source_->status().refused_requests.empty());
 }
@@ -288,7 +289,7 @@ TEST_F(MqttListenerTest, Paho_KeepsAnOversizeMessage_WhichBlocksNoOther_AndArriv
   EXPECT_TRUE(has_alert("source_requests_refused"));
   EXPECT_TRUE(paho.running());
   run("max_body_bytes = 2048");
-  ASSERT_EQ(paho.wait(kLongWait), 0) << paho_log();
+  ASSERT_EQ(paho.wait(kPatience), 0) << paho_log();
   EXPECT_EQ(std::ranges::count(payloads(), std::string(2000, 'x')), 1);
 }
 
@@ -297,8 +298,7 @@ TEST_F(MqttListenerTest, Bridges_ResendAfterAFullSpool_AndTheirNoticesAreSkipped
   std::deque<Mosquitto> brokers;
   const Texts versions{"mqttv31", "mqttv311", "mqttv50"};
   for (const std::string& version : versions) brokers.emplace_back(bridge(version, "topic # out 1\ntopic in/# in 1"));
-  ASSERT_TRUE(
-      eventually([&] { return counter("bridge_notices") >= 3 && counter("subscriptions_refused") >= 3; }, kLongWait))
+  ASSERT_TRUE(eventually([&] { return counter("bridge_notices") >= 3 && counter("subscriptions_refused") >= 3; }))
       << brokers.back().log();
   source_->pause(true);
   std::set<std::string> sent;
@@ -307,7 +307,7 @@ TEST_F(MqttListenerTest, Bridges_ResendAfterAFullSpool_AndTheirNoticesAreSkipped
     for (int i = 0; i < 100; ++i) lines += *sent.insert(fmt::format("{} {}", broker.port(), i)).first + '\n';
     ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "pump/7", "-l"}, lines), 0);
   }
-  ASSERT_TRUE(eventually([&] { return refused("not_accepting") >= 3; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return refused("not_accepting") >= 3; }));
   run_intake();
   ASSERT_TRUE(has_taken(sent.size())) << brokers.back().log();
   const Texts all = payloads();
@@ -329,7 +329,7 @@ TEST_F(MqttListenerTest, Bridge_RepeatsARetainedMessageAtEachConnection_WhichOnl
     const std::size_t before = stored().size();
     run_intake();
     broker.start();
-    EXPECT_TRUE(eventually([&] { return source_->status().acknowledged > 0; }, kLongWait));
+    EXPECT_TRUE(eventually([&] { return source_->status().acknowledged > 0; }));
     return stored().size() - before;
   };
   const std::string identity = R"(identity = { payload_field = "id" })";
@@ -382,7 +382,7 @@ TEST_F(MqttListenerTest, ClientWithTheIdOfATargetThatCannotOpenItsLink_IsAccepte
   MqttTargetOptions options;
   options.client.url = {true, "127.0.0.1", static_cast<std::uint16_t>(std::stoi(url.substr(url.rfind(':') + 1)))};
   options.client.client_id = "shared";
-  options.client.connect_timeout = kLongWait;
+  options.client.connect_timeout = kPatience;
   MqttTarget target(options);
   auto probed = std::async(std::launch::async, [&] { return target.probe().ok(); });
   EXPECT_TRUE(eventually([&] { return silent.accepted() > 0; }));
@@ -415,7 +415,7 @@ TEST_F(MqttListenerTest, OwnOutputThroughABridge_IsDeliveredAndSkipped_AndBlocks
   constexpr std::uint64_t kRecords = 30;  // more than the bridge keeps in flight
   run();
   const Mosquitto broker(bridge("mqttv50"));
-  ASSERT_TRUE(eventually([&] { return counter("bridge_notices") > 0; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return counter("bridge_notices") > 0; }));
   ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "pump/7", "-m", "first"}), 0);
   ASSERT_TRUE(has_taken(1));
   for (std::uint64_t number = 0; number < kRecords; ++number)
@@ -423,7 +423,7 @@ TEST_F(MqttListenerTest, OwnOutputThroughABridge_IsDeliveredAndSkipped_AndBlocks
   ASSERT_EQ(mosquitto_pub(broker.port(), {"-q", "1", "-t", "pump/7", "-m", "last"}), 0);
   ASSERT_TRUE(has_taken(2)) << broker.log();
   EXPECT_EQ(payloads(), (Texts{"first", "last"}));
-  EXPECT_TRUE(eventually([&] { return refused("own_output") == kRecords; }, kLongWait));
+  EXPECT_TRUE(eventually([&] { return refused("own_output") == kRecords; }));
 }
 
 TEST_F(MqttListenerTest, Qos0Message_ThatIsOversizeUnroutableOrIncomplete_IsReportedAsDropped) {
@@ -473,8 +473,8 @@ TEST_F(MqttListenerTest, Qos0Messages_ThatAStopDiscards_AreReportedOnceAtTheNext
   std::string flood;
   for (std::uint64_t i = 0; i < kCount; ++i) flood += client.encode(reading(0, 0), "a");
   client.send(flood);
-  const std::vector<Incoming> committed = *source_->pull(10, kLongWait);
-  ASSERT_EQ(source_->pull(1, kLongWait)->size(), 1U);
+  const std::vector<Incoming> committed = *source_->pull(10, kPatience);
+  ASSERT_EQ(source_->pull(1, kPatience)->size(), 1U);
   source_->interrupt();
   ASSERT_TRUE(source_->acknowledge(committed).ok());
   start();
@@ -514,7 +514,7 @@ TEST_F(MqttListenerTest, Acknowledgements_ComeOnlyAfterTheCommit_InOrder_AndShar
   second.send_packet(MqttAck{MqttAckType::pubrel, 5});
   logged_in();
   EXPECT_TRUE(stays([&] { return !first.has_input() && !second.has_input(); }, 200ms));
-  ASSERT_EQ(*intake_->step(1h, kLongWait), IntakeRound::took);
+  ASSERT_EQ(*intake_->step(1h, kPatience), IntakeRound::took);
   EXPECT_EQ(stored().size(), 2U);
   EXPECT_EQ(first.read_ack(), 9);
   EXPECT_EQ(first.read_ack(), 3);
@@ -532,7 +532,7 @@ TEST_F(MqttListenerTest, PowerCutAtEveryStep_LosesNoAcknowledgedMessage) {
       // The first commit of a run has further steps, which the spool's own tests cover.
       if (id == 2) world_.fs.fail_at(world_.fs.steps() + step, {FaultKind::power_cut, true, false});
       client.publish(reading(id, id % 2 == 0 ? 2 : 1), payload);
-      const bool has_power = intake_->step(1h, kLongWait).ok();
+      const bool has_power = intake_->step(1h, kPatience).ok();
       if (!has_power) source_.reset();
       if (client.read_as<MqttAck>()) acknowledged.push_back(payload);
       if (!has_power) break;
@@ -586,7 +586,7 @@ TEST_F(MqttListenerTest, DeclinedQos2Message_IsStoredWhenItIsResent) {
   start();
   MqttSocket first = logged_in(lasting("pump"));
   first.publish(reading(1, 2), "a");
-  ASSERT_TRUE(source_->decline(*source_->pull(1, kLongWait), "full"));
+  ASSERT_TRUE(source_->decline(*source_->pull(1, kPatience), "full"));
   EXPECT_TRUE(first.is_closed_next());
   run_intake();
   MqttSocket second = logged_in(lasting("pump"));
@@ -650,7 +650,7 @@ TEST_F(MqttListenerTest, FullSpool_AcknowledgesWhatIsStored_ThenClosesWithoutACo
   int accepted = 0;
   for (; accepted < 100; ++accepted) {
     client.publish(reading(accepted + 1), "a");
-    ASSERT_TRUE(eventually([&] { return !intake_->step(1h, 1ms).ok() || client.has_input(); }, kLongWait, 0s));
+    ASSERT_TRUE(eventually([&] { return !intake_->step(1h, 1ms).ok() || client.has_input(); }, kPatience, 0s));
     const std::optional<MqttPacket> reply = client.read();
     if (!reply) break;
     ASSERT_EQ(*reply, MqttPacket(MqttAck{MqttAckType::puback, static_cast<std::uint16_t>(accepted + 1)}));
@@ -661,7 +661,7 @@ TEST_F(MqttListenerTest, FullSpool_AcknowledgesWhatIsStored_ThenClosesWithoutACo
   run_intake();
   client = logged_in();
   for (int i = 0; i < 3; ++i) client.publish(reading(0, 0), "lost");
-  EXPECT_TRUE(eventually([&] { return refused("dropped") == 3; }, kLongWait));
+  EXPECT_TRUE(eventually([&] { return refused("dropped") == 3; }));
   EXPECT_TRUE(reports_dropped(3));
   stop_intake();
   EXPECT_EQ(world_.deliver(world_.hub), accepted);
@@ -698,7 +698,7 @@ TEST_F(MqttListenerTest, Stop_SendsTheLastAcknowledgements_EvenWithUnreadInput) 
   std::string flood;
   for (int id = 1; id <= 3000; ++id) flood += client.encode(reading(id), "a");
   client.send(flood);
-  const std::vector<Incoming> committed = *source_->pull(100, kLongWait);
+  const std::vector<Incoming> committed = *source_->pull(100, kPatience);
   source_->interrupt();
   ASSERT_TRUE(source_->acknowledge(committed).ok());
   std::size_t acknowledged = 0;
@@ -712,7 +712,7 @@ TEST_F(MqttListenerTest, ClientThatHasClosedItsOutput_StillGetsItsAcknowledgemen
   MqttSocket client = logged_in();
   client.publish(reading(1), "a");
   ::shutdown(client.descriptor(), SHUT_WR);
-  ASSERT_TRUE(eventually([&] { return counter("connections") == 0; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return counter("connections") == 0; }));
   run_intake();
   EXPECT_EQ(client.read_ack(), 1);
   EXPECT_TRUE(client.is_closed_next());
@@ -761,7 +761,7 @@ TEST_F(MqttListenerTest, InvalidInput_IsCountedByCause_AndEndsOnlyItsConnection)
   EXPECT_EQ(wrong_role.read_as<MqttDisconnect>(), MqttDisconnect{MqttReason::protocol_error});
   logged_in().send(good.encode(reading(1), "half").substr(0, 8));
   MqttSocket(port_).send("");  // a port check is no refusal
-  EXPECT_TRUE(eventually([&] { return refused("incomplete") == 1; }, kLongWait));
+  EXPECT_TRUE(eventually([&] { return refused("incomplete") == 1; }));
   EXPECT_EQ(refused("malformed"), 5U);
   EXPECT_EQ(refused("tls_not_configured"), 1U);
   good.publish(reading(1), "a");
@@ -770,9 +770,7 @@ TEST_F(MqttListenerTest, InvalidInput_IsCountedByCause_AndEndsOnlyItsConnection)
 }
 
 TEST_F(MqttListenerTest, DamagedSessions_NeverStopTheListener) {
-  const unsigned seed = std::random_device()();
-  SCOPED_TRACE(fmt::format("seed {}", seed));
-  std::mt19937 random(seed);
+  std::mt19937 random(test_seed());
   run();
   for (int round = 0; round < 100; ++round) {
     MqttSocket client(port_);
@@ -787,7 +785,7 @@ TEST_F(MqttListenerTest, DamagedSessions_NeverStopTheListener) {
   MqttSocket client = logged_in();
   client.publish(reading(1), "a");
   EXPECT_EQ(client.read_ack(), 1);
-  EXPECT_TRUE(eventually([&] { return counter("connections") == 1; }, kLongWait));
+  EXPECT_TRUE(eventually([&] { return counter("connections") == 1; }));
 }
 
 TEST_F(MqttListenerTest, ConnectionLimit_RefusesWithoutACode_AndSilentStrangersLockNobodyOut) {
@@ -821,7 +819,7 @@ TEST_F(MqttListenerTest, SilentSlowAndDeafClients_AreDisconnected_ButNotOneThatW
   append_mqtt(requests, MqttVersion::v5, MqttUnsubscribe{1, Texts(4000, "a")});
   const int small = 1024;
   ::setsockopt(deaf.descriptor(), SOL_SOCKET, SO_RCVBUF, &small, sizeof small);
-  EXPECT_TRUE(eventually([&] { return !deaf.send(requests); }, kLongWait, 0s));
+  EXPECT_TRUE(eventually([&] { return !deaf.send(requests); }, kPatience, 0s));
   EXPECT_TRUE(silent.is_closed_next());
   EXPECT_TRUE(slow.is_closed_next());
   EXPECT_TRUE(expired.is_closed_next());
@@ -847,18 +845,16 @@ TEST_F(MqttListenerTest, LargeMessages_ShareAMemoryLimit_AndDelayNoSmallOne) {
     for (Incoming& one : *source_->pull(kClients, 1ms)) held.push_back(std::move(one));
     return held.size();
   };
-  ASSERT_TRUE(eventually([&] { return pull() > 0; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return pull() > 0; }));
   EXPECT_TRUE(stays([&] { return pull() <= 16; }, 300ms));
   MqttSocket small = logged_in();
   small.publish(reading(1), "a");
   const auto is_small = [](const Incoming& one) { return one.envelope.payload.size() == 1; };
-  EXPECT_TRUE(eventually([&] { return pull() > 0 && std::ranges::any_of(held, is_small); }, kLongWait));
-  EXPECT_TRUE(eventually(
-      [&] {
-        EXPECT_TRUE(source_->acknowledge(std::exchange(held, {})).ok());
-        return pull() == 0 && source_->status().acknowledged == kClients + 1;
-      },
-      kLongWait));
+  EXPECT_TRUE(eventually([&] { return pull() > 0 && std::ranges::any_of(held, is_small); }));
+  EXPECT_TRUE(eventually([&] {
+    EXPECT_TRUE(source_->acknowledge(std::exchange(held, {})).ok());
+    return pull() == 0 && source_->status().acknowledged == kClients + 1;
+  }));
   for (MqttSocket& client : clients) EXPECT_EQ(client.read_ack(), 1);
 }
 

@@ -31,7 +31,6 @@ namespace {
 using namespace std::chrono_literals;
 using Texts = std::vector<std::string>;
 
-constexpr Nanoseconds kLongWait = 2min;
 constexpr const char* kSensors = "topics = [\"sensors/#\"]\n";
 constexpr const char* kOldProtocol = "protocol = \"3.1.1\"\n";
 constexpr const char* kLogPackets = "log_type all";
@@ -100,12 +99,11 @@ class Subscriber : public testing::Test {
 
   bool flows(std::uint64_t connections) const {
     return eventually(
-        [&] { return counter("connections") >= connections && source_->status().state == SourceState::flowing; },
-        kLongWait);
+        [&] { return counter("connections") >= connections && source_->status().state == SourceState::flowing; });
   }
   std::uint64_t counter(std::string_view name) const { return source_->status().counters.at(name); }
   bool reaches(std::string_view name, std::uint64_t count) const {
-    return eventually([&] { return counter(name) >= count; }, kLongWait);
+    return eventually([&] { return counter(name) >= count; });
   }
   std::string alert(std::string_view code) const {
     for (const Alert& one : source_->status().alerts) {
@@ -118,7 +116,7 @@ class Subscriber : public testing::Test {
                                [&](const Alert& one) { return one.code == code && one.on_hold; });
   }
   bool logs(const std::string& text) const {
-    return eventually([&] { return broker_->log().find(text) != std::string::npos; }, kLongWait);
+    return eventually([&] { return broker_->log().find(text) != std::string::npos; });
   }
   // The packet ids of the PUBACKs that the broker has read.
   Texts pubacks() const {
@@ -146,7 +144,7 @@ class Subscriber : public testing::Test {
           for (Incoming& message : *batch) all.push_back(std::move(message));
           return all.size() == count;
         },
-        kLongWait, 0s));
+        kPatience, 0s));
     return all;
   }
   void acknowledge(const Incoming& message) { EXPECT_TRUE(source_->acknowledge({&message, 1}).ok()); }
@@ -161,7 +159,7 @@ class Subscriber : public testing::Test {
           std::ranges::move(payloads_of(*batch), std::back_inserter(payloads));
           return std::ranges::count(payloads, "end") > 0;
         },
-        kLongWait, 0s));
+        kPatience, 0s));
     std::erase(payloads, "end");
     return payloads;
   }
@@ -223,7 +221,7 @@ TEST_F(Subscriber, Pubacks_KeepTheOrderOfArrival) {
   publish_numbers(3);
   const auto messages = pull(3);
   for (const std::size_t index : {2U, 1U, 0U}) acknowledge(messages.at(index));
-  ASSERT_TRUE(eventually([&] { return pubacks().size() == 3; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return pubacks().size() == 3; }));
   EXPECT_EQ(pubacks(), (Texts{"1", "2", "3"}));
 }
 
@@ -290,7 +288,7 @@ TEST_F(Subscriber, MessageThatCannotBeStored_PutsTheSourceOnHold_UntilItIs) {
   publish_numbers(2);
   const auto messages = pull(2);
   acknowledge(messages.at(1));
-  EXPECT_TRUE(eventually([&] { return source_->status().state == SourceState::held; }, kLongWait, 50ms));
+  EXPECT_TRUE(eventually([&] { return source_->status().state == SourceState::held; }, kPatience, 50ms));
   acknowledge(messages.at(0));
   EXPECT_EQ(source_->status().state, SourceState::flowing);
 }
@@ -349,7 +347,7 @@ TEST_F(Subscriber, MessageThatAFullQuarantineBlocks_StaysAtTheBroker_AndStallsNo
     publish_numbers(kCount);
     Intake intake(*source_, *world_.spool, router, dead_letters, {"s", {Strategy::request}}, progress);
     ASSERT_TRUE(eventually([&] { return intake.step(1h, 100ms).ok() && source_->status().acknowledged == kCount; },
-                           kLongWait, 0s));
+                           kPatience, 0s));
     EXPECT_EQ(intake.shut_out(), 1U);
     start(kSensors + protocol);
     EXPECT_EQ(drain(), Texts{"blocked"}) << protocol;
@@ -618,7 +616,7 @@ TEST_F(Subscriber, FullSpool_WithholdsPubacks_BoundsMemory_AndKeepsPinging) {
   const std::size_t seen = broker_->log().size();
   // On a starved machine the broker may give up first.
   const std::regex ping("Received PINGREQ from holdfast|exceeded timeout");
-  ASSERT_TRUE(eventually([&] { return std::regex_search(broker_->log().substr(seen), ping); }, kLongWait, 50ms));
+  ASSERT_TRUE(eventually([&] { return std::regex_search(broker_->log().substr(seen), ping); }, kPatience, 50ms));
   EXPECT_LE(counter("buffered"), 18U);
   EXPECT_EQ(pubacks(), Texts{});
   start();
@@ -699,7 +697,7 @@ TEST_F(Subscriber, TlsAndLogin_Work_AndAWrongPasswordIsNamed) {
   const std::string password = state_ / "password";
   std::ofstream(password) << "wrong\n";
   launch(fmt::format("{}user = \"edge\"\npassword_file = \"{}\"\ntls_ca = \"{}\"", kSensors, password, authority.ca()));
-  EXPECT_TRUE(eventually([&] { return source_->status().why.find("password_file") != std::string::npos; }, kLongWait));
+  EXPECT_TRUE(eventually([&] { return source_->status().why.find("password_file") != std::string::npos; }));
   std::ofstream(password) << "secret\n";
   ASSERT_TRUE(flows(1));
   publish("sensors/a", "1", {"--cafile", authority.ca(), "-u", "edge", "-P", "secret"});
@@ -709,8 +707,7 @@ TEST_F(Subscriber, TlsAndLogin_Work_AndAWrongPasswordIsNamed) {
 TEST_F(Subscriber, BrokerWithOnly311_NamesTheKey_AndThenWorks) {
   start_nats();
   launch();
-  EXPECT_TRUE(
-      eventually([&] { return source_->status().why.find("protocol = \"3.1.1\"") != std::string::npos; }, kLongWait))
+  EXPECT_TRUE(eventually([&] { return source_->status().why.find("protocol = \"3.1.1\"") != std::string::npos; }))
       << source_->status().why;
   start(std::string(kSensors) + kOldProtocol);
   source_.reset();
@@ -734,7 +731,7 @@ TEST_F(Subscriber, ResendOnTheSameConnection_IsStoredOnce) {
   start(std::string(kSensors) + kOldProtocol);
   constexpr std::size_t kSize = 10'000;
   publish("sensors/a", std::string(kSize, 'x'));
-  ASSERT_TRUE(eventually([&] { return relay.bytes() > 2 * kSize; }, kLongWait));
+  ASSERT_TRUE(eventually([&] { return relay.bytes() > 2 * kSize; }));
   publish("sensors/a", "next");
   EXPECT_EQ(payloads_of(pull(2)).at(1), "next");
   source_.reset();

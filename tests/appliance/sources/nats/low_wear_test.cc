@@ -267,6 +267,7 @@ TEST_F(IdleSource, StopsPolling_AndProbesBeforeItAcknowledges) {
     requests_ = 0;
     return stays([&] { return requests_ == 0; }, seconds(6));  // longer than an active source's request
   };
+  // Limit: the source must become idle within it.
   ASSERT_TRUE(eventually(is_quiet, seconds(60)));
   pass(*source, 6, 5);
   EXPECT_TRUE(stream_shrinks_to(0));

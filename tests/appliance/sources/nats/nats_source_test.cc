@@ -229,6 +229,7 @@ TEST_F(NatsSourceTest, ServerFrozen_IsNoticedAndRecovered) {
   auto source = start(options());
   ASSERT_TRUE(reaches(*source, SourceState::flowing));
   server_.freeze();
+  // Limit: the pings must detect the frozen server within it.
   EXPECT_TRUE(eventually([&] { return source->status().state != SourceState::flowing; }, seconds(40)));
   server_.thaw();
   JetStreamClient after(server_.url());
@@ -504,6 +505,7 @@ TEST_F(NatsSourceTest, WhatIsAcknowledged_IsTold) {
   EXPECT_LE(ledger_.noted()->below, 61u);
   EXPECT_EQ(ledger_.noted()->stream, "S");
   ASSERT_EQ(take(*source, 40), numbers(61, 40));
+  // Limit: the position must be reported within it.
   ASSERT_TRUE(eventually([&] { return ledger_.noted()->acknowledged_ago.has_value(); }, seconds(20)));
 }
 
@@ -519,7 +521,9 @@ TEST_F(NatsSourceTest, AQuietConsumerOfABusyStream_HoldsBackNothing) {
   ASSERT_EQ(take(*source, 10), numbers(1, 10));
   client.publish_many("s.busy", 11, 500);
   ledger_.commit({"S", 510, 1});
+  // Limit: the position must be reported within it.
   ASSERT_TRUE(eventually([&] { return ledger_.noted() && ledger_.noted()->acknowledged == 511; }, seconds(20)));
+  // Limit: the position must be reported within it.
   EXPECT_TRUE(eventually([&] { return ledger_.noted()->acknowledged_ago.has_value(); }, seconds(20)));
 }
 
@@ -533,6 +537,7 @@ TEST_F(NatsSourceTest, AMessageThatIsNotTaken_HoldsBackNothingBehindIt) {
   auto source = start(often);
   const auto kept = pull_some(*source, 1);
   ASSERT_EQ(take(*source, 99), numbers(2, 99));
+  // Limit: the position must be reported within it.
   EXPECT_TRUE(eventually([&] { return ledger_.noted() && ledger_.noted()->acknowledged == 101; }, seconds(20)));
   EXPECT_EQ(ledger_.noted()->below, 1u) << "it is still in the stream";
   // Taken after all, it must be known until the server has its acknowledgement.
@@ -602,13 +607,11 @@ TEST_F(SourceStall, AcknowledgementsVanish_RaisesAnAlertUntilProgressResumes) {
   relay.drop_acks(true);
   auto source = start_with_backlog(relay.url());
   std::vector<Alert> alerts;
-  ASSERT_TRUE(eventually(
-      [&] {
-        take(*source, 30, milliseconds(100));
-        alerts = source->status().alerts;
-        return !alerts.empty();
-      },
-      seconds(60)));
+  ASSERT_TRUE(eventually([&] {
+    take(*source, 30, milliseconds(100));
+    alerts = source->status().alerts;
+    return !alerts.empty();
+  }));
   EXPECT_EQ(alerts[0].code, "source_stalled");
   EXPECT_TRUE(alerts[0].on_hold);
   EXPECT_NE(alerts[0].problem.find("10 pending and 20 unacknowledged"), std::string::npos) << alerts[0].problem;

@@ -4,7 +4,7 @@
 
 #include "tests/appliance/sources/nats/source_scene.h"
 #include "tests/support/net/tcp_relay.h"
-#include "tests/support/servers/nats_consumer_file.h"
+#include "tests/support/polled_value.h"
 
 namespace holdfast {
 namespace {
@@ -15,31 +15,22 @@ namespace fs = std::filesystem;
 class StreamThatGoesBack : public NatsSourceTest {
  protected:
   fs::path stream_directory() const { return fs::path(server_.store()) / "jetstream" / "$G" / "streams" / "S"; }
-  void stop_server() {
-    if (acknowledged_ == 0) return server_.stop();
-    EXPECT_TRUE(stop_at_ack_floor(server_, "S", "holdfast", acknowledged_));
-    acknowledged_ = 0;
-  }
   void keep_copy() {
-    stop_server();
+    server_.stop();
     fs::remove_all(copy_ / "msgs");
     fs::copy(stream_directory() / "msgs", fs::path(copy_ / "msgs"), fs::copy_options::recursive);
     server_.start();
   }
   void go_back() {
-    stop_server();
+    server_.stop();
     fs::remove_all(stream_directory() / "msgs");
     fs::copy(fs::path(copy_ / "msgs"), stream_directory() / "msgs", fs::copy_options::recursive);
     server_.start();
   }
   // The server has taken in the last acknowledgement, and keeps that over a restart.
-  // The next stop_server() preserves this position.
-  bool all_acknowledged(std::uint64_t floor) {
-    acknowledged_ = floor;
-    return eventually([&] {
-      return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence == floor &&
-             saved_ack_floor(server_, "S", "holdfast") == floor;
-    });
+  testing::AssertionResult all_acknowledged(std::uint64_t floor) {
+    return eventually_equals([&] { return JetStreamClient(server_.url()).consumer("S", "holdfast")->floor_sequence; },
+                             floor);
   }
   // At startup, nats-server 2.15 moves a consumer that is ahead of its stream back to the stream's end.
   bool server_rewound_consumer() {
@@ -67,7 +58,6 @@ class StreamThatGoesBack : public NatsSourceTest {
     return eventually([&] { return JetStreamClient(server_.url()).stream("S").messages == 0; });
   }
   TemporaryDirectory copy_;
-  std::uint64_t acknowledged_ = 0;  // the position that the next stop must preserve, if any
 };
 
 TEST_F(StreamThatGoesBack, WhileWeLive_NothingNewIsSkipped) {

@@ -114,11 +114,14 @@ class NatsSourceTest : public ::testing::Test {
   }
   std::vector<Incoming> pull_some(NatsSource& source, std::size_t count) {
     std::vector<Incoming> all;
-    eventually([&] {
-      auto pulled = source.pull(count - all.size(), milliseconds(50));
-      std::move(pulled->begin(), pulled->end(), std::back_inserter(all));
-      return all.size() == count;
-    });
+    // Limit: below a long ack_wait, after which messages come again anyway.
+    eventually(
+        [&] {
+          auto pulled = source.pull(count - all.size(), milliseconds(50));
+          std::move(pulled->begin(), pulled->end(), std::back_inserter(all));
+          return all.size() == count;
+        },
+        std::chrono::seconds(20));
     return all;
   }
   static bool reaches(const NatsSource& source, SourceState state, Nanoseconds limit = seconds(20)) {

@@ -262,6 +262,7 @@ TEST(HttpClient, Interrupted_ReturnsSoon_AndWorksAfter) {
   });
   EXPECT_TRUE(eventually([&] { return stub.requests() == 1; }));
   client.interrupt();
+  // Limit: a prompt reaction is what is tested.
   EXPECT_TRUE(eventually([&] { return over.load(); }, 5s));
   calling.join();
   stub.answer_with([](const StubRequest&) { return StubAnswer(); });

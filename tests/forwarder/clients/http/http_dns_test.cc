@@ -76,6 +76,7 @@ TEST(HttpDns, AResolverThatHangs_HoldsNeitherTheConnectLimitNorAnInterruption) {
     });
     EXPECT_TRUE(eventually([] { return hanging == 2; }));
     client.interrupt();
+    // Limit: a prompt reaction is what is tested.
     EXPECT_TRUE(eventually([&] { return over.load(); }, 5s));
     calling.join();
   }

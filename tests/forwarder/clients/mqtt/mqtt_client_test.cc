@@ -341,7 +341,7 @@ MqttClientOptions client_of(const std::string& url, MqttVersion version = k5) {
 template <typename Packet>
 Packet next_packet(MqttConnection& connection) {
   std::vector<MqttPacket> packets;
-  EXPECT_TRUE(eventually([&] { return !connection.poll(packets, 1s).ok() || !packets.empty(); }, 1min, 0ms));
+  EXPECT_TRUE(eventually([&] { return !connection.poll(packets, 1s).ok() || !packets.empty(); }, kPatience, 0ms));
   const Packet* packet = packets.empty() ? nullptr : std::get_if<Packet>(&packets.front());
   EXPECT_NE(packet, nullptr);
   return packet == nullptr ? Packet{} : *packet;
@@ -350,7 +350,7 @@ Packet next_packet(MqttConnection& connection) {
 Error next_error(MqttConnection& connection) {
   std::vector<MqttPacket> packets;
   Result<void> polled;
-  EXPECT_TRUE(eventually([&] { return !(polled = connection.poll(packets, 1s)).ok(); }, 1min));
+  EXPECT_TRUE(eventually([&] { return !(polled = connection.poll(packets, 1s)).ok(); }));
   return polled.ok() ? Error{ErrorKind::invalid, "no error"} : polled.error();
 }
 
@@ -533,12 +533,10 @@ TEST(MqttConnection, IdleConnection_PingsWithoutReading) {
   options.timeout = 1s;
   MqttConnection connection(options);
   // On a busy machine the broker may drop the connection first.
-  EXPECT_TRUE(eventually(
-      [&] {
-        if (!connection.flush().ok()) (void)connection.connect();
-        return pings_in(broker) > 0 && connection.is_stalled(0);
-      },
-      1min));
+  EXPECT_TRUE(eventually([&] {
+    if (!connection.flush().ok()) (void)connection.connect();
+    return pings_in(broker) > 0 && connection.is_stalled(0);
+  }));
   EXPECT_FALSE(connection.is_stalled(1'000'000));
 }
 

@@ -173,7 +173,8 @@ TEST(NatsConnection, ServerKilled_IsToldOnceAndEveryCallFails) {
   const auto reply = (*connection)->request("silent", "?", seconds(20));
   killer.join();
   EXPECT_FALSE(reply.ok());
-  ASSERT_TRUE(eventually([&] { return lost == 1; }));
+  // Limit: the loss must be noticed without pings.
+  ASSERT_TRUE(eventually([&] { return lost == 1; }, std::chrono::seconds(20)));
   EXPECT_FALSE((*connection)->alive());
   EXPECT_FALSE((*connection)->publish("a", "", {}, {}).ok());
   EXPECT_FALSE((*connection)->flush(seconds(1)).ok());

@@ -253,6 +253,7 @@ TEST(GatewayTarget, KeepAlives_ProlongOnlyTheirOwnBundle) {
     world.reply(first, {});
     return held == 1;
   };
+  // Limit: the silent bundle must time out within it.
   EXPECT_TRUE(eventually(keep_alive, 20s, 200ms));
   world.reply(first, world.store(first));
   EXPECT_TRUE(delivering.get().ok());

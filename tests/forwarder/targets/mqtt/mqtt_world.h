@@ -44,7 +44,7 @@ class MqttWorld : public TargetWorld {
       lines = subscriber_.messages();
       return !lines.empty() && lines.back().starts_with(mark + ' ');
     };
-    EXPECT_TRUE(eventually(has_mark, std::chrono::minutes(1)));
+    EXPECT_TRUE(eventually(has_mark));
     std::multimap<std::string, std::string> copies;
     for (const std::string& line : lines) {
       if (line.starts_with("end/")) continue;

@@ -466,6 +466,7 @@ TEST_F(NatsHub, DeletedConsumer_IsNoticedWithAndWithoutAdvisories) {
   ASSERT_EQ(deliver(checker, records(2, 1)).count(kDelivered), 1u);
   client.delete_consumer("HUB", "all");
   EXPECT_TRUE(held(deliver(checker, records(3, 1)), "no_interest"));
+  // Limit: a prompt reaction is what is tested.
   EXPECT_TRUE(eventually([&] { return bool(held(deliver(target, records(4, 1)), "no_interest")); }, 4s));
 }
 

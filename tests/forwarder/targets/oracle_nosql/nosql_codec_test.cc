@@ -14,6 +14,7 @@
 #include "tests/support/net/certificates.h"
 #include "tests/support/paths.h"
 #include "tests/support/program.h"
+#include "tests/support/seed.h"
 #include "tests/support/sim/simulated_clock.h"
 
 namespace holdfast {
@@ -220,10 +221,7 @@ TEST_F(NosqlSdk, StoredVectors_AreWhatItProduces) {
 }
 
 TEST_F(NosqlSdk, RandomValues_AreReadAndWrittenAlike) {
-  const char* given = std::getenv("HOLDFAST_SEED");
-  const std::string seed = given != nullptr ? given : std::to_string(std::random_device()());
-  SCOPED_TRACE("HOLDFAST_SEED=" + seed);
-  auto counts = check_vectors(run({"random", seed}));
+  auto counts = check_vectors(run({"random", std::to_string(test_seed())}));
   EXPECT_EQ(counts["value"], 5000);
   EXPECT_EQ(counts["response"], 5000);
 }
