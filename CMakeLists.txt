@@ -24,10 +24,11 @@ if(HOLDFAST_SANITIZE)
   add_link_options(-fsanitize=${HOLDFAST_SANITIZE})
 endif()
 
-# Paths are hashed relative to the source tree, so objects compiled in another clone are reused.
+# Paths are hashed relative to the source tree, so objects compiled in another clone are reused. Without
+# CCACHE_DEPEND, ccache runs the preprocessor a second time for each file that it does not have.
 find_program(CCACHE ccache)
 if(CCACHE AND NOT DEFINED CMAKE_CXX_COMPILER_LAUNCHER)
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${CMAKE_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
       CCACHE_SLOPPINESS=pch_defines,time_macros ${CCACHE})
 endif()
 
@@ -43,6 +44,7 @@ pkg_check_modules(systemd REQUIRED IMPORTED_TARGET libsystemd)
 find_library(NATS_LIBRARY nats REQUIRED)
 find_path(NATS_INCLUDE nats/nats.h REQUIRED)
 
+include(cmake/debug_build.cmake)
 include(cmake/unity.cmake)
 
 # One library per room. An arrow is a PUBLIC link; there is no other way to include a room's headers
@@ -52,25 +54,29 @@ function(holdfast_room name)
   list(FILTER sources EXCLUDE REGEX "/main\\.cc$")
   add_library(holdfast_${name} STATIC ${sources})
   target_include_directories(holdfast_${name} PUBLIC ${CMAKE_SOURCE_DIR})
-  holdfast_group_by_folder(holdfast_${name})
   # A folder that needs a library of its own finds and links it in its libraries.cmake.
   file(GLOB_RECURSE libraries CONFIGURE_DEPENDS ${name}/libraries.cmake)
   foreach(file ${libraries})
     include(${file})
   endforeach()
+  holdfast_compile_in_units(holdfast_${name})
 endfunction()
 
 holdfast_room(crypto)
+holdfast_optimize(holdfast_crypto)
 target_link_libraries(holdfast_crypto PRIVATE PkgConfig::sodium)
 
 holdfast_room(spool)
+holdfast_optimize(holdfast_spool)
 target_link_libraries(holdfast_spool PUBLIC holdfast_crypto PRIVATE PkgConfig::sqlite3 Boost::headers Boost::json fmt::fmt Threads::Threads)
 
 holdfast_room(forwarder)
+holdfast_precompile(holdfast_forwarder)
 target_include_directories(holdfast_forwarder SYSTEM PRIVATE ${NATS_INCLUDE})
 target_link_libraries(holdfast_forwarder PUBLIC holdfast_spool PRIVATE ${NATS_LIBRARY} Boost::json fmt::fmt Threads::Threads)
 
 holdfast_room(appliance)
+holdfast_precompile(holdfast_appliance)
 target_compile_definitions(holdfast_appliance PRIVATE HOLDFAST_VERSION="${PROJECT_VERSION}")
 add_custom_target(holdfast_commit BYPRODUCTS build_commit.cc VERBATIM
                   COMMAND ${CMAKE_COMMAND} -DSOURCE=${CMAKE_SOURCE_DIR} -DOUTPUT=${CMAKE_BINARY_DIR}/build_commit.cc

@@ -1,51 +1,82 @@
-# With CMAKE_UNITY_BUILD, the sources of a folder are compiled as one translation unit, so shared headers and templates
-# are compiled once per folder.
+# With CMAKE_UNITY_BUILD, several folders are compiled as one translation unit, so that the headers and templates they
+# share are compiled once. Every preset has the same units, so a name means the same in the tests and in a release.
 
-# These files are compiled separately, because each defines a file-local name that a neighbour defines too, or
-# needs a module that not every user of its folder links.
-set(holdfast_separate_sources
-    archive_target
-    certification_faults
-    certify
-    fault_proxy
-    file_name
-    guarded_connect
-    journal
-    json
-    note
-    position_ledger
-    record_files
-    s3_readback sigv4
-    # tests/support
-    appliance nats_relay tcp_relay nats_server swift_server wire_upstream)
+# holdfast_unit(NAME [SMALL] FOLDER_OR_FILE...). Aim at 6,000 lines. A folder that is not listed is a unit by itself.
+# A file is listed apart from its folder if it defines the same file-local name as a neighbour, and both are in
+# tests/lint/exempt.txt. Otherwise, resolve such a clash by renaming.
+# A release compiles SMALL units for size: they take little of a record's time, and code is most of the resident memory.
+function(holdfast_unit name)
+  cmake_parse_arguments(unit SMALL "" "" ${ARGN})
+  foreach(path ${unit_UNPARSED_ARGUMENTS})
+    set(unit_of_${path} ${name} PARENT_SCOPE)
+  endforeach()
+  set(is_small_${name} ${unit_SMALL} PARENT_SCOPE)
+endfunction()
 
-# A release compiles these folders for size. They take little of a record's time, and code is most of the resident memory.
-set(holdfast_small_folders
-    appliance/carry appliance/cli appliance/config appliance/control appliance/demo appliance/fleet appliance/gateway
-    appliance/cli/sync appliance/gateway/devices appliance/gateway/parts appliance/gateway/relay appliance/gateway/service
-    appliance/gateway/status appliance/gateway/transport appliance/gateway/unload appliance/install appliance/terminal
-    appliance/service appliance/setup appliance/sources/directory appliance/status appliance/web
-    forwarder/certify forwarder/settings forwarder/targets/coherence forwarder/targets/file forwarder/targets/gateway
-    forwarder/targets/oracle_nosql forwarder/targets/s3 forwarder/targets/sql forwarder/targets/sql/mysql
-    forwarder/targets/sql/odbc forwarder/targets/sql/postgres forwarder/uplink)
+holdfast_unit(spool_base spool/base spool/format spool/fs spool/record spool/sqlite
+              spool/files/older_files.cc spool/journal/unread_starts.cc spool/ledger/id_ledger.cc)
+holdfast_unit(spool_storage spool/files spool/index spool/journal spool/ledger
+              spool/record/priority.cc spool/sqlite/wal_renewal.cc)
+holdfast_unit(spool_engine spool/engine spool/index/index_rows.cc)
 
-function(holdfast_group_by_folder target)
-  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+holdfast_unit(delivery forwarder forwarder/bundle forwarder/delivery forwarder/encoding forwarder/net)
+holdfast_unit(clients forwarder/clients forwarder/clients/http forwarder/clients/mqtt forwarder/clients/nats)
+holdfast_unit(message_targets forwarder/targets forwarder/targets/http forwarder/targets/mqtt forwarder/targets/nats
+              forwarder/clients/nats/nats_headers.cc)
+holdfast_unit(uplink SMALL forwarder/targets/file forwarder/targets/gateway forwarder/uplink
+              forwarder/targets/sql/mysql forwarder/certify/fault_proxy.cc)
+holdfast_unit(store_targets SMALL forwarder/certify forwarder/targets/coherence forwarder/targets/oracle_nosql
+              forwarder/targets/s3)
+holdfast_unit(settings SMALL forwarder/settings forwarder/net/guarded_connect.cc)
+holdfast_unit(sql_targets SMALL forwarder/targets/sql forwarder/targets/sql/odbc forwarder/targets/sql/postgres
+              forwarder/certify/certification_faults.cc forwarder/targets/file/archive_target.cc
+              forwarder/targets/s3/s3_readback.cc)
+
+holdfast_unit(intake appliance/base appliance/http appliance/intake appliance/sources appliance/sources/http)
+holdfast_unit(broker_sources appliance/sources/mqtt appliance/sources/nats)
+holdfast_unit(service SMALL appliance/config appliance/control appliance/service)
+holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory)
+holdfast_unit(views SMALL appliance/demo appliance/fleet appliance/status appliance/web)
+holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/devices appliance/gateway/parts appliance/gateway/relay
+              appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload)
+holdfast_unit(setup SMALL appliance/install appliance/setup)
+holdfast_unit(cli SMALL appliance/cli appliance/cli/sync appliance/terminal)
+
+# Call it after setting the properties of single sources. Each joined source gets the property HOLDFAST_UNIT.
+# CMake's own units have absolute paths in them, with which ccache misses in another clone.
+function(holdfast_compile_in_units target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD OFF)
   get_target_property(sources ${target} SOURCES)
+  set(units)
+  set(small)
   foreach(source ${sources})
-    cmake_path(GET source STEM name)
-    cmake_path(GET source PARENT_PATH folder)
-    cmake_path(RELATIVE_PATH folder)
-    string(MAKE_C_IDENTIFIER ${folder} group)
-    if(NOT name IN_LIST holdfast_separate_sources)
-      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${group})
-      # Options on the source itself would take it out of its group.
-      set(source ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_${group}_cxx.cxx)
+    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_SOURCE_DIR} OUTPUT_VARIABLE path)
+    cmake_path(GET path PARENT_PATH folder)
+    string(MAKE_C_IDENTIFIER ${folder} unit)
+    if(DEFINED unit_of_${path})
+      set(unit ${unit_of_${path}})
+    elseif(DEFINED unit_of_${folder})
+      set(unit ${unit_of_${folder}})
     endif()
-    if(folder IN_LIST holdfast_small_folders)
-      set_source_files_properties(${source} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Os>)
+    get_source_file_property(disabled ${source} HEADER_FILE_ONLY)
+    get_source_file_property(separate ${source} SKIP_UNITY_BUILD_INCLUSION)
+    if(CMAKE_UNITY_BUILD AND NOT (disabled OR separate))
+      set(file ${CMAKE_BINARY_DIR}/units/${unit}.cxx)
+      set_source_files_properties(${source} PROPERTIES HEADER_FILE_ONLY ON HOLDFAST_UNIT ${file})
+      string(APPEND includes_of_${unit} "#include \"${path}\"\n")
+      list(APPEND units ${unit})
+      set(source ${file})
+    endif()
+    if(is_small_${unit})
+      list(APPEND small ${source})
     endif()
   endforeach()
+  list(REMOVE_DUPLICATES units)
+  foreach(unit ${units})
+    file(CONFIGURE OUTPUT ${CMAKE_BINARY_DIR}/units/${unit}.cxx CONTENT "${includes_of_${unit}}")
+    target_sources(${target} PRIVATE ${CMAKE_BINARY_DIR}/units/${unit}.cxx)
+  endforeach()
+  set_property(SOURCE ${small} PROPERTY COMPILE_OPTIONS $<$<CONFIG:RelWithDebInfo>:-Os>)
   if(CMAKE_UNITY_BUILD)
     # GCC treats an included source as a header, and would warn about its file-local types.
     target_compile_options(${target} PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-subobject-linkage>)

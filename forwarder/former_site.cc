@@ -8,7 +8,7 @@
 namespace holdfast {
 
 std::string site_named_by_key(std::string_view key) {
-  constexpr std::size_t kLongestSite = 64;
+  constexpr std::size_t kLongestFormerSite = 64;
   std::string site;
   // A site is printable, so only these two characters are escaped.
   for (std::string_view rest = site_component(key).value_or(""); !rest.empty();) {
@@ -16,7 +16,7 @@ std::string site_named_by_key(std::string_view key) {
     site += is_colon ? ':' : rest.front();
     rest.remove_prefix(is_colon || rest.starts_with("%25") ? 3 : 1);
   }
-  if (!is_printable_word(site, kLongestSite, "/")) site.clear();
+  if (!is_printable_word(site, kLongestFormerSite, "/")) site.clear();
   return site;
 }
 

@@ -119,11 +119,13 @@ packages_for() {
       test)
         packages_for test-build
         echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \
-          swift-proxy swift-account swift-container swift-object openssl systemd python3 xz-utils \
-          odbc-postgresql odbc-mariadb libh2-java default-jdk-headless \
-          e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-influxdb python3-werkzeug \
-          curl chromium iproute2 zsh prometheus "$(promtool_package)" \
-          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib rsync
+          openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
+          e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
+          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib ;;
+      # For tests/extended_cases.txt.
+      test-extended)
+        echo swift-proxy swift-account swift-container swift-object libh2-java default-jdk-headless \
+          chromium prometheus "$(promtool_package)" python3-influxdb
         # Not every Debian release has these. The tests of a missing one are skipped.
         apt-cache show clickhouse-server influxdb victoria-metrics python3-influxdb-client 2>/dev/null |
           sed -n 's/^Package: //p' || true ;;

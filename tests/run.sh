@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Installs missing packages on Debian 12 or 13, builds holdfast, and runs the tests and the linters.
 #
-#     tests/run.sh [--no-install] [--extended | --full | --preset NAME...]
+#     tests/run.sh [--no-install] [--quick | --failed | --extended | --full | --preset NAME...]
 #
+# --quick runs only the short tests, and no linter. --failed repeats the tests that failed in each preset's last run.
 # --extended runs only what the default leaves out for speed: clang-tidy, and the tests labelled `repeat` (mutants,
-# unpacked spools, ODBC drivers, the Debian package). CI runs the default and then --extended.
+# crashes at every step, unpacked spools, large servers, the Debian package). CI runs the default and then --extended.
 # --full runs both, adds virtual machines (a boot under systemd, ten power cuts), and repeats the unit and crash tests
 # with sanitizers. --preset runs all tests under that CMake preset instead, and can be repeated.
-# The exit status is 0 if everything passed. Skipped tests are counted and listed with their reasons.
+# The exit status is 0 if everything passed. Skipped tests are counted by reason.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 . packaging/packages.sh
@@ -19,8 +20,8 @@ presets=()
 while [ $# -gt 0 ]; do
   case "$1" in
     --no-install) install=no ;;
-    --extended | --full)
-      [ "$mode" = default ] || die "--extended and --full cannot be combined"
+    --quick | --failed | --extended | --full)
+      [ "$mode" = default ] || die "--$mode and $1 cannot be combined"
       mode=${1#--} ;;
     --preset)
       [ $# -ge 2 ] || die "--preset needs a name (see CMakePresets.json)"
@@ -38,49 +39,6 @@ if [ ${#presets[@]} -gt 0 ]; then
 fi
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
-# Otherwise ccache runs the preprocessor a second time for each file that it does not have.
-export CCACHE_DEPEND=1
-
-# Every test that was skipped, with its reason, from ctest's log of one preset. Without a reason are those that come after
-# a mutant was found.
-report_skips() {
-  awk '
-    / Skipped$/ || /: Skipped$/ { reading = 1; reason = ""; next }
-    /^\[=+\]/ { reading = 0 }  # of a program that a test ran
-    reading && /^\[  SKIPPED \] / && reason == "" { reading = 0; next }
-    reading && /^\[  SKIPPED \] / { skipped[++count] = $4 ": " reason; reading = 0; next }
-    reading && NF { reason = reason (reason == "" ? "" : " ") $0 }
-    /^SKIP: / { skipped[++count] = substr($0, 7) }
-    END {
-      for (i = 1; i <= count; i++) print "  skipped " skipped[i]
-      print "holdfast: skipped in " preset ": " count + 0
-    }' preset="$1" "build/$1/Testing/Temporary/LastTest.log"
-}
-
-# What failed under one preset, once more at the end, where it is found: each test with the last lines that it printed.
-report_failures() {
-  local temporary=build/$1/Testing/Temporary
-  [ -s "$temporary/LastTestsFailed.log" ] || return 0
-  say "failed in $1:"
-  awk -F: 'NR == FNR { failed[$2] = 1; next }
-    / Testing: / { name = $0; sub(/.* Testing: /, "", name); reading = name in failed; count = 0; next }
-    reading && /^Test time = / {
-      print "  " name
-      for (i = count > 40 ? count - 39 : 1; i <= count; i++) print "    " line[i]
-      reading = 0
-    }
-    reading { line[++count] = $0 }' "$temporary/LastTestsFailed.log" "$temporary/LastTest.log"
-}
-
-report_slowest() {
-  say "slowest tests in $1, by elapsed time and by processor time:"
-  local times
-  times=$(awk '/ Testing: / { name = $3; cpu = 0 } /^CPU time = / { cpu = $4 + $6 }
-    /^Test time = / { printf "%6d s %6d CPU s  %s\n", $4, cpu, name }' "build/$1/Testing/Temporary/LastTest.log")
-  sort -rn <<<"$times" | sed -n 1,10p
-  echo
-  sort -rn -k3 <<<"$times" | sed -n 1,10p
-}
 
 # Of this script's finished children.
 cpu_seconds() {
@@ -126,6 +84,7 @@ build_preset() {
   local status=0
   phase "$1: building" build "$@" || status=$?
   finish_installing
+  [ "$status" -ne 0 ] || echo "$2" >"build/$1/built_target.txt"
   return "$status"
 }
 
@@ -138,9 +97,18 @@ test_preset() {
   # Most of them wait for servers and clocks, not for the processor. Two more places are for the crash tests.
   phase "$preset: testing" \
     ctest --test-dir "build/$preset" --output-on-failure --no-tests=error -j "$((3 * $(nproc) + 2))" "$@" || status=$?
-  report_slowest "$preset"
-  report_skips "$preset"
   return "$status"
+}
+
+presets_with_failures() {
+  find build -maxdepth 2 -name failed.txt -size +0 | cut -d/ -f2
+}
+
+# repeat_failed PRESET
+repeat_failed() {
+  local names
+  names="^($(paste -sd '|' "build/$1/failed.txt"))\$"
+  build_preset "$1" "$(<"build/$1/built_target.txt")" && test_preset "$1" --tests-regex "$names"
 }
 
 # test_and_lint TARGET LINTERS CTEST_ARGUMENTS...: the linters use the processor time that the tests leave.
@@ -165,24 +133,32 @@ case "$mode" in
   default)
     start_installing test lint
     test_and_lint default_tests quick --label-exclude '^(vm|repeat)$' || status=$? ;;
+  quick)
+    start_installing test
+    { build_preset dev default_tests && test_preset dev --label-exclude '^(vm|repeat|slow)$'; } || status=$? ;;
+  failed)
+    [ -n "$(presets_with_failures)" ] || { say "no failed test is on record"; exit 0; }
+    for preset in $(presets_with_failures); do repeat_failed "$preset" || status=$?; done ;;
   extended)
-    start_installing test clang-tidy deb
+    start_installing test test-extended clang-tidy deb
     test_and_lint all clang-tidy --label-regex '^repeat$' || status=$? ;;
   full)
-    start_installing test lint clang-tidy deb powercut
+    start_installing test test-extended lint clang-tidy deb powercut
     test_and_lint all all || status=$?
     phase "power cuts" \
       env HOLDFAST_MAY_SKIP=yes tests/powercut/run.sh --no-install --build build/dev --cuts 10 || cuts=$?
     { build_preset asan-ubsan room_tests &&
       test_preset asan-ubsan --label-exclude '^(integration|identity|house|packaging|mutants)$'; } || status=$? ;;
   presets)
-    start_installing test deb powercut
+    start_installing test test-extended deb powercut
     for preset in "${presets[@]}"; do { build_preset "$preset" all && test_preset "$preset"; } || status=$?; done ;;
 esac
-cat build/lint.log
-[ "$cuts" -eq 0 ] || { status=$cuts; say "failed: the power cuts (above)"; }
-for preset in "${ran[@]}"; do report_failures "$preset"; done
+echo
 say "time by phase (work in the background counts in the phase in which it ends):"
 printf '%s\n' "${phases[@]}"
+for preset in "${ran[@]}"; do tests/summary.py "build/$preset" || status=$?; done
+cat build/lint.log
+[ "$cuts" -eq 0 ] || { status=$cuts; say "failed: the power cuts (above)"; }
+[ -z "$(presets_with_failures)" ] || say "to repeat the failed tests, run tests/run.sh --failed"
 say "finished in $SECONDS s with exit status $status"
 exit "$status"

@@ -193,7 +193,7 @@ TEST(Tidy, EverySourceIsCompiled) {
   std::erase_if(sources, [](const std::string& file) { return file.ends_with(".h"); });
   ASSERT_FALSE(sources.empty());
   for (const auto& file : sources)
-    EXPECT_NE(text.str().find((kRoot / file).string() + "\""), std::string::npos) << file << " is in no program";
+    EXPECT_NE(text.str().find(file + "\""), std::string::npos) << file << " is in no program";
 }
 
 TEST(Tidy, LinesFitTheirPage) {

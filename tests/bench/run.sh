@@ -75,7 +75,7 @@ while [ $# -gt 0 ]; do
 done
 # The figures are the only thing on the standard output.
 {
-  [ "$install" = no ] || install_packages build test
+  [ "$install" = no ] || install_packages build test test-extended
   cmake --preset release >/dev/null
   cmake --build build/release -j "$(build_jobs)" --target holdfast_bench
 } >&2

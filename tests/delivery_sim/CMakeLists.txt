@@ -23,8 +23,8 @@ endfunction()
 
 add_simulator(delivery_sim $<TARGET_OBJECTS:delivery_sim_scheduler>)
 add_dependencies(default_tests delivery_sim)
-add_test(NAME delivery_sim COMMAND delivery_sim --seeds 1..1000)
-set_tests_properties(delivery_sim PROPERTIES LABELS integration TIMEOUT 900 COST 100)
+add_test(NAME delivery_sim COMMAND ${run_test} $<TARGET_FILE:delivery_sim> --seeds 1..1000)
+set_tests_properties(delivery_sim PROPERTIES LABELS "integration;slow" TIMEOUT 900 COST 100)
 # Seeds beyond those that show a rare case: a cut that hits a record among transfers, and a refund that lets the next photo fit.
 foreach(seed 10410 17760)
   add_test(NAME delivery_sim_${seed} COMMAND delivery_sim --seed ${seed})

@@ -36,7 +36,7 @@ purposes=()
 for server in "${servers[@]}"; do
   if [[ $server == arm* ]]; then purposes+=("cross-$server" deb emulate); fi
 done
-[ "$install" = no ] || install_packages build test "${purposes[@]}"
+[ "$install" = no ] || install_packages build test test-extended "${purposes[@]}"
 export PATH="$PATH:/usr/sbin"
 
 # Downloads a server. Sets `version`, the test `programs`, and the `environment` that points them at the server.

@@ -59,14 +59,12 @@ def is_test_program(file: str) -> bool:
 def batches(sources: list[str]) -> list[list[str]]:
     """Groups files, because most of clang-tidy's time goes to the library headers that they share.
 
-    A module's test programs form batches, and so do the files that the unity build compiles together, and a library's
-    small folders.
+    A module's test programs form batches, and so do the files of a folder, and a library's small folders.
     """
-    separate = re.split(r"[()]", Path("cmake/unity.cmake").read_text().partition("holdfast_separate_sources")[2])[0]
     groups: dict[Path, list[str]] = {}
     for path in map(Path, sources):
         own_flags = path.match("tests/powercut/*") or path.match("tests/*/odbc_bench.cc")
-        alone = own_flags or is_test_program(path.name) or path.stem in separate.split()
+        alone = own_flags or is_test_program(path.name)
         groups.setdefault(path if alone else path.parent, []).append(str(path))
     merged: dict[tuple[str, ...], list[list[str]]] = {}
     for key, files in groups.items():
@@ -146,7 +144,7 @@ def clang_tidy(cache: Path) -> bool:
             changed = {file: stamp(file) for file in files}
             findings = tidy_findings(options, files, headers)
         if findings and len(changed) > 1 and files[0].startswith("tests/"):
-            # Tests are compiled separately, so a finding counts only if it does not come from joining them.
+            # Tests are compiled in other groups, so a finding counts only if it does not come from joining them.
             print(f"clang-tidy: checking the batch of {files[0]} in halves", flush=True)
             names, half = list(changed), len(changed) // 2
             return all([check(names[:half]), check(names[half:])])

@@ -14,7 +14,6 @@ set(cases_fault "*AnswerIsLost*:*GaveUp*:*WithinTheLimit/Postgres:*WrongPassword
 set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Direct")
 foreach(suite target value fault deployment)
   set(program forwarder_sql_${suite}_test)
-  add_test(NAME ${program}_odbc COMMAND ${program} --gtest_filter=${cases_${suite}})
-  set_tests_properties(${program}_odbc PROPERTIES LABELS "forwarder;repeat" TIMEOUT 900
-                       ENVIRONMENT HOLDFAST_TEST_ODBC=1)
+  add_entry(${program}_odbc ${program} ARGUMENTS --gtest_filter=${cases_${suite}} LABELS repeat
+            ENVIRONMENT HOLDFAST_TEST_ODBC=1)
 endforeach()

@@ -2,7 +2,8 @@
 # Exit status 77 is a skip, and its reason is printed.
 add_test(NAME packaging_unit COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_unit.sh $<TARGET_FILE:holdfast>)
 foreach(check first_projects image install private_tmp service_view)
-  add_test(NAME packaging_${check} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
+  add_test(NAME packaging_${check}
+           COMMAND ${run_test} ${CMAKE_CURRENT_SOURCE_DIR}/check_${check}.sh $<TARGET_FILE:holdfast>)
 endforeach()
 add_test(NAME packaging_scripts COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_scripts.sh)
 # The package of a sanitized build would be no package.

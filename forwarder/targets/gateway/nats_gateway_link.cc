@@ -36,11 +36,11 @@ bool is_old_gateways_refusal(ByteView reply) {
 
 // Half as long as the client library's. It has 66 random bits.
 std::string short_inbox(const std::string& prefix) {
-  constexpr std::string_view kDigits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
+  constexpr std::string_view kInboxAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz-_";
   constexpr std::size_t kLength = 11;
   const Nonce random = fresh_nonce();
   std::string inbox = prefix + '.';
-  for (std::size_t at = 0; at < kLength; ++at) inbox += kDigits[random.at(at) % kDigits.size()];
+  for (std::size_t at = 0; at < kLength; ++at) inbox += kInboxAlphabet[random.at(at) % kInboxAlphabet.size()];
   return inbox + '.';
 }
 

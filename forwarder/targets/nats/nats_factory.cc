@@ -12,7 +12,7 @@
 namespace holdfast {
 namespace {
 
-constexpr Code kCodes[] = {
+constexpr Code kNatsCodes[] = {
     {"no_stream", "no stream matches the subject; enable JetStream and create the stream"},
     {"wrong_stream", "an unexpected stream matches the subject; check the target's stream and domain"},
     {"not_permitted", "permission denied; allow the user to publish to the subject"},
@@ -155,7 +155,7 @@ CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject)
 }
 
 TargetType nats_target_type() {
-  return {"nats", parse_target<NatsTargetFactory>, kCodes};
+  return {"nats", parse_target<NatsTargetFactory>, kNatsCodes};
 }
 
 }  // namespace holdfast

@@ -64,7 +64,7 @@ const char* user_rule(std::string_view value) {
                                                  : "must be 1 to 128 printable ASCII characters, without spaces or ':'";
 }
 
-const char* endpoint_rule(std::string_view value) {
+const char* nosql_endpoint_rule(std::string_view value) {
   if (const char* fault = http_url_rule(value)) return fault;
   const auto url = parse_http_url(value);
   return url && (url->rest.empty() || url->rest == "/") ? nullptr : "must be like \"https://host:443\", without a path";
@@ -74,7 +74,7 @@ class NosqlTargetFactory final : public TargetFactory {
  public:
   NosqlTargetFactory(ConfigTable& in, const TargetContext& context) {
     options_.client.user_agent = "holdfast-" + context.name;
-    read_required_http_url(in, "endpoint", options_.endpoint, endpoint_rule);
+    read_required_http_url(in, "endpoint", options_.endpoint, nosql_endpoint_rule);
     if (options_.endpoint.ends_with('/')) options_.endpoint.pop_back();
     NosqlRequests& requests = options_.requests;
     in.required_text("table", requests.table.name, table_rule);

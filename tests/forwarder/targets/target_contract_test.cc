@@ -187,9 +187,8 @@ std::vector<TargetCase> all_targets() {
       {"S3", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept); }},
       {"S3InGzip", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept, Compression::gzip); }},
       {"S3WithoutConditions", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::ignored); }},
+      {"S3Swift", [] { return std::make_unique<SwiftWorld>(); }, why_no_swift},
   };
-  // Where it is missing, s3_target_test says so.
-  if (why_no_swift().empty()) all.push_back({"S3Swift", [] { return std::make_unique<SwiftWorld>(); }});
   for (TargetCase& one : sql_worlds()) all.push_back(std::move(one));
   for (TargetCase& one : odbc_worlds()) all.push_back(std::move(one));
   return all;

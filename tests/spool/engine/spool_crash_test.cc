@@ -16,11 +16,11 @@
 namespace holdfast {
 namespace {
 
-// Without sanitizers every step; with them, ten times slower, every seventh.
+// Without sanitizers every step; with them, ten times slower, every seventh. HOLDFAST_TEST_SPARSE does the same.
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 constexpr std::uint64_t kStride = 7;
 #else
-constexpr std::uint64_t kStride = 1;
+const std::uint64_t kStride = std::getenv("HOLDFAST_TEST_SPARSE") != nullptr ? 7 : 1;
 #endif
 
 struct Scenario {
