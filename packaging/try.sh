@@ -6,14 +6,17 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 . packaging/packages.sh
 
-if [ "${1:-}" = --no-install ]; then shift; else install_packages build demo; fi
+if [ "${1:-}" = --no-install ]; then shift; else install_packages build test-build demo; fi
 # Debian keeps nats-server in /usr/sbin, where not everybody looks.
 export PATH="$PATH:/usr/sbin"
 
-say "building into build/try (a few minutes the first time)"
-# Lightly optimized and without debug information, to build quickly. build_deb.sh builds the fully optimized program.
-cmake --preset release -B build/try -DHOLDFAST_TESTS=OFF -DCMAKE_CXX_FLAGS_RELWITHDEBINFO="-O1 -D_FORTIFY_SOURCE=2" >/dev/null
-cmake --build build/try -j "$(build_jobs)" --target holdfast
+say "building build/try/holdfast (a few minutes the first time)"
+# This is the build that tests/run.sh continues. build_deb.sh builds the fully optimized program.
+tests=OFF
+if pkg-config --exists gtest && command -v patch >/dev/null; then tests=ON; fi
+cmake --preset dev -DHOLDFAST_TESTS=$tests >/dev/null
+cmake --build build/dev -j "$(build_jobs)" --target holdfast
+install -D build/dev/holdfast build/try/holdfast
 
 say "build/try/holdfast demo $*"
 exec build/try/holdfast demo "$@"

@@ -9,7 +9,7 @@ scratch=$(mktemp -d /var/tmp/holdfast-scripts.XXXXXX)
 trap 'rm -rf "$scratch"' EXIT
 cd "$scratch"
 cp -r "$tree/packaging" .
-mkdir -p bin build/try
+mkdir -p bin build/dev
 PATH=$scratch/bin:$PATH
 unset HOLDFAST_CMAKE_ARGS
 
@@ -19,7 +19,7 @@ stand_in() {
   printf '#!/bin/bash\necho "${0##*/} $*" >>calls\n%s\n' "${2:-}" >"$1"
   chmod +x "$1"
 }
-for program in bin/{cmake,sudo} build/try/holdfast packaging/pack_{deb,portable}.sh; do stand_in "$program"; done
+for program in bin/{cmake,sudo} build/dev/holdfast packaging/pack_{deb,portable}.sh; do stand_in "$program"; done
 stand_in bin/apt-get '[[ $* != --simulate* ]]'
 # The file `versions` has a package and its version on each line. Any other package has version 9999.
 # shellcheck disable=SC2016
@@ -100,6 +100,7 @@ other_systems_get_a_list_and_a_command() {
   has output '^Then run: packaging/try.sh --no-install --web$'
   expect 0 packaging/try.sh --no-install --web
   has calls '^holdfast demo --web$'
+  [ -x build/try/holdfast ] || fail "try.sh left no build/try/holdfast"
   lacks calls '^apt'
   for script in deb portable; do
     expect 1 "packaging/build_$script.sh"
