@@ -31,6 +31,7 @@ add_test(NAME packaging_hook_excluded COMMAND hook_excluded bypassed)
 add_dependencies(default_tests hook_hidden hook_excluded)
 get_directory_property(tests TESTS)
 set_tests_properties(${tests} PROPERTIES LABELS packaging SKIP_RETURN_CODE 77 TIMEOUT 600)
+set_property(TEST packaging_first_projects packaging_install APPEND PROPERTY LABELS slow)
 if(TEST packaging_boot)
   set_property(TEST packaging_boot packaging_boot_upgrade APPEND PROPERTY LABELS vm)
   # dpkg unpacks the program five times on an emulated processor.
