@@ -119,7 +119,7 @@ packages_for() {
       test)
         packages_for test-build
         echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \
-          openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
+          ca-certificates openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
           mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib ;;
       # For tests/extended_cases.txt.
