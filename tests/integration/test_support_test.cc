@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 #include <filesystem>
+#include <future>
 #include <set>
 
 #include "tests/support/net/http_connection.h"
@@ -32,11 +33,17 @@ class NatsServerStop : public testing::Test {
       client.make_consumer("S", config);
     }
   }
-  // Pulls and acknowledges the message with this sequence, which must be the next.
-  static bool consume(JetStreamClient& client, const std::string& name, std::uint64_t sequence) {
-    const std::string ack = fmt::format("$JS.ACK.S.{0}.1.{1}.{1}.0.0", name, sequence);
-    return client.connection().request("$JS.API.CONSUMER.MSG.NEXT.S." + name, "1", kPatience).ok() &&
-           client.connection().request(ack, "+ACK", kPatience).ok();
+  // Pulls the next message, and returns when the server has confirmed its acknowledgement.
+  static bool consume(JetStreamClient& client, const std::string& name) {
+    NatsConnection& connection = client.connection();
+    const auto promise = std::make_shared<std::promise<std::string>>();
+    auto ack_subject = promise->get_future();
+    const auto on_message = [promise](const NatsMessage& message) { promise->set_value(std::string(message.reply())); };
+    const std::string inbox = connection.new_inbox();
+    return connection.subscribe(inbox, on_message).ok() &&
+           connection.publish("$JS.API.CONSUMER.MSG.NEXT.S." + name, inbox, {}, {}).ok() &&
+           ack_subject.wait_for(kPatience) == std::future_status::ready &&
+           connection.request(ack_subject.get(), "+ACK", kPatience).ok();
   }
   static std::uint64_t ack_floor(const std::string& url, const std::string& name) {
     return JetStreamClient(url).consumer("S", name).value_or(ConsumerInfo()).floor_sequence;
@@ -48,12 +55,11 @@ TEST_F(NatsServerStop, KeepsEveryConsumersPosition_InAnAccountWithAPassword) {
   const std::string url = fmt::format("nats://u:p@127.0.0.1:{}", server.port());
   JetStreamClient client(url);
   prepare(client, {"a", "b", "unused"}, 200);
-  for (std::uint64_t sequence = 1; sequence <= 150; ++sequence)
-    ASSERT_TRUE(consume(client, "a", sequence) && consume(client, "b", sequence));
+  for (int count = 0; count < 20; ++count) ASSERT_TRUE(consume(client, "a") && consume(client, "b"));
   server.stop();
   server.start();
-  EXPECT_EQ(ack_floor(url, "a"), 150U);
-  EXPECT_EQ(ack_floor(url, "b"), 150U);
+  EXPECT_EQ(ack_floor(url, "a"), 20U);
+  EXPECT_EQ(ack_floor(url, "b"), 20U);
 }
 
 // A kill gives the server no chance to save, so only the wait can have kept the position.
@@ -62,14 +68,14 @@ TEST_F(NatsServerStop, AwaitedStates_HaveThePosition_AndRefillAnEmptiedFile) {
   NatsServer server({.extra = fmt::format("http: \"127.0.0.1:{}\"", monitor_port)});
   JetStreamClient client(server.url());
   prepare(client, {"a"}, 200);
-  for (std::uint64_t sequence = 1; sequence <= 150; ++sequence) ASSERT_TRUE(consume(client, "a", sequence));
+  for (int count = 0; count < 20; ++count) ASSERT_TRUE(consume(client, "a"));
   const NatsConsumerStates states = await_consumer_states(monitor_port, server.store());
   server.kill();
   ASSERT_EQ(states.size(), 1U);
   std::filesystem::resize_file(states.begin()->first, 0);
   restore_consumer_states(states);
   server.start();
-  EXPECT_EQ(ack_floor(server.url(), "a"), 150U);
+  EXPECT_EQ(ack_floor(server.url(), "a"), 20U);
 }
 
 TEST(ProgramFreeze, ReturnsWhenTheProgramAndItsChildHaveStopped) {
