@@ -18,6 +18,7 @@
 #include "appliance/demo/child_process.h"
 #include "appliance/demo/demo_stream.h"
 #include "appliance/demo/gateway_demo.h"
+#include "appliance/demo/text_search.h"
 #include "appliance/demo/web_demo.h"
 #include "crypto/secret.h"
 
@@ -73,12 +74,12 @@ class Demo {
   Result<void> open_hub();
   Result<void> start_appliance();
   Result<void> wait_for(const std::string& what, const std::function<bool()>& condition);
-  Result<Json> ask(const std::string& command) const;
+  Result<Json> ask(const std::string& command, const Json& arguments = {}) const;
   Json status();
   std::uint64_t taken() { return status()["accounting"]["taken"].count(); }
   std::uint64_t on_the_hub();
   std::uint64_t record_files() const;
-  std::uint64_t files_with_marker() const;
+  std::uint64_t files_with_marker() const { return count_files_containing(directory_ + "/state", marker_); }
   void say(const std::string& text);
   bool progress(const std::string& text);  // whether to go on
 
@@ -152,10 +153,10 @@ Result<void> Demo::start_appliance() {
   return {};
 }
 
-Result<Json> Demo::ask(const std::string& command) const {
+Result<Json> Demo::ask(const std::string& command, const Json& arguments) const {
   auto client = ControlClient::connect(directory_ + "/run/control.sock");
   if (!client) return client.error();
-  return (*client)->ask(command, {}, kAskLimit);
+  return (*client)->ask(command, arguments, kAskLimit);
 }
 
 Json Demo::status() {
@@ -179,20 +180,6 @@ std::uint64_t Demo::record_files() const {
   return files;
 }
 
-std::uint64_t Demo::files_with_marker() const {
-  std::uint64_t found = 0;
-  std::error_code gone;
-  for (auto at = std::filesystem::recursive_directory_iterator(directory_ + "/state", gone);
-       at != std::filesystem::recursive_directory_iterator(); at.increment(gone)) {
-    if (gone) break;
-    if (!at->is_regular_file(gone)) continue;
-    std::ifstream file(at->path(), std::ios::binary);
-    const std::string content{std::istreambuf_iterator<char>(file), {}};
-    found += content.find(marker_) != content.npos ? 1u : 0u;
-  }
-  return found;
-}
-
 Result<void> Demo::set_the_stage() {
   say(fmt::format("starting an edge and a hub nats-server on loopback, in {}", directory_));
   edge_port_ = free_loopback_port();
@@ -213,11 +200,11 @@ Result<void> Demo::set_the_stage() {
   // unacknowledged comes again soon.
   std::ofstream(directory_ + "/holdfast.toml") << fmt::format(
       "[appliance]\nsite = \"demo\"\nstate_dir = \"{0}/state\"\n\n"
-      "[spool]\nkey_file = \"{0}/spool.key\"\nlinger = \"1s\"\n"
+      "[spool]\nkey_file = \"{0}/spool.key\"\nlinger = \"500ms\"\n"
       "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"\nallow_unsafe_fs = "
       "true\n\n"
       "[[source]]\nname = \"edge\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{1}\"\nstream = \"{3}\"\nconsumer = "
-      "\"holdfast\"\nack_wait = \"2s\"\n\n"
+      "\"holdfast\"\nack_wait = \"1s\"\n\n"
       "[[target]]\nname = \"hub\"\ntype = \"nats\"\nurl = \"nats://127.0.0.1:{2}\"\n\n"
       "[control]\nsocket = \"{0}/run/control.sock\"\n",
       directory_, edge_port_, hub_port_, kEdgeStream);
@@ -229,8 +216,9 @@ Result<void> Demo::connected() {
   HOLDFAST_TRY(edge_->publish(1, first_part_, kMessageBytes, marker_,
                               [&](std::uint64_t n) { return progress(fmt::format("{} published", n)); }));
   HOLDFAST_TRY(wait_for("delivery while connected", [&] {
-    progress(fmt::format("{} of {} on the hub", on_the_hub(), first_part_));
-    return on_the_hub() >= first_part_;
+    const std::uint64_t arrived = on_the_hub();
+    progress(fmt::format("{} of {} on the hub", arrived, first_part_));
+    return arrived >= first_part_;
   }));
   say(fmt::format("all {} are on the hub; {} record files were needed", first_part_, record_files()));
   return {};
@@ -259,8 +247,9 @@ Result<void> Demo::cut_off() {
     if (publishing) publishing = publish(options_.messages - third, third);
   });
   const auto in_the_middle = wait_for("a third of the backlog to be stored", [&] {
-    progress(fmt::format("{} published, {} stored", published.load(), taken()));
-    return failed || taken() >= first_part_ + third;
+    const std::uint64_t stored = taken();
+    progress(fmt::format("{} published, {} stored", published.load(), stored));
+    return failed || stored >= first_part_ + third;
   });
   appliance_.kill();
   say(fmt::format("kill -9 during intake, {} published so far", published.load()));
@@ -272,8 +261,11 @@ Result<void> Demo::cut_off() {
   HOLDFAST_TRY(restarted);
   HOLDFAST_TRY(publishing);
   HOLDFAST_TRY(wait_for("the backlog to be written to files", [&] {
-    progress(fmt::format("{} stored, {} record files", taken(), record_files()));
-    return taken() >= options_.messages && record_files() >= backlog_;
+    const Json now = status();
+    const std::uint64_t stored = now["accounting"]["taken"].count(), filed = now["backlog"]["in_files"].count();
+    progress(fmt::format("{} stored, {} record files", stored, filed));
+    // Listing the files is slow, so it comes last.
+    return stored >= options_.messages && filed >= backlog_ && record_files() >= backlog_;
   }));
   const std::uint64_t after = status()["verdicts"]["accepted"].count();  // in this life
   claims_.push_back({fmt::format("the first kill interrupted intake after {} of {} messages",
@@ -288,10 +280,12 @@ Result<void> Demo::cut_off() {
 Result<void> Demo::back_again() {
   HOLDFAST_TRY(start_server(hub_server_, "hub", hub_port_));
   HOLDFAST_TRY(open_hub());
+  HOLDFAST_TRY(ask("target kick", Json::Fields{{"target", "hub"}}));  // skips the backoff
   say("uplink restored: delivering the backlog");
   HOLDFAST_TRY(wait_for("delivery to resume", [&] {
-    progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
-    return on_the_hub() >= first_part_ + backlog_ / 3;
+    const std::uint64_t arrived = on_the_hub();
+    progress(fmt::format("{} of {} on the hub", arrived, options_.messages));
+    return arrived >= first_part_ + backlog_ / 3;
   }));
   appliance_.kill();
   const std::uint64_t before = on_the_hub() - first_part_;
@@ -301,8 +295,9 @@ Result<void> Demo::back_again() {
   HOLDFAST_TRY(hub_->take_everything());
   HOLDFAST_TRY(start_appliance());
   HOLDFAST_TRY(wait_for("delivery to finish", [&] {
-    progress(fmt::format("{} of {} on the hub", on_the_hub(), options_.messages));
-    return on_the_hub() >= options_.messages && record_files() == 0;
+    const std::uint64_t arrived = on_the_hub();
+    progress(fmt::format("{} of {} on the hub", arrived, options_.messages));
+    return arrived >= options_.messages && record_files() == 0;
   }));
   say("backlog delivered");
   return {};

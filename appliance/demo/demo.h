@@ -1,4 +1,4 @@
-// `holdfast demo`: the main job in one minute, on loopback, with real parts: an edge and a hub nats-server, this very
+// `holdfast demo`: the main job in seconds, on loopback, with real parts: an edge and a hub nats-server, this very
 // program between them, a cut uplink, two kills, and a proof.
 #pragma once
 
