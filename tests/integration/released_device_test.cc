@@ -26,11 +26,11 @@ class ReleasedDevice : public ReleasedFixture {
                                "key_file = \"{}\"\n",
                                port, api.url(), path("office.key.pub"), path("device.key")) +
                        route({"live"}, {"api"}) + route({"carried"}, {"office"}),
-                   "journal_bytes = \"4MiB\""});
-    configure_gateway("");
+                   kFixtureJournal});
+    configure_stateless_gateway("");
   }
 
-  void configure_gateway(const std::string& more) const {
+  void configure_stateless_gateway(const std::string& more) const {
     std::ofstream(path("gateway.toml")) << fmt::format(
         "[gateway]\n{}\nkey_files = [\"{}\"]\ndevices = \"{}\"\n[[target]]\nname = \"hub\"\ntype = \"http\"\n"
         "url = \"{}\"\n",
@@ -98,7 +98,7 @@ TEST_P(ReleasedDevice, FleetEntry_IsListed) {
   fs::remove_all(server.store());
   fs::copy(path("fleet"), server.store(), fs::copy_options::recursive);
   server.start();
-  configure_gateway(fmt::format("url = \"{}\"", server.url()));
+  configure_stateless_gateway(fmt::format("url = \"{}\"", server.url()));
   const Json entry = at_gateway({"fleet"})["devices"].list().at(0);
   EXPECT_EQ(entry["site"].text(), "test");
   // Release 0.2.0 reported itself as 0.1.0.

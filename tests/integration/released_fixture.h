@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include <ctime>
+#include <fstream>
 #include <map>
 #include <mutex>
 #include <string>
@@ -18,12 +19,21 @@ namespace holdfast {
 
 using PayloadsByKey = std::multimap<std::string, std::string>;
 
+inline constexpr const char* kFixtureJournal = "journal_bytes = '4MiB'";
+
 // The keys as spool/IDENTITY.md specifies them.
-inline PayloadsByKey messages(const std::string& path, int first, int last) {
+inline PayloadsByKey messages(const std::string& path, int first, int last, const std::string& site = "test") {
   PayloadsByKey made;
   for (int number = first; number <= last; ++number)
-    made.emplace(fmt::format("req:test:in::/{}:{}", path, number), std::to_string(number));
+    made.emplace(fmt::format("req:{}:in::/{}:{}", site, path, number), std::to_string(number));
   return made;
+}
+
+// The payload of `post_lines` in tests/fixtures/device_tools.sh.
+inline std::string numbered_lines(int count) {
+  std::string payload;
+  for (int line = 1; line <= count; ++line) payload += fmt::format("{:09}\n", line);
+  return payload;
 }
 
 inline Json json_of(const ProgramAnswer& answer) {
@@ -34,6 +44,9 @@ inline Json json_of(const ProgramAnswer& answer) {
 class Receiver {
  public:
   std::string url() const { return endpoint_.url(); }
+  std::string target(const std::string& name) const {
+    return fmt::format("[[target]]\nname = '{}'\ntype = 'http'\nurl = '{}'\n", name, url());
+  }
   void respond_with(StubAnswer answer) {
     const std::lock_guard lock(mutex_);
     answer_ = std::move(answer);
@@ -42,16 +55,23 @@ class Receiver {
     const std::lock_guard lock(mutex_);
     return std::exchange(received_, {});
   }
+  // The Holdfast-Site header that came with this key.
+  std::string site_of(const std::string& key) {
+    const std::lock_guard lock(mutex_);
+    return sites_[key];
+  }
 
  private:
   std::mutex mutex_;
   StubAnswer answer_;
   PayloadsByKey received_;
+  std::map<std::string, std::string> sites_;
   HttpStub endpoint_{[this](const StubRequest& request) {
     const std::lock_guard lock(mutex_);
     std::string key = request.header("idempotency-key");
     std::erase(key, '"');
     if (!key.empty()) received_.emplace(key, request.body);
+    sites_[key] = request.header("holdfast-site");
     return answer_;
   }};
 };
@@ -65,6 +85,17 @@ class ReleasedFixture : public testing::TestWithParam<std::string> {
   }
 
   std::string path(const std::string& name) const { return box.directory() + '/' + name; }
+  std::string office_target() const {
+    return fmt::format(
+        "[[target]]\nname = 'office'\ntype = 'gateway'\ngateway_key = '{}'\nkey_file = '{}'\ncompress = false\n",
+        path("office.key.pub"), path("device.key"));
+  }
+  // `rest` continues [gateway].
+  void configure_gateway(const std::string& rest, const std::string& site = "office") const {
+    std::ofstream(path("gateway.toml")) << fmt::format(
+        "[appliance]\nsite = \"{}\"\nstate_dir = \"{}\"\n[gateway]\nkey_files = [\"{}\"]\ndevices = \"{}\"\n{}", site,
+        path("gateway-state"), path("office.key"), path("devices"), rest);
+  }
   Json load(const std::string& stick) const { return json_of(box.command({"carry", "load", path(stick), "--json"})); }
   Json at_gateway(std::vector<std::string> words) const {
     words.insert(words.begin(), holdfast_binary());
@@ -78,6 +109,15 @@ class ReleasedFixture : public testing::TestWithParam<std::string> {
     words.insert(words.begin(), {with_clock_binary(), std::to_string(shift), holdfast_binary()});
     words.insert(words.end(), {"--json", "--config", path(config)});
     return json_of(run_program(words));
+  }
+  // Compares the devices that `holdfast fleet` lists with those that the release listed. New fields are allowed.
+  void expect_fleet_as_written(const Json& read) const {
+    const Json written = parse_json(file_text(path("fleet.json"))).value_or(Json())["devices"];
+    ASSERT_EQ(written.list().size(), read.list().size());
+    for (std::size_t index = 0; index < written.list().size(); ++index) {
+      for (const auto& [name, value] : written.list()[index].fields())
+        EXPECT_EQ(json_text(read.list()[index][name]), json_text(value)) << name;
+    }
   }
 
   Receiver api;

@@ -24,9 +24,7 @@ constexpr std::uint64_t kQueuedForApi = 9;
 constexpr std::uint64_t kFileOfParts = std::uint64_t{64} << 10;
 
 std::string large_payload() {
-  std::string payload;
-  for (int line = 1; line <= 13'300; ++line) payload += fmt::format("{:09}\n", line);
-  return payload;
+  return numbered_lines(13'300);
 }
 
 PayloadsByKey with_prefix(PayloadsByKey all, const std::string& prefix) {
@@ -46,7 +44,7 @@ class ReleasedState : public ReleasedFixture {
   void SetUp() override {
     ASSERT_NO_FATAL_FAILURE(unpack("state"));
     configure("");
-    configure_gateway(fmt::format("[[target]]\nname = \"hub\"\ntype = \"http\"\nurl = \"{}\"\n", hub.url()));
+    configure_gateway(hub.target("hub"));
   }
 
   // Each test adds the source that it needs. The closed uplink keeps `api` and `spare` waiting.
@@ -63,13 +61,8 @@ class ReleasedState : public ReleasedFixture {
                             receiver->url(), closed);
     box.configure({.tables = tables + route({"large"}, {"office"}) + route({"unused"}, {"spare"}) +
                              route({"files.camera", "pump", "kept.>", "removed.>"}, {"api"}),
-                   .spool = "journal_bytes = \"4MiB\"",
+                   .spool = kFixtureJournal,
                    .site = site});
-  }
-  void configure_gateway(const std::string& targets, const std::string& site = "office") const {
-    std::ofstream(path("gateway.toml")) << fmt::format(
-        "[appliance]\nsite = \"{}\"\nstate_dir = \"{}\"\n[gateway]\nkey_files = [\"{}\"]\ndevices = \"{}\"\n{}", site,
-        path("gateway-state"), path("office.key"), path("devices"), targets);
   }
   std::string camera() const {
     return fmt::format("[[source]]\nname = \"camera\"\ntype = \"directory\"\ndirectory = \"{}\"\n", path("drop"));
@@ -270,14 +263,9 @@ TEST_P(ReleasedState, PendingClaims_KeepTheirTokensAndListedSites) {
 
 TEST_P(ReleasedState, FleetFile_ShowsWhatTheReleaseShowed) {
   if (!why_no_clock_shift().empty()) GTEST_SKIP() << why_no_clock_shift();
-  const Json written = parse_json(file_text(path("fleet.json"))).value_or(Json())["devices"];
   const Json read = on_that_day({"fleet"}, "gateway.toml")["devices"];
   ASSERT_EQ(by_site(read, "version"), (Texts{{"other", ""}, {"test", GetParam()}}));
-  ASSERT_EQ(written.list().size(), read.list().size());
-  for (std::size_t index = 0; index < written.list().size(); ++index) {
-    for (const auto& [name, value] : written.list()[index].fields())
-      EXPECT_EQ(json_text(read.list()[index][name]), json_text(value)) << name;
-  }
+  expect_fleet_as_written(read);
 }
 
 TEST_P(ReleasedState, FileTargets_RecogniseTheirEarlierCopies) {
