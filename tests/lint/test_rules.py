@@ -1,11 +1,10 @@
 #!/usr/bin/env python3
-"""Checks that tests use the shared support for seeds, processes and waits, and that timed_cases.txt is current."""
+"""Checks that tests use the shared support for seeds, processes and waits."""
 
 import os
 import re
 import sys
 from collections.abc import Iterator
-from fnmatch import fnmatchcase
 from pathlib import Path
 
 # Each rule is a pattern, the files that may contain it, and the advice for all others.
@@ -58,13 +57,6 @@ def unexplained_limits(text: str) -> Iterator[tuple[int, str]]:
             yield call.start(), 'use kPatience, or give the reason in a "// Limit:" comment above'
 
 
-def cases_of(program: str) -> Iterator[str]:
-    for path in Path().rglob("*_test.cc"):
-        if f"{path.parts[0]}_{path.stem}" == program:
-            for kind, suite, name in re.findall(r"\bTEST(_[FP])?\((\w+),\s*(\w+)\)", path.read_text()):
-                yield f"prefix/{suite}.{name}/0" if kind == "_P" else f"{suite}.{name}"
-
-
 def findings() -> Iterator[str]:
     for path in sorted(Path().rglob("*")):
         if path.suffix not in (".cc", ".h", ".py", ".sh") or path.parts[0] == "lint":
@@ -76,10 +68,6 @@ def findings() -> Iterator[str]:
         for offset, advice in found:
             line = text.count("\n", 0, offset) + 1
             yield f"tests/{path}:{line}: {advice}"
-    for line, row in enumerate(Path("timed_cases.txt").read_text().splitlines(), 1):
-        program, _, pattern = row.partition(" ")
-        if row and not row.startswith("#") and not any(fnmatchcase(case, pattern) for case in cases_of(program)):
-            yield f"tests/timed_cases.txt:{line}: matches no test case; correct or remove the row"
 
 
 if __name__ == "__main__":

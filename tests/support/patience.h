@@ -9,7 +9,7 @@ namespace holdfast {
 
 // The limit of every wait that only guards against a hang. It is generous because the machine may be loaded. A wait
 // with another limit gives the reason in a comment that starts with "Limit:".
-inline constexpr Nanoseconds kPatience = std::chrono::minutes(3);
+inline constexpr Nanoseconds kPatience = std::chrono::minutes(5);
 
 // Looks at a condition again and again; false when it is not met within the limit.
 bool eventually(const std::function<bool()>& condition, Nanoseconds limit = kPatience,

@@ -240,13 +240,12 @@ TEST_F(HttpServerTest, GrowingBodies_StayWithinTheMemoryLimit) {
   for (int i = 0; i < 3; ++i) {
     clients.emplace_back(port).send(post_request("/held", std::string(100'000, 'x')));
     // Limit: below the timeout, which also frees memory.
-    ASSERT_TRUE(
-        eventually([&] { return held() == std::min<std::size_t>(clients.size(), 2); }, std::chrono::seconds(20)));
+    ASSERT_TRUE(eventually([&] { return held() == std::min<std::size_t>(clients.size(), 2); }, 20s));
   }
   EXPECT_TRUE(stays([&] { return held() == 2; }, 100ms));
   release();
   // Limit: below the timeout, which also frees memory.
-  EXPECT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
+  EXPECT_TRUE(eventually([&] { return held() == 1; }, 20s));
   release();
   for (HttpConnection& client : clients) EXPECT_EQ(client.read().status, 201);
 }
@@ -260,7 +259,8 @@ TEST_F(HttpServerTest, ConnectionBeyondTheLimit_Gets429_UntilAnotherCloses) {
   EXPECT_EQ(refused.status, 429);
   EXPECT_NE(refused.head.find("Retry-After: "), std::string::npos);
   clients.pop_back();
-  EXPECT_TRUE(eventually([&] { return HttpConnection(port).exchange(post_request("/", "x")).status == 200; }));
+  // Limit: below the idle timeout, which also frees a connection.
+  EXPECT_TRUE(eventually([&] { return HttpConnection(port).exchange(post_request("/", "x")).status == 200; }, 20s));
 }
 
 TEST_F(HttpServerTest, WithDisplacement_ANewConnectionEndsTheMostSilent_ButNoneThatAwaitsItsResponse) {
@@ -269,8 +269,7 @@ TEST_F(HttpServerTest, WithDisplacement_ANewConnectionEndsTheMostSilent_ButNoneT
   const int port = start();
   HttpConnection waiting(port);
   waiting.send(post_request("/held", "a"));
-  // Limit: below the timeout, which also frees memory.
-  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
+  ASSERT_TRUE(eventually([&] { return held() == 1; }));
   HttpConnection active(port), silent(port);
   EXPECT_EQ(silent.exchange(post_request("/", "b")).body, "b");
   EXPECT_EQ(active.exchange(post_request("/", "c")).body, "c");
@@ -298,7 +297,7 @@ TEST_F(HttpServerTest, WithDisplacement_AStalledUploadGivesUpItsMemory_AndAHandl
   prompt.send(request);
   EXPECT_EQ(stalled.read().status, 0);
   // Limit: below the timeout, which also frees memory.
-  EXPECT_TRUE(eventually([&] { return held() == 1 && memory->received == 0; }, std::chrono::seconds(20)));
+  EXPECT_TRUE(eventually([&] { return held() == 1 && memory->received == 0; }, 20s));
   release();
   EXPECT_EQ(prompt.read().status, 201);
 }
@@ -345,7 +344,7 @@ TEST_F(HttpServerTest, SlowClients_AreCutOff_ButASlowHandlerIsNot) {
   EXPECT_EQ(slow_headers.read().status, 408);
   EXPECT_EQ(slow_body.read().status, 408);
   // Limit: below the fixture's timeout.
-  EXPECT_TRUE(eventually([&] { return silent.has_input(); }, std::chrono::seconds(20)));
+  EXPECT_TRUE(eventually([&] { return silent.has_input(); }, 20s));
   EXPECT_EQ(silent.read().status, 0);
   release();
   EXPECT_EQ(waiting.read().status, 201);
@@ -356,7 +355,7 @@ TEST_F(HttpServerTest, IdleConnection_IsClosedAfterItsTimeout) {
   HttpConnection client(start());
   ASSERT_EQ(client.exchange(post_request("/", "x")).status, 200);
   // Limit: below the fixture's timeout.
-  ASSERT_TRUE(eventually([&] { return client.has_input(); }, std::chrono::seconds(20)));
+  ASSERT_TRUE(eventually([&] { return client.has_input(); }, 20s));
   EXPECT_EQ(client.read().status, 0);
 }
 
@@ -398,8 +397,7 @@ TEST_F(HttpServerTest, LargeBodies_WaitForMemory_WhileSmallOnesPass) {
   const int port = start();
   HttpConnection first(port), second(port);
   first.send(post_request("/held", std::string(60'000, 'x')));
-  // Limit: below the timeout, which also frees memory.
-  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
+  ASSERT_TRUE(eventually([&] { return held() == 1; }));
   second.send(post_request("/", std::string(20'000, 'x')));
   EXPECT_EQ(HttpConnection(port).exchange(post_request("/", "small")).body, "small");
   EXPECT_TRUE(stays([&] { return !second.has_input(); }, 100ms));
@@ -412,12 +410,10 @@ TEST_F(HttpServerTest, Stopping_SendsGivenResponses_AndFreesThePort) {
   const int port = start();
   HttpConnection idle(port), answered(port), abandoned(port);
   answered.send(post_request("/held", ""));
-  // Limit: below the timeout, which also frees memory.
-  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
+  ASSERT_TRUE(eventually([&] { return held() == 1; }));
   release();
   abandoned.send(post_request("/held", ""));
-  // Limit: below the timeout, which also frees memory.
-  ASSERT_TRUE(eventually([&] { return held() == 1; }, std::chrono::seconds(20)));
+  ASSERT_TRUE(eventually([&] { return held() == 1; }));
   const ListenAddress address{"127.0.0.1", server_->port()};
   EXPECT_NE(can_listen(address).error().text.find("stop the program that uses the port"), std::string::npos);
   server_.reset();

@@ -24,7 +24,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// For creating a data directory and for an orderly stop, both of which are slow on a busy disk.
 constexpr unsigned kNobody = 65534;  // the user and the group
 
 std::string find_program(const std::string& name) {

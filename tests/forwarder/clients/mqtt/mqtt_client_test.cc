@@ -350,7 +350,8 @@ Packet next_packet(MqttConnection& connection) {
 Error next_error(MqttConnection& connection) {
   std::vector<MqttPacket> packets;
   Result<void> polled;
-  EXPECT_TRUE(eventually([&] { return !(polled = connection.poll(packets, 1s)).ok(); }));
+  // Limit: the default keep-alive must not be enough.
+  EXPECT_TRUE(eventually([&] { return !(polled = connection.poll(packets, 1s)).ok(); }, 1min));
   return polled.ok() ? Error{ErrorKind::invalid, "no error"} : polled.error();
 }
 
@@ -533,10 +534,13 @@ TEST(MqttConnection, IdleConnection_PingsWithoutReading) {
   options.timeout = 1s;
   MqttConnection connection(options);
   // On a busy machine the broker may drop the connection first.
-  EXPECT_TRUE(eventually([&] {
-    if (!connection.flush().ok()) (void)connection.connect();
-    return pings_in(broker) > 0 && connection.is_stalled(0);
-  }));
+  // Limit: the default keep-alive must not be enough.
+  EXPECT_TRUE(eventually(
+      [&] {
+        if (!connection.flush().ok()) (void)connection.connect();
+        return pings_in(broker) > 0 && connection.is_stalled(0);
+      },
+      1min));
   EXPECT_FALSE(connection.is_stalled(1'000'000));
 }
 
@@ -547,7 +551,8 @@ TEST(MqttConnection, SilentBroker_IsNoticedAtItsOwnKeepAlive) {
   options.timeout = 300ms;
   MqttConnection connection(options);
   ASSERT_TRUE(connection.connect().ok());
-  EXPECT_TRUE(eventually([&] { return connection.is_stale(); }));
+  // Limit: the default keep-alive must not be enough.
+  EXPECT_TRUE(eventually([&] { return connection.is_stale(); }, 20s));
   EXPECT_STREQ(code_of(next_error(connection)), "no_answer");
 }
 
