@@ -14,7 +14,10 @@
 namespace holdfast {
 
 inline constexpr auto kCertifyLimit =
-    std::chrono::minutes(7);  // for one on a loaded machine; usually half a minute to two
+    std::chrono::minutes(7);  // for one on a loaded machine; usually under half a minute
+
+// A run waits out each of these once. If one expires by accident on a busy machine, the delivery is retried.
+inline constexpr const char* kShortSqlTimeouts = "timeout = \"4s\"\nconnect_timeout = \"4s\"\n";
 
 struct Certified {
   int code = -1;

@@ -42,10 +42,11 @@ class CertifySql : public testing::TestWithParam<DatabaseKind> {
 
   Configuration ledger(const std::string& of, const std::string& more) const {
     return Configuration(fmt::format("[[target]]\nname = \"ledger\"\ntype = \"{}\"\nhost = \"127.0.0.1\"\nport = {}\n"
-                                     "database = \"{}\"\nuser = \"{}\"\npassword_file = \"{}\"\n"
+                                     "database = \"{}\"\nuser = \"{}\"\npassword_file = \"{}\"\n{}"
                                      "[[target.table]]\ntable = \"{}\"\n{}\n",
                                      postgres() ? "postgres" : "mysql", port(), DatabaseServer::kDatabase,
-                                     DatabaseServer::kUser, server_->password_file(), table(of), more) +
+                                     DatabaseServer::kUser, server_->password_file(), kShortSqlTimeouts, table(of),
+                                     more) +
                          route({"telemetry.>"}, {"ledger"}));
   }
   Configuration inbox(const std::string& of = "effects") const {

@@ -63,8 +63,8 @@ TEST_F(OdbcProgram, PrintedTables_AreCertifiedAsSafe) {
       {oracle_keys(), [](const std::string& text) { return H2Server::shared().query(text); }}};
   std::vector<std::future<Certified>> runs;
   for (const auto& [keys, query] : servers) {
-    const auto configuration =
-        std::make_shared<Configuration>(target_with("ledger", keys) + route({"telemetry.>"}, {"ledger"}));
+    const auto configuration = std::make_shared<Configuration>(target_with("ledger", keys + kShortSqlTimeouts) +
+                                                               route({"telemetry.>"}, {"ledger"}));
     query(holdfast_with(*configuration, {"target", "schema", "ledger"}).out);
     runs.push_back(std::async(std::launch::async, [=] { return configuration->certify({"--target", "ledger"}); }));
   }

@@ -404,6 +404,14 @@ bool hides_its_copies(const SqlTable& table) {
   return table.mode == SqlMode::append && !has(table, ColumnSource::key);
 }
 
+// A read may scan the whole table and is not retried, so limits that were shortened for inserts do not apply to it.
+SqlServer for_reading_back(SqlServer server) {
+  const SqlServer defaults;
+  server.connect_limit = std::max(server.connect_limit, defaults.connect_limit);
+  server.statement_limit = std::max(server.statement_limit, defaults.statement_limit);
+  return server;
+}
+
 template <const SqlDialect& (*dialect)()>
 std::unique_ptr<TargetFactory> parse_sql_target(ConfigTable& in, const TargetContext& context) {
   return std::make_unique<SqlTargetFactory>(in, context, dialect());
@@ -433,6 +441,8 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   in.choice<SqlTls>("tls", server.tls, {{"verify-full", SqlTls::verify_full}, {"off", SqlTls::off}});
   read_tls_files(in, server);
   in.text("connect_to", server.connect_to, place_rule);
+  in.duration("timeout", server.statement_limit, std::chrono::seconds(1), std::chrono::hours(1));
+  in.duration("connect_timeout", server.connect_limit, std::chrono::milliseconds(100), std::chrono::minutes(5));
   in.count("batch", options_.batch, 1, 4096);
   in.bytes("batch_bytes", options_.batch_bytes, 64 * kKiB, 64 * kMiB);
   in.each("table", [&](ConfigTable& table) { options_.tables.push_back(read_table(table)); });
@@ -519,7 +529,7 @@ CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) 
     if (!connect_to.empty()) led.server.connect_to = connect_to;
     return std::make_unique<SqlTarget>(dialect, led, opener(led.server));
   };
-  target.readback = make_sql_readback(dialect_, options_, opener_(server));
+  target.readback = make_sql_readback(dialect_, options_, opener_(for_reading_back(server)));
   target.deadline = server.connect_limit + server.statement_limit + server.statement_limit / 2 + kConnectSlack;
   return target;
 }

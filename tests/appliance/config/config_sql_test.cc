@@ -167,6 +167,24 @@ TEST(ConfigSql, TheGoodFile_IsReadWhole) {
   EXPECT_EQ(sql.tables[1].version_column, "version");
 }
 
+TEST(ConfigSql, Timeouts_AreReadByEveryType) {
+  using namespace std::chrono_literals;
+  for (const char* type : {"'postgres'", "'mysql'", "'odbc'\ndialect = 'postgres'", "'oracle'"}) {
+    SCOPED_TRACE(type);
+    const auto with = [&](const std::string& keys) {
+      return parse_config(replaced(kGood, "\"postgres\"", type + ('\n' + keys)));
+    };
+    EXPECT_EQ(sql_of(with("")).server.statement_limit, 30s);
+    EXPECT_EQ(sql_of(with("")).server.connect_limit, 10s);
+    const LoadedConfig loaded = with("timeout = '2m'\nconnect_timeout = '500ms'");
+    EXPECT_EQ(said(loaded.errors), "");
+    EXPECT_EQ(sql_of(loaded).server.statement_limit, 2min);
+    EXPECT_EQ(sql_of(loaded).server.connect_limit, 500ms);
+    for (const std::string wrong : {"timeout='999ms'", "timeout='2h'", "connect_timeout='0s'", "connect_timeout='6m'"})
+      EXPECT_NE(said(with(wrong).errors).find("target." + wrong.substr(0, wrong.find('='))), std::string::npos);
+  }
+}
+
 TEST(ConfigSql, SubjectTokenAndTimeUnit_AreRead) {
   const std::string text = replaced(kGood, "\"header:Trace-Id\"", "\"{2}\"");
   const LoadedConfig loaded =
