@@ -48,12 +48,17 @@ std::optional<Judgement> judge_unanswered(const Attempt& attempt) {
   return std::nullopt;
 }
 
-// Under a fault that lets no answer through: nothing is confirmed. Without it: the same records are taken, once.
-Judgement withstand(Trial& trial, Led& led, const std::shared_ptr<Target>& target, Fault fault, const char* check,
-                    const std::string& passed) {
-  const TrialBatch batch = trial.make_records(check, 1);
+Delivering begin_under(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, Fault fault,
+                       const char* check) {
   led.proxy->set(fault);
-  const Attempt attempt = trial.deliver(target, batch);
+  return {target, trial.make_records(check, 1)};
+}
+
+// Under a fault that lets no answer through: nothing is confirmed. Without it: the same records are taken, once.
+Judgement withstand(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, Delivering delivering,
+                    const std::string& passed) {
+  const TrialBatch& batch = delivering.batch();
+  const Attempt attempt = trial.finish(delivering, trial.give_up(batch));
   led.proxy->set({});
   if (trial.options().stop.stop_requested()) return stopped();
   if (led.proxy->counts().accepted == 0)
@@ -152,28 +157,41 @@ Judgement check_lost_answer(Trial& trial) {
 
 // --- Waits
 
-Judgement check_slow_answer(Trial& trial) {
+Judgement try_slow_answer(Trial& trial) {
   Led led = lead(trial);
   if (!led.proxy) return led.without;
   const auto target = led.make_target(trial);
   const Carried warm = trial.carry(target, trial.make_records("slow_answer", 1));
   if (!warm.all()) return judge_untaken(trial, warm);
   const Fault slow{FaultKind::delay, 1, kBeyondAnyDeadline};
-  return withstand(trial, led, target, slow, "slow_answer",
+  return withstand(trial, led, target, begin_under(trial, led, target, slow, "slow_answer"),
                    "a late response confirmed nothing; the retry left one copy");
 }
 
+// Also tests silence, through a proxy of its own, so that the two timeouts pass at the same time.
+Judgement check_slow_answer(Trial& trial) {
+  const Led led = lead(trial);
+  if (!led.proxy) {
+    trial.set_silence(led.without);
+    return led.without;
+  }
+  const auto target = led.make_target(trial);
+  Delivering unanswered = begin_under(trial, led, target, {FaultKind::silence, 1, {}}, "silence");
+  Judgement slow = try_slow_answer(trial);
+  trial.set_silence(withstand(trial, led, target, std::move(unanswered),
+                              "delivery to a silent server timed out; the retry left one copy"));
+  return slow;
+}
+
 Judgement check_silence(Trial& trial) {
-  Led led = lead(trial);
-  if (!led.proxy) return led.without;
-  return withstand(trial, led, led.make_target(trial), {FaultKind::silence, 1, {}}, "silence",
-                   "delivery to a silent server timed out; the retry left one copy");
+  return trial.silence();
 }
 
 Judgement check_unreachable(Trial& trial) {
   Led led = lead(trial);
   if (!led.proxy) return led.without;
-  return withstand(trial, led, led.make_target(trial), {FaultKind::refuse, 1, {}}, "unreachable",
+  const auto target = led.make_target(trial);
+  return withstand(trial, led, target, begin_under(trial, led, target, {FaultKind::refuse, 1, {}}, "unreachable"),
                    "a failed connection neither confirmed nor rejected the record; the retry left one copy");
 }
 

@@ -100,6 +100,10 @@ class Trial {
   void set_findings(std::vector<RetentionFinding> findings) { findings_ = std::move(findings); }
   const std::vector<RetentionFinding>& findings() const { return findings_; }
 
+  // The result of the check "silence", which runs together with the one before it.
+  void set_silence(Judgement silence) { silence_ = std::move(silence); }
+  const Judgement& silence() const { return silence_; }
+
   // --- What is there
   bool sees() const { return readback_ != nullptr; }
   // The upstream is a broker, which passes on every copy and stores nothing that could be removed.
@@ -142,6 +146,7 @@ class Trial {
   std::set<TrialRecord> repeats_taken_as_new_;
   bool repeat_recognised_ = false;
   std::vector<RetentionFinding> findings_;
+  Judgement silence_;
   Nanoseconds seen_late_{0};
 };
 

@@ -4,6 +4,8 @@
 
 #include <fmt/format.h>
 
+#include <future>
+
 #include "tests/integration/certify_scene.h"
 #include "tests/integration/scene.h"
 #include "tests/support/net/certificates.h"
@@ -67,12 +69,13 @@ TEST(CertifyHttp, BehindARealServerWithTls_ItIsSafe_AndItsNameIsChecked) {
     const std::string held = fmt::format("https://{}:{}/held", host, nginx.port());
     return Configuration(api(nginx.url(host), held, trust)).certify({"--target", "api"});
   };
+  auto in_parallel = std::async(std::launch::async, certify, "127.0.0.1");
   const Certified certified = certify("localhost");
   EXPECT_EQ(certified.code, 0) << certified;
   EXPECT_EQ(certified.answer["safety"].text(), "safe") << certified;
   EXPECT_EQ(certified.with("passed"), kAll) << certified;
   EXPECT_EQ(inbox.held().size(), 0u);
-  const Certified of_another_name = certify("127.0.0.1");
+  const Certified of_another_name = in_parallel.get();
   EXPECT_EQ(of_another_name.code, 75) << of_another_name;
   EXPECT_NE(of_another_name.property("delivery")["reason"].text().find("certificate_refused"), std::string::npos)
       << of_another_name;

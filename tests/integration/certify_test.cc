@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include <filesystem>
+#include <future>
 #include <fstream>
 
 #include "tests/integration/certify_scene.h"
@@ -189,14 +190,16 @@ TEST(Certify, Killed_ItsRecordsAreRemovedByTheNameOfTheRun) {
 
 TEST(Certify, WhatCannotBeReached_IsNotProven) {
   const std::string nowhere = "nats://127.0.0.1:" + std::to_string(free_port());
+  NatsServer hub;  // without a stream
+  const Configuration of_hub(hub_tables(hub.url()));
+  auto in_parallel = std::async(std::launch::async, [&] { return of_hub.certify({"--target", "hub"}); });
   const Certified down = Configuration(hub_tables(nowhere)).certify({"--target", "hub"});
   EXPECT_EQ(down.code, 75) << down;
   EXPECT_EQ(down.answer["safety"].text(), "unproven") << down;
   EXPECT_NE(down.property("delivery")["reason"].text().find("unreachable"), std::string::npos) << down;
   EXPECT_NE(down.property("delivery")["reason"].text().find("cannot connect to " + nowhere), std::string::npos) << down;
 
-  NatsServer hub;  // without a stream
-  const Certified streamless = Configuration(hub_tables(hub.url())).certify({"--target", "hub"});
+  const Certified streamless = in_parallel.get();
   EXPECT_EQ(streamless.code, 75) << streamless;
   EXPECT_NE(streamless.property("delivery")["reason"].text().find("no_stream"), std::string::npos) << streamless;
 }

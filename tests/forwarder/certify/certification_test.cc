@@ -532,7 +532,7 @@ TEST(Certification, StoppedInADeliveryThatWaits_ItReturnsSoon_AndBlamesNobody) {
   stopped.stop = stop.get_token();
   std::jthread stopping;
   stopped.on_begin = [&](std::string_view name) {
-    if (name != "silence") return;
+    if (name != "slow_answer") return;  // the silent delivery begins with it
     stopping = std::jthread([&] {
       EXPECT_TRUE(stays([] { return true; }, milliseconds(300)));
       stop.request_stop();
@@ -545,6 +545,7 @@ TEST(Certification, StoppedInADeliveryThatWaits_ItReturnsSoon_AndBlamesNobody) {
   const CertificationReport report = certify(std::move(target), stopped);
   EXPECT_LT(std::chrono::steady_clock::now() - began, seconds(20));
   EXPECT_EQ(property(report, "silence").verdict, Proof::unproven) << report;
+  EXPECT_EQ(property(report, "slow_answer").verdict, Proof::unproven) << report;
   EXPECT_EQ(upstream.copies(), 0u);
 }
 
