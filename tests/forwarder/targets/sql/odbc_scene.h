@@ -78,7 +78,7 @@ class H2Server {
     java_.start({"/usr/bin/java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-cp",
                  kJar, source_dir() + "/tests/odbc/H2Bridge.java", DatabaseServer::kPassword},
                 {out, err});
-    CHECK(eventually([&] { return file_text(out).ends_with('\n') || !java_.running(); }, std::chrono::minutes(2)));
+    CHECK(eventually([&] { return file_text(out).ends_with('\n') || !java_.running(); }));
     EXPECT_TRUE(java_.running()) << file_text(err);
     address_.host = "127.0.0.1";
     address_.port = static_cast<std::uint16_t>(std::stoi(file_text(out)));

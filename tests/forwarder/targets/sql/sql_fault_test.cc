@@ -56,14 +56,12 @@ class SqlFaults : public SqlTest {
   void expect_all_there(Target& target, std::uint64_t count) {
     std::vector<bool> done(count);
     const auto records = numbered(count);
-    EXPECT_TRUE(eventually(
-        [&] {
-          const Delivered again = deliver(target, records);
-          expect_nobody_blamed(again);
-          for (std::size_t i = 0; i < count; ++i) done[i] = done[i] || is_accepted(again.outcomes[i]);
-          return std::count(done.begin(), done.end(), true) == static_cast<std::ptrdiff_t>(count);
-        },
-        60s));
+    EXPECT_TRUE(eventually([&] {
+      const Delivered again = deliver(target, records);
+      expect_nobody_blamed(again);
+      for (std::size_t i = 0; i < count; ++i) done[i] = done[i] || is_accepted(again.outcomes[i]);
+      return std::count(done.begin(), done.end(), true) == static_cast<std::ptrdiff_t>(count);
+    }));
     const std::string n = std::to_string(count);
     EXPECT_EQ(scene->query("SELECT count(*), count(DISTINCT n) FROM @effects"), n + "|" + n + "\n");
     EXPECT_EQ(scene->query("SELECT count(*) FROM @inbox"), n + "\n");
@@ -111,7 +109,7 @@ TEST_P(SqlFaults, ATransaction_WaitsForNoAnswerOnItsWay) {
     scene->relay().hold_answer_to("msg:2");
     Delivered lost;
     std::thread delivering([&] { lost = deliver(*target, {made_record(2, large)}); });
-    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM " + table.name) == "2\n"; }, 10s))
+    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM " + table.name) == "2\n"; }))
         << table.name;
     scene->relay().cut();
     delivering.join();
@@ -213,7 +211,7 @@ TEST_P(SqlFaults, AnIdleConnectionThatTheServerEnded_CostsNothing) {
   const auto target = scene->target();
   ASSERT_EQ(deliver(*target, {made_record(1, "{\"n\":1}")}).count(delivered), 1u);
   scene->relay().cut();
-  EXPECT_TRUE(eventually([&] { return deliver(*target, {made_record(2, "{\"n\":2}")}).count(delivered) == 1u; }, 10s));
+  EXPECT_TRUE(eventually([&] { return deliver(*target, {made_record(2, "{\"n\":2}")}).count(delivered) == 1u; }));
   EXPECT_EQ(scene->query("SELECT count(*) FROM @effects"), "2\n");
 }
 

@@ -580,7 +580,7 @@ TEST_P(SqlTargetTest, WhileABatchIsReported_TheNextIsOnItsWay) {
   const auto done = scene->target()->deliver(window, [&](std::size_t place, const Outcome& outcome) {
     EXPECT_EQ(outcome.kind, delivered);
     const std::string and_the_next = std::to_string(std::min<std::size_t>(place / 2 * 2 + 4, 6)) + "\n";
-    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM @effects") == and_the_next; }, 10s));
+    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM @effects") == and_the_next; }));
     reported.push_back(place);
   });
   EXPECT_TRUE(done.ok());
