@@ -108,6 +108,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::target, "budget_wasted", "failed attempts have used up its budget",
      "Warning: records wait for an uplink's budget, and over a fifth of what was spent went on failed attempts. Fix "
      "what failed, then use `uplink open --bytes`."},
+    {AlertGroup::target, "column_never_filled", "a SQL column never gets a value",
+     "Warning: a SQL table has had 100 rows, and a mapped column was NULL in all of them. Correct `columns`, or list "
+     "the column in `rarely_filled`. The warning outlasts restarts, and ends with the column's first value."},
     {AlertGroup::target, "duplicate_unexpected", "a target discarded new records as duplicates",
      "Warning: the target discarded a record that holdfast had not sent before as a duplicate, so data may be lost. "
      "A reload or restart ends the warning; the log keeps it."},

@@ -14,6 +14,7 @@
 #include "appliance/config/disk_limits.h"
 #include "appliance/config/drop_rules.h"
 #include "appliance/config/installation.h"
+#include "appliance/config/target_state_file.h"
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
@@ -259,7 +260,12 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   std::vector<const SourceTraits*> sources;
   for (const SourceConfig& source : config.sources) sources.push_back(&source);
   const TargetContext context{config.appliance.site, target.name, sources};
-  read_type_keys(in, named != nullptr, [&](ConfigTable& keys) { target.factory = type.parse(keys, context); });
+  read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
+    std::unique_ptr<TargetFactory> factory = type.parse(keys, context);
+    if (auto* stateful = dynamic_cast<KeepsTargetState*>(factory.get()))
+      stateful->set_state(target_state_file(config.appliance.state_dir, target.name));
+    target.factory = std::move(factory);
+  });
   // Several bundles must be in flight, each large enough to compress well.
   if (target.factory->bundle_settings() != nullptr && !in.has("window")) target.window = 4096;
   if (!target.uplinks.empty() && !target.factory->uses_network())

@@ -148,6 +148,7 @@ void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWrit
   const auto writer = claim ? claim(config.appliance.site, in.written("name")) : nullptr;
   Config context;
   context.appliance.site = writer ? writer->text() : config.appliance.site;
+  context.appliance.state_dir = config.state_dir;
   TargetConfig target = read_target(in, context);
   if (target.factory->bundle_settings() != nullptr)
     in.complain("type", "a gateway cannot deliver to another gateway; name the final destination");

@@ -15,6 +15,7 @@
 #include "forwarder/send_queue.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/size_holds.h"
+#include "forwarder/target_state.h"
 
 namespace holdfast {
 namespace {
@@ -301,6 +302,8 @@ class TargetAlerts {
     for (const RetentionFinding& finding : target_.retention) {
       if (std::string_view(finding.code) == kQueryDropped) {
         add(kQueryDropped, name_ + ": " + finding.text, "", Health::attention, false);
+      } else if (std::string_view(finding.code) == kColumnNeverFilled) {
+        add(kColumnNeverFilled, name_ + ": " + finding.text, "", Health::attention, false);
       } else if (finding.risk == Risk::weak) {
         weak.append(weak.empty() ? "" : "; ").append(finding.text);
       }

@@ -20,12 +20,23 @@ namespace {
 namespace json = boost::json;
 using Found = std::variant<FieldValue, Reason>;
 using Failure = boost::system::error_code;
+using PathKeys = std::vector<std::string>;
+
+constexpr std::size_t kMaxPathSteps = kMaxFieldPath / 2;  // each key or index takes a character and a separator
+
+struct Lookup {
+  Found found;
+  std::string_view json{};  // the text that was searched
+  std::size_t token = 0;    // where the field begins there, counting keys and values from 1; 0 if it is not there
+};
 
 // How far the path could be followed, for explain_missing_field().
 struct Trace {
   std::size_t depth = 0;         // the keys of the path that were found
   const char* holder = nullptr;  // what they lead to, unless it is an object
   std::string similar;           // a key of that object which resembles the next one of the path
+  std::string dotted;            // a key with dots which resembles several of the path
+  bool in_array = false;         // the holder is an array
   std::size_t error_offset = 0;
   Failure error;
 };
@@ -42,13 +53,66 @@ bool resembles(std::string_view key, std::string_view wanted) {
   return key.size() <= kMaxFieldPath && letters(key) == letters(wanted);
 }
 
+std::optional<std::size_t> array_index(std::string_view key) {
+  return key.size() > 1 && key.front() == '0' ? std::nullopt : parse_decimal<std::size_t>(key);
+}
+
+// The keys with each trailing `[N]` as a key of its own.
+PathKeys with_brackets_split(const PathKeys& keys) {
+  PathKeys split;
+  for (std::string_view key : keys) {
+    const auto first = static_cast<std::ptrdiff_t>(split.size());
+    while (key.ends_with(']') && key.find('[') != std::string_view::npos) {
+      const std::size_t open = key.rfind('[');
+      const std::string_view index = key.substr(open + 1, key.size() - open - 2);
+      if (!array_index(index)) break;
+      split.emplace(split.begin() + first, index);
+      key = key.substr(0, open);
+    }
+    if (!key.empty()) split.emplace(split.begin() + first, key);
+  }
+  return split;
+}
+
+std::string key_in_path(std::string_view key) {
+  std::string escaped;
+  for (const char c : key) escaped.append(c == '.' || c == '\\' ? "\\" : "").push_back(c);
+  return escaped;
+}
+
+// The parser reports no positions, so these three find them in text that it has accepted.
+std::size_t next_json_token(std::string_view text, std::size_t at) {
+  return std::min(text.find_first_not_of(" \t\r\n,:]}", at), text.size());
+}
+
+std::size_t json_token_end(std::string_view text, std::size_t at) {
+  if (text[at] == '{' || text[at] == '[') return at + 1;
+  if (text[at] != '"') return std::min(text.find_first_of(" \t\r\n,]}", at), text.size());
+  for (++at; text[at] != '"';) at += text[at] == '\\' ? 2u : 1u;
+  return at + 1;
+}
+
+std::string_view json_value_at(std::string_view text, std::size_t begin) {
+  std::size_t at = json_token_end(text, begin);
+  for (std::size_t depth = text[begin] == '{' || text[begin] == '[' ? 1 : 0; depth > 0;) {
+    const char c = text[at];
+    if (c == '{' || c == '[') ++depth;
+    if (c == '}' || c == ']') --depth;
+    at = c == '"' ? json_token_end(text, at) : at + 1;
+  }
+  return text.substr(begin, at - begin);
+}
+
 // Follows the path while the parser walks over the whole text. The objects that are open from the outermost one in and
 // lie on the path are `on_path_`; while no other one is open inside them, keys are compared with the path's next.
+// An array on the path counts as such an object, whose keys are its indexes.
 class PathHandler {
  public:
-  PathHandler(const FieldPath& path, Trace* trace) : keys_(path.keys), trace_(trace) {}
+  PathHandler(const PathKeys& keys, Trace* trace) : keys_(keys), trace_(trace) {}
 
-  Found result() && { return repeated_ ? Found(Reason::field_repeated) : std::move(found_); }
+  Lookup result() && {
+    return repeated_ ? Lookup{Reason::field_repeated} : Lookup{std::move(found_), {}, field_token_};
+  }
 
   static constexpr std::size_t max_object_size = SIZE_MAX;
   static constexpr std::size_t max_array_size = SIZE_MAX;
@@ -58,29 +122,10 @@ class PathHandler {
   bool on_document_begin(Failure&) { return true; }
   bool on_document_end(Failure&) { return true; }
 
-  bool on_object_begin(Failure&) {
-    if (at_field()) {
-      found_ = Reason::field_object;
-    } else if (on_the_way()) {
-      trace_value(nullptr);
-      seen_.at(on_path_++) = false;
-    }
-    return open();
-  }
-  bool on_object_end(std::size_t, Failure&) {
-    if (open_ == on_path_) --on_path_;
-    --open_;
-    return true;
-  }
-  bool on_array_begin(Failure&) {
-    if (at_field()) found_ = Reason::field_array;
-    trace_value("an array");
-    return open();
-  }
-  bool on_array_end(std::size_t, Failure&) {
-    --open_;
-    return true;
-  }
+  bool on_object_begin(Failure&) { return open(false); }
+  bool on_object_end(std::size_t, Failure&) { return close(); }
+  bool on_array_begin(Failure&) { return open(true); }
+  bool on_array_end(std::size_t, Failure&) { return close(); }
 
   // `so_far` is the length up to the end of this part.
   bool on_key_part(json::string_view part, std::size_t so_far, Failure&) {
@@ -88,14 +133,12 @@ class PathHandler {
     return true;
   }
   bool on_key(json::string_view part, std::size_t size, Failure&) {
+    ++tokens_;
     if (!compares_keys()) return true;
     compare(part, size);
     wanted_ = same_ && size == keys_[on_path_ - 1].size();
-    if (wanted_ && std::exchange(seen_.at(on_path_ - 1), true)) repeated_ = true;
-    if (trace_ != nullptr && trace_->depth == on_path_ - 1 && size == part.size()) {
-      const std::string_view key(part.data(), part.size());
-      if (resembles(key, keys_[on_path_ - 1])) trace_->similar = key;
-    }
+    if (wanted_ && std::exchange(steps_.at(on_path_ - 1).seen, true)) repeated_ = true;
+    if (trace_ != nullptr && size == part.size()) trace_key({part.data(), part.size()});
     return true;
   }
 
@@ -126,31 +169,68 @@ class PathHandler {
   bool on_comment(json::string_view, Failure&) { return true; }
 
  private:
+  // Of an object or array on the path.
+  struct Step {
+    bool seen;            // the key that the path wants
+    bool counts;          // the element that the path wants is still to come
+    std::size_t to_skip;  // elements before it
+  };
+
   bool compares_keys() const { return open_ == on_path_; }
   // The next value is what the path leads to so far: as a whole, or one more step.
   bool on_the_way() const { return open_ == on_path_ && (open_ == 0 || wanted_); }
   bool at_field() const { return on_the_way() && on_path_ == keys_.size(); }
 
-  bool open() {
+  bool open(bool array) {
+    ++tokens_;
+    if (at_field()) {
+      found_ = array ? Reason::field_array : Reason::field_object;
+      field_token_ = tokens_;
+    } else if (on_the_way()) {
+      trace_value(array ? "an array" : nullptr, array);
+      const auto index = array ? array_index(keys_[on_path_]) : std::nullopt;
+      steps_.at(on_path_++) = {false, index.has_value(), index.value_or(0)};
+    }
     ++open_;
     return pass();
   }
+  bool close() {
+    if (open_ == on_path_) --on_path_;
+    --open_;
+    return pass();
+  }
+  // Called once before each element of an array.
   bool pass() {
     wanted_ = false;
+    if (open_ != on_path_ || open_ == 0) return true;
+    Step& step = steps_.at(on_path_ - 1);
+    wanted_ = step.counts && step.to_skip == 0;
+    step.counts = step.counts && !wanted_;
+    if (step.counts) --step.to_skip;
     return true;
   }
   bool pass_value(const char* type) {
-    trace_value(type);
+    ++tokens_;
+    trace_value(type, false);
     return pass();
   }
-  void trace_value(const char* type) {
+  void trace_value(const char* type, bool array) {
     if (trace_ == nullptr || !on_the_way()) return;
     trace_->depth = on_path_;
     trace_->holder = type;
+    trace_->in_array = array;
     trace_->similar.clear();
+  }
+  void trace_key(std::string_view key) {
+    std::string joined = keys_[on_path_ - 1];
+    if (trace_->depth == on_path_ - 1 && resembles(key, joined)) trace_->similar = key;
+    for (std::size_t next = on_path_; next < keys_.size(); ++next) {
+      if (resembles(key, joined.append(".").append(keys_[next]))) trace_->dotted = key;
+    }
   }
   bool end_field(Found found) {
     found_ = std::move(found);
+    field_token_ = ++tokens_;
     return pass();
   }
 
@@ -177,7 +257,9 @@ class PathHandler {
   Trace* const trace_;
   std::size_t open_ = 0;
   std::size_t on_path_ = 0;
-  std::array<bool, kMaxFieldKeys> seen_{};  // of each object on the path: its key that the path wants
+  std::size_t tokens_ = 0;
+  std::size_t field_token_ = 0;
+  std::array<Step, kMaxPathSteps> steps_{};
   bool same_ = false;                       // the key that is being read, so far
   bool wanted_ = false;                     // the next value is that of the path's next key
   bool repeated_ = false;
@@ -186,10 +268,10 @@ class PathHandler {
 };
 
 // `failed` also where it ended before the text did.
-Found read_json(const FieldPath& path, std::string_view text, Failure& failed, Trace* trace) {
+Lookup read_json(const PathKeys& keys, std::string_view text, Failure& failed, Trace* trace) {
   json::parse_options strict;
   strict.max_depth = kMaxJsonDepth;
-  json::basic_parser<PathHandler> parser(strict, path, trace);
+  json::basic_parser<PathHandler> parser(strict, keys, trace);
   const std::size_t read = parser.write_some(false, text.data(), text.size(), failed);
   if (!failed && read < text.size()) failed = json::error::extra_data;
   if (trace != nullptr) {
@@ -231,15 +313,24 @@ std::string with_bounded_exponents(std::string_view text) {
   return bounded;
 }
 
-std::optional<Found> find_in_json(const FieldPath& path, std::string_view text, Trace* trace = nullptr) {
+std::optional<Lookup> find_by_keys(const PathKeys& keys, std::string_view text, Trace* trace = nullptr) {
   Failure failed;
-  Found found = read_json(path, text, failed, trace);
+  Lookup found = read_json(keys, text, failed, trace);
   if (failed == json::error::exponent_overflow) {
     failed = {};
-    found = read_json(path, with_bounded_exponents(text), failed, trace);
+    found = read_json(keys, with_bounded_exponents(text), failed, trace);
   }
   if (failed) return std::nullopt;
+  found.json = text;
   return found;
+}
+
+// A key that has brackets in its name comes first, because it may already be part of idempotency keys.
+std::optional<Lookup> find_in_json(const FieldPath& path, std::string_view text) {
+  auto literal = find_by_keys(path.keys, text);
+  if (!literal || literal->found != Found(Reason::field_missing) || path.text.find('[') == std::string::npos)
+    return literal;
+  return find_by_keys(with_brackets_split(path.keys), text);
 }
 
 Found find_whole(ByteView payload, bool is_text) {
@@ -270,9 +361,9 @@ std::string_view unwrapped(std::string_view text) {
   return text.substr(0, text.find_last_not_of("\0 \t\r\n"sv) + 1);
 }
 
-bool begins_with_object(std::string_view text) {
+bool begins_with_container(std::string_view text) {
   const std::size_t first = text.find_first_not_of(" \t\r\n");
-  return first != std::string_view::npos && text[first] == '{';
+  return first != std::string_view::npos && (text[first] == '{' || text[first] == '[');
 }
 
 // `text` is unwrapped(payload), and `trace` is that of reading it.
@@ -299,13 +390,19 @@ std::string explain_not_json(std::string_view payload, std::string_view text, co
   return "invalid JSON" + at_byte(trace.error_offset);
 }
 
-std::string explain_absence(const FieldPath& path, const Trace& trace) {
+std::string explain_absence(const PathKeys& keys, const Trace& trace) {
+  if (!trace.dotted.empty())
+    return "the payload has the key `" + trace.dotted + "`, which a path must spell `" + key_in_path(trace.dotted) +
+           '`';
   std::string holder;
-  for (std::size_t key = 0; key < trace.depth; ++key) holder += (key == 0 ? "" : ".") + path.keys[key];
+  for (std::size_t key = 0; key < trace.depth; ++key) holder += (key == 0 ? "" : ".") + key_in_path(keys[key]);
   holder = trace.depth == 0 ? "the payload" : '`' + holder + '`';
-  if (trace.holder != nullptr) return holder + " is " + trace.holder + ", not an object";
-  return holder + " has no field `" + path.keys[trace.depth] + '`' +
-         (trace.similar.empty() ? "" : "; found `" + trace.similar + '`');
+  const std::string& wanted = keys[trace.depth];
+  if (trace.in_array && array_index(wanted)) return holder + " has no element " + wanted + "; the first is 0";
+  if (trace.holder != nullptr)
+    return holder + " is " + trace.holder + (array_index(wanted) ? ", not an array" : ", not an object");
+  return holder + " has no field `" + key_in_path(wanted) + '`' +
+         (trace.similar.empty() ? "" : "; found `" + key_in_path(trace.similar) + '`');
 }
 
 // The rest of a sentence about a field that is there.
@@ -328,17 +425,71 @@ const char* explain_unusable(Reason reason) {
   }
 }
 
-}  // namespace
-
-std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept {
+Lookup look_up_field(const FieldPath& path, ByteView payload) {
   CHECK(!path.keys.empty() && path.keys.size() <= kMaxFieldKeys);
   if (auto found = find_in_json(path, as_text(payload))) return std::move(*found);
   // The envelope comes first: its fields already have keys, which must not change.
   Found in_envelope = find_in_envelope(path.text, payload);
   const std::string_view text = unwrapped(as_text(payload));
-  if (in_envelope != Found(Reason::not_json) || text.size() == payload.size() || !begins_with_object(text))
-    return in_envelope;
-  return find_in_json(path, text).value_or(Found(Reason::not_json));
+  if (in_envelope != Found(Reason::not_json) || text.size() == payload.size() || !begins_with_container(text))
+    return {std::move(in_envelope)};
+  return find_in_json(path, text).value_or(Lookup{Reason::not_json});
+}
+
+std::string_view spelling_of(const Lookup& lookup) {
+  std::size_t at = next_json_token(lookup.json, 0);
+  for (std::size_t token = 1; token < lookup.token; ++token)
+    at = next_json_token(lookup.json, json_token_end(lookup.json, at));
+  return json_value_at(lookup.json, at);
+}
+
+std::variant<JsonValue, Reason> json_value_of(Lookup lookup) {
+  if (auto* field = std::get_if<FieldValue>(&lookup.found)) {
+    if (field->type == FieldType::string) return JsonValue{JsonType::string, std::move(field->text)};
+    return JsonValue{field->type == FieldType::number ? JsonType::number : JsonType::boolean, std::move(field->text)};
+  }
+  switch (const Reason reason = std::get<Reason>(lookup.found)) {
+    case Reason::field_null:
+      return JsonValue{JsonType::null, "null"};
+    case Reason::field_empty:
+      return JsonValue{JsonType::string, ""};
+    case Reason::field_absurd_number:
+      return JsonValue{JsonType::number, std::string(spelling_of(lookup))};
+    case Reason::field_object:
+      return JsonValue{JsonType::object, std::string(spelling_of(lookup))};
+    case Reason::field_array:
+      return JsonValue{JsonType::array, std::string(spelling_of(lookup))};
+    case Reason::identity_too_long:
+      return Reason::oversize;
+    default:
+      return reason;
+  }
+}
+
+}  // namespace
+
+std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept {
+  return look_up_field(path, payload).found;
+}
+
+std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView payload) {
+  return json_value_of(look_up_field(path, payload));
+}
+
+std::variant<JsonValue, Reason> read_json_value(std::string_view text) {
+  return json_value_of(find_by_keys({}, text).value_or(Lookup{Reason::not_json}));
+}
+
+std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload) {
+  const Lookup lookup = look_up_field(path, payload);
+  return lookup.token == 0 ? std::nullopt : std::optional(spelling_of(lookup));
+}
+
+std::vector<std::string_view> json_elements(std::string_view array) {
+  std::vector<std::string_view> elements;
+  for (std::size_t at = 1; (at = next_json_token(array, at)) < array.size(); at += elements.back().size())
+    elements.push_back(json_value_at(array, at));
+  return elements;
 }
 
 std::string explain_missing_field(const FieldPath& path, ByteView payload) {
@@ -349,8 +500,15 @@ std::string explain_missing_field(const FieldPath& path, ByteView payload) {
     return '`' + path.text + "` " + explain_unusable(*reason);
   Trace trace;
   const std::string_view text = unwrapped(as_text(payload));
-  if (!find_in_json(path, text, &trace)) return explain_not_json(as_text(payload), text, trace);
-  return explain_absence(path, trace);
+  const PathKeys keys = with_brackets_split(path.keys);
+  if (!find_by_keys(keys, text, &trace)) return explain_not_json(as_text(payload), text, trace);
+  return explain_absence(keys, trace);
+}
+
+bool has_similar_key(const FieldPath& path, ByteView payload) {
+  Trace trace;
+  const auto lookup = find_by_keys(with_brackets_split(path.keys), unwrapped(as_text(payload)), &trace);
+  return lookup && lookup->found == Found(Reason::field_missing) && !(trace.similar.empty() && trace.dotted.empty());
 }
 
 }  // namespace holdfast

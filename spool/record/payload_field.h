@@ -1,14 +1,18 @@
 // One field of a message's payload, by its path: what the payload_field identity is made of (spool/IDENTITY.md).
 //
 // A payload that is not JSON, all of it and strictly, has the fields of the envelope that nats-sinks puts around such a
-// payload. For any other path, a byte order mark before an object and NUL bytes after it are ignored.
+// payload. For any other path, a byte order mark before an object or array and NUL bytes after it are ignored.
+// A decimal key also indexes an array, from 0. If a path finds nothing as it stands, `a[0]` is read as `a.0`.
 // Time is linear in the payload, memory in the field; the payload is not copied, but for once where it has an
 // exponent above 2^31. Pure; nothing is thrown.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
+#include <vector>
 
 #include "crypto/bytes.h"
 #include "spool/record/field_path.h"
@@ -34,8 +38,28 @@ struct FieldValue {
 // The field, or why there is none that could name a message.
 std::variant<FieldValue, Reason> find_field(const FieldPath& path, ByteView payload) noexcept;
 
+enum class JsonType : std::uint8_t { null, boolean, number, string, object, array };
+
+struct JsonValue {
+  JsonType type = JsonType::null;
+  std::string text;  // as in FieldValue; an object, an array or a number too long for a plain decimal is as written
+  bool operator==(const JsonValue&) const = default;
+};
+
+// The same lookup for a value of any type. The reasons are `not_json`, `field_missing`, `field_repeated`, and
+// `oversize` for a string beyond kMaxFieldText.
+std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView payload);
+// The value that is the whole of `text`, or `not_json` or `oversize`.
+std::variant<JsonValue, Reason> read_json_value(std::string_view text);
+// The part of a JSON payload that spells the field.
+std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload);
+// The elements as written. `array` is the text of a JsonValue of that type.
+std::vector<std::string_view> json_elements(std::string_view array);
+
 // Why find_field() finds no value, for an operator: "invalid UTF-8 at byte 15", "the payload is an array, not an
 // object". Empty if it finds one. Offsets count from 0. Of the payload it quotes only a key that resembles the path's.
 std::string explain_missing_field(const FieldPath& path, ByteView payload);
+// Whether that explanation of a missing field suggests a key.
+bool has_similar_key(const FieldPath& path, ByteView payload);
 
 }  // namespace holdfast

@@ -9,7 +9,7 @@ add_dependencies(holdfast_test_support h2_driver)
 
 # These cases run a second time, through Debian's ODBC drivers.
 set(cases_target "*Inbox_Claims*:*.Insert*:*.Append*:*.Upsert*:*EveryKind*:*Poison*:*Altered*:*Beyond*:*NoColumn*")
-set(cases_value "*EverySource*")
+set(cases_value "*EverySource*:*Json*:*TimeZone*")
 set(cases_fault "*AnswerIsLost*:*GaveUp*:*WithinTheLimit/Postgres:*WrongPassword*:*MissingDatabase*:*TheNameAnd*")
 set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Direct")
 foreach(suite target value fault deployment)

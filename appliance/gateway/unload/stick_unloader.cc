@@ -19,6 +19,7 @@
 #include "appliance/gateway/unload/earlier_outcomes.h"
 #include "appliance/gateway/unload/stick_parts.h"
 #include "forwarder/producer_request.h"
+#include "forwarder/target_state.h"
 
 namespace holdfast {
 namespace {
@@ -102,8 +103,8 @@ class StickUnloader {
         report_.add(CarrySeverity::temporary, "unload_stopped",
                     "target " + target.name + " keeps failing, so its records were skipped; fix it, and unload again");
       for (const RetentionFinding& finding : target.retention) {
-        if (std::string_view(finding.code) == kQueryDropped)
-          report_.add(CarrySeverity::note, kQueryDropped, "target " + target.name + ": " + finding.text);
+        if (const std::string_view code = finding.code; code == kQueryDropped || code == kColumnNeverFilled)
+          report_.add(CarrySeverity::note, finding.code, "target " + target.name + ": " + finding.text);
       }
     }
     for (const Alert& alert : key_sites_.alerts(Nanoseconds(0)))

@@ -97,6 +97,8 @@ class SqlDialect {
   virtual std::string further_grants(const std::string& /*user*/, const std::vector<std::string>& /*tables*/) const {
     return {};
   }
+  // Adds what table_questions() cannot tell to the types of the table's mapped columns.
+  virtual Result<void> complete_types(SqlConnection&, const SqlTable&, std::span<SqlType>) const { return {}; }
   // These two add the database's own cases to parse_sql_type() and fit_sql_value().
   virtual SqlType parse_type(const std::string& declaration) const { return parse_sql_type(declaration); }
   virtual bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const = 0;

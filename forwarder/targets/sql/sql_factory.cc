@@ -161,6 +161,7 @@ const char* time_unit_rule(std::string_view value) {
 SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
   column.name = name;
+  column.source_text = text;
   if (has_prefix(text, kHeader)) {
     column.source = ColumnSource::header;
     column.header = text.substr(kHeader.size());
@@ -183,12 +184,13 @@ SqlColumn* find_column(SqlTable& table, std::string_view name) {
 
 void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs columns, types, units;
-  ConfigTable::Texts required, rounded;
+  ConfigTable::Texts required, rounded, rare;
   in.pairs("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
   in.pairs("time_units", units, column_rule, time_unit_rule);
   in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
   in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
+  in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
   const auto named_by = [&](const char* key, const std::string& name) {
     SqlColumn* column = find_column(table, name);
@@ -211,6 +213,13 @@ void read_columns(ConfigTable& in, SqlTable& table) {
   }
   for (const std::string& name : required) {
     if (SqlColumn* column = named_by("required", name)) column->required = true;
+  }
+  for (const std::string& name : rare) {
+    SqlColumn* column = named_by("rarely_filled", name);
+    if (column == nullptr) continue;
+    column->rarely_filled = true;
+    if (column->required)
+      in.complain("rarely_filled", '"' + name + "\" is also required; remove it from one of the lists", "required");
   }
 }
 
@@ -494,7 +503,7 @@ void SqlTargetFactory::check_environment(const KeyLines& lines, Findings& findin
 }
 
 std::unique_ptr<Target> SqlTargetFactory::create() const {
-  return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server));
+  return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server), state());
 }
 
 std::string SqlTargetFactory::address() const {

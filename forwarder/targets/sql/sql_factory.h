@@ -7,7 +7,7 @@
 
 namespace holdfast {
 
-class SqlTargetFactory : public TargetFactory {
+class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
  public:
   SqlTargetFactory(ConfigTable& in, const TargetContext& context, const SqlDialect& dialect);
 

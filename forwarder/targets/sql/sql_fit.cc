@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_json.h"
 #include "forwarder/targets/sql/sql_number.h"
 #include "forwarder/targets/sql/sql_time.h"
+#include "forwarder/targets/sql/sql_time_parser.h"
 
 namespace holdfast {
 namespace {
@@ -27,6 +29,10 @@ bool is_sql_number(const SqlValue& value) {
 
 std::string advice_for_date(const SqlColumn& column, const SqlValue& value) {
   if (!takes_unix_times(column)) return R"(needs a time; use the source "timestamp", or change the type)";
+  if (const auto time = parse_written_time(as_text(value.view())); time && time->date && !time->zone.empty())
+    return fmt::format("{}; make the producer send an offset like +02:00, or use a text type",
+                       is_server_zone(time->zone) ? "cannot convert from a named time zone"
+                                                  : "cannot store a time whose zone is ambiguous or unknown");
   if (!is_sql_number(value))
     return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; correct the producer, or use a text type";
   if (column.time_unit) return "cannot store a time outside the years 1 to 9999; check the unit in time_units";
@@ -71,6 +77,10 @@ bool takes_unix_times(const SqlColumn& column) {
 
 std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
                                          SqlValue& value) {
+  if (type.is_array()) {
+    const auto fit = [&](const SqlType& of, SqlValue& element) { return fit_to_column(dialect, column, of, element); };
+    return fit_sql_array(dialect, type, fit, value);
+  }
   if (holds_dates(type) && takes_unix_times(column)) {
     if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
       value = sql_text(*std::move(converted));

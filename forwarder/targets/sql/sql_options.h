@@ -61,6 +61,8 @@ struct SqlColumn {
   // The unit of numbers for a timestamp or date column. Without one, their size must show it.
   std::optional<UnixTimeUnit> time_unit{};
   SubjectTemplate text_template{};  // from_template
+  std::string source_text{};        // as configured
+  bool rarely_filled = false;       // it raises no warning if it is always NULL
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
   bool needs_payload() const { return is_payload() || source == ColumnSource::field; }

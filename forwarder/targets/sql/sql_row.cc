@@ -7,9 +7,9 @@
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
 #include "forwarder/certification_mark.h"
-#include "forwarder/encoding/json_string.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_fit.h"
+#include "forwarder/targets/sql/sql_json.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -30,34 +30,12 @@ Value text_value(std::string_view text) {
   return sql_text(std::string(text));
 }
 
-// A string that holds a serialized object or array is that document. Any other string stays a string, also "123".
-std::string field_as_json(FieldValue field) {
-  if (field.type != FieldType::string || field.text.starts_with('{') || field.text.starts_with('['))
-    return std::move(field.text);
-  return json_quoted(field.text, JsonEscapes::numeric);
-}
-
-std::string field_text(const SqlDialect& dialect, FieldValue field) {
-  if (dialect.traits().numeric_booleans && field.type == FieldType::boolean) return field.text == "true" ? "1" : "0";
-  return std::move(field.text);
-}
-
-Value field_value(const SqlDialect& dialect, const FieldPath& path, const Envelope& envelope, bool as_json) {
+Value field_value(const SqlDialect& dialect, const FieldPath& path, const Envelope& envelope, const SqlType* type) {
   if (envelope.payload_omitted) return sql_null();
-  auto found = find_field(path, envelope.payload);
-  if (auto* field = std::get_if<FieldValue>(&found))
-    return text_value(as_json ? field_as_json(std::move(*field)) : field_text(dialect, std::move(*field)));
-  switch (std::get<Reason>(found)) {
-    case Reason::field_missing:
-    case Reason::field_null:
-      return sql_null();
-    case Reason::field_empty:
-      return sql_text(as_json ? "\"\"" : "");
-    case Reason::identity_too_long:
-      return Reason::oversize;
-    default:
-      return std::get<Reason>(found);
-  }
+  auto found = find_json_value(path, envelope.payload);
+  if (auto* value = std::get_if<JsonValue>(&found)) return sql_value_of_json(dialect, type, std::move(*value));
+  const Reason reason = std::get<Reason>(found);
+  return reason == Reason::field_missing ? Value(sql_null()) : reason;
 }
 
 Value payload_value(const Envelope& envelope, bool as_text_of_it) {
@@ -92,7 +70,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::payload_text:
       return payload_value(envelope, true);
     case ColumnSource::field:
-      return field_value(dialect, column.field, envelope, type != nullptr && type->kind == SqlType::Kind::json);
+      return field_value(dialect, column.field, envelope, type);
     case ColumnSource::header: {
       const auto header = find_header(envelope, column.header);
       return header ? text_value(*header) : Value(sql_null());
@@ -172,6 +150,25 @@ Outcome refused(Reason reason, const std::string& column) {
   return rejected(reason, "column " + column);
 }
 
+// A payload that is not JSON is no fault of the column that happened to be read first.
+Outcome refused_field(Reason reason, const std::string& column, const FieldPath& path, const Envelope& envelope) {
+  if (path.keys.empty() || envelope.payload_omitted) return refused(reason, column);
+  const std::string why = explain_missing_field(path, envelope.payload);
+  if (find_field(path, envelope.payload) == std::variant<FieldValue, Reason>(Reason::not_json))
+    return rejected(reason, "cannot read the payload's fields: " + why);
+  return refused(reason, why.empty() ? column : column + ": " + why);
+}
+
+Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* type, const Envelope& envelope) {
+  if (type == nullptr || (reason != Reason::field_object && reason != Reason::field_array))
+    return refused_field(reason, column.name, column.field, envelope);
+  const bool array = reason == Reason::field_array;
+  return refused(reason, fmt::format("{0}: type {1:.100} cannot store `{2}`, which is an {3}; use a JSON or text type, "
+                                     "or name a value inside it, like `{2}.{4}`",
+                                     column.name, type->declaration, column.field.text, array ? "array" : "object",
+                                     array ? "0" : "KEY"));
+}
+
 }  // namespace
 
 std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable& table, const std::string& site,
@@ -184,7 +181,8 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
     row.effect = delivery.wire_key;
     if (const EffectKey& own = *table.effect_key) {
       auto identity = identify(*own, delivery.site_or(site), envelope);
-      if (const Reason* why = std::get_if<Reason>(&identity)) return refused(*why, table.effect_column);
+      if (const Reason* why = std::get_if<Reason>(&identity))
+        return refused_field(*why, table.effect_column, own->field, envelope);
       row.effect = wire_key(std::get<Identity>(identity).key);
     }
   }
@@ -196,14 +194,14 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
     Value value = value_of(dialect, column, type, site, delivery);
     if (const Reason* why = std::get_if<Reason>(&value)) {
       const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
-      if (!absent) return refused(*why, column.name);
+      if (!absent) return refused_value(*why, column, type, envelope);
       value = sql_null();
     }
     auto& made = std::get<SqlValue>(value);
     if (column.required && made.form == SqlValue::Form::null) {
       const bool of_template = column.source == ColumnSource::from_template;
       const char* why = of_template ? ": it is required, and the record has no such subject token or stream" : "";
-      return refused(reason_of_absence(column, envelope), column.name + why);
+      return refused_field(reason_of_absence(column, envelope), column.name + why, column.field, envelope);
     }
     if (type != nullptr && made.form != SqlValue::Form::null) {
       if (const auto misfit = fit_to_column(dialect, column, *type, made))

@@ -122,8 +122,12 @@ std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::s
   return std::nullopt;
 }
 
-SqlTarget::SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open)
-    : dialect_(dialect), options_(std::move(options)), open_(open ? std::move(open) : dialect.open(options_.server)) {}
+SqlTarget::SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open,
+                     std::shared_ptr<const TargetState> state)
+    : dialect_(dialect),
+      options_(std::move(options)),
+      open_(open ? std::move(open) : dialect.open(options_.server)),
+      fills_(options_.tables, std::move(state), retention()) {}
 
 bool SqlTarget::interrupted() {
   const std::lock_guard lock(mutex_);
@@ -292,6 +296,7 @@ Result<void> SqlTarget::deliver_together(std::span<Lot* const> lots) {
   for (const auto& [lot, rows] : parts) {
     if (outcomes != nullptr) {
       watch_sequences(*lot, rows, stored[lot]);
+      fills_.note(lot->number, rows, std::span(*outcomes).subspan(at), round.window);
       for (const SqlRow& row : rows) round.known.emplace_back(row.place, (*outcomes)[at++]);
       continue;
     }
@@ -368,6 +373,7 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
   if (const auto* outcomes = std::get_if<std::vector<Outcome>>(&*carried)) {
     lot.taken = true;
     watch_sequences(lot, rows, stored);
+    fills_.note(lot.number, rows, *outcomes, lot.round.window);
     for (std::size_t i = 0; i < rows.size(); ++i) {
       all_new_ = all_new_ && (*outcomes)[i].kind == OutcomeKind::delivered;
       lot.round.known.emplace_back(rows[i].place, (*outcomes)[i]);

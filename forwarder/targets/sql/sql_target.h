@@ -19,6 +19,7 @@
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/target.h"
 #include "forwarder/targets/sql/sql_batch.h"
+#include "forwarder/targets/sql/sql_fill_watch.h"
 #include "forwarder/targets/sql/sql_sequence_watch.h"
 
 namespace holdfast {
@@ -29,7 +30,8 @@ std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::s
 class SqlTarget : public Target {
  public:
   // `open` replaces the dialect's own client library.
-  SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open = {});
+  SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open = {},
+            std::shared_ptr<const TargetState> state = {});
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override;
@@ -78,6 +80,7 @@ class SqlTarget : public Target {
   bool refused_as_read_only_ = false;  // on this connection
   bool delivery_answered_ = false;
   SqlSequenceWatch sequences_;
+  SqlFillWatch fills_;
 
   std::mutex mutex_;
   std::shared_ptr<SqlConnection> connection_;  // replaced by the calling thread only, under the mutex

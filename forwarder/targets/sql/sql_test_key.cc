@@ -62,36 +62,6 @@ bool json_field_is(const FieldPath& path, std::string_view json, const FieldValu
   return field != nullptr && *field == value;
 }
 
-// The offset after the string, number or literal that begins at `at`.
-std::size_t json_scalar_end(std::string_view json, std::size_t at) {
-  if (json[at] != '"') return std::min(json.find_first_of(",} \t\r\n", at), json.size());
-  for (++at; at < json.size() && json[at] != '"';) at += json[at] == '\\' ? 2u : 1u;
-  return std::min(at + 1, json.size());
-}
-
-// The offset of the value of a field that find_field() has found. Parsing and printing would alter other numbers.
-std::optional<std::size_t> json_field_offset(const FieldPath& path, std::string_view json) {
-  const auto skip_space = [&](std::size_t at) { return std::min(json.find_first_not_of(" \t\r\n", at), json.size()); };
-  const FieldPath name{"name", {"name"}};
-  std::size_t depth = 0;
-  std::size_t matched = 0;
-  for (std::size_t at = 0; at < json.size();) {
-    if (json[at] == '{' || json[at] == '[') ++depth;
-    if (json[at] == '}' || json[at] == ']') --depth;
-    if (json[at] != '"') {
-      ++at;
-      continue;
-    }
-    const std::string_view token = json.substr(at, json_scalar_end(json, at) - at);
-    at = skip_space(at + token.size());
-    if (depth != matched + 1 || !json.substr(at).starts_with(':')) continue;
-    if (!json_field_is(name, fmt::format(R"({{"name":{}}})", token), {FieldType::string, path.keys[matched]})) continue;
-    at = skip_space(at + 1);
-    if (++matched == path.keys.size()) return at < json.size() ? std::optional(at) : std::nullopt;
-  }
-  return std::nullopt;
-}
-
 void set_test_payload(DueRecord& record, std::string_view json) {
   record.envelope.payload.assign(json.begin(), json.end());
   record.bytes = json.size();
@@ -103,8 +73,8 @@ Result<void> set_test_field(const FieldPath& path, std::string_view run, DueReco
   const auto* sample = std::get_if<FieldValue>(&found);
   const FieldValue value = test_key_value(sample != nullptr ? test_key_form(*sample) : TestKeyForm::text, run, record);
   if (sample != nullptr) {
-    if (const auto at = json_field_offset(path, json))
-      json.replace(*at, json_scalar_end(json, *at) - *at, test_key_json(value));
+    if (const auto written = field_as_written(path, as_bytes(json)))
+      json.replace(static_cast<std::size_t>(written->data() - json.data()), written->size(), test_key_json(value));
   } else if (json.starts_with(certification_mark(run, record.envelope.origin.sequence))) {
     json.insert(json.size() - 1, ',' + test_key_member(path, value));
   }

@@ -11,7 +11,8 @@
 namespace holdfast {
 
 // The text to send to a timestamp, date or time column, or nothing if `text` is ambiguous or the column would lose its
-// date, time or offset. Accepts ISO 8601. A timestamp is converted to UTC, and no offset means UTC.
+// date, time or offset. sql_time_parser.h has the syntax. No zone means UTC, and a timestamp is converted to UTC unless
+// its type has a zone.
 std::optional<std::string> sql_time_text(const SqlType& type, bool allow_rounding, std::string_view text);
 
 // A Unix time as RFC 3339 text in UTC, or nothing if `text` is no number or lies outside the years 1 to 9999. Without a

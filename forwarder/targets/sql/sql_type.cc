@@ -82,7 +82,7 @@ bool fit_number(const SqlType& type, bool allow_rounding, SqlValue& value) {
 SqlType parse_sql_type(const std::string& declaration) {
   SqlType type;
   type.declaration = declaration;
-  if (declaration.ends_with("[]")) return type;
+  if (type.is_array()) return type;
   const Declaration parts(declaration);
   type.name = parts.name;
   type.kind = kind_of(parts);

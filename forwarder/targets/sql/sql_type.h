@@ -22,9 +22,13 @@ struct SqlType {
   bool padded = false;                // BINARY(n)
   bool zoned = false;                 // PostgreSQL's "with time zone"
   bool bound_last = false;            // Oracle's LOBs: no other long value may be bound after one (ORA-24816)
+  bool checks_json = false;           // MariaDB's JSON, which is text with a constraint
   std::string declaration;
   std::string name;     // the first word of the declaration
   std::string largest;  // the maximum of an integer type, if the dialect needs it for SqlLayout::last_serial
+
+  bool holds_json() const { return kind == Kind::json || checks_json; }
+  bool is_array() const { return declaration.ends_with("[]"); }
   bool operator==(const SqlType&) const = default;
 };
 

@@ -307,8 +307,8 @@ const BadFile kBadFiles[] = {
     {"NoTable", "[[target.table]]\nsubjects = [\"payments.refund\"]\ntable", "[[target.table]]\nname",
      "h.toml:18: target.table.table: is missing; it has no default\n"
      "h.toml:19: target.table.name: unknown key in [target.table]; valid keys: allow_duplicates, allow_rounding, "
-     "columns, effect_column, effect_key, inbox, mode, required, subjects, table, time_units, types, update_columns, "
-     "version_column\n"},
+     "columns, effect_column, effect_key, inbox, mode, rarely_filled, required, subjects, table, time_units, types, "
+     "update_columns, version_column\n"},
     {"TableOfAttack", "\"ledger.refunds\"", "\"refunds; DROP TABLE x\"",
      "h.toml:20: target.table.table: must be a name of letters, digits and '_', at most 63, like \"refunds\" or "
      "\"ledger.refunds\"\n"},
@@ -335,6 +335,11 @@ const BadFile kBadFiles[] = {
      "remove it (columns: line 32)\n"},
     {"RequiredOfNothing", "required = [\"amount\"]", "required = [\"sum\"]",
      "h.toml:24: target.table.required: \"sum\" is not listed in columns (columns: line 23)\n"},
+    {"UnknownRareColumn", "required = [\"amount\"]", "rarely_filled = [\"sum\"]",
+     "h.toml:24: target.table.rarely_filled: \"sum\" is not listed in columns (columns: line 23)\n"},
+    {"RequiredRareColumn", "types =", "rarely_filled = [\"amount\"]\ntypes =",
+     "h.toml:25: target.table.rarely_filled: \"amount\" is also required; remove it from one of the lists "
+     "(required: line 24)\n"},
     {"RoundingOfUnknownColumn", "required = [\"amount\"]", "allow_rounding = [\"amount\", \"sum\"]",
      "h.toml:24: target.table.allow_rounding: \"sum\" is not listed in columns (columns: line 23)\n"},
     {"UpdateOfUnknownColumn", "version_column = \"version\"", "update_columns = [\"sum\"]",

@@ -52,6 +52,24 @@ TEST(PayloadField, IsFoundWhereThePathLeads) {
   EXPECT_EQ(find("a.a.a.a.a.a.a.a.a.a.a.a.a.a.a.a", repeated(R"({"a":)", 16) + "1" + repeated("}", 16)), number("1"));
 }
 
+TEST(PayloadField, ArrayElement_IsFoundInBothSpellings) {
+  const std::string json = R"({"s":[[9,{"t":8}],{"t":1},null,"x",{"t":[2,[3,4]]}],"t":7})";
+  for (const char* path : {"s.4.t.1.0", "s[4].t[1][0]", "s.[4].t.1[0]"}) EXPECT_EQ(find(path, json), number("3"));
+  EXPECT_EQ(find("s.1.t", json), number("1"));
+  EXPECT_EQ(find("s.3", json), string("x"));
+  EXPECT_EQ(find("[1].t", "\xef\xbb\xbf[0,{\"t\":5}]"), number("5"));
+  EXPECT_EQ(find(repeated("[0]", 85), repeated("[", 85) + "1" + repeated("]", 85)), number("1"));
+  for (const char* path : {"s.5", "s.03", "s.-1", "s[]", "s[t]", "s.3.0", "s.0.t", "s.18446744073709551616"})
+    EXPECT_EQ(refusal(path, json), Reason::field_missing) << path;
+  EXPECT_EQ(refusal("0.t", R"([{"t":1,"t":2}])"), Reason::field_repeated);
+}
+
+TEST(PayloadField, KeyThatLooksLikeAnIndex_KeepsItsMeaning) {
+  EXPECT_EQ(find("a.0", R"({"a":{"0":1}})"), number("1"));
+  EXPECT_EQ(find("a[0]", R"({"a":[1],"a[0]":2})"), number("2"));
+  EXPECT_EQ(find("a[0]", R"({"a[0]":2,"a":[1],"a":[3]})"), number("2"));
+}
+
 TEST(PayloadField, IsNotMistakenForOneElsewhere) {
   EXPECT_EQ(find("id", R"({"order":{"id":1},"list":[{"id":2}],"id":3})"), number("3"));
   EXPECT_EQ(find("a.id", R"({"b":{"id":1},"a":{"c":{"id":2},"id":3},"id":4})"), number("3"));
@@ -169,6 +187,9 @@ TEST(PayloadField, AMissingField_IsExplained) {
       {"id", R"({"a":{"ID":"i"},"b":[1]})", "the payload has no field `id`"},
       {"o.order_id", R"({"O":1,"o":{"orderId":1},"x":2})", "`o` has no field `order_id`; found `orderId`"},
       {"o.id", R"({"o":[{"id":1}]})", "`o` is an array, not an object"},
+      {"pm2.5", R"({"pm2.5":12,"pm2":1})", R"(the payload has the key `pm2.5`, which a path must spell `pm2\.5`)"},
+      {"s[1].t", R"({"s":[{"t":1}]})", "`s` has no element 1; the first is 0"},
+      {"s[0].t", R"({"s":[{"T":1}]})", "`s.0` has no field `t`; found `T`"},
       {"id", R"({"id":null})", "`id` is null"},
   };
   for (const auto& [path, payload, explanation] : cases)

@@ -11,6 +11,7 @@
 #include "forwarder/targets/sql/sql_name.h"
 #include "forwarder/targets/sql/sql_number.h"
 #include "forwarder/targets/sql/sql_privileges.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -306,6 +307,29 @@ class MysqlDialect : public SqlDialect {
 
   std::string further_grants(const std::string&, const std::vector<std::string>&) const override {
     return "-- If the account has another host than %, such as localhost, use that above.\n";
+  }
+
+  // MariaDB's JSON is LONGTEXT with a constraint, which the catalog hides from a user who has only table privileges.
+  Result<void> complete_types(SqlConnection& connection, const SqlTable& table,
+                              std::span<SqlType> types) const override {
+    std::string definition;
+    for (std::size_t i = 0; i < types.size(); ++i) {
+      if (table.columns[i].source != ColumnSource::field || types[i].name != "longtext") continue;
+      if (definition.empty()) {
+        const auto answer = connection.run("SHOW CREATE TABLE " + quoted(*this, table.name), {});
+        if (!answer.ok()) return answer.error();
+        const auto* refusal = std::get_if<SqlRefusal>(&*answer);
+        if (refusal != nullptr && meaning_of(*this, *refusal, {}).outcome.kind == OutcomeKind::retry)
+          return session_error(*this, *refusal);
+        const auto* shown = std::get_if<SqlRows>(&*answer);
+        if (shown == nullptr || shown->rows.empty() || shown->rows[0].size() < 2) return {};
+        definition = in_lower_case(shown->rows[0][1].value_or(""));
+        std::erase(definition, '`');
+      }
+      const std::string check = "check (json_valid(" + in_lower_case(table.columns[i].name) + "))";
+      types[i].checks_json = definition.find(check) != std::string::npos;
+    }
+    return {};
   }
 
   SqlType parse_type(const std::string& declaration) const override {

@@ -298,7 +298,9 @@ TEST_F(Oracle, Values_AreStoredCorrectlyOrRejected) {
                         {"DATE", "2026-01-02T05:04:05.9+02:00", "2026-01-02 03:04:05"},
                         {"DATE", "2026-01-02", "2026-01-02 00:00:00"},
                         {"TIMESTAMP", "2026-01-02T03:04:05.25Z", "2026-01-02 03:04:05.25"},
-                        {"TIMESTAMP", "02 Jan 2026 03:04:05 GMT", ""},
+                        {"TIMESTAMP", "02 Jan 2026 03:04:05 GMT", "2026-01-02 03:04:05"},
+                        {"TIMESTAMP WITH TIME ZONE", "2026-06-01 12:00:00 GMT+02:00", "2026-06-01 10:00:00+00"},
+                        {"TIMESTAMP WITH TIME ZONE", "2026-06-01 12:00:00 IST", ""},
                         {"TIMESTAMP WITH TIME ZONE", "infinity", ""}};
   int tables = 0;
   for (const Case& one : cases) {
@@ -309,6 +311,13 @@ TEST_F(Oracle, Values_AreStoredCorrectlyOrRejected) {
     EXPECT_EQ(all.kinds(), Kinds{one.stored.empty() ? rejected : delivered}) << one.type << ' ' << one.sent;
     EXPECT_EQ(scene->query("SELECT v FROM @" + name), one.stored.empty() ? "" : one.stored + '\n') << one.type;
   }
+}
+
+TEST_F(Oracle, ObjectAndArray_AreStoredAsText) {
+  scene->use("nested", SqlMode::append, {typed_field("a", "CLOB"), field_column("b")});
+  scene->create();
+  EXPECT_EQ(deliver(*scene->target(), {made_record(1, R"({"a":{"x":true},"b":[1, 2]})")}).kinds(), Kinds{delivered});
+  EXPECT_EQ(scene->query("SELECT a, b FROM @nested"), "{\"x\":true}|[1, 2]\n");
 }
 
 TEST_F(Oracle, DatabaseThatIsNotUnicode_HoldsOnlyTextThatItWouldAlter) {

@@ -368,7 +368,9 @@ TEST_P(SqlTargetTest, AtTheServersLimit_ARecordIsThereOrRejected_AndNothingElseS
 }
 
 TEST_P(SqlTargetTest, ARequiredFieldThatIsMissing_IsThatRecordsFault) {
-  use(scene->table("effects", SqlMode::inbox, {field_column("n", true)}));
+  SqlColumn number = field_column("n", true);
+  number.type = "integer";
+  use(scene->table("effects", SqlMode::inbox, {number}));
   const Delivered all = deliver(*scene->target(), {made_record(1, "{\"n\":1}"), made_record(2, "{}"),
                                                    made_record(3, "not JSON"), made_record(4, "{\"n\":[1]}")});
   EXPECT_EQ(all.kinds(), (Kinds{delivered, rejected, rejected, rejected}));

@@ -57,8 +57,17 @@ class SqlValues : public SqlTest {
       for (const char c : text) payload.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
       payload += "\"}";
     }
+    return stored_from(source, payload, text);
+  }
+
+  std::string stored_json(const std::string& json) {
+    return stored_from(ColumnSource::field, R"({"a":[{"v":"]"}],"v": )" + json + R"( ,"z":{}})", "");
+  }
+  const std::string& advice() const { return advice_; }
+
+  std::string stored_from(ColumnSource source, const std::string& payload, const std::string& header) {
     DueRecord record = made_record(7, payload, subject(source));
-    record.envelope.headers = {{"V", text}};
+    record.envelope.headers = {{"V", header}};
     record.envelope.source = "local";
     record.envelope.origin = {"TELEMETRY", 16777217, 1714564800750000000};
     record.accepted_wall_ns = record.envelope.origin.timestamp_ns;
@@ -145,9 +154,9 @@ std::vector<TypeCase> type_cases() {
         {utc, utc}},
        {"01/02/03", "01/02/2026", "now", "260102", "0", "86400000", "-1767323045", "176732304500", "2026-02-30"}},
       {"timestamp", "datetime(6)", {{"2026-01-02T05:04:05.123456001+02:00", utc + ".123456"}}, {utc + " PST"}},
-      {"timestamp(3)", "datetime(3)", {{utc + ".123456789", utc + ".123"}}, {"02 Jan 2026 03:04:05 +0200"}},
+      {"timestamp(3)", "datetime(3)", {{utc + ".123456789", utc + ".123"}}, {"02 Jan 26 03:04:05 +0200"}},
       {"timestamp", "", {{"Fri, 02 Jan 2026 03:04:05 GMT", utc}, {"infinity", "infinity"}}, {}},
-      {"", "datetime", {}, {"02 Jan 2026 03:04:05 GMT", "infinity"}},
+      {"", "datetime", {{"02 Jan 2026 03:04:05 GMT", utc}}, {"infinity"}},
       {"timestamptz(0)",
        "",
        {{"2026-01-02 04:04:05.1 Europe/Berlin", utc + "+00"}, {"02-Jan-2026 03:04:05", utc + "+00"}},
@@ -169,7 +178,7 @@ std::vector<TypeCase> type_cases() {
        {utc, "1013", "03:04:05+02:00"}},
       {"", "year", {{"2026", "2026"}}, {"26", "2026.5"}},
       {"", "enum('a','b','c')", {{"b", "b"}}, {"2", "d"}},
-      {"jsonb", "json", {{R"({"a": "ä"})", R"({"a": "ä"})"}}, {"{"}},
+      {"jsonb", "json", {{R"({"a": "ä"})", R"({"a": "ä"})"}}, {}},
       {"uuid",
        "",
        {{"123e4567-e89b-12d3-a456-426614174000", "123e4567-e89b-12d3-a456-426614174000"}},
@@ -330,7 +339,123 @@ TEST_P(SqlValues, JsonColumn_KeepsValuesOrRefusesThem) {
   EXPECT_EQ(stored(ColumnSource::payload, precise), oracle() ? kRefused : precise);
   EXPECT_EQ(stored(ColumnSource::payload, deep), scene->postgres() ? deep : kRefused);
   EXPECT_EQ(stored(ColumnSource::payload, "\"\xff\""), kRefused);
-  EXPECT_EQ(stored(ColumnSource::field, "123"), scene->postgres() || oracle() ? "\"123\"" : "123");
+  EXPECT_EQ(stored(ColumnSource::field, "123"), "\"123\"");
+}
+
+TEST_P(SqlValues, EverySourceOfBrokenJson_IsRefused_ButAStringFieldStaysAString) {
+  using enum ColumnSource;
+  use(scene->postgres() ? "jsonb" : "json", {payload, payload_text, header, field});
+  for (const ColumnSource from : {payload, payload_text, header}) EXPECT_EQ(stored(from, "{"), kRefused);
+  for (const std::string text : {"{", "[WARN] low battery", "[1] and more", "low", "true", "null", ""})
+    EXPECT_EQ(stored(field, text), '"' + text + '"');
+  EXPECT_EQ(stored_json("true"), "true");
+  EXPECT_EQ(stored_json("null"), "NULL");
+}
+
+TEST_P(SqlValues, JsonColumnOfAWideTable_IsRecognisedByAUserWhoMayOnlyInsert) {
+  if (scene->postgres()) GTEST_SKIP() << "PostgreSQL's catalog names the type";
+  const std::string user = scene->name("user"), table = scene->name("wide");
+  std::string others;
+  for (int n = 0; n < 400; ++n) others += fmt::format("other{} int, ", n);
+  scene->query(
+      fmt::format("CREATE TABLE {0} ({3}t longtext, V json); CREATE USER {1} IDENTIFIED BY '{2}';"
+                  "GRANT INSERT ON {0} TO {1}",
+                  table, user, DatabaseServer::kPassword, others));
+  scene->options.server.user = user;
+  scene->options.tables = {scene->table("wide", SqlMode::append, {field_column("t"), field_column("v")})};
+  EXPECT_EQ(deliver(*scene->target(), {made_record(1, R"({"t":"low","v":"low"})")}).kinds(), Kinds{delivered});
+  EXPECT_EQ(scene->query("SELECT t, v FROM @wide"), "low|\"low\"\n");
+}
+
+TEST_P(SqlValues, ObjectOrArray_FitsJsonAndText_AndIsExplainedElsewhere) {
+  for (const char* type : {"text", "json", scene->postgres() ? "jsonb" : "blob"}) {
+    use(type, {ColumnSource::field});
+    for (const char* json : {R"({"lat": 52.1, "lon": 4.3})", "[52.1, 4.3]", "{}", "[]", R"([{"ä": "\"]}\\"}, [true]])"})
+      EXPECT_EQ(stored_json(json), json) << type;
+  }
+  use("varchar(14)", {ColumnSource::field});
+  EXPECT_EQ(stored_json("[ 1.50,\n1e2 ]"), "[ 1.50,\n1e2 ]");
+  EXPECT_EQ(stored_json("[1,2,3,4,5,6,7]"), kRefused);
+  use("double precision", {ColumnSource::field});
+  EXPECT_EQ(stored_json("1e-200"), "1e-200");
+  EXPECT_EQ(stored_json("{}"), kRefused);
+  EXPECT_EQ(stored_json("[1]"), kRefused);
+  EXPECT_NE(advice().find("`v.0`"), std::string::npos) << advice();
+}
+
+TEST_P(SqlValues, JsonArray_BecomesAnArrayWhoseElementsFitTheirType) {
+  if (!scene->postgres()) GTEST_SKIP() << "MySQL has no array types";
+  const std::string cases[][3] = {
+      {"real[]", "[1.5,2]", "{1.5,2}"},
+      {"real[]", "[ ]", "{}"},
+      {"real[]", R"("{1,2}")", "{1,2}"},
+      {"real[]", R"("[1,2]")", "{1,2}"},
+      {"real[]", "{}", kRefused},
+      {"real[]", "[{}]", kRefused},
+      {"real[]", R"([1,"x"])", kRefused},
+      {"integer[]", "[[0, null], [-3.0, 4e1]]", "{{0,NULL},{-3,40}}"},
+      {"integer[]", "[[1,2],[3]]", kRefused},
+      {"integer[]", "[[1],[[2]]]", kRefused},
+      {"integer[]", "[[]]", kRefused},
+      {"integer[]", "[[[[[[1]]]]]]", "{{{{{{1}}}}}}"},
+      {"integer[]", "[[[[[[[1]]]]]]]", kRefused},
+      {"numeric(4,1)[]", "[40.25]", kRefused},
+      {"varchar(2)[]", R"(["ab "])", kRefused},
+      {"boolean[]", "[true,false]", "{t,f}"},
+      {"text[]", R"(["a,b","\"\\","NULL",null,""," \u00e4",{}])", R"({"a,b","\"\\","NULL",NULL,""," ä","{}"})"},
+      {"text[]", R"(["\u0000"])", kRefused},
+      {"bytea[]", R"(["\\x"])", R"({"\\x5c78"})"},
+      {"jsonb[]", R"([[1],"a",{"b":2}])", R"({[1],"\"a\"","{\"b\": 2}"})"},
+      {"timestamptz[]", R"(["2026-06-01 12:00 GMT+2"])", R"({"2026-06-01 10:00:00+00"})"},
+      {"timestamp[]", "[1767323045]", R"({"2026-01-02 03:04:05"})"}};
+  for (const auto& [type, json, expected] : cases) {
+    use(type, {ColumnSource::field});
+    EXPECT_EQ(stored_json(json), expected) << type << ' ' << json << ' ' << advice();
+  }
+  use("integer[]", {ColumnSource::payload}, true);
+  EXPECT_EQ(stored(ColumnSource::payload, " [1.5, 2]\n"), "{2,2}");
+}
+
+TEST_P(SqlValues, TimeZone_HasOneMeaningInEveryTimestampType) {
+  for (const std::string type : {scene->postgres() ? "timestamptz" : "datetime", "timestamp null"}) {
+    use(type, {ColumnSource::field});
+    const bool zoned = type == "timestamptz";
+    const std::string expected = zoned ? "2026-06-01 10:00:00+00" : "2026-06-01 10:00:00";
+    for (const char* text : {"2026-06-01 12:00:00 GMT+02:00",
+                             "2026-06-01 12:00:00 UTC+2",
+                             "2026-06-01T05:00utc-5",
+                             "2026-06-01 15:30 GMT +530",
+                             "Mon Jun 01 12:00:00 GMT+02:00 2026",
+                             "Mon Jun  1 12:00:00 CEST 2026",
+                             "Mon, 01 Jun 2026 10:00:00 GMT",
+                             "01 Jun 2026 12:00:00 +0200",
+                             "June 1, 2026 at 7:00 PM JST",
+                             "Jun. 1, 2026 12:00 AM HST",
+                             "Mon Jun 01 2026 18:00:00 GMT+0800 (China Standard Time)",
+                             "2026-06-01 18:00:00 +0800 CST",
+                             "2026-06-01T12:00+02:00[Europe/Berlin]",
+                             "01/Jun/2026:06:00:00 -0400",
+                             "2026-06-01 08:00 Etc/GMT+2",
+                             "2026-6-1 10:0:0",
+                             "2026-06-01/10:00",
+                             "2026-06-01 | 10:00",
+                             "2026-Jun-01 19:00 JST-9",
+                             "20260601T1000Z",
+                             "2026-05-31T23:00:00,000-11",
+                             "2026-06-01 10:19:32+00:19:32"})
+      EXPECT_EQ(stored(ColumnSource::field, text), expected) << type << ' ' << text;
+    for (const char* text : {"2026-06-01 12:00 Europe/Berlin", "Jun 1 06:00 America/Port-au-Prince 2026",
+                             "2026-06-01 13:00 MSK", "2026-06-01 06:00 EST5EDT", "2026-06-01 19:00 Japan"})
+      EXPECT_EQ(stored(ColumnSource::field, text), zoned ? expected : kRefused) << type << ' ' << text;
+    for (const std::string zone : {"CST", "ist", "(CST)", "BST", "PST", "CET+1", "UTC2", "ABC+2", "Europe/Berlin+2"})
+      EXPECT_NE(advice_for("Mon Jun 01 12:00:00 " + zone + " 2026").find("ambiguous"), std::string::npos) << zone;
+    for (const std::string rest : {" 12:00 IST", " 12:00 +02 EST", " 12:00 GMT+5.5", " 12:00 GMT+24", " 13:00 PM",
+                                   "-12:00", " 12:00 Mars/Olympus", " 12:00 CET DST", " epoch", " infinity"})
+      EXPECT_EQ(stored(ColumnSource::field, "2026-06-01" + rest), kRefused) << type << rest;
+  }
+  use(scene->postgres() ? "timetz" : "time", {ColumnSource::field});
+  EXPECT_EQ(stored(ColumnSource::field, "12:00 GMT+2"), scene->postgres() ? "12:00:00+02" : kRefused);
+  EXPECT_EQ(stored(ColumnSource::field, "12:00 CST"), kRefused);
 }
 
 TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
@@ -344,6 +469,8 @@ TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
   const Delivered all = deliver(*scene->target(), records);
   ASSERT_EQ(all.count(rejected), 3u);
   for (const auto& outcome : all.outcomes) EXPECT_EQ(outcome->reason, Reason::not_json);
+  EXPECT_EQ(all.outcomes[0].value_or(Outcome()).words,
+            "cannot read the payload's fields: NaN at byte 5 is not allowed in JSON");
 }
 
 TEST_P(SqlValues, VersionsInATextColumn_CompareByValue) {

@@ -1,0 +1,41 @@
+// A small text that a target keeps across restarts. The appliance provides the storage.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+// The code of a finding that is kept this way, and of its alert.
+inline constexpr const char* kColumnNeverFilled = "column_never_filled";
+
+// Threads and processes: any.
+class TargetState {
+ public:
+  using Change = std::function<std::string(std::string_view stored)>;
+
+  virtual ~TargetState() = default;
+  // Empty if there is none, or if it cannot be read.
+  virtual std::string read() const = 0;
+  // Replaces the text while other writers wait. Durable when it returns; a power loss leaves the old or the new text.
+  virtual Result<void> update(const Change& change) const = 0;
+};
+
+// A second base class for a TargetFactory. The state is set right after parsing.
+class KeepsTargetState {
+ public:
+  void set_state(std::shared_ptr<const TargetState> state) { state_ = std::move(state); }
+
+ protected:
+  const std::shared_ptr<const TargetState>& state() const { return state_; }
+
+ private:
+  std::shared_ptr<const TargetState> state_;
+};
+
+}  // namespace holdfast

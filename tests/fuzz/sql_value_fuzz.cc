@@ -1,0 +1,71 @@
+// Any bytes as a time, as a JSON value for an array column, and as the stored counts of filled columns.
+#include "crypto/text.h"
+#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_fill_watch.h"
+#include "forwarder/targets/sql/sql_fit.h"
+#include "forwarder/targets/sql/sql_time.h"
+#include "spool/base/check.h"
+#include "spool/record/payload_field.h"
+#include "tests/fuzz/fuzz_case.h"
+
+namespace holdfast {
+namespace {
+
+// What goes to a column with a zone is the same moment as what goes to one without.
+void check_time_text(std::string_view text) {
+  static const SqlType plain = parse_sql_type("timestamp"), zoned = parse_sql_type("timestamp with time zone");
+  static const SqlType time = parse_sql_type("time with time zone");
+  const auto in_utc = sql_time_text(plain, false, text), with_zone = sql_time_text(zoned, false, text);
+  CHECK(with_zone || !in_utc);
+  CHECK(!with_zone || !sql_time_text(time, false, text));
+  if (!with_zone || with_zone->starts_with("10000")) return;
+  CHECK(sql_time_text(zoned, false, *with_zone) == with_zone);
+  CHECK(sql_time_text(plain, false, *with_zone) == in_utc);
+}
+
+// The parser's index and the scan for elements agree.
+void check_json_array(std::string_view text) {
+  const auto read = read_json_value(text);
+  const auto* array = std::get_if<JsonValue>(&read);
+  if (array == nullptr || array->type != JsonType::array) return;
+  CHECK(array->text == sql_trimmed(text));
+  const auto at = [](std::size_t index) { return FieldPath{std::to_string(index), {std::to_string(index)}}; };
+  std::size_t index = 0;
+  for (const std::string_view element : json_elements(array->text)) {
+    CHECK(field_as_written(at(index), as_bytes(text)) == element);
+    CHECK(find_json_value(at(index++), as_bytes(text)) == read_json_value(element));
+  }
+  CHECK(!field_as_written(at(index), as_bytes(text)));
+  SqlValue value = sql_text(std::string(text));
+  if (fit_to_column(postgres_dialect(), {}, parse_sql_type("text[]"), value)) return;
+  CHECK(value.own.starts_with('{') && is_utf8(value.own) && value.own.find('\0') == std::string::npos);
+}
+
+struct FuzzedState : TargetState {
+  std::string text;
+  std::string read() const override { return text; }
+  Result<void> update(const Change&) const override { return {}; }
+};
+
+void check_fill_counts(std::string_view text) {
+  std::vector<SqlTable> tables(1);
+  tables[0].name = "t";
+  tables[0].columns.emplace_back().name = "c";
+  const auto state = std::make_shared<FuzzedState>();
+  state->text = text;
+  RetentionCheck retention;
+  const SqlFillWatch watch(tables, state, retention);
+  for (const RetentionFinding& finding : retention.findings())
+    CHECK(is_utf8(finding.text) && text.find("100\t") != std::string_view::npos);
+}
+
+}  // namespace
+}  // namespace holdfast
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  const std::string_view text = holdfast::as_text(holdfast::ByteView(data, size));
+  holdfast::check_time_text(text);
+  holdfast::check_json_array(text);
+  holdfast::check_fill_counts(text);
+  return 0;
+}
