@@ -39,7 +39,7 @@ file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CM
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
      packaging/prometheus/holdfast-gateway.rules.yml packaging/examples/ship.toml packaging/examples/truck.toml
      packaging/examples/solar-station.toml packaging/examples/aws-iot-core.toml packaging/examples/azure-iot-hub.toml
-     packaging/examples/azure-event-grid.toml packaging/examples/thingsboard.toml)
+     packaging/examples/azure-event-grid.toml packaging/examples/thingsboard.toml appliance/sources/RULES.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

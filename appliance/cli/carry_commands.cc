@@ -14,6 +14,7 @@
 #include "appliance/cli/completion.h"
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/cli/session.h"
+#include "appliance/cli/source_survey.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/disk_guard.h"
 #include "appliance/gateway/devices/device_table.h"
@@ -98,7 +99,7 @@ std::string load_summary(const Json& report) {
   if (report["already_carried_records"].count() > 0)
     text += fmt::format("Skipped {} already on a stick. If that stick is lost, load with --again.\n",
                         counted_field(report, "already_carried_records", "record"));
-  return text;
+  return text + left_at_sources_text(report["left_at_sources"]);
 }
 
 std::string unload_summary(const Json& report) {
@@ -127,8 +128,10 @@ std::string unload_summary(const Json& report) {
   return text;
 }
 
-int print_carry_report(const CommonOptions& options, const CarryReport& report, std::string (*summary)(const Json&)) {
-  const Json fields = report.json();
+int print_carry_report(const CommonOptions& options, const CarryReport& report, std::string (*summary)(const Json&),
+                       const Json& survey = Json()) {
+  Json fields = report.json();
+  if (!survey.is_null()) fields.set("left_at_sources", survey);
   if (options.json) {
     put(escape_json(pretty_json_text(fields)) + '\n');
     return report.exit_code();
@@ -179,15 +182,19 @@ int carry_load(const CommonOptions& options, const CarryArguments& arguments) {
     load.max_bytes = *bytes;
   }
   (void)std::signal(SIGXFSZ, SIG_IGN);  // a limit on file size is like a full stick
-  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
+  CarryReport report({});
+  const auto load_records = [&](Respondent& respondent, const Config& config) {
     SpoolIdentity identity;
     const AskDevice ask = [&](const std::string& command, const Json& fields) {
       return identity.ask(respondent, command, fields);
     };
     if (arguments.max_size.empty()) limit_to_spare_space(arguments.directory, config, ask, load);
-    const CarryReport report = with_progress_bars(
+    report = with_progress_bars(
         [&](const CarryProgress& progress) { return load_stick(arguments.directory, ask, load, progress); });
-    return print_carry_report(options, report, load_summary);
+    return true;
+  };
+  return with_respondent_and_survey(options, load_records, [&](const Json& survey) {
+    return print_carry_report(options, report, load_summary, survey);
   });
 }
 

@@ -253,6 +253,10 @@ std::string sources_block(const Json& status) {
     lines.push_back(source_line(source));
     add_source_details(source, status["attention"], lines);
   }
+  for (const Json& source : status["left_at_sources"].list())
+    lines.push_back(fmt::format("{:<14} {:<10} {}{}", source["name"].text(), "stopped",
+                                source["reachable"].flag() ? "" : "cannot be reached: ",
+                                escape_line(source["text"].text())));
   return block("sources", lines);
 }
 

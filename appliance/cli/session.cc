@@ -9,6 +9,7 @@
 #include <future>
 #include <sstream>
 
+#include "appliance/cli/source_survey.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
 #include "spool/base/ascii.h"
@@ -101,6 +102,20 @@ int with_respondent(const CommonOptions& options, const std::function<int(Respon
   // A running service uses its own environment.
   if (!(*respondent)->is_running()) tell_unset_variables(options.config, loaded->warnings);
   return command(**respondent, loaded->config);
+}
+
+int with_respondent_and_survey(const CommonOptions& options,
+                               const std::function<bool(Respondent&, const Config&)>& command,
+                               const std::function<int(const Json& survey)>& report) {
+  const uid_t caller = ::geteuid();
+  std::optional<Config> to_survey;
+  const int code = with_respondent(options, [&](Respondent& respondent, const Config& config) {
+    if (command(respondent, config)) to_survey = config;
+    return kExitGood;
+  });
+  if (code != kExitGood) return code;
+  if (::geteuid() != caller) CHECK(::seteuid(caller) == 0);
+  return report(to_survey ? survey_sources(*to_survey, kBriefSurvey) : Json());
 }
 
 std::uint64_t records_to_examine(Respondent& respondent, std::string_view command) {

@@ -37,6 +37,12 @@ std::string offline_key_file(const Config& config, const CommonOptions& options)
 // Calls `command` and returns its exit code, or prints why it cannot be called.
 int with_respondent(const CommonOptions& options, const std::function<int(Respondent&, const Config&)>& command);
 
+// The same, and then surveys the sources (source_survey.h) if `command` has returned true. That happens once the spool
+// is released, and as the calling user. `report` gets the survey or null, and returns the exit code.
+int with_respondent_and_survey(const CommonOptions& options,
+                               const std::function<bool(Respondent&, const Config&)>& command,
+                               const std::function<int(const Json& survey)>& report);
+
 // The total for a progress bar: how many records the command's group has. 0 if no bar would be drawn.
 std::uint64_t records_to_examine(Respondent& respondent, std::string_view command);
 

@@ -13,6 +13,7 @@
 #include "appliance/cli/record_output.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
+#include "appliance/cli/source_survey.h"
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
@@ -156,6 +157,22 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
   return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", std::move(targets)}});
 }
 
+int print_status(const CommonOptions& options, const Json& arguments) {
+  if (const auto socket = find_gateway_socket(options.config)) return print_gateway_answer(options, *socket, "status");
+  Result<Json> answer = Json();
+  const auto ask = [&](Respondent& respondent, const Config&) {
+    answer = respondent.ask("status", arguments);
+    return !respondent.is_running();
+  };
+  return with_respondent_and_survey(options, ask, [&](const Json& survey) {
+    if (answer && !survey.is_null()) answer->set("left_at_sources", survey);
+    if (answer) return print_answer(options, "status", *answer);
+    if (!options.json && answer.error().kind == ErrorKind::not_found)
+      std::fputs(left_at_sources_text(survey).c_str(), stderr);
+    return fail(answer.error(), survey.is_null() ? exit_code(answer.error()) : kExitTemporary);
+  });
+}
+
 }  // namespace
 
 int target_schema(const CommonOptions& options, const std::string& name) {
@@ -186,8 +203,7 @@ int target_list(const CommonOptions& options) {
 }
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  if (const auto socket = command == "status" ? find_gateway_socket(options.config) : std::nullopt)
-    return print_gateway_answer(options, *socket, command);
+  if (command == "status") return print_status(options, arguments);
   return with_respondent(options, [&](Respondent& respondent, const Config& config) {
     if (command == "spool verify") return verify(respondent, options);
     Json confirmed = arguments;
@@ -205,7 +221,7 @@ int operate(const CommonOptions& options, const std::string& command, const Json
       if (!fits) return fail(fits.error(), kExitFailed);
     }
     if (answer.ok()) return print_answer(options, command, *answer);
-    return fail(answer.error(), command == "status" && !running ? kExitTemporary : exit_code(answer.error()));
+    return fail(answer.error(), exit_code(answer.error()));
   });
 }
 

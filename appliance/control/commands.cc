@@ -31,8 +31,31 @@ Result<Json> status(const Premises& premises, const Json&) {
   return status_answer(premises.status());
 }
 
-// For `holdfast sync`. The status is read last, so that it counts every record that has left.
+Result<Json> begin_catch_up(const Premises& premises, const Json&) {
+  for (std::size_t index = 0; index < premises.sources.size() && premises.begin_catch_up; ++index) {
+    if (!premises.sources[index].factory->listen_address()) premises.begin_catch_up(index);
+  }
+  return Json(Json::Fields());
+}
+
+Json catch_up_of_sources(const Premises& premises) {
+  constexpr std::array kStates{"done", "connecting", "reading", "not_ready", "spool_full", "blocked", "unreachable"};
+  Json::List sources;
+  for (std::size_t index = 0; index < premises.sources.size() && premises.catch_up; ++index) {
+    if (premises.sources[index].factory->listen_address()) continue;
+    const std::optional<CatchUp> answer = premises.catch_up(index);
+    sources.emplace_back(
+        Json::Fields{{"name", premises.sources[index].name},
+                     {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
+                     {"text", answer ? answer->text : ""}});
+  }
+  return sources;
+}
+
+// For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
+// status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
+  Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
   for (const TargetStatus& target : premises.spool.status().targets) {
@@ -46,6 +69,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
   return Json(Json::Fields{{"next_sequence", next},
                            {"oldest_sequences", std::move(oldest)},
                            {"dropped_in_this_run", std::move(dropped)},
+                           {"sources", std::move(sources)},
                            {"status", status_answer(status)}});
 }
 
@@ -169,6 +193,11 @@ Result<Json> target_order(const Premises& premises, const Json& arguments) {
   return Json(Json::Fields{{"target", arguments["target"].text()}});
 }
 
+Result<Json> target_kick(const Premises& premises, const Json& arguments) {
+  return arguments["keep_record_waits"].flag() ? target_order<TargetOrder::hurry>(premises, arguments)
+                                               : target_order<TargetOrder::kick>(premises, arguments);
+}
+
 struct Command {
   std::string_view name;
   Right right;
@@ -195,7 +224,8 @@ constexpr std::array kCommands{
     Command{"quarantine drop", Right::change, quarantine_drop},
     Command{"target hold", Right::change, target_order<TargetOrder::hold>},
     Command{"target resume", Right::change, target_order<TargetOrder::resume>},
-    Command{"target kick", Right::change, target_order<TargetOrder::kick>},
+    Command{"target kick", Right::change, target_kick},
+    Command{"source catch-up", Right::change, begin_catch_up},
     Command{"uplink list", Right::read, list_uplinks},
     Command{"uplink open", Right::change, open_uplink},
     Command{"uplink close", Right::change, close_uplink},

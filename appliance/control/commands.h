@@ -29,7 +29,7 @@ enum class Right : std::uint8_t { read, change };
 class SentRecords;
 class Uplinks;
 
-enum class TargetOrder : std::uint8_t { hold, resume, kick };
+enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry };
 
 // Where a command is carried out.
 struct Premises {
@@ -42,6 +42,9 @@ struct Premises {
   // Runs the commands that begin with "carry " (appliance/carry/carry_service.h).
   std::function<Result<Json>(const Premises&, std::string_view command, const Json& arguments)> carry{};
   std::vector<std::shared_ptr<SentRecords>> sent{};  // of each target
+  // As in SourceLoop, for the source at this index of `sources`. Never called for a listener.
+  std::function<void(std::size_t source)> begin_catch_up{};
+  std::function<std::optional<CatchUp>(std::size_t source)> catch_up{};
 };
 
 inline constexpr std::size_t kMaxPage = 1000;  // records in one answer; the caller asks again with "after"

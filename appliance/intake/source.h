@@ -4,7 +4,7 @@
 // names it. A message that is never acknowledged comes again: that is what makes an error harmless here. Nothing is
 // asked of the server beyond what pull() will hand out soon, so not calling it is back-pressure.
 //
-// Threads: one thread calls pull, acknowledge, decline and pause; keep_alive, status and interrupt may come from any.
+// Threads: one thread calls pull, acknowledge, decline and pause; the others may come from any, unless they say so.
 #pragma once
 
 #include <cstdint>
@@ -60,6 +60,21 @@ struct SourceStatus {
   std::map<std::string_view, std::string> labels;
 };
 
+// Whether a source has committed all that was waiting at a given moment (rule S1 in appliance/sources/RULES.md).
+struct CatchUp {
+  enum class State : std::uint8_t {
+    done,
+    connecting,  // the server responds, but it is not yet known whether it has messages
+    reading,
+    not_ready,    // the rest can be read only later, like a file that is not yet quiet
+    spool_full,   // set by SourceLoop
+    blocked,      // the rest needs an operator
+    unreachable,  // also before the first response, so the caller must allow some time
+  };
+  State state = State::done;
+  std::string text{};  // the cause; for `done`, what was left because it is incomplete
+};
+
 class Source {
  public:
   virtual ~Source() = default;
@@ -77,6 +92,10 @@ class Source {
   virtual void keep_alive() = 0;
   // An earlier message, if the stream still has it and can be reached. Called by the thread that pulls.
   virtual std::optional<Envelope> stored(std::uint64_t /*sequence*/) { return std::nullopt; }
+  // Sets the moment for catch_up() to now. The defaults of both suit a listener, which has nothing waiting.
+  virtual void begin_catch_up() {}
+  // Neither waits. A source asks its server only in response to these calls, so poll until it is done.
+  virtual CatchUp catch_up() { return {}; }
   virtual SourceStatus status() const = 0;
   virtual void interrupt() = 0;  // a pull in progress returns soon
 };

@@ -4,6 +4,7 @@
 
 #include <memory>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <string_view>
 
@@ -35,6 +36,13 @@ struct AppliedIdentity {
   const KeyLines& lines;
 };
 
+// What waits at a source, as far as can be told without taking it.
+struct SourceBacklog {
+  std::optional<std::uint64_t> count{};  // empty: unknown
+  bool is_upper_bound = false;
+  const char* noun = "message";
+};
+
 // The type-specific keys of one [[source]]. Immutable. If the configuration has errors, only validate() is called.
 class SourceFactory {
  public:
@@ -52,6 +60,10 @@ class SourceFactory {
   }
   // Asks the source's server for a subject pattern. Certification uses it if the configuration names none.
   virtual Result<std::string> discover_subject() const { return Error{ErrorKind::not_found, "it lists no subjects"}; }
+  // Changes nothing (rule S2). It may hang, so use survey_sources(). An error means that the source cannot be reached.
+  virtual Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& /*stop*/) const {
+    return SourceBacklog();
+  }
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};

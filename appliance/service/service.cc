@@ -79,17 +79,6 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
   web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_}, log_);
 }
 
-Service::OwnOutputs Service::make_own_outputs(const Config& config, const Spool& spool) {
-  std::vector<std::string> sites = spool.former_sites();
-  sites.push_back(spool.site());
-  OwnOutputs outputs;
-  for (const SourceConfig& source : config.sources) {
-    auto& output = outputs[source.type];
-    if (!output && source.type->make_own_output) output = source.type->make_own_output(sites, config.targets);
-  }
-  return outputs;
-}
-
 void Service::start_loops(const std::set<std::string>& paused) {
   const EndOfLife end = [this](const Error& error) { end_of_life(error); };
   DeliveriesOptions options;
@@ -98,21 +87,12 @@ void Service::start_loops(const std::set<std::string>& paused) {
   }
   options.paused = paused_;
   options.activity = &activity_;
-  options.on_read_for_loop = [this](const DueRecord& record) {
-    for (const auto& [type, output] : own_outputs_) {
-      if (output) output->note(record);
-    }
-  };
+  options.on_read_for_loop = [this](const DueRecord& record) { source_starter_.note_output(record); };
   deliveries_ = std::make_unique<Deliveries>(config_, custody_, options, end);
   for (const SourceConfig& source : config_.sources) {
     std::optional<ListenerScheduling> scheduling;
     if (source.factory->listen_address()) scheduling.emplace();
-    sources_.push_back(std::make_unique<SourceLoop>(
-        source.factory->create(source, spool_), source.factory->create_dead_letters(config_.appliance.site), spool_,
-        custody_.router,
-        IntakeRules{spool_.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
-                    config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), &activity_},
-        end));
+    sources_.push_back(source_starter_.start(source, &activity_, end));
   }
   // Alerts are logged only after some seconds, but an operator who sees "ready" would start sending at once.
   for (const auto& source : sources_) {
@@ -255,9 +235,11 @@ ApplianceStatus Service::view() const {
 }
 
 Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
-  const Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
-                          [this](const std::string& name, TargetOrder what) { return order(name, what); },
-                          custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
+                    [this](const std::string& name, TargetOrder what) { return order(name, what); },
+                    custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
+  premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
   Result<Json> result = run_command(premises, call.command, call.arguments);
   if (result.ok() && custody_.carry && (call.command == "status" || call.command == "backlog")) {
     if (const auto names = custody_.carry->targets_on_sticks(); !names.empty())

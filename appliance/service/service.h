@@ -5,7 +5,6 @@
 #pragma once
 
 #include <atomic>
-#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -21,6 +20,7 @@
 #include "appliance/service/refused_request_log.h"
 #include "appliance/service/reload.h"
 #include "appliance/service/source_loop.h"
+#include "appliance/service/source_starter.h"
 #include "appliance/service/target_loop.h"
 #include "appliance/service/uplink_log.h"
 #include "appliance/service/watchdog.h"
@@ -66,10 +66,6 @@ class Service {
   Closed close(Nanoseconds began, const StopLimits& limits);
 
  private:
-  // One entry for each source type in use; it may be null.
-  using OwnOutputs = std::map<const SourceType*, std::unique_ptr<OwnOutput>>;
-  static OwnOutputs make_own_outputs(const Config& config, const Spool& spool);
-
   // Starting.
   void start_loops(const std::set<std::string>& paused);
   void start_upkeep();
@@ -99,7 +95,7 @@ class Service {
   std::set<std::string> paused_;
   Forecast forecast_;
 
-  const OwnOutputs own_outputs_ = make_own_outputs(config_, spool_);
+  const SourceStarter source_starter_{config_, custody_};
   std::vector<std::unique_ptr<SourceLoop>> sources_;
   std::unique_ptr<Deliveries> deliveries_;
   Progress upkeep_progress_, watch_progress_;

@@ -13,6 +13,7 @@ constexpr Nanoseconds kIdleRest = 50ms;     // after a pull that did not wait: t
 constexpr Nanoseconds kKeepAlive = 1s;
 constexpr Nanoseconds kIdleKeepAlive = 10s;  // while no message is unacknowledged
 constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of some seconds
+constexpr Nanoseconds kOnlyBlockedLeft = 2s;   // without a commit, while a full quarantine blocks messages
 
 }  // namespace
 
@@ -75,6 +76,24 @@ bool SourceLoop::idle_for(Nanoseconds time, Nanoseconds now) const {
 
 void SourceLoop::look(Nanoseconds now) {
   per_second_.store(meter_.note(now, source_->status().acknowledged), std::memory_order_relaxed);
+}
+
+void SourceLoop::begin_catch_up() {
+  source_->begin_catch_up();
+  catch_up_began_ = true;
+}
+
+std::optional<CatchUp> SourceLoop::catch_up() {
+  using enum CatchUp::State;
+  if (!catch_up_began_) return std::nullopt;
+  CatchUp answer = source_->catch_up();
+  if (answer.state == unreachable && intake_.in_hand() > intake_.shut_out()) answer = {reading};
+  const bool has_ended =
+      answer.state == done || (answer.state == reading && idle_for(kOnlyBlockedLeft, Progress::now()));
+  if (intake_.held() || (intake_.shut_out() > 0 && has_ended))
+    return CatchUp{blocked, "the quarantine is full; requeue or drop quarantined records"};
+  if (answer.state == reading && paused_) return CatchUp{spool_full};
+  return answer;
 }
 
 SourceView SourceLoop::view() const {

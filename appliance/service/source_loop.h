@@ -34,6 +34,10 @@ class SourceLoop {
   void look(Nanoseconds now);
   SourceView view() const;
 
+  // As in Source, with what the intake knows. Empty before the first begin_catch_up().
+  void begin_catch_up();
+  std::optional<CatchUp> catch_up();
+
  private:
   std::optional<Nanoseconds> step();
   StepPause keep_alive();
@@ -47,6 +51,7 @@ class SourceLoop {
   std::atomic<std::int64_t> took_at_;  // Progress::now() of the last batch
   std::atomic<Nanoseconds> received_at_{Nanoseconds::min()};  // the same by the status's clock, once there is one
   std::atomic<bool> paused_ = false;   // the last round was
+  std::atomic<bool> catch_up_began_ = false;
   RateMeter meter_;
   std::atomic<double> per_second_{0};
   Worker keeper_;

@@ -50,6 +50,8 @@ void TargetLoop::order(TargetOrder order) {
       return forwarder_.resume();
     case TargetOrder::kick:
       return forwarder_.kick();
+    case TargetOrder::hurry:
+      return forwarder_.hurry();
   }
 }
 

@@ -103,10 +103,12 @@ Result<Nanoseconds> Forwarder::step() {
 
 void Forwarder::obey() {
   held_ = hold_ordered_;
-  if (!kick_ordered_.exchange(false)) return;
-  blame_.skip_waits(true);
+  const bool kicked = kick_ordered_.exchange(false);
+  if (!hurry_ordered_.exchange(false) && !kicked) return;
+  blame_.skip_waits(kicked);
   scheduler_.flush();
   scheduler_.reconsider();
+  if (!kicked) return;
   heartbeat_.retry_now();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();
 }
@@ -420,6 +422,11 @@ void Forwarder::hold() {
 void Forwarder::resume() {
   hold_ordered_ = false;
   kick();
+}
+
+void Forwarder::hurry() {
+  hurry_ordered_ = true;
+  if (wake_) wake_();
 }
 
 void Forwarder::kick() {

@@ -59,6 +59,7 @@ class Forwarder : private TransferControl {
   void hold();    // nothing is read or delivered until resume
   void resume();  // and try now
   void kick();    // try now, whatever was to be waited for, except an uplink
+  void hurry();   // ends gathering and backoffs, but no wait that a record has earned or the target has asked for
   void finish() { finishing_ = true; }  // the owner is about to stop: the flight in progress should end soon
   // Set before the first step.
   void on_wake(std::function<void()> wake) { wake_ = std::move(wake); }
@@ -131,7 +132,7 @@ class Forwarder : private TransferControl {
   std::atomic<std::uint64_t> removals_seen_ = 0;     // likewise, Spool::removals()
   bool removed_in_flight_ = false;                   // possibly: the check leaves out the records in flight
   std::atomic<bool> window_full_ = false, finishing_ = false;
-  std::atomic<bool> hold_ordered_ = false, kick_ordered_ = false;
+  std::atomic<bool> hold_ordered_ = false, kick_ordered_ = false, hurry_ordered_ = false;
 
   mutable std::mutex mutex_;  // of what follows
   ForwarderStatus status_;

@@ -37,6 +37,7 @@ class Checks {
   void stopped();
   void set_held(bool held) { seen_.held = held; }
   void kicked();
+  void hurried();
   void arrived(const Record& record);
   void expired(const Record& record);
   void settled(const Settlement& settlement);

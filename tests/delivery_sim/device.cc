@@ -217,6 +217,13 @@ class Device {
     if (world_.uplinks) loops_[index].forwarder->kick();
   }
 
+  void hurry() {
+    for (Loop& loop : loops_) {
+      loop.checks.hurried();
+      if (world_.uplinks) loop.forwarder->hurry();
+    }
+  }
+
   // A command that comes while the device is down waits for the start.
   void obey_uplink_command() {
     if (!world_.uplinks || !uplink_command_) return;
@@ -274,6 +281,8 @@ class Device {
         return begin_to_stop();
       case EventKind::kick:
         return kick(target);
+      case EventKind::hurry:
+        return hurry();
       case EventKind::hold:
       case EventKind::resume:
         return set_held(target, event.kind == EventKind::hold);

@@ -207,6 +207,8 @@ class Generator {
       const Nanoseconds at = moment();
       const EventKind kind = pick({EventKind::restart, EventKind::reload, EventKind::kick, EventKind::sync});
       add(at, kind, kind == EventKind::restart ? count(1, 600) : below(made_.targets.size()));
+      if (kind != EventKind::sync) continue;
+      for (const auto later : {1s, 2s, 5s, 15s, 35s, 75s, 135s, 195s}) add(at + later, EventKind::hurry, 0);
     }
     const auto for_a_while = [&](EventKind begins, EventKind ends, std::size_t first, std::size_t second) {
       const Nanoseconds from = chance(0.3) ? 0s : moment();
@@ -262,9 +264,10 @@ std::string Fault::text() const {
 }
 
 const char* event_text(EventKind kind) {
-  constexpr std::array kNames = {"arrival", "expiry",      "fault begins", "fault ends", "cut",         "speed",
-                                 "restart", "reload",      "kick",         "hold",       "resume",      "close uplink",
-                                 "sync",    "clock trust", "clock step",   "healthy",    "lift budget", "deadline"};
+  constexpr std::array kNames = {"arrival", "expiry",       "fault begins", "fault ends",  "cut",
+                                 "speed",   "restart",      "reload",       "kick",        "hold",
+                                 "resume",  "close uplink", "sync",         "clock trust", "clock step",
+                                 "healthy", "lift budget",  "deadline",     "hurry"};
   return kNames.at(static_cast<std::size_t>(kind));
 }
 

@@ -84,6 +84,7 @@ enum class EventKind : std::uint8_t {
   healthy,      // no more faults or records follow
   lift_budget,  // a reload without the budget, for records that it could never carry
   deadline,     // everything must have drained
+  hurry,        // what a sync does after its first kick
 };
 const char* event_text(EventKind kind);
 

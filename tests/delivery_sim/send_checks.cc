@@ -60,6 +60,12 @@ void Checks::kicked() {
   restart_watches();
 }
 
+// It allows one more test of the target. Every limit of D4 still holds.
+void Checks::hurried() {
+  active_at_ = world_.now();
+  if (outage_.tests > 0) --outage_.tests;
+}
+
 void Checks::step_begins() {
   step_began_ = world_.now();
   if (kick_pending_) kicked();

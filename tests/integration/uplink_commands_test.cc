@@ -139,13 +139,14 @@ TEST_F(Uplinked, SyncWithoutTheService_DeliversAndAccountsForTheBytes) {
   queue(kBudget);
   ASSERT_EQ(box.terminate(), 0);
   scene.publish(kRecords + 1, 5);
-  const ProgramAnswer answer = box.command({"sync"});
+  const ProgramAnswer answer = box.command({"sync", "--spool-only"});
   EXPECT_TRUE(ends(answer, 0, "sent 20 records to hub\n"));
   EXPECT_EQ(answer.err, "");
   EXPECT_EQ(at_hub(), kEachOnce) << "no source may run";
   EXPECT_GT(json_of({"uplink", "list"})["uplinks"].list().at(0)["budget"]["spent_bytes"].count(), kRecords * 256);
   EXPECT_EQ(json_of({"audit"})["delivered"].count(), kRecords);
   EXPECT_EQ(json_of({"sync"})["outcome"].text(), "delivered");
+  EXPECT_EQ(arrivals(scene.hub, kHubStream, kRecords + 5), kEachOnce);
 }
 
 TEST_F(Uplinked, SyncWithoutTheService_ExcludesASecondOne_AndStopsOnASignal) {

@@ -13,8 +13,9 @@ constexpr Nanoseconds kDeliveriesEndWithin = std::chrono::seconds(9);
 constexpr Nanoseconds kUpkeepEndsWithin = std::chrono::seconds(15);
 constexpr Nanoseconds kFlushTime = std::chrono::seconds(1);  // the rest stays in the journal
 
-DeliveriesOptions local_options(const Config& config, const std::string& only_target) {
+DeliveriesOptions local_options(const Config& config, const std::string& only_target, const SourceStarter& starter) {
   DeliveriesOptions options;
+  options.on_read_for_loop = [&starter](const DueRecord& record) { starter.note_output(record); };
   options.contact_at_start = false;
   for (const TargetConfig& target : config.targets) {
     if (!only_target.empty() && target.name != only_target) options.paused.insert(target.name);
@@ -29,7 +30,8 @@ LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::s
       custody_(std::move(custody)),
       log_(LogLevel::warning, config.appliance.log_format),
       drop_log_(config_, custody_, log_),
-      deliveries_(config_, custody_, local_options(config, only_target), [this](const Error& error) { fail(error); }),
+      deliveries_(config_, custody_, local_options(config, only_target, source_starter_),
+                  [this](const Error& error) { fail(error); }),
       upkeep_("upkeep", [this] { return maintain(); }) {}
 
 std::optional<Nanoseconds> LocalDelivery::maintain() {
@@ -59,14 +61,27 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
     }
     return {};
   };
-  return run_command({*custody_.spool, custody_.router, config_.sources, status, order}, command, arguments);
+  Premises premises{*custody_.spool, custody_.router, config_.sources, status, order};
+  premises.begin_catch_up = [this](std::size_t source) {
+    sources_.try_emplace(source, source_starter_, config_.sources[source], [this](const Error& error) { fail(error); });
+  };
+  premises.catch_up = [this](std::size_t source) {
+    const auto found = sources_.find(source);
+    return found == sources_.end() || finishing_ ? std::nullopt : std::optional(found->second.catch_up());
+  };
+  Result<Json> answer = run_command(premises, command, arguments);
+  if (answer) answer->set("is_local", true);
+  return answer;
 }
 
 Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   LocalDelivery* const self = delivery.release();  // destroyed only if every thread ends
   const Nanoseconds began = Progress::now();
+  self->finishing_ = true;
+  for (auto& [index, source] : self->sources_) source.stop();
   self->deliveries_.stop();
-  const bool ended = self->deliveries_.ended_by(began + kInterruptAfter, began + kDeliveriesEndWithin);
+  bool ended = self->deliveries_.ended_by(began + kInterruptAfter, began + kDeliveriesEndWithin);
+  for (auto& [index, source] : self->sources_) ended = source.await_end() && ended;
   self->upkeep_.stop();
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};

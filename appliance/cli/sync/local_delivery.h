@@ -1,12 +1,14 @@
-// Delivery by a command while the service is not running: the targets and the spool's maintenance, but no source and no
-// listener. Threads: one owner.
+// Delivery by a command while the service is not running: the targets, the spool's maintenance and, from the command
+// `source catch-up` on, the sources that are no listeners. Threads: one owner.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
 
 #include "appliance/base/json.h"
+#include "appliance/cli/sync/local_source.h"
 #include "appliance/service/deliveries.h"
 #include "appliance/service/drop_log.h"
 
@@ -34,6 +36,9 @@ class LocalDelivery {
   DropLog drop_log_;
   std::mutex mutex_;  // guards the next member
   Result<void> health_;
+  const SourceStarter source_starter_{config_, custody_};
+  std::map<std::size_t, LocalSource> sources_;  // by their index in the configuration
+  bool finishing_ = false;
   Deliveries deliveries_;
   Worker upkeep_;
 };

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "appliance/cli/sync/sync_user.h"
 #include "appliance/cli/sync_locks.h"
 #include "appliance/terminal/console.h"
 
@@ -40,7 +41,7 @@ Result<Json> SyncBackend::ask(const std::string& command, const Json& arguments,
 
 Result<void> SyncBackend::start_local() {
   if (!key_) {
-    auto key = take_key_and_become_owner(loaded_.config, key_file_);
+    auto key = take_key_and_become_service_user(loaded_, key_file_);
     if (!key) return key.error();
     key_ = std::move(*key);
     tell_unset_variables(loaded_.file, loaded_.warnings);

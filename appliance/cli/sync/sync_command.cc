@@ -10,11 +10,14 @@
 #include <cstdio>
 #include <cstdlib>
 #include <mutex>
+#include <utility>
 
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
+#include "appliance/cli/source_survey.h"
 #include "appliance/cli/sync/sync_backend.h"
 #include "appliance/cli/sync/sync_tracker.h"
+#include "appliance/cli/sync/sync_user.h"
 #include "appliance/cli/sync_locks.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/interruptible.h"
@@ -35,6 +38,7 @@ constexpr Nanoseconds kSyncResponseLimit = std::chrono::seconds(5);
 struct SyncOptions {
   std::optional<std::string> target;
   std::string timeout = "10m";
+  bool spool_only = false;
 };
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
@@ -72,8 +76,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
                          const std::stop_token& stop) {
   const Nanoseconds began = system_clock().monotonic();
   const auto elapsed = [began] { return system_clock().monotonic() - began; };
-  SyncTracker tracker(options.target.value_or(""), timeout);
+  SyncTracker tracker(options.target.value_or(""), timeout, options.spool_only);
   std::optional<ProgressBar> bar;
+  std::uint64_t bar_total = 0;
   const auto poll = [&]() -> Result<void> {
     const auto backlog = backend.ask("backlog", Json(), kSyncResponseLimit);
     if (!backlog && has_code(backlog.error(), kUnknownCommand))
@@ -82,10 +87,15 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
     for (const std::string& target : tracker.note(*backlog, elapsed())) {
       // The next response shows if the target has just been paused or removed, or the service has restarted.
-      const auto kicked = backend.ask("target kick", Json::Fields{{"target", target}}, kSyncResponseLimit);
+      const Json kick = Json::Fields{{"target", target}, {"keep_record_waits", tracker.is_repeated_kick(target)}};
+      const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
     }
-    if (!bar) bar.emplace("Delivering", tracker.total());
+    if (tracker.sources().must_ask()) {
+      HOLDFAST_TRY(backend.ask("source catch-up", Json::Fields(), kSyncResponseLimit));
+      tracker.sources().note_asked();
+    }
+    if (std::exchange(bar_total, tracker.total()) != tracker.total() || !bar) bar.emplace("Delivering", bar_total);
     bar->update(tracker.done());
     return {};
   };
@@ -104,12 +114,16 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   return tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
 }
 
-// Nothing was ever accepted, so there is nothing to deliver.
+// The result if no source has anything waiting, so that no spool is needed. Otherwise null.
 Result<Json> sync_without_spool(const Config& config, const SyncOptions& options) {
   std::vector<std::string_view> names(config.targets.size());
   std::ranges::transform(config.targets, names.begin(), &TargetConfig::name);
   HOLDFAST_TRY(check_sync_target(options, names));
+  const Json survey = options.spool_only ? Json() : survey_sources(config, kSourceResponseLimit);
+  const auto needs_spool = [](const Json& source) { return source["reachable"].flag() && may_have_waiting(source); };
+  if (std::ranges::any_of(survey.list(), needs_spool)) return Json();
   SyncTracker tracker("", Nanoseconds(0));
+  tracker.sources().note_survey(survey);
   tracker.note_counts(Json(), Nanoseconds(0));
   return tracker.result(Nanoseconds(0), false, "");
 }
@@ -117,12 +131,14 @@ Result<Json> sync_without_spool(const Config& config, const SyncOptions& options
 Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& common, const SyncOptions& options,
                           Nanoseconds timeout) {
   const Config& config = loaded.config;
+  if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
+                           errno == ENOENT && !ControlClient::connect(config.control.socket).ok()) {
+    if (auto result = sync_without_spool(config, options); !result || !result->is_null()) return result;
+    HOLDFAST_TRY(prepare_state_directory(loaded));
+  }
   // With errors in the file, the state directory is unknown, and the service is running.
   const Result<Descriptor> lock = loaded.has_errors ? Descriptor(-1) : lock_for_sync(config);
   if (!lock) return lock.error();
-  if (struct stat facts{}; !loaded.has_errors && ::lstat(spool_directory(config).c_str(), &facts) != 0 &&
-                           errno == ENOENT && !ControlClient::connect(config.control.socket).ok())
-    return sync_without_spool(config, options);
   SyncBackend backend(loaded, offline_key_file(loaded.config, common), options.target.value_or(""));
   const std::stop_source stop;
   Result<Json> result = Json();
@@ -156,14 +172,16 @@ void add_sync_command(CommandTree& tree) {
   CLI::App* command =
       tree.add_configured(tree.root(), "sync", "Deliver the backlog now and wait for the result",
                           "  holdfast sync\n  holdfast sync --target hub --timeout 2m && poff satellite\n\n"
-                          "Works with or without the service. Respects the hours, rate and budget of\n"
-                          "uplinks; `holdfast uplink open` overrides hours and budget.\n"
+                          "Delivers what waits in the spool and at the sources, with or without the\n"
+                          "service. Respects the hours, rate and budget of uplinks;\n"
+                          "`holdfast uplink open` overrides hours and budget.\n"
                           "Exit codes: 0 delivered, 2 usage or configuration error, 75 not delivered.");
   command
       ->add_option_function<std::string>(
           "--target", [options](const std::string& name) { options->target = name; }, "Only this target (default: all)")
       ->type_name(kTargetType);
   command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
+  command->add_flag("--spool-only", options->spool_only, "Start no source, and wait for none");
   tree.add_json(command);
   tree.add_key_file(command);
   tree.on_run(command, [&tree, options]() -> int {

@@ -21,6 +21,8 @@ constexpr Nanoseconds kStatusLag = std::chrono::seconds(1);
 // How long an optional target may go without progress: if it reports a problem, and if it is merely silent.
 constexpr Nanoseconds kOptionalFailing = std::chrono::seconds(2);
 constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
+// Maintenance needs a moment to release the space of delivered records.
+constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
   return !seconds.is_null() && seconds.number() < std::chrono::duration<double>(limit).count();
@@ -107,15 +109,22 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
   return {};
 }
 
-bool SyncTracker::take_kick(TrackedTarget& target, Nanoseconds now) {
+bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const {
   if (target.obstacle.code == "not_configured" || target.obstacle.code == "paused") return false;
+  // Records that a source has committed since the last kick would gather.
+  const bool gathers = fields["link"]["wait"].text() == "gathering" && !fields["may_be_sending"].flag();
+  const bool has_grown = backlog_end_ != target.kicked_end;
+  const bool must_hurry =
+      has_grown ? gathers || target.obstacle.code == "stick" : gathers && target.obstacle.code.empty();
   if (!target.kicked_at) {
     target.kick_interval = kFirstKickInterval;
   } else if (target.obstacle.failing && now - *target.kicked_at >= target.kick_interval) {
     target.kick_interval = std::min(target.kick_interval * 2, kLongestKickInterval);
-  } else {
+  } else if (!must_hurry || now - *target.kicked_at < kStatusLag) {
     return false;
   }
+  ++target.kicks;
+  target.kicked_end = backlog_end_.value_or(0);
   target.kicked_at = now;
   return true;
 }
@@ -144,8 +153,17 @@ void SyncTracker::note_totals(const Json& backlog, bool first) {
 }
 
 void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
+  const auto before = targets_;
+  note_targets(backlog, now, false);
+  // A record has its sequence before its commit, so a later message can turn up below the end of the backlog.
+  for (const auto& [name, target] : before) {
+    if (finished_ && !target.pending) targets_.at(name).pending = false;
+  }
+}
+
+void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows) {
   const bool first = !backlog_end_;
-  const std::uint64_t end = backlog_end_.value_or(backlog["next_sequence"].count());
+  const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
   backlog_end_ = end;
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
@@ -158,7 +176,6 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
     const std::uint64_t dropped = backlog["dropped_in_this_run"][name].count();
     // Without the service, this sync has opened the spool, and records may have expired before the first response.
     const bool dropped_at_start = first && !status["running"].flag() && dropped > 0;
-    if (!pending && !dropped_at_start && !targets_.contains(name)) continue;
     const auto [place, added] = targets_.try_emplace(name);
     TrackedTarget& target = place->second;
     if (restarted) {
@@ -167,24 +184,29 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
       target.kicked_at.reset();
     }
     const std::uint64_t settled = target.delivered.sum + target.rejected.sum;
-    target.delivered.note(fields["delivered"].count(), !added);
-    target.rejected.note(fields["rejected"].count(), !added);
+    // Without the service, every delivery is this sync's.
+    const bool counts = !added || (first && backlog["is_local"].flag());
+    target.delivered.note(fields["delivered"].count(), counts);
+    target.rejected.note(fields["rejected"].count(), counts);
     // New records that pass a stuck backlog are not progress for ever.
-    const bool counted = settled < target.queued_at_start && target.delivered.sum + target.rejected.sum > settled;
+    const bool counted = settled < target.to_deliver && target.delivered.sum + target.rejected.sum > settled;
     const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
-    if (restarted || counted || advanced) target.progress_at = now;
+    if (restarted || counted || advanced || !target.pending) target.progress_at = now;
     target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
-    target.dropped.note(dropped, target.pending || dropped_at_start);
-    target.skipped.note(fields["left_without"].count(), target.pending);
+    const bool has_backlog = target.pending || (grows && !added);
+    target.dropped.note(dropped, has_backlog || dropped_at_start);
+    target.skipped.note(fields["left_without"].count(), has_backlog);
     if (target.needed && target.dropped.sum + target.skipped.sum > 0) missed_ = true;
     target.pending = pending;
     target.queued = fields["waiting_records"].count();
-    if (added) target.queued_at_start = target.queued;
+    const std::uint64_t finished = target.delivered.sum + target.rejected.sum;
+    if (added || grows) target.to_deliver = finished + (pending ? target.queued : 0);
+    target.is_listed = target.is_listed || pending || target.to_deliver + target.dropped.sum + target.skipped.sum > 0;
   }
 }
 
 std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
-  note_counts(backlog, now);
+  note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now));
   const Json& status = backlog["status"];
   std::vector<std::string> kicks;
   finished_ = true;
@@ -194,11 +216,14 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
     TrackedTarget& target = found->second;
     target.obstacle = obstacle_of(fields, backlog, timeout_ - now);
     target.lasting_since = target.obstacle.lasting ? std::optional(target.lasting_since.value_or(now)) : std::nullopt;
-    if (take_kick(target, now)) kicks.push_back(found->first);
+    if (take_kick(target, fields, now)) kicks.push_back(found->first);
     // New records keep interrupting this state, so it only has to be seen once after the kick has taken effect.
     if (target.obstacle.code == "stick") target.lasting_since = target.kicked_at;
     if (worth_waiting_for(target, now)) finished_ = false;
   }
+  const std::pair spool_state(backlog["next_sequence"].count(), status["backlog"]["records"].count());
+  if (std::exchange(spool_state_, spool_state) != spool_state) spool_changed_at_ = now;
+  if (sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
   return kicks;
@@ -206,7 +231,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
 
 std::uint64_t SyncTracker::total() const {
   std::uint64_t sum = 0;
-  for (const auto& [name, target] : targets_) sum += target.queued_at_start;
+  for (const auto& [name, target] : targets_) sum += target.to_deliver;
   return sum;
 }
 
@@ -214,17 +239,18 @@ std::uint64_t SyncTracker::done() const {
   std::uint64_t sum = 0;
   for (const auto& [name, target] : targets_) {
     // Newer records may overtake the backlog, so the counters alone could reach the total too early.
-    const std::uint64_t most = target.queued_at_start - std::min<std::uint64_t>(target.queued_at_start, 1);
-    sum += target.pending ? std::min(target.delivered.sum + target.rejected.sum, most) : target.queued_at_start;
+    const std::uint64_t most = target.to_deliver - std::min<std::uint64_t>(target.to_deliver, 1);
+    sum += target.pending ? std::min(target.delivered.sum + target.rejected.sum, most) : target.to_deliver;
   }
   return sum;
 }
 
 Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& error) const {
-  const bool emptied = backlog_end_.has_value() && !waits_for_needed();
+  const bool emptied = backlog_end_.has_value() && !waits_for_needed() && sources_.is_complete();
   std::uint64_t dropped = dropped_.sum;
   Json::List targets;
   for (const auto& [name, target] : targets_) {
+    if (!target.is_listed) continue;
     dropped = std::max(dropped, target.dropped.sum);
     Json& fields = targets.emplace_back(Json::Fields{{"name", name},
                                                      {"complete", !target.pending},
@@ -246,6 +272,7 @@ Json SyncTracker::result(Nanoseconds now, bool interrupted, const std::string& e
                       {"quarantined_records", quarantined_.sum},
                       {"dropped_records", dropped},
                       {"error", error},
+                      {"sources", sources_.result()},
                       {"targets", std::move(targets)}};
 }
 
@@ -257,7 +284,7 @@ std::string sync_report_text(const Json& result) {
                      : outcome == "interrupted" ? "backlog not delivered: interrupted after " + elapsed
                                                 : "backlog not delivered";
   if (outcome == "delivered" && result["targets"].list().empty()) text = "nothing to deliver";
-  std::string left;
+  std::string left = sync_sources_text(result["sources"]);
   const char* separator = "; sent ";
   for (const Json& target : result["targets"].list()) {
     const std::string& name = target["name"].text();

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "appliance/base/json.h"
+#include "appliance/cli/sync/sync_sources.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -16,10 +17,14 @@ namespace holdfast {
 class SyncTracker {
  public:
   // `only_target` is empty for all targets.
-  SyncTracker(std::string only_target, Nanoseconds timeout) : only_target_(std::move(only_target)), timeout_(timeout) {}
+  SyncTracker(std::string only_target, Nanoseconds timeout, bool spool_only = false)
+      : only_target_(std::move(only_target)), timeout_(timeout), spool_only_(spool_only) {}
 
-  // The first response defines the backlog. Returns the targets to kick now.
+  // The backlog grows until the sources have committed what was waiting. Returns the targets to kick now.
   std::vector<std::string> note(const Json& backlog, Nanoseconds now);
+  // Whether such a kick follows an earlier one. Only the first may skip the waits of failed records (rule D4).
+  bool is_repeated_kick(const std::string& target) const { return targets_.at(target).kicks > 1; }
+  SyncSources& sources() { return sources_; }
   // For a last response after the deliveries were stopped: updates the counts, but not the reasons.
   void note_counts(const Json& backlog, Nanoseconds now);
 
@@ -48,7 +53,8 @@ class SyncTracker {
   struct TrackedTarget {
     bool needed = true;  // for the exit code
     bool pending = false;
-    std::uint64_t queued_at_start = 0;
+    bool is_listed = false;  // it has had a part of the backlog
+    std::uint64_t to_deliver = 0;
     std::uint64_t queued = 0;
     std::uint64_t oldest = 0;  // sequence
     Growth delivered, rejected, dropped, skipped;
@@ -57,16 +63,23 @@ class SyncTracker {
     std::optional<Nanoseconds> lasting_since;
     std::optional<Nanoseconds> kicked_at;  // in this run of the service
     Nanoseconds kick_interval{0};
+    std::uint64_t kicks = 0;
+    std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
   void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
-  static bool take_kick(TrackedTarget& target, Nanoseconds now);
+  void note_targets(const Json& backlog, Nanoseconds now, bool grows);
+  bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
   bool waits_for_needed() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
 
   const std::string only_target_;
   const Nanoseconds timeout_;
+  const bool spool_only_;
+  SyncSources sources_;
+  std::pair<std::uint64_t, std::uint64_t> spool_state_;  // the next sequence, and the number of records
+  Nanoseconds spool_changed_at_{0};
   std::optional<std::uint64_t> backlog_end_;  // the first sequence that is not part of it
   std::uint64_t run_ = 0;
   std::map<std::string, TrackedTarget> targets_;
@@ -75,7 +88,7 @@ class SyncTracker {
   bool finished_ = false;
 };
 
-// One line for the outcome, and one for each target that has records left.
+// One line for the outcome, and one for each source or target that has something left.
 std::string sync_report_text(const Json& result);
 
 }  // namespace holdfast

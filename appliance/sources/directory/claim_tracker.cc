@@ -77,6 +77,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   if (!after) return failed(after.error());
   if (*after != *before) {
     changed(tracked, *after);
+    tracked.changed_since_mark = true;
     return schedule(receipt, tracked);
   }
   if (!content) return failed(content.error());
@@ -120,6 +121,32 @@ void ClaimTracker::check() {
   while (next_check() <= now && clock_.monotonic() < now + kTrackerSlice) check_one(checks_.begin()->second);
 }
 
+void ClaimTracker::mark_files() {
+  const Nanoseconds now = clock_.monotonic();
+  for (auto& [receipt, tracked] : files_) {
+    tracked.awaits_check = true;
+    tracked.changed_since_mark = false;
+    if (tracked.state == State::blocked && tracked.read_at != Nanoseconds::max()) tracked.read_at = now;
+    schedule_at(receipt, tracked, now);
+  }
+}
+
+MarkedFiles ClaimTracker::marked_files(std::uint64_t end) const {
+  MarkedFiles files;
+  for (const auto& [receipt, tracked] : files_) {
+    if (receipt >= end) break;
+    if (tracked.awaits_check || tracked.state == State::unread || tracked.state == State::committing)
+      return {.has_unread = true};
+    if (tracked.state == State::kept) continue;
+    if (!tracked.blocked_as.empty()) {
+      ++files.blocked;
+    } else {
+      ++(tracked.changed_since_mark ? files.changing : files.not_quiet);
+    }
+  }
+  return files;
+}
+
 void ClaimTracker::release_files() {
   const Nanoseconds until = clock_.monotonic() + kTrackerSlice;
   for (const auto& [receipt, tracked] : files_) {
@@ -147,6 +174,7 @@ void ClaimTracker::vanished(std::uint64_t receipt) {
 void ClaimTracker::check_one(std::uint64_t receipt) {
   Tracked& tracked = files_.at(receipt);
   const Nanoseconds now = clock_.monotonic();
+  const bool is_first_since_mark = std::exchange(tracked.awaits_check, false);
   const auto try_later = [&](const char* verb, const Error& error) {
     blocked_.note_error(mark_blocked(tracked), verb, error);
     schedule_at(receipt, tracked, now + kRetryBlockedClaim);
@@ -160,6 +188,7 @@ void ClaimTracker::check_one(std::uint64_t receipt) {
   if (tracked.state != State::blocked) unblock(tracked);
   if (*stamp != tracked.stamp) {
     changed(tracked, *stamp);
+    tracked.changed_since_mark = !is_first_since_mark;  // that change may precede the mark
   } else if (tracked.state != State::kept) {
     if (now >= tracked.read_at) {
       set_state(tracked, State::unread);

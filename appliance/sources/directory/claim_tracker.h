@@ -21,6 +21,7 @@
 #include "appliance/sources/directory/blocked_files.h"
 #include "appliance/sources/directory/claim_store.h"
 #include "appliance/sources/directory/file_messages.h"
+#include "appliance/sources/directory/marked_files.h"
 #include "appliance/sources/directory/unstored_claims.h"
 #include "spool/fs/file_times.h"
 
@@ -48,6 +49,11 @@ class ClaimTracker {
   void check();
   Nanoseconds next_check() const { return checks_.empty() ? Nanoseconds::max() : checks_.begin()->first; }
 
+  // Makes the check of every file due, and tries blocked ones again.
+  void mark_files();
+  // Of the files whose receipts are below `end`.
+  MarkedFiles marked_files(std::uint64_t end) const;
+
   std::size_t size() const { return files_.size(); }
   std::size_t kept() const { return kept_; }  // committed, and waiting for their deletion
   std::size_t changing() const { return changing_; }
@@ -69,6 +75,8 @@ class ClaimTracker {
     std::optional<Nanoseconds> delete_at{};  // unless a later read yields a new record
     std::size_t unacknowledged = 0;
     bool lingers = false;
+    bool awaits_check = false;  // since mark_files()
+    bool changed_since_mark = false;
     std::string blocked_as{};  // its entry in blocked_
     std::optional<Checks::iterator> check{};
   };

@@ -52,8 +52,9 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
     const Nanoseconds left = deadline - Progress::now(), now = clock_.monotonic();
     if (!batch.empty() || left.count() <= 0) return batch;
     std::unique_lock lock(mutex_);
-    if (wake_.wait_for(lock, std::min(left, std::max(next_work(), now) - now), [this] { return interrupted_; }))
-      return batch;
+    wake_.wait_for(lock, std::min(left, std::max(next_work(), now) - now),
+                   [this] { return interrupted_ || must_mark_; });
+    if (interrupted_) return batch;
   }
 }
 
@@ -85,7 +86,59 @@ SourceStatus DirectorySource::status() const {
   return status_;
 }
 
+// The thread that pulls may hang in the directory. It then never replaces this answer.
+void DirectorySource::begin_catch_up() {
+  const std::lock_guard lock(mutex_);
+  catch_up_ = {status_.pending > 0 ? CatchUp::State::reading : CatchUp::State::unreachable};
+  must_mark_ = true;
+  wake_.notify_all();
+}
+
+CatchUp DirectorySource::catch_up() {
+  const std::lock_guard lock(mutex_);
+  return catch_up_;
+}
+
+void DirectorySource::mark_if_asked() {
+  if (const std::lock_guard lock(mutex_); !std::exchange(must_mark_, false)) return;
+  catches_up_ = true;
+  marked_receipts_end_.reset();
+  retry_claims_at_ = Nanoseconds::min();
+  scanner_.mark_files();
+  if (claims_) claims_->mark_files();
+}
+
+CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_files) {
+  using enum CatchUp::State;
+  if (!scan_error_.empty()) return {unreachable, scan_error_};
+  if (!claim_error_.empty()) return {blocked, claim_error_};
+  const MarkedFiles dropped = scanner_.marked_files();
+  const bool has_untracked = claims_ ? !claims_->store().is_recovered() : found_claims_ || acknowledged_ < pulled_;
+  if (dropped.has_unread || has_untracked || dropped.not_quiet > 0) marked_receipts_end_.reset();
+  if (dropped.has_unread || has_untracked) return {reading};
+  MarkedFiles claimed;
+  if (claims_ && dropped.not_quiet == 0) {
+    const std::uint64_t end = marked_receipts_end_.value_or(claims_->next_receipt());
+    marked_receipts_end_ = end;
+    claimed = claims_->marked_files(end);
+  }
+  if (claimed.has_unread) return {reading};
+  std::string text;
+  append_files(text, dropped.not_quiet + claimed.not_quiet, "not yet quiet");
+  if (!text.empty())
+    return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet))};
+  catches_up_ = false;
+  if (dropped.blocked + claimed.blocked > 0) {
+    for (const Alert& alert : of_blocked_files) text.append(text.empty() ? "" : ". Also, ").append(alert.text());
+    return {blocked, text};
+  }
+  append_files(text, dropped.changing + claimed.changing, "still changing");
+  append_files(text, scanner_.untracked().without_marker, "without a marker");
+  return {done, text.empty() ? "" : fmt::format("incomplete files stay in {}: {}", options_.directory, text)};
+}
+
 void DirectorySource::maintain() {
+  mark_if_asked();
   if (scanner_.is_scanning() || clock_.monotonic() >= scanner_.next_scan()) {
     const Result<void> scanned = scan();
     scan_error_ = scanned ? "" : hold_text(scanned.error());
@@ -136,6 +189,7 @@ Result<void> DirectorySource::open_claims() {
 // Whatever is claimed stays on the disk, and a later scan finds it.
 void DirectorySource::close_claims() {
   if (!claims_) return;
+  marked_receipts_end_.reset();
   claims_->release_files();
   next_receipt_ = std::exchange(claims_, nullptr)->next_receipt();
 }
@@ -213,6 +267,8 @@ void DirectorySource::publish_status() {
   std::vector<const BlockedFiles*> all_blocked{&scanner_.blocked_directories(), &scanner_.blocked_files()};
   if (claims_) all_blocked.push_back(&claims_->blocked());
   status.alerts = BlockedFiles::alerts(all_blocked, options_.max_record_bytes);
+  std::optional<CatchUp> assessed;
+  if (catches_up_) assessed = assess_catch_up(status.alerts);
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
   if (clock_.monotonic() < line_alert_until_)
@@ -245,6 +301,7 @@ void DirectorySource::publish_status() {
   status.labels = {{"directory", options_.directory}, {"waiting", std::move(waiting)}};
   const std::lock_guard lock(mutex_);
   status_ = std::move(status);
+  if (assessed && !must_mark_) catch_up_ = *std::move(assessed);
 }
 
 }  // namespace holdfast

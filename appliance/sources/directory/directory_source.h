@@ -31,10 +31,14 @@ class DirectorySource final : public Source {
   Result<void> acknowledge(std::span<const Incoming> committed) override;
   void pause(bool paused) override;
   void keep_alive() override {}
+  void begin_catch_up() override;
+  CatchUp catch_up() override;
   SourceStatus status() const override;
   void interrupt() override;
 
  private:
+  void mark_if_asked();
+  CatchUp assess_catch_up(const std::vector<Alert>& of_blocked_files);
   void maintain();
   Result<void> scan();
   Result<void> open_claims();
@@ -62,12 +66,15 @@ class DirectorySource final : public Source {
   std::string scan_error_, claim_error_;
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();
   std::uint64_t next_receipt_ = 0, pulled_ = 0, acknowledged_ = 0;
+  bool catches_up_ = false;
+  std::optional<std::uint64_t> marked_receipts_end_;  // known once every marked file is claimed
 
   mutable std::mutex mutex_;
   std::condition_variable wake_;
   // Guarded by mutex_.
   SourceStatus status_;
-  bool interrupted_ = false;
+  CatchUp catch_up_;
+  bool interrupted_ = false, must_mark_ = false;
 };
 
 }  // namespace holdfast

@@ -2,6 +2,7 @@
 // directory.
 
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/source_state.h"
@@ -61,6 +62,24 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
 
   std::unique_ptr<Source> create(const SourceConfig& /*source*/, Spool& /*spool*/) const override {
     return std::make_unique<DirectorySource>(options());
+  }
+
+  Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& /*stop*/) const override {
+    const DirectoryOptions complete = options();
+    DropScanner scanner(complete, system_clock());
+    const auto files = open_posix_file_system(complete.directory);
+    const Result<void> scanned = files ? scanner.scan(**files) : files.error();
+    if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
+    // Without the source's state, nothing says which claims are stored.
+    const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.name)).c_str(), F_OK) == 0;
+    const auto has_claims = ClaimStore::has_claims(**files);
+    const bool knows_claims = has_state || (has_claims.ok() && !*has_claims);
+    if (scanner.is_scanning() || scanner.blocked_directories().size() > 0 || !knows_claims)
+      return SourceBacklog{.noun = "file"};
+    const UntrackedNames& untracked = scanner.untracked();
+    const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.name).size();
+    return SourceBacklog{scanner.tracked() + untracked.beyond_limit + untracked.without_marker + claimed, false,
+                         "file"};
   }
 
   Result<std::string> discover_subject() const override { return options_.subject; }

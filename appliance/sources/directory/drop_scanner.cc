@@ -27,6 +27,8 @@ Result<void> DropScanner::scan(FileSystem& fs) {
   const Nanoseconds until = clock_.monotonic() + kScanSlice;
   if (!is_scanning()) {
     ++scan_;
+    marks_ = must_mark_;
+    hurries_ = false;
     directories_.emplace_back();
   }
   while (is_scanning()) {
@@ -42,10 +44,40 @@ Result<void> DropScanner::scan(FileSystem& fs) {
     }
   }
   finish_scan();
+  if (marks_ && untracked_.beyond_limit == 0) must_mark_ = false;
   return {};
 }
 
+void DropScanner::mark_files() {
+  must_mark_ = hurries_ = true;
+  marks_ = false;  // a scan in progress may have missed some
+  for (auto& [path, entry] : entries_) {
+    entry.marking = Marking::none;
+    if (entry.state == State::blocked && entry.ready_at != Nanoseconds::max()) entry.ready_at = clock_.monotonic();
+  }
+}
+
+MarkedFiles DropScanner::marked_files() const {
+  if (must_mark_) return {.has_unread = true};
+  MarkedFiles files{.blocked = blocked_directories_.size()};
+  for (const auto& [path, entry] : entries_) {
+    if (entry.marking == Marking::none) continue;
+    if (entry.state == State::blocked) {
+      ++files.blocked;
+    } else if (entry.marking == Marking::changing) {
+      ++files.changing;
+    } else if (entry.state == State::waiting && options_.ready == Ready::quiet) {
+      ++files.not_quiet;
+    } else {
+      return {.has_unread = true};
+    }
+  }
+  return files;
+}
+
 void DropScanner::reset() {
+  must_mark_ = true;  // the marks are lost with the entries
+  hurries_ = false;
   entries_.clear();
   ready_.clear();
   directories_.clear();
@@ -97,6 +129,7 @@ void DropScanner::see_file(std::string path, Nanoseconds now) {
     found = entries_.emplace(path, Entry()).first;
   }
   Entry& entry = found->second;
+  if (marks_ && entry.marking == Marking::none) entry.marking = Marking::unobserved;
   if (std::exchange(entry.scan, scan_) == scan_ || entry.state == State::ready) return;
   if (entry.state != State::waiting || now >= entry.ready_at || ++early_stamps_ <= kMostEarlyStamps)
     to_stamp_.push_back(std::move(path));
@@ -118,6 +151,8 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
     return nullptr;
   }
   const bool waits = options_.ready == Ready::quiet;
+  if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
+  if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
   if (entry.state == State::unstamped || *stamp != entry.stamp) {
     entry.stamp = *stamp;
     entry.state = State::waiting;

@@ -16,6 +16,7 @@
 
 #include "appliance/sources/directory/blocked_files.h"
 #include "appliance/sources/directory/directory_options.h"
+#include "appliance/sources/directory/marked_files.h"
 #include "spool/fs/file_times.h"
 
 namespace holdfast {
@@ -33,11 +34,15 @@ class DropScanner {
   DropScanner(const DirectoryOptions& options, const Clock& clock) : options_(options), clock_(clock) {}
 
   bool is_scanning() const { return !directories_.empty() || !to_stamp_.empty(); }
-  Nanoseconds next_scan() const { return next_scan_; }
+  Nanoseconds next_scan() const { return hurries_ ? Nanoseconds::min() : next_scan_; }
   // Starts a scan or continues it, for about a second at most. An error is about the drop directory itself.
   Result<void> scan(FileSystem& fs);
   // Forgets all files, as when the directory is gone.
   void reset();
+
+  // Marks the files that the next scan finds, which is due at once. Blocked files are tried again.
+  void mark_files();
+  MarkedFiles marked_files() const;
 
   bool has_ready() const { return !ready_.empty(); }
   // The oldest ready files that can be read: at most `files`, and no more once they have `records` or `bytes`. Each
@@ -55,11 +60,14 @@ class DropScanner {
 
  private:
   enum class State : std::uint8_t { unstamped, waiting, ready, blocked };
+  // A change that the first observation finds may precede the mark. Only a later one shows that the file is changing.
+  enum class Marking : std::uint8_t { none, unobserved, observed, changing };
   struct Entry {
     PathStamp stamp;
     Nanoseconds ready_at{0};  // if it has not changed by then
     std::uint32_t scan = 0;   // that saw it last
     State state = State::unstamped;
+    Marking marking = Marking::none;
   };
 
   Result<void> list(FileSystem& fs, const std::string& directory);
@@ -78,9 +86,11 @@ class DropScanner {
   UntrackedNames untracked_;
   BlockedFiles blocked_files_, blocked_directories_;
   Nanoseconds next_scan_ = Nanoseconds::min();
+  bool hurries_ = false, must_mark_ = false;
 
   // Of the scan in progress.
   std::uint32_t scan_ = 0;
+  bool marks_ = false;
   std::vector<std::string> directories_, to_stamp_;
   std::vector<std::pair<std::int64_t, std::string>> newly_ready_;  // with their modification times
   UntrackedNames counted_;

@@ -27,6 +27,7 @@ class UnstoredClaims {
   UnstoredClaims(const std::string& state_dir, std::string_view source);
   UnstoredClaims(FileSystem& files, std::string_view source);
 
+  std::size_t size() const { return is_watched_.size(); }
   bool contains(const std::string& location) const { return is_watched_.contains(location); }
 
   // For a ClaimTracker, which watches each file from add() or resume() to release().

@@ -93,7 +93,9 @@ void MqttSubscriber::run() {
     }
     const Nanoseconds rest = backoff.next(kSubscriberBackoff, load_le<std::uint64_t>(fresh_nonce().data()));
     std::unique_lock lock(mutex_);
-    if (changed_.wait_for(lock, rest, [this] { return closing_; })) return;
+    changed_.wait_for(lock, rest, [this] { return closing_ || goal_.wants_connection; });
+    if (closing_) return;
+    if (std::exchange(goal_.wants_connection, false)) backoff.reset();
   }
 }
 
@@ -114,6 +116,9 @@ bool MqttSubscriber::connect() {
   connected_ = true;
   link_ = {.skips_retained = options_.client.protocol != MqttVersion::v5};
   inbox_.begin_connection();
+  goal_.probe = {};
+  goal_.has_response = true;
+  goal_.wants_connection = false;
   health_.note_connected(*connack, loss, subscriber_now());
   if (session_.was_complete()) health_.note_subscribed();
   return true;
@@ -137,9 +142,11 @@ Result<void> MqttSubscriber::serve() {
     changed_.wait_for(lock, kSubscriberCheck, [this] { return closing_ || inbox_.has_acks() || has_space(); });
     const bool closing = closing_, may_read = has_space();
     const std::vector<MqttAck> acks = inbox_.take_acks(closing);
+    const bool pings = take_ping();
     lock.unlock();
     for (const MqttAck& ack : acks) append_mqtt(connection_.output(), connection_.version(), ack);
     if (closing) break;
+    if (pings) connection_.queue_ping();
     HOLDFAST_TRY(exchange(packets, may_read));
   }
   disconnect();
@@ -192,6 +199,10 @@ Result<void> MqttSubscriber::handle(MqttPacket& packet) {
   if (const auto* suback = std::get_if<MqttSuback>(&packet)) return finish_subscribe(*suback);
   if (const auto* unsuback = std::get_if<MqttUnsuback>(&packet)) {
     finish_unsubscribe(*unsuback);
+    return {};
+  }
+  if (std::holds_alternative<MqttPingresp>(packet)) {
+    note_ping_response();
     return {};
   }
   // A session that another client began can hold QoS 2 messages.
@@ -338,6 +349,42 @@ void MqttSubscriber::interrupt() {
   const std::lock_guard lock(mutex_);
   interrupted_ = true;
   arrived_.notify_all();
+}
+
+void MqttSubscriber::begin_catch_up() {
+  const std::lock_guard lock(mutex_);
+  goal_ = {.arrived_before = arrived(), .wants_connection = !connected_};
+  changed_.notify_all();
+}
+
+CatchUp MqttSubscriber::catch_up() {
+  using enum CatchUp::State;
+  const std::lock_guard lock(mutex_);
+  if (goal_.messages) return {acknowledged_ >= *goal_.messages ? done : reading};
+  SourceStatus status;
+  health_.report(status, subscriber_now());
+  if (connected_) {
+    goal_.wants_ping = true;
+    connection_.wake();
+  }
+  const bool responds = connected_ && (goal_.has_response || arrived() > goal_.arrived_before);
+  if (responds || acknowledged_ < arrived()) return {reading};
+  return {unreachable, connected_ ? "" : status.why};
+}
+
+// Not before the SUBACK, which retained messages follow.
+bool MqttSubscriber::take_ping() {
+  if (!std::exchange(goal_.wants_ping, false) || !link_.has_suback || !goal_.probe.may_ping(subscriber_now()))
+    return false;
+  goal_.probe.note_ping(inbox_.acknowledged(), subscriber_now());
+  return true;
+}
+
+void MqttSubscriber::note_ping_response() {
+  const std::lock_guard lock(mutex_);
+  goal_.has_response = true;
+  goal_.probe.note_response(inbox_.received());
+  if (goal_.probe.is_drained() && !goal_.messages) goal_.messages = arrived();
 }
 
 SourceStatus MqttSubscriber::status() const {

@@ -13,6 +13,7 @@
 
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
+#include "appliance/sources/mqtt/queue_probe.h"
 #include "appliance/sources/mqtt/session_losses.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
 #include "appliance/sources/mqtt/subscriber_inbox.h"
@@ -33,6 +34,8 @@ class MqttSubscriber final : public Source {
   bool decline(std::span<const Incoming> messages, std::string_view why) override;
   void pause(bool paused) override;
   void keep_alive() override { session_losses_.refresh(); }
+  void begin_catch_up() override;
+  CatchUp catch_up() override;
   SourceStatus status() const override;
   void interrupt() override;
 
@@ -47,12 +50,20 @@ class MqttSubscriber final : public Source {
     bool has_backlog = false;  // a message of the session preceded the SUBACK
     bool skips_retained = false;
   };
+  // The state of the latest catch-up.
+  struct Goal {
+    QueueProbe probe{};
+    std::uint64_t arrived_before = 0;
+    std::optional<std::uint64_t> messages{};  // that must be committed; known once the broker's queue is drained
+    bool has_response = false, wants_ping = false, wants_connection = false;
+  };
 
   // In the connection thread.
   void run();
   bool connect();
   Result<void> serve();
   void disconnect();
+  void note_ping_response();
   Result<void> exchange(std::vector<MqttPacket>& packets, bool may_read);
   Result<void> handle(MqttPacket& packet);
   bool is_retained_repeat(const MqttPublish& publish) const;
@@ -65,6 +76,8 @@ class MqttSubscriber final : public Source {
   // These need mutex_.
   bool is_intake_stalled() const;
   bool has_space() const;
+  bool take_ping();
+  std::uint64_t arrived() const { return pulled_ + inbox_.size(); }
 
   const SubscriberOptions options_;
   SessionLosses session_losses_{options_.state_dir, options_.name};
@@ -81,6 +94,7 @@ class MqttSubscriber final : public Source {
   // Guarded by mutex_.
   SubscriberInbox inbox_;
   SubscriberHealth health_;
+  Goal goal_;
   std::uint64_t pulled_ = 0, acknowledged_ = 0, batches_ = 0;
   Nanoseconds pulled_at_;
   bool paused_ = false, interrupted_ = false, closing_ = false;

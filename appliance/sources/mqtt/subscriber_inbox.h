@@ -58,6 +58,10 @@ class SubscriberInbox {
   // In the order of arrival, up to the first that is neither stored nor blocked. When `closing`, also those behind it.
   std::vector<MqttAck> take_acks(bool closing);
 
+  // Running counts of the messages above QoS 0. Those of earlier connections, and passed ones, count as acknowledged.
+  std::uint64_t received() const { return first_owed_ + owed_.size(); }
+  std::uint64_t acknowledged() const { return first_owed_; }
+
   std::size_t size() const { return waiting_.size(); }
   // Those that wait here, and those that were taken and are not stored. An oversize one is lost already.
   std::uint64_t unstored_qos0() const { return unstored_qos0_; }

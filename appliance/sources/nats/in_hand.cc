@@ -13,6 +13,11 @@ std::size_t InHand::count_since(Moment moment) const {
   return static_cast<std::size_t>(std::ranges::count_if(messages_, was_here));
 }
 
+std::size_t InHand::count_through(std::uint64_t sequence) const {
+  const auto is_included = [&](const auto& one) { return one.first <= sequence; };
+  return static_cast<std::size_t>(std::ranges::count_if(messages_, is_included));
+}
+
 std::vector<std::string> InHand::due(Nanoseconds age, Moment now) {
   std::vector<std::string> replies;
   for (auto& [sequence, message] : messages_) {

@@ -21,6 +21,7 @@ class InHand {
   void forget() { messages_.clear(); }
   // Of those that were here at `moment` already: a server that is asked later knows them all as not acknowledged.
   std::size_t count_since(Moment moment) const;
+  std::size_t count_through(std::uint64_t sequence) const;
 
   // The reply subjects of those of which the server has heard nothing for `age`; it is about to.
   std::vector<std::string> due(Nanoseconds age, Moment now);

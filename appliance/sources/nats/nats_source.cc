@@ -7,6 +7,7 @@
 #include <random>
 #include <utility>
 
+#include "appliance/sources/nats/stream_backlog.h"
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/backoff.h"
@@ -143,6 +144,13 @@ void NatsSource::rest(Nanoseconds time, const std::stop_token& stop) {
   attention_.wait_for(lock, stop, time, [&] { return stop.stop_requested(); });
 }
 
+// Between attempts to connect or bind. A catch-up ends it, because the link may have just come up.
+void NatsSource::rest_unless_asked(Nanoseconds time, const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  attention_.wait_for(lock, stop, time, [&] { return goal_.wants_connection; });
+  goal_.wants_connection = false;
+}
+
 void NatsSource::run(const std::stop_token& stop) {
   Backoff backoff;
   std::mt19937_64 random(std::random_device{}());
@@ -173,7 +181,7 @@ void NatsSource::run(const std::stop_token& stop) {
       const std::lock_guard lock(mutex_);
       live_ = nullptr;
     }
-    if (!stop.stop_requested()) rest(backoff.next(kBackoff, random()), stop);
+    if (!stop.stop_requested()) rest_unless_asked(backoff.next(kBackoff, random()), stop);
   }
 }
 
@@ -193,7 +201,7 @@ bool NatsSource::attend(const Connection& connection, const std::stop_token& sto
     } else {
       const bool no_stream = attempt.error().kind == ErrorKind::not_found;
       refuse(no_stream ? SourceState::no_stream : SourceState::held, attempt.error().text);
-      rest(no_stream ? kPoll : kHeldPoll, stop);
+      rest_unless_asked(no_stream ? kPoll : kHeldPoll, stop);
     }
   }
   if (!connection->alive()) fail("connection lost; reconnecting");
@@ -234,6 +242,7 @@ void NatsSource::enter(NatsConnection& connection, const Found& found, WearPlan 
   // What was pulled from another incarnation comes again, and so must what may have been left out.
   if (change.replaced || omitted_at_) {
     ++incarnation_;
+    goal_.last_sequence.reset();
     queue_.clear();
     in_hand_.forget();
     delayed_.clear();
@@ -316,7 +325,7 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
     ask_for_more();
     send_delayed_acks(*connection, /*stopping=*/false);
     keep_alive();
-    bool idle = false;
+    bool idle = false, checks_goal = false;
     {
       std::unique_lock lock(mutex_);
       await_work(lock, tick, stop);
@@ -324,7 +333,9 @@ void NatsSource::serve(const Connection& connection, const std::stop_token& stop
       credit_.expire(steady_clock::now());
       if (rebind_) break;
       if (omitted_at_ || credit_.silent(steady_clock::now(), kSilence)) look_at = {};
+      checks_goal = std::exchange(goal_.wants_check, false);
     }
+    if (checks_goal) check_goal(*connection);
     const Moment now = steady_clock::now();
     const bool check = now >= check_at;
     if (now < look_at && !check) continue;
@@ -350,6 +361,7 @@ void NatsSource::await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick
   set_idle(idle, now);
   attention_.wait_for(lock, stop, idle ? std::min<Nanoseconds>(kIdleTick, options_.check_every) : tick, [&] {
     const Moment woken = steady_clock::now();
+    if (goal_.wants_check) return true;
     return rebind_ || omitted_at_ || idle != idle_ || wants_more(woken) || delayed_acks_due(woken) || !live_->alive();
   });
 }
@@ -391,6 +403,56 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
   if (!stream) return false;
   note_floor({*stream, *consumer}, last, asked_at);
   return true;
+}
+
+void NatsSource::begin_catch_up() {
+  const std::lock_guard lock(mutex_);
+  goal_ = {.began = steady_clock::now(), .wants_check = true, .wants_connection = !connection_};
+  attention_.notify_all();
+}
+
+CatchUp NatsSource::catch_up() {
+  using enum CatchUp::State;
+  const std::lock_guard lock(mutex_);
+  if (goal_.is_reached) return {done};
+  goal_.wants_check = true;
+  attention_.notify_all();
+  if (status_.state == SourceState::held) return {blocked, status_.why};
+  // Binding takes many round trips.
+  if (status_.state == SourceState::connecting && live_ && status_.why.empty()) return {connecting};
+  if (status_.state != SourceState::flowing) return {unreachable, status_.why};
+  if (!goal_.last_sequence && active_at_ < goal_.began) return {unreachable};
+  for (const Alert& alert : health_.alerts(consumer_, known_, false)) {
+    if (alert.on_hold && !health_.name_is_shared()) return {blocked, alert.text()};
+  }
+  return {reading};
+}
+
+// A failed request is left to still_good(). Messages that an earlier run did not acknowledge are waited for.
+void NatsSource::check_goal(NatsConnection& connection) {
+  std::unique_lock lock(mutex_);
+  const Goal goal = goal_;
+  lock.unlock();
+  std::uint64_t last = goal.last_sequence.value_or(0);
+  if (!goal.last_sequence) {
+    const auto stream = ask_stream_info(connection, options_);
+    if (!stream) return;
+    last = stream->last_sequence;
+  }
+  const Moment asked_at = steady_clock::now();
+  const auto told = consumer_binding_.consumer_info(connection, consumer_);
+  const auto* consumer = told.ok() ? std::get_if<ConsumerInfo>(&*told) : nullptr;
+  if (consumer == nullptr) return;
+  // The server's pending count can include messages that the stream has since removed.
+  const bool all_sent = consumer->delivered_sequence >= last || consumer->pending == 0 ||
+                        (consumer->unacknowledged == 0 && !consumer_binding_.has_next_message(connection, *consumer));
+  lock.lock();
+  if (goal_.began != goal.began || consumer->created != known_.created) return;
+  goal_.last_sequence = last;
+  const bool all_arrived =
+      consumer->floor_sequence >= last || consumer->unacknowledged <= in_hand_.count_since(asked_at);
+  const auto committed = std::distance(delayed_.batch().begin(), delayed_.batch().upper_bound(last));
+  if (all_sent && all_arrived && std::cmp_less_equal(in_hand_.count_through(last), committed)) goal_.is_reached = true;
 }
 
 void NatsSource::watch_progress(NatsConnection& connection, const ConsumerInfo& consumer) {

@@ -44,12 +44,20 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   void pause(bool paused) override;
   void keep_alive() override;
   std::optional<Envelope> stored(std::uint64_t sequence) override;
+  void begin_catch_up() override;
+  CatchUp catch_up() override;
   SourceStatus status() const override;
   void interrupt() override;
 
  private:
   using Connection = std::shared_ptr<NatsConnection>;
   using Found = ConsumerBinding::Found;
+  // The state of the latest catch-up.
+  struct Goal {
+    Moment began{};
+    std::optional<std::uint64_t> last_sequence{};  // of the stream, when it was first asked after that
+    bool is_reached = false, wants_check = false, wants_connection = false;
+  };
 
   // The thread: connects, binds, looks after what it is bound to, and begins again.
   void run(const std::stop_token& stop);
@@ -64,6 +72,8 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   void await_work(std::unique_lock<std::mutex>& lock, Nanoseconds tick, const std::stop_token& stop);
   void set_idle(bool idle, Moment now);  // under the lock
   bool still_good(const Connection& connection, bool check_stream_too);
+  void check_goal(NatsConnection& connection);
+  void rest_unless_asked(Nanoseconds time, const std::stop_token& stop);
   void watch_progress(NatsConnection& connection, const ConsumerInfo& consumer);
   bool name_may_be_shared() const;  // under the lock
   bool renamable() const;           // under the lock
@@ -110,6 +120,7 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   std::uint64_t reconnects_ = 0, in_progress_sent_ = 0;
   std::uint64_t went_back_ = 0;  // times the stream was found to have gone back
   std::deque<Incoming> queue_;
+  Goal goal_;
   InHand in_hand_;
   DelayedAcks delayed_;  // these stay in `in_hand_`, which keeps them alive
   WearPlan wear_;

@@ -6,6 +6,7 @@
 
 #include "appliance/sources/nats/nats_sender.h"
 #include "appliance/sources/nats/source_own_output.h"
+#include "appliance/sources/nats/stream_backlog.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/encoding/utc_time.h"
 #include "forwarder/net/nats_url.h"
@@ -224,6 +225,12 @@ Result<std::string> NatsSourceFactory::discover_subject() const {
   if (info == nullptr || info->subjects.empty())
     return Error{ErrorKind::not_found, "its stream is missing or has no subjects"};
   return info->subjects.front();
+}
+
+Result<SourceBacklog> NatsSourceFactory::count_waiting(const std::string& site, const std::stop_token& stop) const {
+  NatsSourceOptions options = options_;
+  options.site = site;
+  return count_stream_backlog(options, stop);
 }
 
 Result<std::unique_ptr<Sender>> NatsSourceFactory::create_sender() const {

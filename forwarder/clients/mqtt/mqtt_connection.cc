@@ -185,6 +185,7 @@ void MqttConnection::close() {
   std::string().swap(sending_);
   sent_ = sent_since_input_ = 0;
   blocked_at_.reset();
+  pings_ = ping_responses_ = callers_ping_ = 0;
   pinged_at_.reset();
   early_.clear();
   late_error_.reset();
@@ -242,10 +243,17 @@ Result<void> MqttConnection::check_open() {
   return {};
 }
 
+void MqttConnection::queue_ping() {
+  append_mqtt(queued_, version(), MqttPingreq{});
+  callers_ping_ = ++pings_;
+  if (!pinged_at_) pinged_at_ = steady_now();
+}
+
 void MqttConnection::queue_ping_if_due() {
   if (!accepted_ || unsent_bytes() > 0 || steady_now() - sent_at_ < keep_alive_) return;
   append_mqtt(sending_, version(), MqttPingreq{});
   sending_ping_ = true;
+  ++pings_;
   if (!pinged_at_) pinged_at_ = steady_now();
 }
 
@@ -295,7 +303,7 @@ Result<void> MqttConnection::decode(std::string_view bytes, std::vector<MqttPack
     auto read = reader_.read(bytes);
     if (!read) return invalid_input(read.error().text);
     std::optional<MqttPacket>& packet = *read;
-    if (!packet || std::holds_alternative<MqttPingresp>(*packet)) continue;
+    if (!packet || (std::holds_alternative<MqttPingresp>(*packet) && ++ping_responses_ != callers_ping_)) continue;
     if (const auto* ended = std::get_if<MqttDisconnect>(&*packet)) {
       disconnect_reason_ = ended->reason;
       const bool taken_over = ended->reason == MqttReason::session_taken_over;

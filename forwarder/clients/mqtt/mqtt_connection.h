@@ -67,6 +67,9 @@ class MqttConnection {
   // Sends the whole queue, and a ping if one is due, without reading. Use it to stay connected under back-pressure.
   Result<void> flush();
 
+  // Queues a ping whose PINGRESP poll() passes on, in its place among the other packets. One at a time.
+  void queue_ping();
+
   // For a caller that waits for a response: whether nothing was sent or received for `timeout`, plus the time that
   // `unanswered_bytes` need on a slow link. Pings and their responses do not count as progress.
   bool is_stalled(std::size_t unanswered_bytes) const;
@@ -111,6 +114,7 @@ class MqttConnection {
   std::size_t sent_ = 0;  // of sending_
   std::size_t sent_since_input_ = 0;
   bool sending_ping_ = false;
+  std::uint64_t pings_ = 0, ping_responses_ = 0, callers_ping_ = 0;
   Time sent_at_, progress_at_;
   std::optional<Time> blocked_at_;  // since when the kernel has taken nothing
   std::optional<Time> pinged_at_;   // of the first ping since the last input

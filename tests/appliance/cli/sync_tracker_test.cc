@@ -50,6 +50,7 @@ class Sync : public testing::Test {
                                       {"oldest_sequences", Json::Fields(oldest.begin(), oldest.end())},
                                       {"dropped_in_this_run", dropped},
                                       {"targets_on_sticks", json_list(on_sticks)},
+                                      {"sources", sources},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -62,6 +63,11 @@ class Sync : public testing::Test {
     return tracker->finished();
   }
 
+  void note_source(const char* state, Nanoseconds at) {
+    sources = {Json::Fields{{"name", "in"}, {"state", state}}};
+    note(at);
+  }
+
   ForwarderStatus& hub() { return status.targets[0].status; }
   bool delivered() { return tracker->result(now, false, "")["delivered"].flag(); }
   std::string text() { return sync_report_text(tracker->result(now, false, "")); }
@@ -69,6 +75,7 @@ class Sync : public testing::Test {
   ApplianceStatus status;
   std::map<std::string, std::uint64_t> oldest;
   Names on_sticks;
+  Json::List sources;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
@@ -87,6 +94,47 @@ TEST_F(Sync, RecordsThatArriveLater_AreNotWaitedFor) {
   note(21s);
   EXPECT_TRUE(tracker->finished());
   EXPECT_EQ(text(), "backlog delivered in 21 s; sent 100 records to hub\n");
+}
+
+TEST_F(Sync, RecordWhoseCommitWasUnderWay_DoesNotUndoTheResult) {
+  deliver(0, 100);
+  ASSERT_TRUE(gives_up());
+  tracker->note_counts(
+      Json::Fields{{"oldest_sequences", Json::Fields{{"hub", 100}}}, {"status", status_answer(status)}}, now);
+  EXPECT_TRUE(delivered());
+}
+
+TEST_F(Sync, AnswerToAnEarlierSync_IsIgnored_AndARestartedSourceIsAskedAgain) {
+  deliver(0, 100);
+  note_source("done", 0s);
+  EXPECT_TRUE(tracker->sources().must_ask() && !tracker->finished());
+  tracker->sources().note_asked();
+  note_source("reading", 1s);
+  EXPECT_FALSE(tracker->sources().must_ask());
+  note_source("not_asked", 2s);
+  EXPECT_TRUE(tracker->sources().must_ask());
+  oldest["hub"] = next_sequence++;
+  note_source("done", 3s);
+  EXPECT_FALSE(tracker->finished());
+  oldest["hub"] = next_sequence++;
+  note_source("done", 4s);
+  EXPECT_TRUE(tracker->finished() && delivered());
+}
+
+TEST_F(Sync, UnreachableSource_FailsItOnlyIfItWasLostMeanwhile) {
+  deliver(0, 100);
+  tracker->sources().note_asked();
+  note_source("unreachable", 0s);
+  EXPECT_FALSE(tracker->finished() || delivered());
+  note_source("unreachable", 5s);
+  EXPECT_TRUE(tracker->finished() && delivered());
+  note_source("reading", 6s);
+  note_source("unreachable", 7s);
+  note_source("unreachable", 36s);
+  EXPECT_FALSE(tracker->finished());
+  note_source("unreachable", 37s);
+  EXPECT_TRUE(tracker->finished());
+  EXPECT_EQ(text(), "backlog not delivered\n  source in cannot be reached: it does not respond\n");
 }
 
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {

@@ -1,0 +1,41 @@
+#include "appliance/cli/sync/local_source.h"
+
+namespace holdfast {
+namespace {
+
+// A broker gets 5 s to read the last acknowledgements. A source that was not reached has none to send.
+constexpr Nanoseconds kSourceEndsWithin = std::chrono::seconds(9), kUnreachedEndsWithin = std::chrono::seconds(1);
+
+}  // namespace
+
+LocalSource::LocalSource(const SourceStarter& starter, const SourceConfig& config, const EndOfLife& end)
+    : worker_("source", [this, &starter, &config, end] {
+        run(starter.start(config, nullptr, end));
+        return std::nullopt;
+      }) {}
+
+void LocalSource::run(std::unique_ptr<SourceLoop> loop) {
+  const auto publish = [this](SourceLoop* running) {
+    const std::lock_guard lock(mutex_);
+    loop_ = running;
+  };
+  loop->begin_catch_up();
+  publish(loop.get());
+  stopped_.wait();
+  publish(nullptr);
+  loop->stop();
+  for (bool ended = false; !ended;) ended = loop->ended_by(Progress::now() + kSourceEndsWithin);
+}
+
+CatchUp LocalSource::catch_up() {
+  const std::lock_guard lock(mutex_);
+  return (loop_ == nullptr ? std::nullopt : loop_->catch_up()).value_or(CatchUp{CatchUp::State::unreachable});
+}
+
+void LocalSource::stop() {
+  const bool is_unreached = catch_up().state == CatchUp::State::unreachable;
+  deadline_ = Progress::now() + (is_unreached ? kUnreachedEndsWithin : kSourceEndsWithin);
+  stop_.set_value();
+}
+
+}  // namespace holdfast

@@ -1,0 +1,36 @@
+// A source that `holdfast sync` runs by itself. It is created and destroyed on a thread of its own, because either can
+// hang, and it begins a catch-up at once. Threads: one owner.
+#pragma once
+
+#include <future>
+#include <memory>
+#include <mutex>
+
+#include "appliance/service/source_starter.h"
+
+namespace holdfast {
+
+class LocalSource {
+ public:
+  // Both references outlive it.
+  LocalSource(const SourceStarter& starter, const SourceConfig& config, const EndOfLife& end);
+
+  CatchUp catch_up();
+
+  // Commits and acknowledges what it has pulled, then disconnects.
+  void stop();
+  // Waits for a few seconds after stop(). If it returns false, this object must not be destroyed.
+  bool await_end() { return worker_.ended_by(deadline_); }
+
+ private:
+  void run(std::unique_ptr<SourceLoop> loop);
+
+  std::mutex mutex_;  // guards the next member
+  SourceLoop* loop_ = nullptr;
+  std::promise<void> stop_;
+  std::future<void> stopped_ = stop_.get_future();
+  Nanoseconds deadline_{0};
+  Worker worker_;
+};
+
+}  // namespace holdfast

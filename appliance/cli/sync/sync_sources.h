@@ -1,0 +1,52 @@
+// How long `holdfast sync` waits for each source, and what it reports about them. It is fed with responses to the
+// control command `backlog`. Times count from the start of the sync. Pure.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "appliance/base/json.h"
+#include "spool/base/clock.h"
+
+namespace holdfast {
+
+// For a source's first response: enough for a TLS connection over a satellite link.
+inline constexpr Nanoseconds kSourceResponseLimit = std::chrono::seconds(5);
+
+class SyncSources {
+ public:
+  // Returns whether a source may have committed records of this sync's backlog since the previous response.
+  bool note(const Json& backlog, Nanoseconds now);
+  // Instead of note(), if no source is started (source_survey.h).
+  void note_survey(const Json& survey);
+
+  // Whether to send `source catch-up`. Until it has succeeded, the responses are about an earlier sync.
+  bool must_ask() const;
+  void note_asked() { asked_ = true; }
+
+  // `spool_drains`: a full spool may yet get space.
+  bool worth_waiting_for(Nanoseconds now, bool spool_drains) const;
+  // Whether nothing is left at a source that could be reached.
+  bool is_complete() const;
+  // The field `sources` of `sync --json`.
+  Json result() const;
+
+ private:
+  struct TrackedSource {
+    std::string state, text;
+    Nanoseconds since{0};  // in this state
+    bool was_reached = false;
+
+    // An error proves at once that it cannot be reached. Silence must last.
+    bool is_excused(Nanoseconds now) const;
+  };
+
+  std::map<std::string, TrackedSource> sources_;
+  Nanoseconds noted_at_{0};
+  bool asked_ = false;
+};
+
+// A line for each entry of result() that has something left.
+std::string sync_sources_text(const Json& sources);
+
+}  // namespace holdfast

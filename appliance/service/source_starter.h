@@ -1,0 +1,29 @@
+// Starts the sources of one configuration, and holds what they share: the means to recognise holdfast's own output.
+//
+// Threads: any. The configuration and the custody outlive it, and it outlives the sources and the deliveries.
+#pragma once
+
+#include <map>
+#include <memory>
+
+#include "appliance/service/custody.h"
+#include "appliance/service/source_loop.h"
+
+namespace holdfast {
+
+class SourceStarter {
+ public:
+  SourceStarter(const Config& config, const Custody& custody);
+
+  // `activity` may be null.
+  std::unique_ptr<SourceLoop> start(const SourceConfig& source, Activity* activity, const EndOfLife& end) const;
+  // For DeliveriesOptions::on_read_for_loop.
+  void note_output(const DueRecord& record) const;
+
+ private:
+  const Config& config_;
+  const Custody& custody_;
+  std::map<const SourceType*, std::unique_ptr<OwnOutput>> own_outputs_;  // for each type in use; may be null
+};
+
+}  // namespace holdfast

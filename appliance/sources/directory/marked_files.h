@@ -1,0 +1,15 @@
+// What remains of the files that were in a drop directory when a catch-up began. Values.
+#pragma once
+
+#include <cstdint>
+
+namespace holdfast {
+
+struct MarkedFiles {
+  bool has_unread = false;  // then the counts are incomplete
+  std::uint64_t not_quiet = 0;
+  std::uint64_t blocked = 0;
+  std::uint64_t changing = 0;  // since the catch-up began, so it does not wait for them
+};
+
+}  // namespace holdfast

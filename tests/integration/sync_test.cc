@@ -1,0 +1,128 @@
+// `holdfast sync` on a device with a drop directory. source_contract_test.cc has what holds for every source.
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <future>
+
+#include "appliance/config/key_file.h"
+#include "tests/integration/sync_device.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kRenamedFiles = "ready = \"renamed\"\n";
+constexpr const char* kDailyBudget = "uplinks = [\"sat\"]\n[[uplink]]\nname = \"sat\"\nbudget = \"5MB/day\"\n";
+
+// The parameter says whether the service runs.
+class PeriodicSync : public testing::TestWithParam<bool>, protected SyncDevice {
+ protected:
+  void wake(const std::string& source, const std::string& target = "", const std::string& spool = "") {
+    configure(fmt::format("type = \"directory\"\ndirectory = \"{}\"\n{}", drop.path(), source), target, spool);
+    if (GetParam()) box.start();
+  }
+  // Its content begins with its name.
+  void put(const std::string& name, std::size_t padding = 0) const {
+    std::ofstream(drop / ".new") << name << std::string(padding, '.');
+    std::filesystem::rename(drop / ".new", drop / name);
+  }
+  void put_many(const std::string& prefix, int count) const {
+    for (int number = 0; number < count; ++number) put(prefix + std::to_string(number));
+  }
+  Json sync_result(int code) const {
+    const ProgramAnswer answer = sync({"--json"});
+    EXPECT_TRUE(exits_saying(answer, code, ""));
+    return parse_json(answer.out).value_or(Json());
+  }
+
+  TemporaryDirectory drop;
+};
+
+TEST_P(PeriodicSync, QuietIsWaitedOut_AndTheFilesDoNotGather) {
+  wake("quiet = \"3s\"", kDailyBudget);
+  const auto began = std::chrono::steady_clock::now();
+  put_many("photo", 3);
+  EXPECT_TRUE(exits_saying(box.command({"sync", "--timeout", "500ms"}), 75, "source in "));
+  EXPECT_TRUE(exits_saying(sync(), 0, "sent 3 records to api"));
+  EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::seconds(3));
+}
+
+TEST_P(PeriodicSync, FileThatKeepsChanging_IsReportedAndStays) {
+  put("log");
+  wake("quiet = \"1h\"");
+  auto answer = std::async(std::launch::async, [this] { return sync(); });
+  while (answer.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready)
+    std::ofstream(drop / "log", std::ios::app) << "line\n";
+  EXPECT_TRUE(exits_saying(answer.get(), 0, "1 still changing"));
+  EXPECT_EQ(endpoint.count(), 0);
+}
+
+TEST_P(PeriodicSync, FileWithoutAMarker_IsReportedAndStays) {
+  for (const char* name : {"whole", "whole.done", "partial"}) put(name);
+  wake("ready = \"marker\"");
+  EXPECT_TRUE(exits_saying(sync(), 0, "1 without a marker"));
+  EXPECT_EQ(endpoint.count(), 1);
+  EXPECT_TRUE(std::filesystem::exists(drop / "partial"));
+}
+
+TEST_P(PeriodicSync, BlockedFile_FailsTheSyncAfterTheOthersAreDelivered) {
+  put("video", 2'000'000);
+  put("photo");
+  wake("quiet = \"1s\"", "", "max_record_bytes = \"1MiB\"");
+  EXPECT_TRUE(exits_saying(sync(), 75, "source in has data left: video stays in the directory"));
+  EXPECT_EQ(endpoint.count(), 1);
+  std::filesystem::remove(drop / "video");
+  EXPECT_TRUE(exits_saying(sync(), 0, "nothing to deliver"));
+}
+
+TEST_P(PeriodicSync, FullSpoolThatCannotDrain_IsBlocked) {
+  put("first");
+  wake(std::string(kRenamedFiles) + "batch = 5", kDailyBudget, "max_records = 10");
+  ASSERT_TRUE(exits_saying(sync(), 0, ""));
+  ASSERT_EQ(box.command({"uplink", "close", "sat"}).code, 0);
+  put_many("photo", 40);
+  const Json result = sync_result(75);
+  EXPECT_EQ(result["outcome"].text(), "blocked");
+  EXPECT_EQ(result["sources"].list().at(0)["reason"].text(), "spool_full");
+  ASSERT_EQ(box.command({"uplink", "open", "sat"}).code, 0);
+  EXPECT_TRUE(exits_saying(sync(), 0, ""));
+  EXPECT_EQ(endpoint.count(), 41);
+}
+
+INSTANTIATE_TEST_SUITE_P(Service, PeriodicSync, testing::Bool(), testing::PrintToStringParamName());
+
+TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {
+  if (::geteuid() != 0) GTEST_SKIP() << "only root can act for another user";
+  constexpr uid_t kOwner = 65534;
+  SyncDevice device;
+  const TemporaryDirectory drop;
+  device.configure(fmt::format("type = \"directory\"\ndirectory = \"{}\"\n{}", drop.path(), kRenamedFiles));
+  std::filesystem::remove(device.box.state());
+  std::ofstream(drop / "photo") << "photo";
+  for (const std::string& path : {device.box.directory(), drop.path(), drop / "photo"})
+    ASSERT_EQ(::chown(path.c_str(), kOwner, kOwner), 0);
+  EXPECT_TRUE(exits_saying(device.sync(), 0, "sent 1 record to api"));
+  for (const std::string& path : {device.box.state(), device.box.spool(), drop / ".holdfast"}) {
+    struct stat facts{};
+    ASSERT_EQ(::stat(path.c_str(), &facts), 0) << path;
+    EXPECT_EQ(facts.st_uid, kOwner) << path;
+  }
+}
+
+TEST(CarryLoad, WithoutTheService_SaysWhatItLeftAtTheSources) {
+  ASSERT_TRUE(init_crypto());
+  const TemporaryDirectory drop, keys, stick;
+  ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", stick.path()}).code, 0);
+  for (const char* name : {"device.key", "hub.key"}) ASSERT_TRUE(make_key_pair_files(keys / name).ok());
+  Appliance box(
+      holdfast_binary(),
+      {fmt::format("[[source]]\nname = \"in\"\ntype = \"directory\"\ndirectory = \"{}\"\n"
+                   "[[target]]\nname = \"hub\"\ntype = \"gateway\"\ngateway_key = \"{}\"\nkey_file = \"{}\"\n",
+                   drop.path(), keys / "hub.key.pub", keys / "device.key")});
+  box.start();
+  ASSERT_EQ(box.terminate(), 0);
+  std::ofstream(drop / "photo") << "photo";
+  EXPECT_TRUE(exits_saying(box.command({"carry", "load", stick.path()}), 0, "source in: 1 file waiting at"));
+}
+
+}  // namespace
+}  // namespace holdfast
