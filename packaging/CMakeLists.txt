@@ -27,6 +27,8 @@ install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast.service DESTINATION lib/syste
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-gateway.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-first-boot.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-carry@.service DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
+install(FILES ${CMAKE_SOURCE_DIR}/systemd/holdfast-sync.service ${CMAKE_SOURCE_DIR}/systemd/holdfast-sync.timer
+        DESTINATION lib/systemd/system COMPONENT debian EXCLUDE_FROM_ALL)
 # Not in udev's own directory: the rule is opt-in.
 install(FILES ${CMAKE_SOURCE_DIR}/systemd/90-holdfast-carry.rules DESTINATION share/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 install(FILES debian/sysusers.conf DESTINATION lib/sysusers.d RENAME holdfast.conf COMPONENT debian EXCLUDE_FROM_ALL)

@@ -46,6 +46,8 @@ complete() {
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-gateway.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-first-boot.service
 -rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-carry@.service
+-rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-sync.service
+-rw-r--r-- root/root .* ./usr/lib/systemd/system/holdfast-sync.timer
 -rw-r--r-- root/root .* ./usr/share/holdfast/90-holdfast-carry.rules
 -rw-r--r-- root/root .* ./usr/lib/sysusers.d/holdfast.conf
 drwxr-xr-x root/root .* ./etc/holdfast/
@@ -176,6 +178,10 @@ lives_and_goes() {
   grep -q '^holdfast:' "$box/etc/passwd" || fail "the package made no user"
   grep -q 'neither enabled nor started' "$scratch/dpkg.log" || fail "the first installation does not say what is left to do"
   [ ! -e "$box/etc/systemd/system/multi-user.target.wants/holdfast.service" ] || fail "the service was enabled"
+  timer=$box/etc/systemd/system/timers.target.wants/holdfast-sync.timer
+  [ ! -L "$timer" ] || fail "the sync timer was enabled"
+  mkdir -p "${timer%/*}"
+  ln -s /usr/lib/systemd/system/holdfast-sync.timer "$timer"
 
   mkdir -p "$box/var/lib/holdfast/spool/records" "$box/etc/systemd/system/multi-user.target.wants"
   echo record >"$box/var/lib/holdfast/spool/records/kept"
@@ -199,6 +205,7 @@ lives_and_goes() {
   as_dpkg --purge holdfast
   [ ! -e "$box/etc/holdfast/holdfast.toml" ] || fail "purge left the configuration"
   [ ! -L "$box/etc/systemd/system/multi-user.target.wants/holdfast.service" ] || fail "purge left the service enabled"
+  [ ! -L "$timer" ] || fail "purge left the sync timer enabled"
   left_alone purge
   grep -q 'var/lib/holdfast was left' "$scratch/dpkg.log" || fail "nobody was told that the spool was left"
   echo "installed, upgraded, removed and purged in a scratch root: spool and key were left alone"

@@ -61,3 +61,24 @@ sed '/^Documentation=/d' "$(dirname "$unit")/holdfast-carry@.service" >"$scratch
 complaints=$(systemd-analyze verify "$scratch/holdfast-carry@sdb1.service" 2>&1) || fail "the carry unit: $complaints"
 [ -z "$complaints" ] || fail "the carry unit: $complaints"
 grep -q -- '--options=nosuid,nodev,noexec ' "$scratch/holdfast-carry@.service" || fail "a stick must be mounted nosuid,nodev,noexec"
+
+for name in holdfast-sync.service holdfast-sync.timer; do
+  sed -e "s,=/usr/bin/holdfast,=$program," -e '/^Documentation=/d' -e "s,/etc/holdfast/,$scratch/box/," \
+    "$(dirname "$unit")/$name" >"$scratch/$name"
+  complaints=$(systemd-analyze verify "$scratch/$name" 2>&1) || fail "$name: $complaints"
+  [ -z "$complaints" ] || fail "$name: $complaints"
+done
+
+# The sync unit's commands, run in their order by a shell.
+run_sync_unit() {
+  sed -n -e 's/\$\$/$/g' -e 's/^Environment=/export /p' -e 's/^Exec\(Start\|StopPost\)=//p' \
+    "$scratch/holdfast-sync.service" | sh -e
+}
+grep -q '^ExecStopPost=.*/link-down$' "$scratch/holdfast-sync.service" || fail "a failed sync must drop the link too"
+"$program" init "$scratch/box" --to "$scratch/out" >/dev/null
+[ "$(run_sync_unit)" = "nothing to deliver" ] || fail "the sync unit must work without link-up and link-down"
+for hook in link-up link-down; do
+  printf '#!/bin/sh\necho %s\n' "$hook" >"$scratch/box/$hook"
+  chmod +x "$scratch/box/$hook"
+done
+[ "$(run_sync_unit | xargs)" = "link-up nothing to deliver link-down" ] || fail "the link must be up during the sync"
