@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "appliance/cli/respondent.h"
+#include "appliance/control/rejections.h"
 #include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source_state.h"
 #include "appliance/terminal/terminal.h"
@@ -53,7 +54,7 @@ Result<Custody> open_if_empty(Config& config, const ImageLayout& layout) {
 std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state, const Config& config) {
   std::vector<FilePlace> places;
   if (!state) return places;
-  for (const char* name : {"spool", kRetiredSpool, "carry", "backlog.history", "control.path"})
+  for (const char* name : {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile})
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});

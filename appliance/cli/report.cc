@@ -201,6 +201,9 @@ bool has_alert_for_last_error(const Json& target, const Json& alerts) {
 
 // What a target did so far, when it did anything out of the ordinary.
 void add_target_details(const Json& target, const Json& alerts, std::vector<std::string>& out) {
+  const std::string& rejection = target["rejected_record"]["text"].text();
+  const auto has_rejection = [&](const Json& alert) { return alert["text"].text().find(rejection) != rejection.npos; };
+  if (!rejection.empty() && std::ranges::none_of(alerts.list(), has_rejection)) out.push_back("  " + rejection);
   if (target["state"].text() == "stopped" || target["state"].text() == "gone") return;
   if (const std::string wait = link_wait_text(target["link"]); !wait.empty()) out.push_back("  " + wait);
   if (const Json& parts = target["in_parts"]; !parts.is_null())
@@ -394,7 +397,7 @@ std::string record_row(const std::string& id, const std::string& accepted, const
 std::string record_row(const Json& one, const std::string& last) {
   std::string out = record_row(one["id"].text(), one["accepted"].text(), one["priority"].text(),
                                bytes_text(one["bytes"].count()), last);
-  for (const char* name : {"subject", "target_said"}) {
+  for (const char* name : {"subject", "rejected_by", "target_said"}) {
     if (!one[name].text().empty()) out += line("", fmt::format("{}: {}", name, escape_line(one[name].text())));
   }
   return out;
@@ -425,8 +428,8 @@ std::string opened_report(const Json& record) {
     out += fmt::format("{:<16}{}\n", label, escape_line(text));
   };
   const bool has_stream = !record["stream"].text().empty();
-  for (const char* name : {"id", "accepted", "priority", "in", "reason", "explanation", "target", "target_said", "key",
-                           "source", "stream", "stream_time", "subject"}) {
+  for (const char* name : {"id", "accepted", "priority", "in", "reason", "explanation", "target", "rejected_by",
+                           "target_said", "key", "source", "stream", "stream_time", "subject"}) {
     if (!has_stream && std::string_view(name) == "stream_time") continue;
     if (!record[name].text().empty()) add(name, record[name].text());
   }

@@ -74,9 +74,10 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
       custody_->spool->update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
   HOLDFAST_TRY(view_ ? updated : unless_full(updated));
   const auto status = [this] { return idle_status(config_, *custody_); };
-  return run_command({*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
-                      carry_commands(*custody_), custody_->sent},
-                     command, arguments);
+  Premises premises{*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
+                    carry_commands(*custody_), custody_->sent};
+  premises.rejections = custody_->rejections.get();
+  return run_command(premises, command, arguments);
 }
 
 std::uint64_t Respondent::examined(std::uint64_t token) const {

@@ -52,6 +52,19 @@ Json catch_up_of_sources(const Premises& premises) {
   return sources;
 }
 
+Json faults_of_targets(const ApplianceStatus& status) {
+  Json faults{Json::Fields()};
+  for (const TargetView& target : status.targets) {
+    const FaultStatus& fault = target.status.fault;
+    if (*fault.code == '\0') continue;
+    faults.set(target.status.target, Json::Fields{{"code", fault.code},
+                                                  {"before_sequence", fault.before_sequence},
+                                                  {"needs_tests", fault.needs_tests},
+                                                  {"failed_tests", std::uint64_t{fault.failed_tests}}});
+  }
+  return faults;
+}
+
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
@@ -69,6 +82,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
   return Json(Json::Fields{{"next_sequence", next},
                            {"oldest_sequences", std::move(oldest)},
                            {"dropped_in_this_run", std::move(dropped)},
+                           {"faults", faults_of_targets(status)},
                            {"sources", std::move(sources)},
                            {"status", status_answer(status)}});
 }

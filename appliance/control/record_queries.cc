@@ -6,6 +6,7 @@
 #include <limits>
 
 #include "appliance/control/command_progress.h"
+#include "appliance/control/rejections.h"
 #include "appliance/status/status_answer.h"
 #include "spool/record/payload_field.h"
 #include "spool/record/subject.h"
@@ -43,6 +44,21 @@ Json row_answer(const RecordSummary& record, const Spool& spool) {
 
 Json row_answer(const QuarantinedRecord& record, const Spool& spool) {
   return quarantined_answer(record, names_of(spool));
+}
+
+// `with_text`: the caller may decrypt records. If several targets have rejected it, each text follows its name.
+void add_rejections(Json& row, const Premises& premises, const RecordSummary& record, bool with_text) {
+  if (premises.rejections == nullptr) return;
+  const std::vector<LastRejection> all = premises.rejections->of(record);
+  std::string by, said;
+  for (const LastRejection& one : all) {
+    const std::string target = premises.spool.target_name(one.target);
+    by += fmt::format("{}{} ({})", by.empty() ? "" : ", ", target, one.error);
+    if (one.target_said.empty()) continue;
+    said += fmt::format("{}{}{}", said.empty() ? "" : "; ", all.size() > 1 ? target + ": " : "", one.target_said);
+  }
+  if (!by.empty()) row.set("rejected_by", by);
+  if (with_text && !said.empty()) row.set("target_said", said);
 }
 
 const char* read_failure_text(ReadFailure failure) {
@@ -94,13 +110,19 @@ Result<ScannedPage> scan_page(Spool& spool, Place place, Sequence after, std::si
 }
 
 // Decrypts nothing unless the filter has a subject or `bytes_for_subjects` allows it.
-Result<Json> matching_rows(Spool& spool, const Json& arguments, Place place, const RecordFilter& filter,
+Result<Json> matching_rows(const Premises& premises, const Json& arguments, Place place, const RecordFilter& filter,
                            std::uint64_t bytes_for_subjects) {
   const std::size_t limit = limit_of(arguments);
+  Spool& spool = premises.spool;
   Json::List rows;
+  const auto add_row = [&, may_decrypt = bytes_for_subjects > 0]<typename Record>(const Record& record) -> Json& {
+    Json& row = rows.emplace_back(row_answer(record, spool));
+    if constexpr (std::is_same_v<Record, RecordSummary>) add_rejections(row, premises, record, may_decrypt);
+    return row;
+  };
   const auto add = [&](const auto& record) -> Result<void> {
     if (!filter.subject && record.size >= bytes_for_subjects) {
-      rows.push_back(row_answer(record, spool));
+      add_row(record);
       return {};
     }
     if (!filter.subject) bytes_for_subjects -= record.size;
@@ -109,7 +131,7 @@ Result<Json> matching_rows(Spool& spool, const Json& arguments, Place place, con
     if (!read && filter.subject) return read.error();
     const OpenedRecord* opened = read ? std::get_if<OpenedRecord>(&*read) : nullptr;
     if (filter.subject && (opened == nullptr || !has_wanted_subject(filter, *opened))) return {};
-    Json& row = rows.emplace_back(row_answer(record, spool));
+    Json& row = add_row(record);
     if (opened != nullptr && opened->readable) row.set("subject", opened->body.envelope.subject);
     if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
     return {};
@@ -150,13 +172,13 @@ Result<Json> list_records(const Premises& premises, const Json& arguments, Place
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
   if (filter->subject) return Error{ErrorKind::invalid, "subject= decrypts records; use the command `search`"};
-  return matching_rows(premises.spool, arguments, place, *filter, 0);
+  return matching_rows(premises, arguments, place, *filter, 0);
 }
 
 Result<Json> search_records(const Premises& premises, const Json& arguments, Place place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
-  return matching_rows(premises.spool, arguments, place, *filter, kBytesReadForSubjects);
+  return matching_rows(premises, arguments, place, *filter, kBytesReadForSubjects);
 }
 
 Result<Json> show_record(const Premises& premises, const Json& arguments, Place place) {
@@ -175,6 +197,7 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, Place 
   if (!record) return record.error();
   Json answer = opened_answer(*record, names_of(premises.spool),
                               arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
+  if (place == Place::custody) add_rejections(answer, premises, record->summary, true);
   if (std::string why = identity_explanation(premises, *record); !why.empty())
     answer.set("explanation", std::move(why));
   return answer;

@@ -64,10 +64,14 @@ Result<void> SourceStateFile::save(const std::vector<std::string>& entries) cons
   std::unique_ptr<FileSystem> opened;
   const auto files = state_directory(files_, state_dir_, opened);
   if (!files) return files.error();
-  const std::string temporary = name_ + ".new";
-  HOLDFAST_TRY(write_synced_state(**files, temporary, bytes));
-  HOLDFAST_TRY((*files)->rename(temporary, name_, Rename::replace));
-  return (*files)->sync_directory("");
+  return replace_state_file(**files, name_, bytes);
+}
+
+Result<void> replace_state_file(FileSystem& directory, const std::string& name, ByteView bytes) {
+  const std::string temporary = name + ".new";
+  HOLDFAST_TRY(write_synced_state(directory, temporary, bytes));
+  HOLDFAST_TRY(directory.rename(temporary, name, Rename::replace));
+  return directory.sync_directory("");
 }
 
 }  // namespace holdfast

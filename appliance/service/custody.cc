@@ -93,6 +93,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
     if (!files) return config.uplinks.empty() && !carries ? Result<void>() : files.error();
     custody.state_files = std::move(*files);
   }
+  custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
@@ -226,6 +227,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.spool = spool.status();
   status.spool_directory = spool_directory(config);
   status.uplinks = custody.uplinks->status(status.spool);
+  if (custody.rejections) status.rejections = custody.rejections->views();
   if (custody.carry) status.carry_alerts = custody.carry->alerts();
   for (const TargetConfig& target : config.targets) {
     const auto transfers = custody.carry ? custody.carry->transfers_of(target.name) : nullptr;

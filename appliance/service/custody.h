@@ -7,6 +7,7 @@
 
 #include "appliance/carry/carry_service.h"
 #include "appliance/config/config.h"
+#include "appliance/control/rejections.h"
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
 #include "crypto/secret.h"
@@ -26,6 +27,7 @@ struct Custody {
   std::unique_ptr<FileSystem> state_files;  // null if it cannot be opened, and no uplink or stick needs it
   std::vector<std::shared_ptr<SentRecords>> sent;  // as config.targets; empty without state_files
   std::unique_ptr<Uplinks> uplinks = std::make_unique<Uplinks>();  // after the spool, whose lock protects their files
+  std::unique_ptr<Rejections> rejections;  // null without state_files
   std::shared_ptr<CarryService> carry;  // null without gateway targets
 };
 

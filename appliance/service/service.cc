@@ -163,6 +163,7 @@ void Service::watch() {
   deliveries_->note_status(status);
   tell_notices(status.spool);
   drop_log_.tick(now);
+  if (custody_.rejections) custody_.rejections->maintain(now);
   uplink_log_.note(status);
   refused_request_log_.note(status);
   sources_told_.resize(status.sources.size());
@@ -238,6 +239,7 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
                     [this](const std::string& name, TargetOrder what) { return order(name, what); },
                     custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
   premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
   Result<Json> result = run_command(premises, call.command, call.arguments);
@@ -317,6 +319,7 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
   if (watcher_ended) drop_log_.flush();
+  if (watcher_ended && custody_.rejections) custody_.rejections->close();
   const Nanoseconds left = began + limits.flush - Progress::now();
   const auto closed = spool_.close(system_clock().monotonic() + std::max(left, Nanoseconds(1s)));
   if (!closed) log_.error("cannot close the spool", {{"error", closed.error()}});

@@ -43,6 +43,12 @@ struct TransfersView {
   std::uint64_t records = 0, bytes = 0, arrived_bytes = 0;
 };
 
+// The oldest queued record that a target has rejected.
+struct RejectionView {
+  TargetNumber target{};
+  std::string id, error;
+};
+
 struct ApplianceStatus {
   bool running = false;  // false: the spool was opened by a command because nobody has it
   std::string version;
@@ -66,6 +72,7 @@ struct ApplianceStatus {
   std::vector<UplinkStatus> uplinks;
   std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
   std::vector<TransfersView> transfers{};
+  std::vector<RejectionView> rejections{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

@@ -9,6 +9,7 @@
 #include "appliance/status/target_alerts.h"
 #include "appliance/status/uplink_answer.h"
 #include "crypto/text.h"
+#include "forwarder/delivery/fault_report.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -212,6 +213,11 @@ Json target_fields(const TargetStatus& target, const ApplianceStatus& status) {
     if (parts.target != target.name) continue;
     json.set("in_parts",
              Json::Fields{{"records", parts.records}, {"bytes", parts.bytes}, {"arrived_bytes", parts.arrived_bytes}});
+  }
+  for (const RejectionView& one : status.rejections) {
+    if (one.target != target.number || target.waiting_records == 0) continue;
+    json.set("rejected_record",
+             Json::Fields{{"id", one.id}, {"error", one.error}, {"text", rejection_text(one.id, one.error)}});
   }
   const auto view = std::find_if(status.targets.begin(), status.targets.end(),
                                  [&](const TargetView& one) { return one.status.target == target.name; });

@@ -77,6 +77,7 @@ Lane* Blame::end_attempt(const SendAttempt& attempt) {
 
 void Blame::record_accepted(const SendAttempt& attempt) {
   const Lane* tested = end_attempt(attempt);
+  if (attempt.tests_target || attempt.tests_lane) failed_tests_ = 0;
   const bool passed_a_run = tested != nullptr && attempt.pending->is_newest && tested->skipped > patience_;
   if (streak_.lost_patience || passed_a_run) patience_ = std::min(patience_ * kPatienceFactor, kMostPatience);
   const std::uint32_t failed_tests = std::max(streak_.outage.failures(), tested ? tested->pause.failures() : 0);
@@ -166,7 +167,10 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.kicked = false;
   failures.awaits_cost = link_.is_metered();
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
-  if (attempt.tests_target || attempt.tests_lane) backlog_.next_round();
+  if (attempt.tests_target || attempt.tests_lane) {
+    backlog_.next_round();
+    ++failed_tests_;
+  }
   pending.round = backlog_.round();
   pending.is_newest = pending.is_returning = false;
   return pending;
@@ -324,6 +328,7 @@ void Blame::skip_waits(bool by_operator) {
     pending.failures.kicked = pending.failures.kicked || by_operator;
   }
   if (!by_operator) return;
+  failed_tests_ = 0;
   streak_.retries = {};
   streak_.last_cost = 0;
   backlog_.kick_untracked();

@@ -53,6 +53,7 @@ class Blame {
   StandingKind standing() const;
   const char* code() const { return streak_.code; }
   std::uint32_t failed_batches() const { return streak_.failed_batches; }
+  std::uint32_t failed_tests() const { return failed_tests_; }  // since the last kick or successful test
 
   // Each begin() is followed by one of the six methods below it, after Backlog::land().
   SendAttempt begin(TrackedRecord& pending, Nanoseconds now);
@@ -109,7 +110,8 @@ class Blame {
   std::mt19937_64 random_;
   Streak streak_;
   std::uint64_t accepted_ = 0, accepted_at_failure_ = 0;
-  bool awaits_recovery_ = false;             // a lane of partly delivered records began after the last accepted one
+  bool awaits_recovery_ = false;  // a lane of partly delivered records began after the last accepted one
+  std::uint32_t failed_tests_ = 0;
   std::uint32_t tests_ = 0;                  // in flight
   std::uint32_t patience_ = kLeastPatience;  // so many new records fail in a row before more than they are blamed
 };

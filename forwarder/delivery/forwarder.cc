@@ -4,6 +4,7 @@
 
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
+#include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/waiting_report.h"
 #include "forwarder/lane_finding.h"
 
@@ -79,8 +80,10 @@ Result<Nanoseconds> Forwarder::step() {
     status_.step_entered = clock_.monotonic();
   }
   const ConnectScope scope(options_.link);
-  window_full_ = settled_ = sent_ = false;
+  window_full_ = settled_ = sent_ = planned_ = false;
   obey();
+  // Later records may not have been read by the end of this step.
+  const Sequence next_sequence = spool_.next_sequence();
   Result<Nanoseconds> sleep = options_.by_stick_only ? wait_for_stick() : advance();
   if (!sleep.ok() && sleep.error().kind == ErrorKind::io) return sleep;
   if (!sleep.ok()) {
@@ -91,8 +94,12 @@ Result<Nanoseconds> Forwarder::step() {
   publish();
   HOLDFAST_TRY(note_stall());
   window_full_ = options_.by_stick_only || backlog_.takes_nothing();
+  const FaultStatus fault =
+      planned_ ? describe_fault(backlog_, blame_, scheduler_, link_, plan_, clock_.monotonic()) : FaultStatus();
   const std::lock_guard lock(mutex_);
   status_.step_entered.reset();
+  status_.fault = fault;
+  if (!blame_.holds_new_records()) status_.fault.before_sequence = std::min(fault.before_sequence, next_sequence);
   const bool polls = options_.link || options_.by_stick_only;
   const Nanoseconds change =
       std::min(status_.link.waits_for.value_or(kNever), link_.access().changes_in.value_or(kNever));
@@ -109,6 +116,7 @@ void Forwarder::obey() {
   scheduler_.flush();
   scheduler_.reconsider();
   if (!kicked) return;
+  withdraw_fault();
   heartbeat_.retry_now();
   if (TargetLink* uplinks = link_.uplinks()) uplinks->forget_responses();
 }
@@ -142,11 +150,14 @@ Result<Nanoseconds> Forwarder::advance() {
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
   if (plan_.first != nullptr || plan_.probes) {
+    // New records alone can keep it busy, and then the fault of earlier ones must stay visible.
+    if (plan_.probes || plan_.first->parked || blame_.holds_new_records()) withdraw_fault();
     const WorkingScope working(options_.on_working);
     if (!plan_.probes || probe()) HOLDFAST_TRY(deliver());
     link_.note_activity();
     HOLDFAST_TRY(make_plan());
   }
+  planned_ = true;
   if (plan_.first != nullptr && sent_) return Nanoseconds(0);
   const Nanoseconds for_rate = batch_.rate_wait().value_or(LinkGate::kPollEvery);
   if (plan_.first == nullptr || for_rate >= LinkGate::kPollEvery) backlog_.drop_payloads();
@@ -275,6 +286,7 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   }
   DueRecord& record = batch_.record_at(place);
   if (options_.carried && options_.carried->may_have_loaded(record.sequence)) record.surely_unsent = false;
+  if (outcome.kind == OutcomeKind::rejected) note_rejection(record, outcome);
   batch_.report(place, outcome, now);
   const bool is_due = batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
@@ -296,6 +308,10 @@ Result<void> Forwarder::catch_up() {
 // Before the target sees the records that have joined the batch.
 void Forwarder::note_sent(std::size_t first_place) {
   const std::size_t end = batch_.deliveries().size();
+  // Only this thread changes the status.
+  for (std::size_t place = first_place; place < end && *status_.fault.code != '\0'; ++place) {
+    if (batch_.record_at(place).sequence < status_.fault.before_sequence) withdraw_fault();
+  }
   if (!options_.sent || first_place == end) return;
   std::vector<Mark> records;
   records.reserve(end - first_place);
@@ -333,6 +349,11 @@ Result<void> Forwarder::settle() {
   return {};
 }
 
+void Forwarder::withdraw_fault() {
+  const std::lock_guard lock(mutex_);
+  status_.fault = {};
+}
+
 void Forwarder::note_error(const Error& error) {
   const std::lock_guard lock(mutex_);
   status_.last_error = error.text;
@@ -347,6 +368,11 @@ void Forwarder::note_target_error(const Error& error) {
   // Only the error knows whether the certificate failed on its dates, or names the device's site, a table or a stream.
   if (code == kCertificateRefused || awaits_enrolment(code) || is_lane_finding(code)) details_[code] = detail_of(error);
   note_error(error);
+}
+
+void Forwarder::note_rejection(const DueRecord& record, const Outcome& outcome) {
+  details_[kRejectedUnproven] = rejection_text(record.id.short_hex(), rejection_error(outcome));
+  if (options_.on_rejected) options_.on_rejected(record, outcome);
 }
 
 void Forwarder::note_outcome(const Outcome& outcome) {
@@ -410,6 +436,7 @@ void Forwarder::publish() {
 ForwarderStatus Forwarder::status() const {
   const std::lock_guard lock(mutex_);
   ForwarderStatus status = status_;
+  if (kick_ordered_) status.fault = {};  // it may have been repaired
   status.retention = target_.retention().findings();
   return status;
 }

@@ -39,6 +39,7 @@ struct ForwarderOptions {
   // The record expires no sooner than so long after it was accepted; zero if never. Must not use the payload.
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
   std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
+  std::function<void(const DueRecord&, const Outcome&)> on_rejected{};  // final or not; must not wait
 };
 
 class Forwarder : private TransferControl {
@@ -97,8 +98,10 @@ class Forwarder : private TransferControl {
   void note_sent(std::size_t first_place);
   Result<void> note_stall();
   Result<void> settle();
+  void withdraw_fault();
   void note_error(const Error& error);
   void note_target_error(const Error& error);
+  void note_rejection(const DueRecord& record, const Outcome& outcome);
   void note_outcome(const Outcome& outcome);
   ForwarderState state_of(const WindowStatus& window) const;
   void publish();
@@ -121,6 +124,7 @@ class Forwarder : private TransferControl {
   Plan plan_;  // the latest; its record is valid only until something is sent or read
   bool held_ = false, waits_for_stick_ = false;
   bool sent_ = false, settled_ = false;  // anything, in this step
+  bool planned_ = false;                 // this step has ended with a current plan
   bool none_accepted_ = false;           // since the last batch began
   bool stalled_ = false;                 // likewise, and nothing else can be sent
   Result<void> spool_result_;            // the first failure of the spool during a batch

@@ -41,6 +41,16 @@ struct FailingRecord {
   bool others_accepted = false;  // the target has accepted other records between its attempts
 };
 
+// Which records cannot move until an operator acts (D7).
+struct FaultStatus {
+  const char* code = "";  // empty: none
+  // Each pending record with a lower sequence has met a fault, or waits behind one.
+  std::uint64_t before_sequence = 0;
+  // Untried records wait behind rejected ones, and too few tests have failed to conclude that they would fail too.
+  bool needs_tests = false;
+  std::uint32_t failed_tests = 0;  // since the last kick or successful test
+};
+
 struct WindowStatus {
   StandingKind standing = StandingKind::good;
   const char* code = "";  // why something waits: the target's standing, else what failed; "" when nothing does
@@ -77,6 +87,7 @@ struct ForwarderStatus {
   std::optional<Nanoseconds> last_settled;  // when a record was last reported to the spool
   std::optional<Nanoseconds> last_delivered;  // when the target last accepted a record
   WindowStatus window;
+  FaultStatus fault;
   std::string last_error;  // the last text of a failed call, kept after it is over
   const char* last_error_code = "";
   Nanoseconds last_error_at{0};

@@ -88,6 +88,65 @@ TEST_P(PeriodicSync, FullSpoolThatCannotDrain_IsBlocked) {
   EXPECT_EQ(endpoint.count(), 41);
 }
 
+TEST_P(PeriodicSync, RejectedRecord_EndsItEarly_AndIsExplainedAfterwards) {
+  put("bad");
+  wake(kRenamedFiles);
+  const Json result = sync_result(75);
+  EXPECT_EQ(result["outcome"].text(), "blocked");
+  EXPECT_LT(result["elapsed_s"].number(), 15);
+  const ProgramAnswer list = box.command({"spool", "list", "--json"});
+  const std::string id = parse_json(list.out).value_or(Json())["records"].list().at(0)["id"].text();
+  const std::string hint = "HTTP 400; see `holdfast spool show " + id;
+  EXPECT_NE(result["targets"].list().at(0)["text"].text().find(hint), std::string::npos) << json_text(result);
+  EXPECT_TRUE(exits_saying(box.command({"spool", "list"}), 0, "target_said: unit must be celsius"));
+  const std::string file = box.state() + "/rejections.state";
+  ASSERT_TRUE(eventually([&] { return std::filesystem::exists(file); }));
+  box.kill9();
+  const ProgramAnswer status = box.command({"status", "--json"});
+  EXPECT_TRUE(exits_saying(status, 75, hint));
+  EXPECT_TRUE(exits_saying(box.command({"spool", "show", id}), 0, "unit must be celsius"));
+  for (const std::string& text : {json_text(result), list.out, status.out, box.log(), file_text(file)})
+    EXPECT_EQ(text.find("celsius"), std::string::npos) << text;
+
+  std::filesystem::resize_file(file, std::filesystem::file_size(file) - 1);
+  endpoint.accepts_bad = true;
+  EXPECT_TRUE(exits_saying(sync(), 0, "sent 1 record to api"));
+  EXPECT_FALSE(std::filesystem::exists(file));
+}
+
+TEST_P(PeriodicSync, LargeRejectedRecord_GetsOneAttemptBeyondTheQuickOnes) {
+  put("bad", 200'000);
+  wake(kRenamedFiles, kDailyBudget);
+  EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+  EXPECT_LE(endpoint.requests(), 3);
+}
+
+TEST_P(PeriodicSync, GoodRecordsBehindRejectedOnes_AreDelivered) {
+  put_many("bad", 4);
+  put_many("good", 5);
+  wake(kRenamedFiles, std::string("in_flight = 1\nwindow = 1\n") + kDailyBudget);
+  const Json result = parse_json(sync({"--json"}).out).value_or(Json());
+  EXPECT_NE(result["outcome"].text(), "timeout");
+  EXPECT_EQ(endpoint.count("good"), 5) << json_text(result);
+}
+
+TEST_P(PeriodicSync, FaultOfAllRecords_EndsItEarly_ButAnOutageDoesNot) {
+  endpoint.refuses_all_with = 401;
+  put_many("photo", 30);
+  wake(kRenamedFiles);
+  for (const int status : {401, 403, 400}) {
+    endpoint.refuses_all_with = status;
+    const Json result = sync_result(75);
+    EXPECT_EQ(result["outcome"].text(), "blocked") << status;
+    EXPECT_LT(result["elapsed_s"].number(), 15) << status;
+  }
+  endpoint.refuses_all_with = 503;
+  EXPECT_TRUE(exits_saying(box.command({"sync", "--timeout", "7s"}), 75, "not delivered within"));
+  endpoint.refuses_all_with = 0;
+  EXPECT_TRUE(exits_saying(sync(), 0, ""));
+  EXPECT_EQ(endpoint.count(), 30);
+}
+
 INSTANTIATE_TEST_SUITE_P(Service, PeriodicSync, testing::Bool(), testing::PrintToStringParamName());
 
 TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {

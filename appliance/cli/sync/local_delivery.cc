@@ -37,6 +37,7 @@ LocalDelivery::LocalDelivery(const Config& config, Custody custody, const std::s
 std::optional<Nanoseconds> LocalDelivery::maintain() {
   const auto rest = custody_.spool->maintain();
   drop_log_.tick(Progress::now());
+  if (custody_.rejections) custody_.rejections->maintain(Progress::now());
   if (rest) return std::min(*rest, kLocalTick);
   if (rest.error().kind != ErrorKind::io) return kLocalTick;
   fail(rest.error());
@@ -86,6 +87,7 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
   self->drop_log_.flush();
+  if (self->custody_.rejections) self->custody_.rejections->close();
   Result<Json> last = self->ask("backlog", Json());
   Spool& spool = *self->custody_.spool;
   const Result<void> closed = spool.close(system_clock().monotonic() + kFlushTime);

@@ -9,6 +9,7 @@
 #include "appliance/cli/report.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
+#include "forwarder/delivery/forwarder_status.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -23,6 +24,8 @@ constexpr Nanoseconds kOptionalFailing = std::chrono::seconds(2);
 constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
 // Maintenance needs a moment to release the space of delivered records.
 constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
+// A fault gets the forwarder's quick retries, in case the link has only just come up.
+constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
   return !seconds.is_null() && seconds.number() < std::chrono::duration<double>(limit).count();
@@ -63,9 +66,11 @@ std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Jso
   return text;
 }
 
-std::string target_failure_text(const Json& target) {
-  const std::string& code = target["code"].text();
-  const std::string_view cause = target["detail"].text().empty() ? code_text(code) : target["detail"].text();
+std::string target_failure_text(const Json& target, const std::string& code) {
+  std::string_view cause = code_text(code);
+  if (code == target["code"].text() && !target["detail"].text().empty()) cause = target["detail"].text();
+  if (code == kRejectedUnproven && !target["rejected_record"].is_null())
+    cause = target["rejected_record"]["text"].text();
   if (code.empty() || cause.empty()) return "delivery is failing; see `holdfast status`";
   return fmt::format("delivery is failing ({}): {}", code, cause);
 }
@@ -100,13 +105,27 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
   if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
-    return {"failing", target_failure_text(target), false, true};
+    return {"failing", target_failure_text(target, target["code"].text()), false, true};
   // After a kick, a target gathers again only when it has sent all that it can.
   const bool has_unsent =
       target["may_be_sending"].flag() || !target["code"].text().empty() || link["needed_bytes"].count() > 0;
   if (gathers_beside_stick(target, backlog) && !has_unsent)
     return {"stick", "it waits for the receipts from a stick; see `holdfast carry list`", true};
   return {};
+}
+
+// A fault is not reported while its record is retried, so it need not be seen without a break.
+void SyncTracker::note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const {
+  if (fault.is_null() || !target.kicked_at || fault["before_sequence"].count() < backlog_end_.value_or(0)) return;
+  const Nanoseconds since = target.fault_since.value_or(now);
+  target.fault_since = since;
+  target.obstacle = {"failing", target_failure_text(fields, fault["code"].text())};
+  if (fault["needs_tests"].flag()) {
+    const std::uint64_t tests = fault["failed_tests"].count();
+    if (std::exchange(target.hurried_test, tests) != tests) target.awaits_test = true;
+  } else if (now - since >= kFaultLimit && now - grown_at_ >= kStatusLag) {
+    target.lasting_since = since;
+  }
 }
 
 bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const {
@@ -120,9 +139,10 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
     target.kick_interval = kFirstKickInterval;
   } else if (target.obstacle.failing && now - *target.kicked_at >= target.kick_interval) {
     target.kick_interval = std::min(target.kick_interval * 2, kLongestKickInterval);
-  } else if (!must_hurry || now - *target.kicked_at < kStatusLag) {
+  } else if (!(must_hurry || target.awaits_test) || now - *target.kicked_at < kStatusLag) {
     return false;
   }
+  target.awaits_test = false;
   ++target.kicks;
   target.kicked_end = backlog_end_.value_or(0);
   target.kicked_at = now;
@@ -165,6 +185,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
   const bool first = !backlog_end_;
   const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
   backlog_end_ = end;
+  if (grows) grown_at_ = now;
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
   note_totals(backlog, first);
@@ -192,6 +213,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     const bool counted = settled < target.to_deliver && target.delivered.sum + target.rejected.sum > settled;
     const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
     if (restarted || counted || advanced || !target.pending) target.progress_at = now;
+    if (restarted || advanced) target.fault_since.reset();
     target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
     const bool has_backlog = target.pending || (grows && !added);
     target.dropped.note(dropped, has_backlog || dropped_at_start);
@@ -216,6 +238,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
     TrackedTarget& target = found->second;
     target.obstacle = obstacle_of(fields, backlog, timeout_ - now);
     target.lasting_since = target.obstacle.lasting ? std::optional(target.lasting_since.value_or(now)) : std::nullopt;
+    note_fault(target, fields, backlog["faults"][found->first], now);
     if (take_kick(target, fields, now)) kicks.push_back(found->first);
     // New records keep interrupting this state, so it only has to be seen once after the kick has taken effect.
     if (target.obstacle.code == "stick") target.lasting_since = target.kicked_at;

@@ -64,12 +64,16 @@ class SyncTracker {
     std::optional<Nanoseconds> kicked_at;  // in this run of the service
     Nanoseconds kick_interval{0};
     std::uint64_t kicks = 0;
+    std::optional<Nanoseconds> fault_since;     // first seen for the current oldest record
+    std::optional<std::uint64_t> hurried_test;  // the number of failed tests when the next one was brought forward
+    bool awaits_test = false;
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
   void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
+  void note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const;
   bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
   bool waits_for_needed() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
@@ -81,6 +85,7 @@ class SyncTracker {
   std::pair<std::uint64_t, std::uint64_t> spool_state_;  // the next sequence, and the number of records
   Nanoseconds spool_changed_at_{0};
   std::optional<std::uint64_t> backlog_end_;  // the first sequence that is not part of it
+  Nanoseconds grown_at_{0};
   std::uint64_t run_ = 0;
   std::map<std::string, TrackedTarget> targets_;
   Growth quarantined_, dropped_, lost_;

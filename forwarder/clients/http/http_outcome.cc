@@ -32,10 +32,11 @@ Outcome outcome_of_status(int status, const std::vector<StatusRule>& overrides, 
 }
 
 Outcome with_http_status(Outcome outcome, int status, std::string_view error_code) {
-  if (*outcome.state == '\0' || status == 0) return outcome;
+  const bool is_rejection = outcome.kind == OutcomeKind::rejected;
+  if ((*outcome.state == '\0' && !is_rejection) || status == 0) return outcome;
   std::string detail = "HTTP " + std::to_string(status);
   if (!error_code.empty()) detail.append(" ").append(error_code);
-  detail.append(", ").append(outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
+  if (!is_rejection) detail.append(", ").append(outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
   return with_detail(std::move(outcome), std::move(detail));
 }
 

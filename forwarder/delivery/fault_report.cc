@@ -1,0 +1,77 @@
+#include "forwarder/delivery/fault_report.h"
+
+#include <algorithm>
+#include <limits>
+
+#include "forwarder/code.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::uint32_t kTestsOfAFault = 6;  // they include the newest record
+// A rejection that is confirmed so soon ends in the quarantine, without an operator.
+constexpr Nanoseconds kConfirmedSoon = std::chrono::seconds(10);
+// A record that fails among accepted ones is at fault, whatever its code, once it must wait so long.
+constexpr Nanoseconds kWaitOfAFault = std::chrono::minutes(1);
+
+bool has_untried_records(Backlog& backlog, const Blame& blame, const LinkGate& link) {
+  const auto is_or_hides_untried = [&](const auto& entry) {
+    const TrackedRecord& pending = entry.second;
+    if (pending.is_untried()) return link.fit(pending.record.bytes, is_urgent(pending.record)) == BudgetFit::fits;
+    const Lane* lane = backlog.lane_of(pending.record);
+    return lane != nullptr && (lane->can_supply_next() || (pending.blocks && lane->last > pending.record.sequence));
+  };
+  return (blame.holds_new_records() && !backlog.ready().empty()) ||
+         std::ranges::any_of(backlog.parked(), is_or_hides_untried);
+}
+
+}  // namespace
+
+FaultStatus describe_fault(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link,
+                           const Plan& plan, Nanoseconds now) {
+  const bool holds_all = blame.holds_new_records();
+  if (!link.is_open() || (!holds_all && backlog.parked().empty())) return {};
+  FaultStatus fault{.before_sequence = std::numeric_limits<Sequence>::max(), .failed_tests = blame.failed_tests()};
+  if (holds_all) {
+    if (plan.first != nullptr || is_outage(blame.code())) return {};
+    fault.code = blame.code();
+    if (blame.is_down()) return fault;
+  }
+  const auto can_move = [&](Sequence sequence) { fault.before_sequence = std::min(fault.before_sequence, sequence); };
+  if (!holds_all) {
+    if (backlog.has_unread() || backlog.is_full() || (plan.first != nullptr && plan.first->parked)) return {};
+    for (const auto& [place, pending] : backlog.ready()) can_move(pending.record.sequence);
+  }
+  const std::optional<RetryShare> share = link.retry_share();
+  std::pair<const char*, bool> outage(nullptr, false);  // most records share a code, and looking one up is slow
+  bool has_rejection = false;
+  for (const auto& [place, pending] : backlog.parked()) {
+    if (pending.is_untried() || pending.is_returning) continue;
+    const Failures& failures = pending.failures;
+    if (outage.first != failures.code) outage = {failures.code, is_outage(failures.code)};
+    const Nanoseconds next = scheduler.own_wait(pending);
+    const bool ends_by_itself = outage.second ? failures.strikes == 0 || next - failures.last_at <= kWaitOfAFault
+                                              : failures.has_proof(blame.accepted()) && next - now <= kConfirmedSoon;
+    if (ends_by_itself && scheduler.fits_retry_share(pending, share)) {
+      can_move(pending.record.sequence);
+    } else if (*fault.code == '\0') {
+      fault.code = failures.code;
+    }
+    has_rejection = has_rejection || failures.rejections > 0;
+  }
+  // Unlike a held lane, a rejection says nothing about other records.
+  fault.needs_tests = (has_rejection || is_outage(fault.code)) && fault.failed_tests < kTestsOfAFault &&
+                      plan.until != kNever && has_untried_records(backlog, blame, link);
+  return fault;
+}
+
+std::string rejection_error(const Outcome& outcome) {
+  if (!outcome.detail.empty()) return outcome.detail;
+  return "reason " + std::string(reason_text(outcome.reason == Reason::none ? Reason::rejected : outcome.reason));
+}
+
+std::string rejection_text(const std::string& record_id, const std::string& error) {
+  return "record " + record_id + " was rejected with " + error + "; see `holdfast spool show " + record_id + '`';
+}
+
+}  // namespace holdfast
