@@ -11,7 +11,7 @@ namespace holdfast {
 
 void add_demo_command(CommandTree& tree) {
   const auto options = std::make_shared<DemoOptions>();
-  CLI::App* demo = tree.add(tree.root(), "demo", "Run a one-minute demo with an outage and two crashes",
+  CLI::App* demo = tree.add(tree.root(), "demo", "Run a short demo with an outage and two crashes",
                             "  holdfast demo\n  holdfast demo --messages 100000 --json\n  holdfast demo --web\n"
                             "  holdfast demo --gateway");
   const CLI::Option* messages =
