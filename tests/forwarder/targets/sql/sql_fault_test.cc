@@ -109,7 +109,8 @@ TEST_P(SqlFaults, ATransaction_WaitsForNoAnswerOnItsWay) {
     scene->relay().hold_answer_to("msg:2");
     Delivered lost;
     std::thread delivering([&] { lost = deliver(*target, {made_record(2, large)}); });
-    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM " + table.name) == "2\n"; }))
+    // Limit: it must not take a timeout to get there.
+    EXPECT_TRUE(eventually([&] { return scene->query("SELECT count(*) FROM " + table.name) == "2\n"; }, 10s))
         << table.name;
     scene->relay().cut();
     delivering.join();
@@ -211,7 +212,8 @@ TEST_P(SqlFaults, AnIdleConnectionThatTheServerEnded_CostsNothing) {
   const auto target = scene->target();
   ASSERT_EQ(deliver(*target, {made_record(1, "{\"n\":1}")}).count(delivered), 1u);
   scene->relay().cut();
-  EXPECT_TRUE(eventually([&] { return deliver(*target, {made_record(2, "{\"n\":2}")}).count(delivered) == 1u; }));
+  // Limit: it must not take a timeout to get there.
+  EXPECT_TRUE(eventually([&] { return deliver(*target, {made_record(2, "{\"n\":2}")}).count(delivered) == 1u; }, 10s));
   EXPECT_EQ(scene->query("SELECT count(*) FROM @effects"), "2\n");
 }
 
