@@ -28,6 +28,8 @@ class WrittenTimeParser {
     } else if (year_ || month_ || day_) {
       return std::nullopt;
     }
+    // In "2026-06-01+12:00:00", the plus sign could be a form-encoded space.
+    if (has_signed_offset_ && !read_.time) return std::nullopt;
     if (read_.offset) read_.zone = {};
     return read_;
   }

@@ -171,7 +171,7 @@ std::vector<TypeCase> type_cases() {
        {{"2026-01-02", "2026-01-02"},
         {"2026-01-02T00:00:00Z", "2026-01-02"},
         {"2026-01-02T00:00:00+02:00", "2026-01-02"}},
-       {utc, "01-02-03"}},
+       {utc, "01-02-03", "2026-01-02+03:04:05"}},
       {"time(0)",
        "time",
        {{"03:04:05", "03:04:05"}, {"03:04:05.123456789", "03:04:05"}},
@@ -449,8 +449,9 @@ TEST_P(SqlValues, TimeZone_HasOneMeaningInEveryTimestampType) {
       EXPECT_EQ(stored(ColumnSource::field, text), zoned ? expected : kRefused) << type << ' ' << text;
     for (const std::string zone : {"CST", "ist", "(CST)", "BST", "PST", "CET+1", "UTC2", "ABC+2", "Europe/Berlin+2"})
       EXPECT_NE(advice_for("Mon Jun 01 12:00:00 " + zone + " 2026").find("ambiguous"), std::string::npos) << zone;
-    for (const std::string rest : {" 12:00 IST", " 12:00 +02 EST", " 12:00 GMT+5.5", " 12:00 GMT+24", " 13:00 PM",
-                                   "-12:00", " 12:00 Mars/Olympus", " 12:00 CET DST", " epoch", " infinity"})
+    for (const std::string rest :
+         {" 12:00 IST", " 12:00 +02 EST", " 12:00 GMT+5.5", " 12:00 GMT+24", " 13:00 PM", "-12:00", "+12:00",
+          "+12:00:00", " 12:00 Mars/Olympus", " 12:00 CET DST", " epoch", " infinity"})
       EXPECT_EQ(stored(ColumnSource::field, "2026-06-01" + rest), kRefused) << type << rest;
   }
   use(scene->postgres() ? "timetz" : "time", {ColumnSource::field});
