@@ -45,12 +45,12 @@ constexpr FixedZones kFixedZones[] = {
 constexpr std::string_view kServerZones =
     " cst6cdt cuba egypt eire est5edt gb gb-eire hongkong iceland iran israel jamaica japan kwajalein libya mst7mdt"
     " navajo nz nz-chat poland portugal prc pst8pdt roc rok singapore turkey w-su"
-    " acsst acwst aesst aft almst anast anat arst art awsst azost azot azst azt bdst bdt bnt bort bot bra brst btt cadt"
-    " cetdst chadt chast chut ckt clst clt cot cxt davt ddut easst eetdst fet fjst fjt fkst fkt fnst fnt galt gamt gest"
-    " get gft gilt gyt iot irkst irkt irt jayt kdt kgst kgt kost krast krat lhdt lhst ligt lint lkt magst magt mart"
-    " mawt metdst mht mmt mpt msd msk must mut mvt novst novt nut nzt omsst omst pet petst pett pgt pkst pmdt pmst pont"
-    " pwt pyst pyt ret sadt sct sgt taht tft tjt tkt tmt tot trut tvt ulast ulat uyst uyt uzst uzt vet vlast vlat volt"
-    " vut wakt wetdst wft xjt yakst yakt yapt yekst yekt ";
+    " acsst acwst aesst aft almst almt anast anat arst art awsst azost azot azst azt bdst bdt bnt bort bot bra brst btt"
+    " cadt cetdst chadt chast chut ckt clst clt cot cxt davt ddut easst eetdst egst egt fet fjst fjt fkst fkt fnst fnt"
+    " galt gamt gest get gft gilt gyt iot irkst irkt irt jayt kdt kgst kgt kost krast krat lhdt lhst ligt lint lkt"
+    " magst magt mart mawt metdst mht mmt mpt msd msk must mut mvt novst novt nut nzt omsst omst pet petst pett pgt"
+    " pkst pmdt pmst pont pwt pyst pyt ret sadt sct sgt taht tft tjt tkt tmt tot trut tvt ulast ulat uyst uyt uzst uzt"
+    " vet vlast vlat volt vut wakt wetdst wft wgst wgt xjt yakst yakt yapt yekst yekt ";
 
 }  // namespace
 

@@ -444,8 +444,10 @@ TEST_P(SqlValues, TimeZone_HasOneMeaningInEveryTimestampType) {
                              "2026-05-31T23:00:00,000-11",
                              "2026-06-01 10:19:32+00:19:32"})
       EXPECT_EQ(stored(ColumnSource::field, text), expected) << type << ' ' << text;
-    for (const char* text : {"2026-06-01 12:00 Europe/Berlin", "Jun 1 06:00 America/Port-au-Prince 2026",
-                             "2026-06-01 13:00 MSK", "2026-06-01 06:00 EST5EDT", "2026-06-01 19:00 Japan"})
+    for (const char* text :
+         {"2026-06-01 12:00 Europe/Berlin", "Jun 1 06:00 America/Port-au-Prince 2026", "2026-06-01 13:00 MSK",
+          "2026-06-01 06:00 EST5EDT", "2026-06-01 19:00 Japan", "2026-06-01 16:00 ALMT", "2026-06-01 09:00 EGT",
+          "2026-06-01 10:00 EGST", "2026-06-01 07:00 WGT", "2026-06-01 08:00 WGST"})
       EXPECT_EQ(stored(ColumnSource::field, text), zoned ? expected : kRefused) << type << ' ' << text;
     for (const std::string zone : {"CST", "ist", "(CST)", "BST", "PST", "CET+1", "UTC2", "ABC+2", "Europe/Berlin+2"})
       EXPECT_NE(advice_for("Mon Jun 01 12:00:00 " + zone + " 2026").find("ambiguous"), std::string::npos) << zone;
