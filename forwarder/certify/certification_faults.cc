@@ -48,17 +48,23 @@ std::optional<Judgement> judge_unanswered(const Attempt& attempt) {
   return std::nullopt;
 }
 
-Delivering begin_under(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, Fault fault,
-                       const char* check) {
+struct FaultedDelivery {
+  Delivering delivering;
+  Moment deadline;
+};
+
+FaultedDelivery begin_under(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, Fault fault,
+                            const char* check) {
   led.proxy->set(fault);
-  return {target, trial.make_records(check, 1)};
+  const TrialBatch batch = trial.make_records(check, 1);
+  return {Delivering(target, batch), trial.give_up(batch)};
 }
 
 // Under a fault that lets no answer through: nothing is confirmed. Without it: the same records are taken, once.
-Judgement withstand(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, Delivering delivering,
+Judgement withstand(Trial& trial, const Led& led, const std::shared_ptr<Target>& target, FaultedDelivery begun,
                     const std::string& passed) {
-  const TrialBatch& batch = delivering.batch();
-  const Attempt attempt = trial.finish(delivering, trial.give_up(batch));
+  const TrialBatch& batch = begun.delivering.batch();
+  const Attempt attempt = trial.finish(begun.delivering, begun.deadline);
   led.proxy->set({});
   if (trial.options().stop.stop_requested()) return stopped();
   if (led.proxy->counts().accepted == 0)
@@ -176,7 +182,7 @@ Judgement check_slow_answer(Trial& trial) {
     return led.without;
   }
   const auto target = led.make_target(trial);
-  Delivering unanswered = begin_under(trial, led, target, {FaultKind::silence, 1, {}}, "silence");
+  FaultedDelivery unanswered = begin_under(trial, led, target, {FaultKind::silence, 1, {}}, "silence");
   Judgement slow = try_slow_answer(trial);
   trial.set_silence(withstand(trial, led, target, std::move(unanswered),
                               "delivery to a silent server timed out; the retry left one copy"));

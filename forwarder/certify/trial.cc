@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <condition_variable>
 
 #include "forwarder/certification_mark.h"
@@ -108,6 +109,7 @@ struct Delivering::Work {
   std::vector<Delivery> window;
   std::mutex mutex;
   Attempt attempt;
+  std::atomic<Moment> ended_at{Moment::max()};
 
   void run() {
     Result<void> result = target->deliver(window, [this](std::size_t place, Outcome outcome) {
@@ -120,6 +122,7 @@ struct Delivering::Work {
     const bool all = std::all_of(attempt.outcomes.begin(), attempt.outcomes.end(), [](const auto& one) { return one; });
     attempt.broke_promise = attempt.broke_promise || (result.ok() && !all);
     attempt.result = std::move(result);
+    ended_at.store(steady_clock::now());
   }
 };
 
@@ -140,6 +143,8 @@ Attempt Delivering::finish(Moment deadline, const std::stop_token& stop) {
   bool ended = false;
   while (call_ && !ended && !stop.stop_requested() && steady_clock::now() < deadline)
     ended = call_->wait_until(std::min<Moment>(deadline, steady_clock::now() + kStopLook));
+  // The caller may come after the deadline for a delivery that ended before it.
+  if (call_ && !ended && work_->ended_at.load() < deadline) ended = call_->wait_until(steady_clock::now() + kGrace);
   const bool returned = ended || (call_ && steady_clock::now() < deadline);
   if (call_ && !ended) {
     work_->target->interrupt();
