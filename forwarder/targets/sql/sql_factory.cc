@@ -450,7 +450,7 @@ SqlTargetFactory::SqlTargetFactory(ConfigTable& in, const TargetContext& context
   in.choice<SqlTls>("tls", server.tls, {{"verify-full", SqlTls::verify_full}, {"off", SqlTls::off}});
   read_tls_files(in, server);
   in.text("connect_to", server.connect_to, place_rule);
-  in.duration("timeout", server.statement_limit, std::chrono::seconds(1), std::chrono::hours(1));
+  in.duration("timeout", server.statement_limit, std::chrono::seconds(1), std::chrono::minutes(5));
   in.duration("connect_timeout", server.connect_limit, std::chrono::milliseconds(100), std::chrono::minutes(5));
   in.count("batch", options_.batch, 1, 4096);
   in.bytes("batch_bytes", options_.batch_bytes, 64 * kKiB, 64 * kMiB);

@@ -180,7 +180,7 @@ TEST(ConfigSql, Timeouts_AreReadByEveryType) {
     EXPECT_EQ(said(loaded.errors), "");
     EXPECT_EQ(sql_of(loaded).server.statement_limit, 2min);
     EXPECT_EQ(sql_of(loaded).server.connect_limit, 500ms);
-    for (const std::string wrong : {"timeout='999ms'", "timeout='2h'", "connect_timeout='0s'", "connect_timeout='6m'"})
+    for (const std::string wrong : {"timeout='999ms'", "timeout='6m'", "connect_timeout='0s'", "connect_timeout='6m'"})
       EXPECT_NE(said(with(wrong).errors).find("target." + wrong.substr(0, wrong.find('='))), std::string::npos);
   }
 }
