@@ -7,6 +7,7 @@
 #include <filesystem>
 
 #include "appliance/cli/respondent.h"
+#include "appliance/config/target_state_file.h"
 #include "appliance/control/rejections.h"
 #include "appliance/intake/loss_notice.h"
 #include "appliance/intake/source_state.h"
@@ -58,8 +59,10 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});
-  for (const TargetConfig& target : config.targets)
+  for (const TargetConfig& target : config.targets) {
     places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
+    places.push_back({state, target_state_name(target.name), config.appliance.state_dir});
+  }
   for (const SourceConfig& source : config.sources) {
     places.push_back({state, source_state_name(source.name), config.appliance.state_dir});
     places.push_back({state, loss_notice_name(source.name), config.appliance.state_dir});
