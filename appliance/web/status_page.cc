@@ -27,8 +27,9 @@ constexpr std::size_t kListBytes = std::size_t{7} << 10;
 constexpr std::chrono::seconds kPageRefresh{5};
 constexpr double kFillWarning = 0.9;
 constexpr std::size_t kHeadlineName = 28;  // characters; a longer name would push the action off a phone's screen
-constexpr auto kRiskAlerts = std::to_array<std::string_view>(
-    {"unsafe_file_system", "target_at_risk", "query_dropped", "source_consumer_shared", "source_consumer_expires"});
+constexpr auto kRiskAlerts =
+    std::to_array<std::string_view>({"unsafe_file_system", "target_at_risk", "query_dropped", "column_never_filled",
+                                     "source_consumer_shared", "source_consumer_expires"});
 
 struct PageInput {
   const ApplianceStatus& status;
