@@ -1,5 +1,7 @@
 #include "appliance/cli/sync/local_source.h"
 
+#include <utility>
+
 namespace holdfast {
 namespace {
 
@@ -25,17 +27,28 @@ void LocalSource::run(std::unique_ptr<SourceLoop> loop) {
   publish(nullptr);
   loop->stop();
   for (bool ended = false; !ended;) ended = loop->ended_by(Progress::now() + kSourceEndsWithin);
+  const std::lock_guard lock(mutex_);
+  loop_ended_ = true;
 }
 
 CatchUp LocalSource::catch_up() {
   const std::lock_guard lock(mutex_);
-  return (loop_ == nullptr ? std::nullopt : loop_->catch_up()).value_or(CatchUp{CatchUp::State::unreachable});
+  if (done_) return loop_ended_ ? *done_ : CatchUp{CatchUp::State::reading};
+  CatchUp answer = (loop_ == nullptr ? std::nullopt : loop_->catch_up()).value_or(CatchUp{CatchUp::State::unreachable});
+  if (answer.state != CatchUp::State::done) return answer;
+  done_ = std::move(answer);
+  request_stop();
+  return {CatchUp::State::reading};
+}
+
+void LocalSource::request_stop() {
+  if (!std::exchange(stop_requested_, true)) stop_.set_value();
 }
 
 void LocalSource::stop() {
   const bool is_unreached = catch_up().state == CatchUp::State::unreachable;
   deadline_ = Progress::now() + (is_unreached ? kUnreachedEndsWithin : kSourceEndsWithin);
-  stop_.set_value();
+  request_stop();
 }
 
 }  // namespace holdfast

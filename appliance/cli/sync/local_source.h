@@ -5,6 +5,7 @@
 #include <future>
 #include <memory>
 #include <mutex>
+#include <optional>
 
 #include "appliance/service/source_starter.h"
 
@@ -15,6 +16,7 @@ class LocalSource {
   // Both references outlive it.
   LocalSource(const SourceStarter& starter, const SourceConfig& config, const EndOfLife& end);
 
+  // Stops the source once it has caught up. The answer is `done` only when it can commit nothing more.
   CatchUp catch_up();
 
   // Commits and acknowledges what it has pulled, then disconnects.
@@ -24,9 +26,13 @@ class LocalSource {
 
  private:
   void run(std::unique_ptr<SourceLoop> loop);
+  void request_stop();
 
-  std::mutex mutex_;  // guards the next member
+  std::mutex mutex_;  // guards the next two members
   SourceLoop* loop_ = nullptr;
+  bool loop_ended_ = false;
+  std::optional<CatchUp> done_;
+  bool stop_requested_ = false;
   std::promise<void> stop_;
   std::future<void> stopped_ = stop_.get_future();
   Nanoseconds deadline_{0};
