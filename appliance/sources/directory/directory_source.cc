@@ -146,6 +146,10 @@ void DirectorySource::maintain() {
       scanner_.reset();
       close_claims();
       found_claims_ = false;
+    } else if (catches_up_) {
+      // The directory responds. On a slow disk, the first batch takes longer than a sync waits for a response.
+      const std::lock_guard lock(mutex_);
+      if (!must_mark_ && catch_up_.state == CatchUp::State::unreachable) catch_up_ = {CatchUp::State::reading};
     }
     if (!scanner_.is_scanning()) scanned_.reset();
     if (!found_claims_ && scanner_.tracked() == 0) claim_error_.clear();
