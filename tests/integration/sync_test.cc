@@ -38,11 +38,17 @@ class PeriodicSync : public testing::TestWithParam<bool>, protected SyncDevice {
 };
 
 TEST_P(PeriodicSync, QuietIsWaitedOut_AndTheFilesDoNotGather) {
-  wake("quiet = \"3s\"", kDailyBudget);
-  const auto began = std::chrono::steady_clock::now();
+  wake("quiet = \"1h\"", kDailyBudget);
   put_many("photo", 3);
   EXPECT_TRUE(exits_saying(box.command({"sync", "--timeout", "500ms"}), 75, "source in "));
-  EXPECT_TRUE(exits_saying(sync(), 0, "sent 3 records to api"));
+  if (GetParam()) {
+    ASSERT_EQ(box.terminate(), 0);
+  }
+  const auto began = std::chrono::steady_clock::now();
+  wake("quiet = \"3s\"", kDailyBudget);
+  // A sync does not count what the service delivered before it began.
+  EXPECT_TRUE(exits_saying(sync(), 0, GetParam() ? "" : "sent 3 records to api"));
+  EXPECT_EQ(endpoint.count(), 3);
   EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::seconds(3));
 }
 
