@@ -155,6 +155,20 @@ TEST_P(PeriodicSync, FaultOfAllRecords_EndsItEarly_ButAnOutageDoesNot) {
 
 INSTANTIATE_TEST_SUITE_P(Service, PeriodicSync, testing::Bool(), testing::PrintToStringParamName());
 
+TEST(LocalSync, FullSpool_PausesTheSourceAndEvictsNothing) {
+  SyncDevice device;
+  const TemporaryDirectory drop;
+  device.configure(fmt::format("type = \"directory\"\ndirectory = \"{}\"\n{}batch = 5", drop.path(), kRenamedFiles),
+                   "[[route]]\nsubjects = [\">\"]\ntargets = [\"api\"]\npriority = \"low\"",
+                   "max_records = 10\nevict = [\"low\"]");
+  for (int number = 0; number < 40; ++number) std::ofstream(drop / std::to_string(number)) << "photo" << number;
+  device.endpoint.refuses_all_with = 401;
+  EXPECT_TRUE(exits_saying(device.sync(), 75, "source in has data left: the spool is full"));
+  device.endpoint.refuses_all_with = 0;
+  EXPECT_TRUE(exits_saying(device.sync(), 0, ""));
+  EXPECT_EQ(device.endpoint.count(), 40);
+}
+
 TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {
   if (::geteuid() != 0) GTEST_SKIP() << "only root can act for another user";
   constexpr uid_t kOwner = 65534;

@@ -150,8 +150,10 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
 int run_sync(const CommonOptions& common, const SyncOptions& options) {
   const auto timeout = parse_sync_timeout(options.timeout);
   if (!timeout) return fail(timeout.error(), kExitUsage);
-  const auto loaded = config_for_command(common.config);
+  auto loaded = config_for_command(common.config);
   if (!loaded) return kExitUsage;
+  // Without the service, a full spool pauses the sources. Eviction would drop the backlog that is to be delivered.
+  loaded->config.spool.evict.clear();
   if (!guard_secrets()) return kExitTemporary;
   ::umask(077);
   (void)std::signal(SIGPIPE, SIG_IGN);
