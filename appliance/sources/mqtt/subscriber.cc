@@ -360,9 +360,10 @@ void MqttSubscriber::begin_catch_up() {
 CatchUp MqttSubscriber::catch_up() {
   using enum CatchUp::State;
   const std::lock_guard lock(mutex_);
-  if (goal_.messages) return {acknowledged_ >= *goal_.messages ? done : reading};
+  if (goal_.messages && acknowledged_ < *goal_.messages) return {reading};
   SourceStatus status;
   health_.report(status, subscriber_now());
+  if (goal_.messages) return status.state == SourceState::held ? CatchUp{blocked, status.why} : CatchUp{done};
   if (connected_) {
     goal_.wants_ping = true;
     connection_.wake();
