@@ -370,7 +370,8 @@ TEST_P(SqlValues, JsonColumnOfAWideTable_IsRecognisedByAUserWhoMayOnlyInsert) {
 TEST_P(SqlValues, ObjectOrArray_FitsJsonAndText_AndIsExplainedElsewhere) {
   for (const char* type : {"text", "json", scene->postgres() ? "jsonb" : "blob"}) {
     use(type, {ColumnSource::field});
-    for (const char* json : {R"({"lat": 52.1, "lon": 4.3})", "[52.1, 4.3]", "{}", "[]", R"([{"ä": "\"]}\\"}, [true]])"})
+    const char* nested = R"([{"ä": "\"]}\\"}, [true]])";
+    for (const char* json : {R"({"lat": 52.1, "lon": 4.3})", "[52.1, 4.3]", "{}", "[]", nested})
       EXPECT_EQ(stored_json(json), json) << type;
   }
   use("varchar(14)", {ColumnSource::field});
