@@ -244,7 +244,10 @@ TEST(CommandLine, Configuration_IsNamedByOptionArgumentOrEnvironment) {
   EXPECT_EQ(run_program({"env", "HOLDFAST_CONFIG=" + file + ".none", holdfast_binary(), "check", "-c", file}).code, 0);
   const ProgramAnswer status = box.command({"status"});
   EXPECT_EQ(status.code, 75);
-  EXPECT_EQ(status.err, "holdfast: there is no spool at " + box.spool() + " yet; start the service\n");
+  const std::string source =
+      "Not in the spool yet: source edge cannot be reached: cannot connect to nats://127.0.0.1:1: connection refused "
+      "or host unreachable; check the URL and that the server is running.\n";
+  EXPECT_EQ(status.err, source + "holdfast: there is no spool at " + box.spool() + " yet; start the service\n");
   EXPECT_TRUE(has(box.command({"target", "list"}).out, "hub   nats"));
 }
 
