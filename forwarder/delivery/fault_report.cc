@@ -43,7 +43,8 @@ FaultStatus describe_fault(Backlog& backlog, const Blame& blame, const Scheduler
     for (const auto& [place, pending] : backlog.ready()) can_move(pending.record.sequence);
   }
   const std::optional<RetryShare> share = link.retry_share();
-  std::pair<const char*, bool> outage(nullptr, false);  // most records share a code, and looking one up is slow
+  // Most records share a code, and looking one up is slow.
+  std::pair<const char*, bool> outage(fault.code, is_outage(fault.code));
   bool has_rejection = false;
   for (const auto& [place, pending] : backlog.parked()) {
     if (pending.is_untried() || pending.is_returning) continue;
