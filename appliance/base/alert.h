@@ -38,6 +38,14 @@ inline Health severity_of(std::string_view code) {
 // Adds a capital letter and a full stop. A configuration key, a code, a site or the program's name keeps its case.
 std::string as_sentence(std::string_view clause);
 
+// The reading of a counter of losses. `series` changes whenever the counter starts again from zero. It is 0 for a loss
+// that a source has saved in its LossNotice.
+struct LossTally {
+  std::uint64_t series = 0, count = 0;
+
+  bool operator==(const LossTally&) const = default;
+};
+
 // Each text is a clause without a full stop. It begins in lower case, and may go on with further sentences.
 struct Alert {
   AlertCode code;
@@ -49,7 +57,9 @@ struct Alert {
   std::string safety{};  // whether the records are safe: "25 records are safe in the spool"
   // The start, on the monotonic clock. If the code that raises the alert leaves it empty, it is when it was first seen.
   std::optional<std::chrono::nanoseconds> since{};
+  LossTally tally{};  // only for a loss
 
+  bool is_loss() const { return code.type().effect == DataEffect::loss; }
   // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
   std::string text() const;
 };

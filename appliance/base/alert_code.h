@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 #include <cstdint>
 #include <string_view>
 
@@ -12,11 +13,17 @@ namespace holdfast {
 
 enum class AlertGroup : std::uint8_t { spool, source, target, uplink, gateway };
 
+// What an alert means for the data. A loss is stored, see appliance/status/loss_store.h.
+enum class DataEffect : std::uint8_t { none, risk, loss };
+
 struct AlertType {
   AlertGroup group;
   std::string_view code;
   std::string_view phrase;       // about a device, in the fleet view; empty for the gateway's own alerts
   std::string_view description;  // for the man page, where text in backticks is bold
+  DataEffect effect = DataEffect::none;
+  // For an alert about a past event: how long it stays, also through a reload. A loss without it stays until cleared.
+  std::chrono::minutes lasts{0};
 };
 
 inline constexpr auto kAlertTypes = std::to_array<AlertType>({
@@ -25,17 +32,20 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "the errors of a reload that was refused."},
     {AlertGroup::spool, "intake_paused", "it is full and accepts no messages",
      "holdfast has stopped accepting messages, for example because the spool is full. The alert gives the cause."},
-    {AlertGroup::spool, "lost", "records were lost", "Acknowledged records are missing or unreadable."},
+    {AlertGroup::spool, "lost", "records were lost",
+     "Acknowledged records are missing or unreadable. This loss alert stays until it is cleared.", DataEffect::loss},
     {AlertGroup::spool, "quarantine", "records are in quarantine", "Warning: there are records in quarantine."},
     {AlertGroup::spool, "quarantine_full", "its quarantine is full",
      "Messages are blocked by a full quarantine. Requeue or drop records, or raise `quarantine_max_bytes`. For an "
      "HTTP source this is a warning, which lasts for 10 minutes after the last refused request."},
     {AlertGroup::spool, "records_evicted", "records were dropped to make space",
-     "Warning: in the last 10 minutes the spool was full, and records of the priorities in `spool.evict` were "
-     "dropped. Restore delivery, free disk space or raise the spool's limits."},
+     "Warning: the spool was full, and records of the priorities in `spool.evict` were dropped. Restore delivery, free "
+     "disk space or raise the spool's limits. This loss alert lasts for 10 minutes.",
+     DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::spool, "records_expired", "records expired before delivery",
-     "Warning: in the last 10 minutes records were dropped after their route's `expire_after`. Restore delivery, or "
-     "raise that value."},
+     "Warning: records were dropped after their route's `expire_after`. Restore delivery, or raise that value. This "
+     "loss alert lasts for 10 minutes.",
+     DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::spool, "site_changed", "it has records from a former site name",
      "Warning: `site` has changed, and records that were accepted under a former name are still queued. They are "
      "sent under that name, and the warning then ends."},
@@ -46,18 +56,20 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Only on the status page and in the metrics: the spool has not responded for 10 seconds. They show the last "
      "figures, and `/ready` fails. Wait for a running command to finish, or else check the disk."},
     {AlertGroup::spool, "unsafe_file_system", "its file system can lose records",
-     "Warning: the spool's file system does not guarantee that synced data is durable."},
+     "Warning: the spool's file system does not guarantee that synced data is durable.", DataEffect::risk},
     {AlertGroup::source, "mqtt_client_id_conflict", "another MQTT client uses its client id",
      "The broker keeps closing the connection, probably because another client has the same id. Give each its own "
      "`client_id`."},
     {AlertGroup::source, "mqtt_messages_dropped", "QoS 0 messages were dropped",
-     "In the last 10 minutes, QoS 0 messages were dropped: they were too large, holdfast could not accept them, "
-     "their connection ended, or holdfast stopped or reloaded. Publish at QoS 1, and resolve the cause that the "
-     "alert names. A subscriber cannot accept them while 16 MiB wait in memory."},
+     "QoS 0 messages were dropped: they were too large, holdfast could not accept them, their connection ended, or "
+     "holdfast stopped or reloaded. Publish at QoS 1, and resolve the cause that the alert names. A subscriber cannot "
+     "accept them while 16 MiB wait in memory. This loss alert lasts for 10 minutes.",
+     DataEffect::loss, std::chrono::minutes(10)},
     {AlertGroup::source, "mqtt_session_lost", "its MQTT broker lost the session and any queued messages",
      "The source found that the broker had forgotten its session, or that `url` or `client_id` had changed. Messages "
-     "that were queued for that session were not received. The alert outlasts restarts; see `source-NAME+loss.state` "
-     "in `FILES`. Until it is cleared, `sessions_lost` counts these sessions."},
+     "that were queued for that session were not received. This loss alert stays until it is cleared. Until then, "
+     "`sessions_lost` counts these sessions.",
+     DataEffect::loss},
     {AlertGroup::source, "mqtt_state_unsaved", "it cannot save its MQTT subscriptions or sessions",
      "Warning: the source cannot write its file in the state directory. A subscriber lists its session's filters "
      "there, in `source-NAME.state`. A listener keeps its lasting sessions there, and still accepts clients."},
@@ -65,10 +77,11 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "The broker refused a topic filter. Allow it on the broker, or change `topics`. The filter is tried again every "
      "minute."},
     {AlertGroup::source, "source_consumer_expires", "a source's consumer will expire",
-     "Warning: the server will delete the consumer when it is idle. Raise its inactive_threshold."},
+     "Warning: the server will delete the consumer when it is idle. Raise its inactive_threshold.", DataEffect::risk},
     {AlertGroup::source, "source_consumer_shared", "another site may use its consumer",
      "Another site uses the same stream and consumer names, so both sites can lose messages. Change the consumer "
-     "name. This is a warning if the conflict is possible but has not been detected."},
+     "name. This is a warning if the conflict is possible but has not been detected.",
+     DataEffect::risk},
     {AlertGroup::source, "source_differs", "a source's stream has changed",
      "Warning: the consumer works but differs from the configuration."},
     {AlertGroup::source, "source_file_blocked", "a dropped file cannot be taken",
@@ -77,8 +90,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_file_lost", "another program removed a dropped file before it was stored",
      "A file that a directory source had claimed and not yet stored has disappeared, perhaps while holdfast was "
      "stopped. If its disk is absent, mount it; otherwise drop the file again, and keep other programs out of "
-     "`.holdfast`. The alert outlasts restarts; see `source-NAME+loss.state` in `FILES`. It names the latest ten "
-     "files, and misses a file if a crash interrupted the claiming itself."},
+     "`.holdfast`. This loss alert stays until it is cleared. It names the latest ten files, and misses a file if a "
+     "crash interrupted the claiming itself.",
+     DataEffect::loss},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "
      "applies to the whole file, also with `split`. Raise it, or remove the file."},
@@ -110,17 +124,20 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "what failed, then use `uplink open --bytes`."},
     {AlertGroup::target, "column_never_filled", "a SQL column never gets a value",
      "Warning: a SQL table has had 100 rows, and a mapped column was NULL in all of them. Correct `columns`, or list "
-     "the column in `rarely_filled`. The warning outlasts restarts, and ends with the column's first value."},
+     "the column in `rarely_filled`. The warning outlasts restarts, and ends with the column's first value.",
+     DataEffect::risk},
     {AlertGroup::target, "duplicate_unexpected", "a target discarded new records as duplicates",
      "Warning: the target discarded a record that holdfast had not sent before as a duplicate, so data may be lost. "
-     "A reload or restart ends the warning; the log keeps it."},
+     "This loss alert lasts for 24 hours.",
+     DataEffect::loss, std::chrono::hours(24)},
     {AlertGroup::target, "lane_on_hold", "a target holds some of its subjects",
      "The target refuses some subjects, or a gateway refuses the records of a former site or lacks one of several "
      "targets. Records with those subjects wait. This includes subjects that `keep_order` holds behind a failed "
      "record, and large records that the link keeps cutting."},
     {AlertGroup::target, "query_dropped", "records are delivered without their query",
      "Warning: a target has delivered a record without the query of the HTTP request that produced it. The alert "
-     "names the setting that keeps the query, and lasts until a restart or reload."},
+     "names the setting that keeps the query, and lasts until a restart or reload.",
+     DataEffect::risk},
     {AlertGroup::target, "record_exceeds_budget", "a record is larger than its budget",
      "A record is too large for the budget of the target's uplink, even after a renewal. Raise the budget, or use "
      "`uplink open --bytes`."},
@@ -129,14 +146,17 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "within `resend_after`. Upgrade the hub, raise its limits for parts, or bring back an unloaded stick."},
     {AlertGroup::target, "target_at_risk", "a target may lose records",
      "Warning: an upstream setting could cause confirmed records to be lost, or a SQL table ignores new records "
-     "because the spool's sequence went back (`sequence_went_back` at a gateway)."},
+     "because the spool's sequence went back (`sequence_went_back` at a gateway).",
+     DataEffect::risk},
     {AlertGroup::target, "target_gone", "records wait for a target that was removed",
      "Records are pending for a target that is no longer configured. See `spool retarget`."},
     {AlertGroup::target, "target_held", "an operator has paused a target",
      "An operator paused the target with `target hold`."},
     {AlertGroup::target, "target_hung", "a target hangs", "A call into the target's client library has not returned."},
     {AlertGroup::target, "target_left_behind", "an optional target has missed records",
-     "Warning: an optional target exceeded its backlog limit and has missed records since startup."},
+     "Warning: an optional target exceeded its backlog limit and has missed records. This loss alert lasts for 24 "
+     "hours.",
+     DataEffect::loss, std::chrono::hours(24)},
     {AlertGroup::target, "target_not_reached", "a target has not been reached",
      "The target has not been reached since startup. This is a warning if the target is optional or no attempt has "
      "failed yet. A target with uplinks raises it only after a failed attempt, and only while it may send."},
@@ -194,6 +214,15 @@ class AlertCode : public std::string_view {
 
   // A gateway reports a target's status code or retention finding under that code, which must be a string literal.
   static constexpr AlertCode of_target(std::string_view code) { return {code, Unchecked()}; }
+
+  // Empty unless `code` is registered.
+  static constexpr AlertCode find(std::string_view code) { return of_target(of_target(code).type().code); }
+
+  // Its row in the registry, or an empty row.
+  constexpr AlertType type() const {
+    const auto found = std::ranges::find(kAlertTypes, std::string_view(*this), &AlertType::code);
+    return found == kAlertTypes.end() ? AlertType{} : *found;
+  }
 
  private:
   struct Unchecked {};

@@ -43,14 +43,16 @@ void LossNotice::load() {
 }
 
 std::string LossNotice::how_to_clear() const {
-  if (unsaved_) return "make the state directory writable or free disk space, or a restart will forget this loss";
-  return "to clear this alert, delete " + path_;
+  if (unsaved_) return "make the state directory writable, or free disk space";
+  return "to clear this alert, run `holdfast alert clear` or delete " + path_;
 }
 
 void LossNotice::add(std::string detail) {
   if (details_.size() >= kMaxDetails) details_.erase(details_.begin());
   details_.push_back(std::move(detail));
   if (count_ < UINT32_MAX) ++count_;
+  if (unsaved_losses_.count++ == 0)
+    unsaved_losses_.series = static_cast<std::uint64_t>(system_clock().monotonic().count());
   unsaved_ = true;
 }
 
@@ -72,6 +74,7 @@ Result<void> LossNotice::sync() {
   entries.insert(entries.end(), details_.begin(), details_.end());
   HOLDFAST_TRY(file_.save(entries));
   unsaved_ = false;
+  unsaved_losses_ = {};
   return {};
 }
 

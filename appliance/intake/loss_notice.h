@@ -1,4 +1,5 @@
 // A source's notice that data was lost. It outlasts reloads and restarts, and ends when an operator deletes its file.
+// The device's LossStore shows its alert, and keeps the loss if this file cannot be written.
 //
 // The file is <state_dir>/source-<name>+loss.state, in the format of source_state.h. No source's name has a '+'. The
 // first entry is the number of losses in decimal. The others are the details of the latest ones, oldest first, and only
@@ -13,7 +14,9 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/intake/source_state.h"
+#include "spool/base/clock.h"
 
 namespace holdfast {
 
@@ -34,6 +37,8 @@ class LossNotice {
   const std::vector<std::string>& details() const { return details_; }
   // The last part of the alert's action.
   std::string how_to_clear() const;
+  // For the alert.
+  LossTally tally() const { return unsaved_losses_; }
 
   void add(std::string detail);
   // For data that was not lost after all. Returns whether the notice had that detail.
@@ -49,6 +54,7 @@ class LossNotice {
   std::uint64_t count_ = 0;
   std::vector<std::string> details_;
   bool unsaved_ = false;
+  LossTally unsaved_losses_;
 };
 
 }  // namespace holdfast

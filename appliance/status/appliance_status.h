@@ -71,6 +71,7 @@ struct ApplianceStatus {
   std::vector<TargetView> targets;
   std::vector<UplinkStatus> uplinks;
   std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
+  std::optional<std::vector<Alert>> losses{};  // from the LossStore; without one, every counted loss is shown
   std::vector<TransfersView> transfers{};
   std::vector<RejectionView> rejections{};
 };

@@ -13,7 +13,6 @@
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kDropAlertLasts = std::chrono::minutes(10);
 // A burst alone forecasts an early end, so the spool must also be mostly full.
 constexpr double kNearlyFull = 0.8;
 constexpr Nanoseconds kFullSoon = std::chrono::hours(24);
@@ -58,10 +57,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   else if (source.declined_recently)
     add({"quarantine_full", "", ": the quarantine was full, so invalid messages were refused in the last 10 minutes",
          make_room});
-  for (Alert alert : status.alerts) {
-    alert.problem.insert(0, ": ");
-    add(std::move(alert));
-  }
+  for (const Alert& alert : status.alerts) out.push_back(alert_of_source(status.name, alert));
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
     add({"source_differs", "", " works, but differs from its configuration" + why});
@@ -108,7 +104,6 @@ std::string paused_text(const ApplianceStatus& status) {
 
 void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
   const SpoolStatus& spool = status.spool;
-  const auto recent = [&](const LastDrop& drop) { return status.monotonic - drop.at < kDropAlertLasts; };
   const double fill = spool_fill(status);
   if (spool.pressure.paused())
     out.push_back(blocking({"intake_paused", "", paused_text(status), pause_remedy(spool)}));
@@ -118,18 +113,6 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
                                status.evicts ? "evict records or pause" : "stop accepting messages",
                                rounded_duration_text(*status.full_in)),
                    kMakeSpace});
-  if (spool.last_eviction && recent(*spool.last_eviction))
-    out.push_back({"records_evicted", "",
-                   fmt::format("the spool was full, so records of the priorities in spool.evict were dropped ({} since "
-                               "holdfast started)",
-                               count_text(spool.last_eviction->records_this_run)),
-                   kMakeSpace});
-  if (spool.last_expiry && recent(*spool.last_expiry))
-    out.push_back({"records_expired", "",
-                   fmt::format("records were not delivered within their route's expire_after, so they were dropped ({} "
-                               "since holdfast started)",
-                               count_text(spool.last_expiry->records_this_run)),
-                   "restore delivery, or raise expire_after"});
   if (spool.slow_disk)
     out.push_back({"slow_disk", "",
                    fmt::format("the disk is slow: a sync took {:.1f} s",
@@ -141,17 +124,6 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
 }
 
 void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
-  if (spool.totals.lost > 0)
-    out.push_back(
-        blocking({"lost", "", counted(spool.totals.lost, "acknowledged record") + " lost (missing or corrupt)",
-                  "check the disk and run `holdfast audit`"}));
-  for (const TargetStatus& target : spool.targets) {
-    if (!target.active || target.may_lag == 0 || target.left_without_now == 0) continue;
-    out.push_back({"target_left_behind", target.name,
-                   fmt::format("{} skipped optional target {} since holdfast started, because it fell too far behind",
-                               records_text(target.left_without_now), target.name),
-                   "fix the target, or raise its backlog_records and backlog_bytes"});
-  }
   for (const TargetStatus& target : spool.targets) {
     if (target.active || target.waiting_records == 0) continue;
     out.push_back(blocking({"target_gone", target.name,
@@ -178,6 +150,8 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
+  std::erase_if(out, [](const Alert& alert) { return alert.is_loss(); });
+  for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);
   look_at_records(status.spool, out);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
   return out;

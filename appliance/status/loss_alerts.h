@@ -1,24 +1,23 @@
-// Which alerts are about data that was dropped or may be lost. Such an alert does not mean that anything is blocked.
+// The alerts about data that was dropped or may be lost. Such an alert does not mean that anything is blocked. Pure.
 #pragma once
 
-#include <algorithm>
-#include <array>
-#include <string_view>
+#include <cstdint>
+#include <string>
+#include <vector>
 
-#include "appliance/base/alert.h"
+#include "appliance/status/appliance_status.h"
 
 namespace holdfast {
 
-inline bool is_loss_alert(std::string_view code) {
-  constexpr auto kCodes = std::to_array<std::string_view>(
-      {"lost", "records_evicted", "records_expired", "target_left_behind", "duplicate_unexpected", "mqtt_session_lost",
-       "mqtt_messages_dropped", "source_file_lost"});
-  return std::ranges::find(kCodes, code) != kCodes.end();
-}
+// An alert for each counter of losses that is not zero, however old they are. A LossStore decides which to show.
+std::vector<Alert> counted_losses(const ApplianceStatus& status);
+
+// Alert::safety for a loss of so many records.
+std::string lost_records_text(AlertCode code, std::uint64_t records);
 
 // For an alert of a source. One that has lost messages still accepts new ones, so the device stays ready.
 inline bool stops_intake(const Alert& alert) {
-  return alert.on_hold && !is_loss_alert(alert.code);
+  return alert.on_hold && !alert.is_loss();
 }
 
 }  // namespace holdfast

@@ -25,6 +25,12 @@ std::string rounded_duration_text(Nanoseconds duration) {
   return fmt::format("{} years", chrono::round<chrono::years>(duration).count());
 }
 
+Alert alert_of_source(const std::string& source, Alert alert) {
+  alert.about = source;
+  alert.problem.insert(0, "source " + source + ": ");
+  return alert;
+}
+
 Alert config_changed_alert(std::string_view reload_command) {
   return {"config_changed", "", "the configuration file differs from the running configuration",
           fmt::format("if a reload was refused, fix the errors that the log names; then run `{}`", reload_command)};

@@ -16,6 +16,9 @@ std::string counted(std::uint64_t count, std::string_view noun);
 // In one unit, for an estimate or an age: "40 s", "26 h", "4 months".
 std::string rounded_duration_text(Nanoseconds duration);
 
+// Adds the subject to one of SourceStatus::alerts.
+Alert alert_of_source(const std::string& source, Alert alert);
+
 // For a device or a gateway. It also stays after a refused reload, so its advice covers that.
 Alert config_changed_alert(std::string_view reload_command);
 

@@ -8,7 +8,6 @@
 #include <functional>
 #include <vector>
 
-#include "appliance/status/loss_alerts.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_answer.h"
@@ -26,11 +25,7 @@ namespace {
 constexpr std::size_t kListBytes = std::size_t{7} << 10;
 constexpr std::chrono::seconds kPageRefresh{5};
 constexpr double kFillWarning = 0.9;
-constexpr std::size_t kHeadlineName = 28;  // characters; a longer name would push the action off a phone's screen
-constexpr auto kRiskAlerts =
-    std::to_array<std::string_view>({"unsafe_file_system", "target_at_risk", "query_dropped", "column_never_filled",
-                                     "source_consumer_shared", "source_consumer_expires"});
-
+constexpr std::size_t kHeadlineName = 28;
 struct PageInput {
   const ApplianceStatus& status;
   const HealthReport& report;
@@ -115,12 +110,12 @@ std::string page_headline(const HealthReport& report) {
 }
 
 std::string safety_text(const PageInput& page) {
-  const auto has_alert = [&](auto matches) { return std::ranges::any_of(page.report.issues, matches, &Alert::code); };
-  const auto is_risk = [](std::string_view code) { return std::ranges::count(kRiskAlerts, code) > 0; };
+  DataEffect worst = DataEffect::none;
+  for (const Alert& issue : page.report.issues) worst = std::max(worst, issue.code.type().effect);
   const ApplianceStatus& status = page.status;
   std::string text = page.report.not_ready.empty() ? "" : "New messages may not be accepted. ";
-  if (has_alert(is_loss_alert)) return text + "Some records were dropped or may be lost";
-  if (has_alert(is_risk)) return text + "Records are at risk";
+  if (worst == DataEffect::loss) return text + "Some records were dropped or may be lost";
+  if (worst == DataEffect::risk) return text + "Records are at risk";
   const std::uint64_t queued = status.spool.in_custody;
   if (queued == 0) return text + (status.spool.quarantined == 0 ? "No records are waiting" : "The records are safe");
   text += fmt::format("{} {} safe on this device", counted(queued, "queued record"), queued == 1 ? "is" : "are");

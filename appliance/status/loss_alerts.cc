@@ -1,0 +1,55 @@
+#include "appliance/status/loss_alerts.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "appliance/status/status_text.h"
+#include "crypto/digest.h"
+
+namespace holdfast {
+
+std::string lost_records_text(AlertCode code, std::uint64_t records) {
+  if (code == "target_left_behind")
+    return fmt::format("{} reached the required targets, but not this one", counted(records, "record"));
+  if (code == "duplicate_unexpected") return counted(records, "record") + " may be lost";
+  return counted(records, "record") + (records == 1 ? " is lost" : " are lost");
+}
+
+std::vector<Alert> counted_losses(const ApplianceStatus& status) {
+  const SpoolStatus& spool = status.spool;
+  const std::uint64_t epoch = std::uint64_t{crc32c(as_bytes(spool.era))} << 32 | 1, run = epoch + spool.boot;
+  std::vector<Alert> losses;
+  const auto add = [&](LossTally tally, Alert alert) {
+    if (tally.count == 0) return;
+    alert.tally = tally;
+    alert.safety = lost_records_text(alert.code, tally.count);
+    losses.push_back(std::move(alert));
+  };
+  add({epoch, spool.totals.lost}, {"lost", "", "acknowledged records are missing from the disk or corrupt",
+                                   "check the disk, and run `holdfast audit`", Health::attention, true});
+  add({epoch, spool.totals.evicted},
+      {"records_evicted", "", "the spool was full, so it dropped records of the priorities in spool.evict",
+       "restore delivery, free disk space or raise the spool's limits"});
+  add({epoch, spool.totals.expired},
+      {"records_expired", "", "records were not delivered within their route's expire_after",
+       "restore delivery, or raise expire_after"});
+  for (const TargetStatus& target : spool.targets) {
+    add({run, target.duplicates_unexpected},
+        {"duplicate_unexpected", target.name,
+         "target " + target.name + " has discarded new records as already received",
+         "check whether another device uses the same site name or message ids"});
+    if (!target.active || target.may_lag == 0) continue;
+    add({epoch, target.left_without},
+        {"target_left_behind", target.name, "optional target " + target.name + " fell too far behind",
+         "repair the target, or raise its backlog_records and backlog_bytes"});
+  }
+  for (const SourceView& source : status.sources) {
+    for (const Alert& alert : source.status.alerts) {
+      if (alert.is_loss()) losses.push_back(alert_of_source(source.status.name, alert));
+    }
+  }
+  return losses;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,131 @@
+#include "appliance/status/loss_file.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crypto/digest.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::string_view kLossMagic = "HFL1";
+constexpr std::size_t kLossSlotBytes = 8192, kLossFileBytes = 2 * kLossSlotBytes;
+
+Bytes encode_loss_slot(const LossFile::Content& content, std::uint64_t generation, std::size_t longest_text) {
+  Bytes body, slot;
+  ByteWriter out(body);
+  out.raw(as_bytes(kLossMagic));
+  out.u64(generation);
+  out.u64(static_cast<std::uint64_t>(content.at.since_1970.count()));
+  out.u8(content.at.trusted ? 1 : 0);
+  for (const StoredLoss& loss : content.losses) {
+    const Alert& alert = loss.alert;
+    out.prefixed(as_bytes(alert.code));
+    out.prefixed(as_bytes(alert.about));
+    for (const std::string* text : {&alert.problem, &alert.action, &alert.safety})
+      out.prefixed(loss.active && text->size() <= longest_text ? as_bytes(*text) : ByteView());
+    out.u8(static_cast<std::uint8_t>((loss.active ? 1 : 0) | (alert.on_hold ? 2 : 0)));
+    for (const std::uint64_t number : {alert.tally.series, alert.tally.count, loss.count}) out.u64(number);
+    for (const Nanoseconds time : {loss.age, loss.quiet})
+      out.u32(static_cast<std::uint32_t>(std::chrono::round<std::chrono::seconds>(time).count()));
+    for (const auto* list : {&loss.confirmed_by, &loss.carried_in}) {
+      out.u32(static_cast<std::uint32_t>(list->size()));
+      for (const std::uint32_t checksum : *list) out.u32(checksum);
+    }
+  }
+  ByteWriter(slot).u32(crc32c(body));
+  ByteWriter(slot).prefixed(body);
+  return slot;
+}
+
+StoredLoss read_stored_loss(ByteReader& in) {
+  StoredLoss loss;
+  Alert& alert = loss.alert;
+  alert.code = AlertCode::find(as_text(in.prefixed()));
+  for (std::string* text : {&alert.about, &alert.problem, &alert.action, &alert.safety}) *text = as_text(in.prefixed());
+  if (alert.problem.empty())
+    alert.problem = (alert.about.empty() ? "" : alert.about + ": ") + std::string(alert.code.type().phrase);
+  const std::uint8_t flags = in.u8();
+  loss.active = (flags & 1) != 0;
+  alert.on_hold = (flags & 2) != 0;
+  for (std::uint64_t* number : {&alert.tally.series, &alert.tally.count, &loss.count}) *number = in.u64();
+  for (Nanoseconds* time : {&loss.age, &loss.quiet}) *time = std::chrono::seconds(in.u32());
+  for (auto* list : {&loss.confirmed_by, &loss.carried_in}) {
+    for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) list->push_back(in.u32());
+  }
+  return loss;
+}
+
+// The subject can become part of a file's name.
+bool is_valid_loss(const Alert& alert) {
+  return alert.is_loss() && std::ranges::none_of(alert.about, [](char c) { return c == '/' || c == '\0'; });
+}
+
+// Returns the generation, or 0 if the slot is not valid.
+std::uint64_t decode_loss_slot(ByteView slot, LossFile::Content& content) {
+  ByteReader frame(slot);
+  const std::uint32_t crc = frame.u32();
+  const ByteView body = frame.prefixed();
+  ByteReader in(body);
+  if (as_text(in.raw(kLossMagic.size())) != kLossMagic || crc != crc32c(body)) return 0;
+  const std::uint64_t generation = in.u64();
+  content.at.since_1970 = Nanoseconds(std::max<std::int64_t>(static_cast<std::int64_t>(in.u64()), 0));
+  content.at.trusted = in.u8() != 0;
+  while (in.remaining() > 0) {
+    if (StoredLoss loss = read_stored_loss(in); is_valid_loss(loss.alert)) content.losses.push_back(std::move(loss));
+  }
+  return in.done() && generation < INT64_MAX ? generation : 0;
+}
+
+}  // namespace
+
+LossFile::Content LossFile::load() {
+  Content newest;
+  if (const auto bytes = read_file(directory_, kLossFile, kLossFileBytes)) {
+    size_ = bytes->size();
+    for (std::size_t slot = 0; (slot + 1) * kLossSlotBytes <= bytes->size(); ++slot) {
+      Content content;
+      const auto generation =
+          decode_loss_slot(ByteView(*bytes).subspan(slot * kLossSlotBytes, kLossSlotBytes), content);
+      if (generation <= generation_) continue;
+      newest = std::move(content);
+      generation_ = generation;
+      spare_slot_ = 1 - slot;
+    }
+  } else if (bytes.error().kind != ErrorKind::not_found) {
+    return newest;  // the next start may be able to read it
+  }
+  if (size_ < kLossFileBytes) (void)prepare();  // save() tries again
+  return newest;
+}
+
+// It also syncs a complete file, because a process that was killed may have left the newest slot in the page cache.
+Result<void> LossFile::prepare() {
+  if (prepared_) return {};
+  const Bytes rest(kLossFileBytes - static_cast<std::size_t>(size_));
+  HOLDFAST_TRY(write(rest, FileSync::content_and_name, size_ == 0 ? std::nullopt : std::optional(size_)));
+  prepared_ = true;
+  return {};
+}
+
+Result<void> LossFile::write(ByteView bytes, FileSync sync, std::optional<std::uint64_t> offset) {
+  HOLDFAST_TRY(synced_);
+  Result<void> written = overwrite_file(directory_, kLossFile, bytes, sync, offset);
+  if (!written && is_failed_sync(written.error())) synced_ = written;
+  return written;
+}
+
+Result<void> LossFile::save(const Content& content, FileSync sync) {
+  HOLDFAST_TRY(prepare());
+  ++generation_;
+  for (std::size_t longest_text = kLossSlotBytes; longest_text > 0; longest_text /= 2) {
+    const Bytes slot = encode_loss_slot(content, generation_, longest_text);
+    if (slot.size() > kLossSlotBytes) continue;
+    HOLDFAST_TRY(write(slot, sync, spare_slot_ * kLossSlotBytes));
+    if (sync != FileSync::none) spare_slot_ = 1 - spare_slot_;
+    return {};
+  }
+  return Error{ErrorKind::full, "there are too many loss alerts"};
+}
+
+}  // namespace holdfast

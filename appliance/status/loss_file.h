@@ -1,0 +1,63 @@
+// The file of a LossStore, <state_dir>/losses.state. It has two slots of 8 KiB, which are allocated before the first
+// loss and overwritten in place, so it works on a full disk. The slot that was synced last is never written to.
+//
+// A slot is little-endian, and each text or list follows its length as a u32:
+//   u32 CRC-32C of the body, u32 size of the body, then the body: "HFL1", u64 generation, i64 wall time in ns,
+//   u8 whether that was trusted, and the entries
+//   entry: code, about, problem, action, safety, u8 flags (1 active, 2 on hold), u64 series, u64 reading, u64 count,
+//   u32 age and u32 quiet time in seconds, and the two lists of u32
+// The valid slot with the higher generation applies. Entries with unknown codes are skipped. If the entries do not fit,
+// the longest sentences are left out, which leaves space for about 50 entries.
+//
+// Threads: one at a time. The spool's lock keeps other processes away.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "appliance/base/alert.h"
+#include "spool/base/clock.h"
+#include "spool/fs/state_file.h"
+
+namespace holdfast {
+
+inline constexpr const char* kLossFile = "losses.state";
+
+// The losses of one code and subject.
+struct StoredLoss {
+  Alert alert;  // as last raised
+  bool active = false;
+  std::uint64_t count = 0;  // since it became active
+  Nanoseconds age{0};
+  Nanoseconds quiet{0};                       // since the last loss, or since the last gateway confirmed it
+  std::vector<std::uint32_t> confirmed_by{};  // checksums of the names of gateway targets
+  std::vector<std::uint32_t> carried_in{};    // checksums of the digests of bundles on sticks that report it
+  Nanoseconds raised_at{0};                   // monotonic; not stored
+};
+
+class LossFile {
+ public:
+  struct Content {
+    WallTime at;
+    std::vector<StoredLoss> losses{};
+  };
+
+  // `directory` is the state directory, and outlives this.
+  explicit LossFile(FileSystem& directory) : directory_(directory) {}
+
+  // Call it first. It creates a missing file. The result is empty if no slot is valid.
+  Content load();
+  // A power loss leaves the last content that was synced, or a later one. After a failed sync, every call fails (I4).
+  Result<void> save(const Content& content, FileSync sync);
+
+ private:
+  Result<void> prepare();
+  Result<void> write(ByteView bytes, FileSync sync, std::optional<std::uint64_t> offset);
+
+  FileSystem& directory_;
+  std::uint64_t size_ = 0, generation_ = 0, spare_slot_ = 0;
+  bool prepared_ = false;
+  Result<void> synced_;
+};
+
+}  // namespace holdfast
