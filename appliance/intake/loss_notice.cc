@@ -43,8 +43,8 @@ void LossNotice::load() {
 }
 
 std::string LossNotice::how_to_clear() const {
-  if (unsaved_) return "make the state directory writable, or free disk space";
-  return "to clear this alert, run `holdfast alert clear` or delete " + path_;
+  if (unsaved_) return "Make the state directory writable, or free disk space";
+  return "To clear this alert, run `holdfast alert clear` or delete " + path_;
 }
 
 void LossNotice::add(std::string detail) {

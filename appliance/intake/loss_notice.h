@@ -35,7 +35,7 @@ class LossNotice {
 
   std::uint64_t count() const { return count_; }
   const std::vector<std::string>& details() const { return details_; }
-  // The last part of the alert's action.
+  // The last sentence of the alert's action.
   std::string how_to_clear() const;
   // For the alert.
   LossTally tally() const { return unsaved_losses_; }

@@ -102,10 +102,14 @@ std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTra
   return std::make_unique<DirectorySourceFactory>(in, traits);
 }
 
+void report_stored_file_losses(const std::string& state_dir, SourceStatus& status) {
+  report_lost_files(LossNotice(state_dir, status.name), status);
+}
+
 }  // namespace
 
 SourceType directory_source_type() {
-  return {"directory", parse_directory_source, IdentityRule{Strategy::request}};
+  return {"directory", parse_directory_source, IdentityRule{Strategy::request}, nullptr, report_stored_file_losses};
 }
 
 }  // namespace holdfast

@@ -41,6 +41,17 @@ std::string lost_file_names(const LossNotice& lost) {
 
 }  // namespace
 
+void report_lost_files(const LossNotice& lost, SourceStatus& status) {
+  if (lost.count() == 0) return;
+  status.alerts.push_back(
+      {"source_file_lost", "", fmt::format("{} disappeared from {}", lost_file_names(lost), kClaimsDirectory),
+       fmt::format("if the disk was removed, mount it again. If `directory` was changed, look in the old one's {0}. "
+                   "Otherwise drop each file again, and keep other programs out of {0} (rsync: no --delete, or "
+                   "--exclude={0}). {1}",
+                   kClaimsDirectory, lost.how_to_clear()),
+       Health::attention, true, "the content was not stored yet, so it may be lost", std::nullopt, lost.tally()});
+}
+
 UnstoredClaims::UnstoredClaims(const std::string& state_dir, std::string_view source)
     : file_(state_dir, source, kUnstoredClaimsKind), lost_(state_dir, source) {
   load();
@@ -130,16 +141,7 @@ Result<void> UnstoredClaims::save_list() {
 }
 
 void UnstoredClaims::report(SourceStatus& status) const {
-  if (lost_.count() > 0)
-    status.alerts.push_back(
-        {"source_file_lost", "",
-         fmt::format("{} disappeared from {} before holdfast had stored the content", lost_file_names(lost_),
-                     kClaimsDirectory),
-         fmt::format("if the disk was removed, mount it again; if `directory` was changed, look in the old one's {0}; "
-                     "otherwise drop each file again, and keep other programs out of {0} (rsync: no --delete, or "
-                     "--exclude={0}); {1}",
-                     kClaimsDirectory, lost_.how_to_clear()),
-         Health::attention, true});
+  report_lost_files(lost_, status);
   if (!save_error_.empty())
     status.alerts.push_back(
         {"source_state_unsaved", "",

@@ -21,6 +21,9 @@ namespace holdfast {
 
 inline constexpr const char* kUnstoredClaimsKind = "unstored claims";
 
+// Adds the alert, if the notice has a loss.
+void report_lost_files(const LossNotice& lost, SourceStatus& status);
+
 class UnstoredClaims {
  public:
   // Both read the saved list. The second is for a simulated disk: `files` is the state directory, and outlives this.

@@ -22,6 +22,8 @@
 
 namespace holdfast {
 
+inline constexpr const char* kListenerStateKind = "mqtt listener";
+
 class ListenerSessions {
  public:
   // Beyond these, the session that has been disconnected for longest is forgotten, and the oldest session's message.

@@ -5,8 +5,11 @@
 #include <algorithm>
 
 #include "appliance/sources/mqtt/listener_factory.h"
+#include "appliance/sources/mqtt/listener_sessions.h"
 #include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
+#include "appliance/sources/mqtt/qos0_losses.h"
+#include "appliance/sources/mqtt/session_losses.h"
 #include "appliance/sources/mqtt/subscriber.h"
 #include "appliance/sources/mqtt/subscriber_sender.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
@@ -108,10 +111,16 @@ std::unique_ptr<OwnOutput> make_mqtt_own_output(std::vector<std::string> /*sites
   return std::ranges::any_of(targets, may_loop_back) ? std::make_unique<MqttOwnOutput>() : nullptr;
 }
 
+void report_stored_mqtt_losses(const std::string& state_dir, SourceStatus& status) {
+  SessionLosses(state_dir, status.name).report(status);
+  for (const char* kind : {kSubscriberStateKind, kListenerStateKind})
+    report_stop_loss(SourceStateFile(state_dir, status.name, kind), status);
+}
+
 }  // namespace
 
 SourceType mqtt_source_type() {
-  return {"mqtt", parse_mqtt_source, IdentityRule{Strategy::request}, make_mqtt_own_output};
+  return {"mqtt", parse_mqtt_source, IdentityRule{Strategy::request}, make_mqtt_own_output, report_stored_mqtt_losses};
 }
 
 }  // namespace holdfast

@@ -30,10 +30,18 @@ Qos0LossText qos0_loss_text(Qos0Loss cause) {
   return {"holdfast stopped or reloaded", "publish at QoS 1"};
 }
 
+Alert qos0_alert(Qos0Loss cause, LossTally tally) {
+  const Qos0LossText text = qos0_loss_text(cause);
+  const std::string problem = fmt::format("QoS 0 messages were dropped ({} so far), most recently because {}",
+                                          count_text(tally.count), text.cause);
+  return {"mqtt_messages_dropped", "", problem, text.action, Health::attention, true, "they are lost", {}, tally};
+}
+
 }  // namespace
 
 void Qos0Losses::note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now) {
   if (messages == 0) return;
+  if (count_ == 0) series_ = static_cast<std::uint64_t>(now.count()) | 1;
   count_ += messages;
   cause_ = cause;
   alert_until_ = now + kQos0AlertLasts;
@@ -42,11 +50,7 @@ void Qos0Losses::note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now) {
 void Qos0Losses::report(SourceStatus& status, Nanoseconds now) const {
   status.counters["qos0_dropped"] = count_;
   if (now >= alert_until_) return;
-  const Qos0LossText text = qos0_loss_text(cause_);
-  status.alerts.push_back(
-      {"mqtt_messages_dropped", "",
-       fmt::format("QoS 0 messages were dropped ({} so far), most recently because {}", count_text(count_), text.cause),
-       text.action, Health::attention, true});
+  status.alerts.push_back(qos0_alert(cause_, {series_, count_}));
 }
 
 std::string stop_loss_entry(std::uint64_t messages) {
@@ -56,6 +60,12 @@ std::string stop_loss_entry(std::uint64_t messages) {
 std::optional<std::uint64_t> parse_stop_loss_entry(std::string_view entry) {
   if (!entry.starts_with(kStopLossMark)) return std::nullopt;
   return parse_decimal<std::uint64_t>(entry.substr(1)).value_or(0);
+}
+
+void report_stop_loss(const SourceStateFile& file, SourceStatus& status) {
+  const auto entries = file.load();
+  const std::uint64_t count = entries && !entries->empty() ? parse_stop_loss_entry(entries->back()).value_or(0) : 0;
+  if (count > 0) status.alerts.push_back(qos0_alert(Qos0Loss::last_stop, {count, count}));
 }
 
 std::string stop_loss_text(std::uint64_t messages) {

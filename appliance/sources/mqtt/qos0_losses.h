@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "appliance/intake/source.h"
+#include "appliance/intake/source_state.h"
 
 namespace holdfast {
 
@@ -20,7 +21,7 @@ class Qos0Losses {
   void report(SourceStatus& status, Nanoseconds now) const;
 
  private:
-  std::uint64_t count_ = 0;
+  std::uint64_t count_ = 0, series_ = 0;
   Qos0Loss cause_ = Qos0Loss::not_accepted;  // the latest
   Nanoseconds alert_until_ = Nanoseconds::min();
 };
@@ -29,6 +30,8 @@ class Qos0Losses {
 std::string stop_loss_entry(std::uint64_t messages);
 // Nothing if it is another kind of entry.
 std::optional<std::uint64_t> parse_stop_loss_entry(std::string_view entry);
+// Adds the alert if the file ends with such an entry.
+void report_stop_loss(const SourceStateFile& file, SourceStatus& status);
 // For the log of the next start.
 std::string stop_loss_text(std::uint64_t messages);
 

@@ -822,7 +822,8 @@ TEST(LossNotice, FailedSave_IsNotTakenForAClearedNotice_AndIsRepeated) {
   notice.add("a");
   for (int attempt = 0; attempt < 2; ++attempt) EXPECT_FALSE(notice.sync().ok());
   EXPECT_EQ(notice.count(), 1U);
-  EXPECT_NE(notice.how_to_clear().find("a restart will forget"), std::string::npos);
+  EXPECT_NE(notice.how_to_clear().find("state directory writable"), std::string::npos);
+  EXPECT_EQ(notice.tally().count, 1U);
   files.set_read_only(false);
   ASSERT_TRUE(notice.sync().ok());
   files.lose_power(Loss::drop_all);
