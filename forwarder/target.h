@@ -48,6 +48,8 @@ struct DeviceContext {
   std::function<DeviceHealth()> health;  // may be empty; can wait for the spool's locks
   // May be empty. Every record of the spool so far has a lower sequence.
   std::function<Sequence()> next_sequence = {};
+  // May be empty. Called when a gateway has confirmed a result of `health`.
+  std::function<void(const DeviceHealth&)> health_confirmed = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.

@@ -113,7 +113,7 @@ struct CarryService::Matches {
 
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                            const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
-                           const Clock& clock, const SecretKey& spool_key)
+                           const Clock& clock, const SecretKey& spool_key, LossStore* losses)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       gateways_([&] {
@@ -126,6 +126,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       }()),
       spool_(spool),
       clock_(clock),
+      losses_(losses),
       namer_(spool_key.derive("holdfast/1 carry")),
       run_(spool.status().boot),
       lists_(state_files, clock, run_, resend_times(config)),
@@ -412,6 +413,7 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
     highest_loaded_ = std::max(highest_loaded_.load(), record.sequence);
   }
   HOLDFAST_TRY(lists_.add(short_digest(message), list));
+  if (losses_ != nullptr && origin.health) losses_->note_carried(short_digest(message), *origin.health);
   (*gateway)->sent->add(marks, SentRecords::Reserve::none);
   answer.set("records", std::uint64_t{records.size()});
   answer.set("data", to_base64(message));
@@ -487,6 +489,7 @@ Result<Json> CarryService::apply_to_bundle(const Gateway& gateway, const BundleL
   if (outcomes.size() != list.records.size()) return refused_receipt(Refusal::receipt_malformed);
   auto settled = settle(gateway, list, outcomes, lists_.state_of(receipt.bundle) == ListState::carried);
   if (!settled) return settled;
+  if (losses_ != nullptr && !receipt.refusal) losses_->confirm_carried(gateway.config.name, receipt.bundle);
   HOLDFAST_TRY(lists_.unmark(receipt.bundle));
   settled->set("began", static_cast<std::uint64_t>(list.load.wall_ns));
   return settled;

@@ -49,6 +49,7 @@ Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const
 }
 
 Respondent::~Respondent() {
+  if (custody_ && !view_) (void)idle_status(config_, *custody_);  // stores the losses that a command has found
   if (custody_ && !view_) (void)custody_->spool->close(system_clock().monotonic() + std::chrono::seconds(20));
 }
 

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "appliance/status/loss_alerts.h"
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"
 #include "spool/fs/path.h"
@@ -84,6 +85,21 @@ Result<std::unique_ptr<FileSystem>> open_state_directory(const Config& config) {
   return open_posix_file_system(config.appliance.state_dir + "/.");  // it may be a symbolic link
 }
 
+std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
+  ApplianceStatus status;
+  status.spool = custody.spool->status();
+  for (const SourceConfig& source : config.sources) {
+    SourceStatus& stored = status.sources.emplace_back().status;
+    stored.name = source.name;
+    if (source.type->report_stored_losses) source.type->report_stored_losses(config.appliance.state_dir, stored);
+  }
+  std::vector<std::string> gateways;
+  for (const TargetConfig& target : config.targets) {
+    if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
+  }
+  return std::make_unique<LossStore>(*custody.state_files, system_clock(), gateways, counted_losses(status));
+}
+
 // Opens the state directory unless the custody has a view of it already.
 Result<void> load_state(const Config& config, const SecretKey& key, Custody& custody) {
   const bool carries = std::ranges::any_of(
@@ -94,6 +110,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
     custody.state_files = std::move(*files);
   }
   custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
+  custody.losses = open_losses(config, custody);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
     custody.sent.push_back(std::make_shared<SentRecords>(*custody.state_files, target.name, system_clock(),
@@ -101,7 +118,7 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   }
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
-                                                   *custody.state_files, system_clock(), key);
+                                                   *custody.state_files, system_clock(), key, custody.losses.get());
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
     return {};
@@ -234,7 +251,12 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
     const OpenTransfers::Total total = transfers ? transfers->total() : OpenTransfers::Total();
     if (total.records > 0) status.transfers.push_back({target.name, total.records, total.bytes, total.arrived_bytes});
   }
+  update_losses(custody, status);
   return status;
+}
+
+void update_losses(const Custody& custody, ApplianceStatus& status) {
+  if (custody.losses) status.losses = custody.losses->update(counted_losses(status), status.monotonic);
 }
 
 }  // namespace holdfast

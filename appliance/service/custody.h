@@ -10,6 +10,7 @@
 #include "appliance/control/rejections.h"
 #include "appliance/intake/router.h"
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/loss_store.h"
 #include "crypto/secret.h"
 #include "forwarder/delivery/sent_records.h"
 #include "forwarder/uplink/uplinks.h"
@@ -28,6 +29,7 @@ struct Custody {
   std::vector<std::shared_ptr<SentRecords>> sent;  // as config.targets; empty without state_files
   std::unique_ptr<Uplinks> uplinks = std::make_unique<Uplinks>();  // after the spool, whose lock protects their files
   std::unique_ptr<Rejections> rejections;  // null without state_files
+  std::unique_ptr<LossStore> losses;       // null without state_files
   std::shared_ptr<CarryService> carry;  // null without gateway targets
 };
 
@@ -50,7 +52,9 @@ Result<Custody> open_custody_in_view(const Config& config, const SecretKey& key,
 // For Premises::carry.
 decltype(Premises::carry) carry_commands(const Custody& custody);
 
-// The status without sources and targets, as it is when the service is not running.
+// The status without sources and targets, as it is when the service is not running. It stores new losses.
 ApplianceStatus idle_status(const Config& config, const Custody& custody);
+// Stores the losses that `status` counts, and sets its loss alerts.
+void update_losses(const Custody& custody, ApplianceStatus& status);
 
 }  // namespace holdfast

@@ -64,8 +64,11 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
     if (target.order == Drain::fifo) made->ignore_priorities();
     if (auto* reports = dynamic_cast<ReportsTransfers*>(made.get()); reports != nullptr && forwarder.carried)
       reports->report_transfers_to(custody.carry->transfers_of(target.name));
-    made->set_device(
-        {[this, &target] { return health_for(target); }, [&spool = *custody.spool] { return spool.next_sequence(); }});
+    const auto confirmed = [losses = custody.losses.get(), &target](const DeviceHealth& report) {
+      if (losses != nullptr) losses->confirm(target.name, report);
+    };
+    made->set_device({[this, &target] { return health_for(target); },
+                      [&spool = *custody.spool] { return spool.next_sequence(); }, confirmed});
     targets_.push_back(std::make_unique<TargetLoop>(std::move(made), *custody.spool, std::move(forwarder),
                                                     options.paused.contains(target.name), end, activity));
   }

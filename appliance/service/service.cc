@@ -226,6 +226,7 @@ ApplianceStatus Service::view() const {
   for (const auto& source : sources_) status.sources.push_back(source->view());
   for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
   add_endpoints(status, config_);
+  update_losses(custody_, status);
   status.config_changed = service_config_->file_has_changed();
   const auto on_sticks = custody_.carry ? custody_.carry->targets_on_sticks() : std::set<std::string>();
   const std::lock_guard lock(mutex_);
@@ -318,6 +319,7 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  if (watcher_ended) (void)idle_status(config_, custody_);  // stores the last losses
   if (watcher_ended) drop_log_.flush();
   if (watcher_ended && custody_.rejections) custody_.rejections->close();
   const Nanoseconds left = began + limits.flush - Progress::now();

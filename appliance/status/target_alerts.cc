@@ -85,7 +85,6 @@ class TargetAlerts {
     add_rejections();
     add_oversize();
     add_waste();
-    add_duplicates();
     add_first_contact();
     add_retention();
   }
@@ -270,16 +269,6 @@ class TargetAlerts {
                  fmt::format("fix what failed, then run `holdfast uplink open {} --bytes SIZE`", uplink->name),
                  Health::attention, false);
     }
-  }
-
-  void add_duplicates() {
-    // The spool also counts those in a stick's receipts.
-    const std::uint64_t discarded = std::max(window_.fates.duplicates_unexpected, queue_.duplicates_unexpected);
-    if (discarded == 0) return;
-    add("duplicate_unexpected",
-        fmt::format("{} has discarded {} as already received since the last start or reload, so data may be lost",
-                    name_, counted(discarded, "new record")),
-        "check whether another device uses the same site name or message ids", Health::attention, false);
   }
 
   void add_first_contact() {

@@ -355,6 +355,7 @@ class GatewayTarget::Exchange {
     note_receipt();
     if (bundle.health && bundle.health_at >= target_.health_received_) {
       target_.health_received_ = bundle.health_at;
+      if (target_.device_.health_confirmed) target_.device_.health_confirmed(*bundle.health);
       target_.reported_.confirmed(*std::move(bundle.health));
     }
     return {std::move(bundle.records), nullptr, std::get<std::vector<Outcome>>(std::move(outcomes))};
