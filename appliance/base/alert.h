@@ -1,6 +1,7 @@
 // A problem of a device or a gateway, as `status`, the pages, the metrics and the log report it. Values only.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -59,6 +60,8 @@ struct Alert {
   std::optional<std::chrono::nanoseconds> since{};
   LossTally tally{};  // only for a loss
 
+  std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
+  bool is_like(const Alert& other) const { return code == other.code && about == other.about; }
   bool is_loss() const { return code.type().effect == DataEffect::loss; }
   // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
   std::string text() const;

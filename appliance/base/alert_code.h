@@ -22,7 +22,8 @@ struct AlertType {
   std::string_view phrase;       // about a device, in the fleet view; empty for the gateway's own alerts
   std::string_view description;  // for the man page, where text in backticks is bold
   DataEffect effect = DataEffect::none;
-  // For an alert about a past event: how long it stays, also through a reload. A loss without it stays until cleared.
+  // How long a loss alert stays; zero means until it is cleared. For another alert, how long it stays after a reload,
+  // because the reload discards the measurements behind it.
   std::chrono::minutes lasts{0};
 };
 
@@ -49,9 +50,10 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "site_changed", "it has records from a former site name",
      "Warning: `site` has changed, and records that were accepted under a former name are still queued. They are "
      "sent under that name, and the warning then ends."},
-    {AlertGroup::spool, "slow_disk", "its disk is slow", "Warning: a sync in the last minute took a second or more."},
+    {AlertGroup::spool, "slow_disk", "its disk is slow", "Warning: a sync in the last minute took a second or more.",
+     DataEffect::none, std::chrono::minutes(1)},
     {AlertGroup::spool, "spool_nearly_full", "its spool is nearly full",
-     "Warning: the spool is 80% full, and will be full within a day."},
+     "Warning: the spool is 80% full, and will be full within a day.", DataEffect::none, std::chrono::minutes(1)},
     {AlertGroup::spool, "status_stale", "its spool does not respond",
      "Only on the status page and in the metrics: the spool has not responded for 10 seconds. They show the last "
      "figures, and `/ready` fails. Wait for a running command to finish, or else check the disk."},
@@ -101,7 +103,8 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Warning: in the last 10 minutes, a source that splits lines received CR without LF, which does not end a line."},
     {AlertGroup::source, "source_loop", "its own output returns to a source",
      "Warning: holdfast's own output returned to a source in the last 10 minutes. Give the target a `subject` or "
-     "`topic` that the source does not receive."},
+     "`topic` that the source does not receive.",
+     DataEffect::none, std::chrono::minutes(10)},
     {AlertGroup::source, "source_no_stream", "a source's stream is missing", "The stream does not exist."},
     {AlertGroup::source, "source_not_connected", "a source is not connected",
      "The server is unreachable or denies a request."},

@@ -2,25 +2,21 @@
 
 #include <algorithm>
 #include <array>
-#include <utility>
 
 #include "forwarder/bundle/refusal.h"
 
 namespace holdfast {
 namespace {
 
-using CodePhrase = std::pair<std::string_view, std::string_view>;
-
 // The usual texts of these codes address the device's operator.
-constexpr auto kRefusalPhrases = std::to_array<CodePhrase>({
-    {"gateway_key_unknown",
-     "the bundles are encrypted for a key that this gateway does not have; put that key back into `key_files`, or give "
-     "the device the current public key"},
-    {"site_refused",
-     "the site in the bundles is not the enrolled one; correct `site` on the device, or its line in the devices file"},
-    {"device_unknown", "the key is not enrolled; if the device is yours, add it to the devices file"},
-    {"subject_forbidden", "a subject is not allowed for the device; extend its line in the devices file"},
-    {"gateway_no_route", "no route matches a subject; add a `[[route]]` for it"},
+constexpr auto kRefusalPhrases = std::to_array<Code>({
+    {"gateway_key_unknown", "the bundles are encrypted for a key that this gateway does not have",
+     "put that key back into `key_files`, or give the device the current public key"},
+    {"site_refused", "the site in the bundles is not the enrolled one",
+     "correct `site` on the device, or its line in the devices file"},
+    {"device_unknown", "the key is not enrolled", "if the device is yours, add it to the devices file"},
+    {"subject_forbidden", "a subject is not allowed for the device", "extend its line in the devices file"},
+    {"gateway_no_route", "no route matches a subject", "add a `[[route]]` for it"},
 });
 
 }  // namespace
@@ -32,8 +28,8 @@ std::string code_in_words(std::string_view code) {
 }
 
 std::string device_alert_phrase(std::string_view code) {
-  const auto found = std::ranges::find(kAlertTypes, code, &AlertType::code);
-  return found == kAlertTypes.end() || found->phrase.empty() ? code_in_words(code) : std::string(found->phrase);
+  const std::string_view phrase = AlertCode::find(code).type().phrase;
+  return phrase.empty() ? code_in_words(code) : std::string(phrase);
 }
 
 bool is_gateway_code(std::string_view code) {
@@ -41,9 +37,10 @@ bool is_gateway_code(std::string_view code) {
 }
 
 Alert explain_refusal(std::string_view code) {
-  const auto found = std::ranges::find(kRefusalPhrases, code, &CodePhrase::first);
-  const std::string_view text = found == kRefusalPhrases.end() ? code_text(code) : found->second;
-  return with_separate_action({"", "", text.empty() ? code_in_words(code) : std::string(text), "", severity_of(code)});
+  const auto found =
+      std::ranges::find(kRefusalPhrases, code, [](const Code& one) { return std::string_view(one.code); });
+  const Code& texts = found == kRefusalPhrases.end() ? code_named(code) : *found;
+  return {"", "", *texts.cause == '\0' ? code_in_words(code) : texts.cause, texts.remedy, severity_of(code)};
 }
 
 std::string detail_beyond_code(std::string_view code, std::string detail) {
@@ -56,17 +53,6 @@ std::string detail_beyond_code(std::string_view code, std::string detail) {
   const std::string remedy = text.substr(std::min(text.find("; "), text.size()));
   if (detail.ends_with(remedy)) detail.erase(detail.size() - remedy.size());
   return detail;
-}
-
-Alert with_separate_action(Alert alert) {
-  const std::size_t end = alert.problem.find("; ");
-  if (!alert.action.empty() || end == std::string::npos) return alert;
-  // A detail in parentheses may have a semicolon of its own.
-  const std::string_view cause = std::string_view(alert.problem).substr(0, end);
-  if (std::ranges::count(cause, '(') > std::ranges::count(cause, ')')) return alert;
-  alert.action = alert.problem.substr(end + 2);
-  alert.problem.erase(end);
-  return alert;
 }
 
 }  // namespace holdfast

@@ -16,8 +16,6 @@ std::string device_alert_phrase(std::string_view code);
 bool is_gateway_code(std::string_view code);
 // The cause and the remedy of a code with which a gateway refuses or holds records, for the gateway's operator.
 Alert explain_refusal(std::string_view code);
-// Moves the remedy of "cause; remedy" into `action`, unless that is set.
-Alert with_separate_action(Alert alert);
 
 // A target's detail may repeat the text of its code, or the remedy in that text. Returns what it adds to that.
 std::string detail_beyond_code(std::string_view code, std::string detail);

@@ -74,6 +74,14 @@ struct HeldSites {
   Health severity = Health::waiting;
 };
 
+// While the gateway refuses a device's records, its alerts about delivery only repeat that.
+bool has_own_fault(const FleetRow& row) {
+  return row.health && !row.health->waiting && std::ranges::any_of(row.health->holds, [&](const std::string& code) {
+           const AlertType type = AlertCode::find(code).type();
+           return row.refused.empty() || type.group != AlertGroup::target || type.effect != DataEffect::none;
+         });
+}
+
 std::string faults_text(const SiteList& failing) {
   std::string text = fmt::format("{} report{} a fault", failing.text(), failing.count == 1 ? "s" : "");
   const std::optional<DeviceHealth>& health = failing.first->health;
@@ -191,7 +199,7 @@ std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
   for (const FleetRow& row : view.rows) {
     for (const std::string& code : row.refused) (is_gateway_code(code) ? refused[code] : held).add(row, code);
     if (row.state == FleetState::late) late.add(row);
-    if (row.state == FleetState::alert && row.refused.empty() && row.reported() == Health::attention) failing.add(row);
+    if (has_own_fault(row)) failing.add(row);
   }
   std::vector<Alert> alerts;
   alerts.reserve(refused.size() + 4);
@@ -220,8 +228,9 @@ std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
     alerts.push_back({"devices_late", "", fmt::format("{} {} late", late.text(), late.count == 1 ? "is" : "are"),
                       "check power and uplink, or unload a stick"});
   if (failing.count > 0)
-    alerts.push_back(
-        {"devices_need_attention", "", faults_text(failing), "run `holdfast status` there, which gives the remedy"});
+    alerts.push_back({"devices_need_attention", "", faults_text(failing),
+                      "run `holdfast status` there, which gives the remedy", Health::attention, false,
+                      "only the device knows whether its records are safe"});
   return alerts;
 }
 

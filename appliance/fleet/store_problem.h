@@ -23,7 +23,8 @@ class StoreProblem {
   void set(const std::string& text) {
     if (const std::lock_guard lock(mutex_); std::exchange(text_, text) == text) return;
     if (text.empty()) return log_.info("resolved", {{"code", OwnWords{code_}}});
-    log_.warning("needs attention", {{"code", OwnWords{code_}}, {"what", OwnWords{text + "; " + action_}}});
+    log_.warning("needs attention",
+                 {{"code", OwnWords{code_}}, {"what", OwnWords{Alert{code_, "", text, action_}.text()}}});
   }
   std::optional<Alert> alert() const {
     const std::lock_guard lock(mutex_);

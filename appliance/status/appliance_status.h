@@ -72,6 +72,7 @@ struct ApplianceStatus {
   std::vector<UplinkStatus> uplinks;
   std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
   std::optional<std::vector<Alert>> losses{};  // from the LossStore; without one, every counted loss is shown
+  std::vector<Alert> earlier_alerts{};         // Watch::present()
   std::vector<TransfersView> transfers{};
   std::vector<RejectionView> rejections{};
 };

@@ -38,6 +38,7 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
   }
   if (target.state == ForwarderState::waiting || queue_of(status, target).waiting_records > 0)
     wait.severity = Health::waiting;
+  wait.safety = "its records stay in the spool";
   return wait;
 }
 

@@ -8,6 +8,7 @@
 #include "appliance/status/spool_use.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/target_alerts.h"
+#include "appliance/status/watch.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -16,15 +17,15 @@ namespace {
 // A burst alone forecasts an early end, so the spool must also be mostly full.
 constexpr double kNearlyFull = 0.8;
 constexpr Nanoseconds kFullSoon = std::chrono::hours(24);
-constexpr const char* kMakeSpace = "restore delivery, free disk space or raise the spool's limits";
+constexpr const char* kNoIntake = "stored records are not affected, but this source accepts no new messages";
 
-std::string records_text(std::uint64_t count) {
-  return counted(count, "record");
+Alert warning_alert(AlertCode code, std::string problem, std::string safety, std::string action) {
+  return {code, "", std::move(problem), std::move(action), Health::attention, false, std::move(safety)};
 }
 
-Alert blocking(Alert alert) {
-  alert.on_hold = true;
-  return alert;
+Alert blocking_alert(AlertCode code, std::string problem, std::string safety, std::string action,
+                     std::string about = "") {
+  return {code, std::move(about), std::move(problem), std::move(action), Health::attention, true, std::move(safety)};
 }
 
 void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vector<Alert>& out) {
@@ -35,44 +36,47 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
     out.push_back(std::move(alert));
   };
   const std::string why = status.why.empty() ? "" : ": " + status.why;
+  const char* resumes = "correct the cause, and the source resumes by itself";
   if (source.hung)
-    add(blocking({"source_hung", "", " hangs in its client library", "restart holdfast if this persists"}));
-  if (status.state == SourceState::held) add(blocking({"source_on_hold", "", " is on hold" + why}));
-  if (status.state == SourceState::no_stream) add(blocking({"source_no_stream", "", " has no stream" + why}));
+    add(blocking_alert("source_hung", " hangs in its client library", kNoIntake, "restart holdfast if this persists"));
+  if (status.state == SourceState::held) add(blocking_alert("source_on_hold", " is on hold" + why, kNoIntake, resumes));
+  if (status.state == SourceState::no_stream)
+    add(blocking_alert("source_no_stream", " has no stream" + why, kNoIntake, resumes));
   if (status.state == SourceState::connecting && why.empty())
-    add(blocking({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting}));
-  // An error gives its own remedy after a semicolon, and so does an alert that blocks the source.
-  const bool has_remedy = why.find("; ") != std::string::npos || std::ranges::any_of(status.alerts, stops_intake);
+    add({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting, true, kStoredAreSafe});
   if (status.state == SourceState::connecting && !why.empty())
-    add(blocking({"source_not_connected", "", " is not connected" + why,
-                  has_remedy ? "" : "check the source's server, address and credentials"}));
+    add(blocking_alert("source_not_connected", " is not connected" + why, kNoIntake,
+                       "if this lasts, check the source's server and settings"));
   const std::string make_room =
       fmt::format("requeue or drop quarantined records, or {}",
                   spool.quarantine_lacks_space ? "give the spool more space" : "raise spool.quarantine_max_bytes");
   if (source.shut_out > 0)
-    add(blocking({"quarantine_full", "",
-                  fmt::format("{}: the quarantine is full, which blocks {}",
-                              source.held_by_quarantine ? " is on hold" : "", counted(source.shut_out, "message")),
-                  make_room}));
+    add(blocking_alert("quarantine_full",
+                       fmt::format("{}: the quarantine is full, which blocks {}",
+                                   source.held_by_quarantine ? " is on hold" : "", counted(source.shut_out, "message")),
+                       "blocked messages stay at the source", make_room));
   else if (source.declined_recently)
-    add({"quarantine_full", "", ": the quarantine was full, so invalid messages were refused in the last 10 minutes",
-         make_room});
+    add(warning_alert("quarantine_full",
+                      ": the quarantine was full, so invalid messages were refused in the last 10 minutes",
+                      "they were not stored", make_room));
   for (const Alert& alert : status.alerts) out.push_back(alert_of_source(status.name, alert));
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
-    add({"source_differs", "", " works, but differs from its configuration" + why});
+    add(warning_alert("source_differs", " works, but differs from its configuration" + why, kStoredAreSafe,
+                      "change the server or the configuration, so that they agree"));
 }
 
 // Being closed is normal for an uplink and raises no alert.
 void look_at_uplink(const UplinkStatus& uplink, std::vector<Alert>& out) {
   if (uplink.needs_clock)
-    out.push_back(blocking(
-        {"uplink_clock_untrusted", uplink.name,
-         fmt::format("uplink {} cannot follow its hours because the clock is not synchronised, so it sends very little",
-                     uplink.name),
-         "synchronise the clock, or set trust_clock = true if the clock is reliable"}));
+    out.push_back(blocking_alert(
+        "uplink_clock_untrusted",
+        fmt::format("uplink {} cannot follow its hours because the clock is not synchronised", uplink.name),
+        "it sends very little, and the other records stay in the spool",
+        "synchronise the clock, or set trust_clock = true if the clock is reliable", uplink.name));
   if (!uplink.state_error.empty())
-    out.push_back(blocking({"uplink_state", uplink.name, "uplink " + uplink.name + ": " + uplink.state_error}));
+    out.push_back(blocking_alert("uplink_state", "uplink " + uplink.name + ": " + uplink.state_error, kStoredAreSafe,
+                                 "check the disk of the state directory", uplink.name));
 }
 
 // Delivery helps only if queued records take the space.
@@ -106,39 +110,53 @@ void look_at_disk(const ApplianceStatus& status, std::vector<Alert>& out) {
   const SpoolStatus& spool = status.spool;
   const double fill = spool_fill(status);
   if (spool.pressure.paused())
-    out.push_back(blocking({"intake_paused", "", paused_text(status), pause_remedy(spool)}));
+    out.push_back(blocking_alert("intake_paused", paused_text(status), kStoredAreSafe, pause_remedy(spool)));
   else if (fill >= kNearlyFull && status.full_in && *status.full_in <= kFullSoon)
-    out.push_back({"spool_nearly_full", "",
-                   fmt::format("the spool is {:.0f}% full and will {} in about {}", fill * 100,
-                               status.evicts ? "evict records or pause" : "stop accepting messages",
-                               rounded_duration_text(*status.full_in)),
-                   kMakeSpace});
+    out.push_back(warning_alert(
+        "spool_nearly_full",
+        fmt::format("the spool is {:.0f}% full and will {} in about {}", fill * 100,
+                    status.evicts ? "evict records or pause" : "stop accepting messages",
+                    rounded_duration_text(*status.full_in)),
+        status.evicts ? "records of the priorities in spool.evict will then be lost" : kStoredAreSafe,
+        "restore delivery, free disk space or raise the spool's limits"));
   if (spool.slow_disk)
-    out.push_back({"slow_disk", "",
-                   fmt::format("the disk is slow: a sync took {:.1f} s",
-                               std::chrono::duration<double>(spool.slowest_sync).count()),
-                   "check its health and load"});
+    out.push_back(warning_alert("slow_disk",
+                                fmt::format("the disk is slow: a sync took {:.1f} s",
+                                            std::chrono::duration<double>(spool.slowest_sync).count()),
+                                kStoredAreSafe, "check the disk's health and load"));
   if (spool.unsafe_file_system)
-    out.push_back({"unsafe_file_system", "", "the spool's file system may lose data in a power failure",
-                   "move the spool to a local disk"});
+    out.push_back(warning_alert("unsafe_file_system", "the spool's file system may lose data in a power failure",
+                                "all stored records are at risk", "move the spool to a local disk"));
 }
 
 void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
   for (const TargetStatus& target : spool.targets) {
     if (target.active || target.waiting_records == 0) continue;
-    out.push_back(blocking({"target_gone", target.name,
-                            fmt::format("target {} is no longer configured but has {} queued", target.name,
-                                        records_text(target.waiting_records)),
-                            fmt::format("restore it, or run `holdfast spool retarget {} NEW`", target.name)}));
+    out.push_back(blocking_alert(
+        "target_gone",
+        fmt::format("target {} is no longer configured but has {} queued", target.name,
+                    counted(target.waiting_records, "record")),
+        "its records stay in the spool",
+        fmt::format("restore the target, or run `holdfast spool retarget {} NEW`", target.name), target.name));
   }
   if (spool.quarantined > 0)
-    out.push_back(
-        {"quarantine", "", records_text(spool.quarantined) + " in quarantine", "see `holdfast quarantine list`"});
+    out.push_back(warning_alert("quarantine", counted(spool.quarantined, "record") + " in quarantine",
+                                "such records are kept, but not delivered", "see `holdfast quarantine list`"));
   if (spool.site_changed)
-    out.push_back({"site_changed", "",
-                   "appliance.site has changed, and records that were accepted under a former name are still queued; "
-                   "they are sent under that name",
-                   "no action is needed if the rename was intended"});
+    out.push_back(warning_alert(
+        "site_changed",
+        "appliance.site has changed, and records that were accepted under a former name are still queued",
+        "they are sent under that name", "no action is needed if the rename was intended"));
+}
+
+// See AlertType::lasts.
+void keep_through_reload(const ApplianceStatus& status, std::vector<Alert>& out) {
+  for (const Alert& alert : status.earlier_alerts) {
+    const bool is_recent = alert.since < status.monotonic - status.uptime && status.uptime < alert.code.type().lasts;
+    const bool is_cured = alert.code == "spool_nearly_full" && spool_fill(status) < kNearlyFull;
+    if (is_recent && !is_cured && std::ranges::none_of(out, [&](const Alert& one) { return one.is_like(alert); }))
+      out.push_back(alert);
+  }
 }
 
 }  // namespace
@@ -150,10 +168,12 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
+  keep_through_reload(status, out);
   std::erase_if(out, [](const Alert& alert) { return alert.is_loss(); });
   for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);
   look_at_records(status.spool, out);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
+  add_starts(out, status.earlier_alerts, status.monotonic);
   return out;
 }
 

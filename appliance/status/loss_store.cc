@@ -18,10 +18,6 @@ constexpr Nanoseconds kLongestStop = std::chrono::years(10);  // keeps sums in r
 constexpr int kStopsPerLossAlert = 10;
 constexpr std::size_t kMostCarriedReports = 4;  // the first and the latest
 
-bool is_same_loss(const Alert& one, const Alert& other) {
-  return one.code == other.code && one.about == other.about;
-}
-
 bool is_in_report(const StoredLoss& loss, const DeviceHealth& report) {
   const auto raised_ms = static_cast<std::uint64_t>(loss.raised_at / std::chrono::milliseconds(1));
   return loss.active && std::ranges::count(report.holds, std::string_view(loss.alert.code)) > 0 &&
@@ -50,7 +46,7 @@ LossStore::LossStore(FileSystem& directory, const Clock& clock, std::vector<std:
     if (type.group == AlertGroup::source) continue;
     // A crash can undo the spool's last drops, and the old reading would then hide new ones.
     LossTally& tally = loss.alert.tally;
-    const auto found = std::ranges::find_if(counted, [&](const Alert& one) { return is_same_loss(one, loss.alert); });
+    const auto found = std::ranges::find_if(counted, [&](const Alert& one) { return one.is_like(loss.alert); });
     if (found == counted.end()) {
       tally.count = 0;
     } else if (found->tally.series == tally.series && found->tally.count < tally.count) {
@@ -87,7 +83,7 @@ void LossStore::note_source(const SourceStatus& source) {
 }
 
 void LossStore::note(const Alert& alert, Nanoseconds at) {
-  const auto found = std::ranges::find_if(losses_, [&](const auto& one) { return is_same_loss(one.alert, alert); });
+  const auto found = std::ranges::find_if(losses_, [&](const auto& one) { return one.alert.is_like(alert); });
   StoredLoss& loss = found != losses_.end() ? *found : losses_.emplace_back(StoredLoss{{alert.code, alert.about, ""}});
   const bool continues = loss.alert.tally.series == alert.tally.series;
   if (alert.tally.series == 0) {

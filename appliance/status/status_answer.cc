@@ -31,12 +31,6 @@ void add_age(Json& json, const char* prefix, std::optional<std::int64_t> accepte
   if (now.trusted && age.count() >= 0) json.set(std::string(prefix) + "_age_s", seconds(age));
 }
 
-Json attention_fields(const Alert& one) {
-  return Json::Fields{{"code", std::string(one.code)}, {"about", one.about},     {"text", one.text()},
-                      {"on_hold", one.on_hold},        {"problem", one.problem}, {"action", one.action},
-                      {"severity", health_name(one.severity)}};
-}
-
 Json wait_fields(const Alert& wait) {
   return Json::Fields{{"about", wait.about}, {"text", wait.text()}, {"severity", health_name(wait.severity)}};
 }
@@ -335,7 +329,7 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("health", health_name(status.running ? assessment.health : Health::attention));
   json.set("good", looks.empty());
   json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));
-  json.set("attention", json_list(looks, attention_fields));
+  json.set("attention", alerts_answer(looks, status.monotonic));
   json.set("waits", json_list(assessment.waits, wait_fields));
   json.set("version", status.version);
   json.set("site", status.site);
@@ -360,8 +354,13 @@ Json status_answer(const ApplianceStatus& status) {
   return json;
 }
 
-Json alert_answer(const Alert& alert) {
-  return attention_fields(alert);
+Json alerts_answer(const std::vector<Alert>& alerts, Nanoseconds now) {
+  return json_list(alerts, [now](const Alert& one) -> Json {
+    return Json::Fields{{"code", std::string(one.code)}, {"about", one.about},     {"text", one.text()},
+                        {"on_hold", one.on_hold},        {"problem", one.problem}, {"action", one.action},
+                        {"severity", health_name(one.severity)}, {"safety", one.safety},
+                        {"age_s", seconds(one.age(now))}};
+  });
 }
 
 Json audit_answer(const AuditReport& report) {

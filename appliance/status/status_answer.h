@@ -20,7 +20,8 @@ enum class PayloadForm : std::uint8_t {
 };
 
 Json status_answer(const ApplianceStatus& status);
-Json alert_answer(const Alert& alert);
+// The list `attention`. `now` is monotonic.
+Json alerts_answer(const std::vector<Alert>& alerts, Nanoseconds now);
 Json audit_answer(const AuditReport& report);
 Json summary_answer(const RecordSummary& record, const TargetNames& names);
 Json quarantined_answer(const QuarantinedRecord& record, const TargetNames& names);

@@ -25,15 +25,25 @@ std::string rounded_duration_text(Nanoseconds duration) {
   return fmt::format("{} years", chrono::round<chrono::years>(duration).count());
 }
 
+std::string alert_age_text(Nanoseconds age) {
+  return age < std::chrono::minutes(1) ? "" : " This began " + rounded_duration_text(age) + " ago.";
+}
+
 Alert alert_of_source(const std::string& source, Alert alert) {
   alert.about = source;
   alert.problem.insert(0, "source " + source + ": ");
+  if (alert.safety.empty()) alert.safety = kStoredAreSafe;
   return alert;
 }
 
 Alert config_changed_alert(std::string_view reload_command) {
-  return {"config_changed", "", "the configuration file differs from the running configuration",
-          fmt::format("if a reload was refused, fix the errors that the log names; then run `{}`", reload_command)};
+  return {"config_changed",
+          "",
+          "the configuration file differs from the running configuration",
+          fmt::format("if a reload was refused, fix the errors that the log names. Then run `{}`", reload_command),
+          Health::attention,
+          false,
+          "the previous settings still apply to all records"};
 }
 
 }  // namespace holdfast

@@ -10,13 +10,18 @@
 
 namespace holdfast {
 
+inline constexpr const char* kStoredAreSafe = "stored records are not affected";
+
 // "1 record", "1,234 records".
 std::string counted(std::uint64_t count, std::string_view noun);
 
 // In one unit, for an estimate or an age: "40 s", "26 h", "4 months".
 std::string rounded_duration_text(Nanoseconds duration);
 
-// Adds the subject to one of SourceStatus::alerts.
+// " This began 5 min ago.", or nothing in an alert's first minute.
+std::string alert_age_text(Nanoseconds age);
+
+// Completes one of SourceStatus::alerts.
 Alert alert_of_source(const std::string& source, Alert alert);
 
 // For a device or a gateway. It also stays after a refused reload, so its advice covers that.

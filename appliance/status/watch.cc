@@ -26,10 +26,12 @@ bool hides(const Alert& other, const Alert& alert) {
 }  // namespace
 
 Watch::Changes Watch::look(Nanoseconds now, const std::vector<Alert>& attentions) {
+  const std::lock_guard lock(mutex_);
   Changes changes;
+  std::map<std::pair<std::string_view, std::string_view>, int> alike;
   for (auto& [name, known] : known_) known.still = false;
   for (const Alert& one : attentions) {
-    const auto [place, fresh] = known_.try_emplace({one.code, one.about});
+    const auto [place, fresh] = known_.try_emplace({one.code, one.about, alike[{one.code, one.about}]++});
     Known& known = place->second;
     if (fresh) known.since = now;
     known.attention = one;
@@ -46,6 +48,20 @@ Watch::Changes Watch::look(Nanoseconds now, const std::vector<Alert>& attentions
   }
   std::erase_if(known_, [](const auto& entry) { return !entry.second.still; });
   return changes;
+}
+
+std::vector<Alert> Watch::present() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<Alert> alerts;
+  for (const auto& [name, known] : known_) alerts.push_back(known.attention);
+  return alerts;
+}
+
+void add_starts(std::vector<Alert>& alerts, const std::vector<Alert>& earlier, Nanoseconds now) {
+  for (Alert& alert : alerts) {
+    const auto known = std::ranges::find_if(earlier, [&](const Alert& one) { return one.is_like(alert); });
+    if (!alert.since) alert.since = known == earlier.end() ? now : known->since;
+  }
 }
 
 }  // namespace holdfast

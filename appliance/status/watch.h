@@ -1,10 +1,11 @@
-// Tells the log what changed: what needs attention and what is well again, once each. What comes and goes within
-// moments is not worth a line. Pure. Threads: one.
+// The memory of a process's present faults, which outlasts reloads: when each began, and what the log has been told.
+// What comes and goes within moments is not worth a line. Threads: any.
 #pragma once
 
 #include <map>
+#include <mutex>
 #include <string>
-#include <utility>
+#include <tuple>
 #include <vector>
 
 #include "appliance/base/alert.h"
@@ -24,6 +25,8 @@ class Watch {
     std::vector<Alert> ended;
   };
   Changes look(Nanoseconds now, const std::vector<Alert>& attentions);
+  // Those of the last look, each with its start.
+  std::vector<Alert> present() const;
 
  private:
   struct Known {
@@ -33,7 +36,11 @@ class Watch {
     bool still = false;
   };
   const Nanoseconds delay_;
-  std::map<std::pair<std::string_view, std::string>, Known> known_;  // by code and what it is about
+  mutable std::mutex mutex_;
+  std::map<std::tuple<std::string_view, std::string, int>, Known> known_;  // by code, subject and number among those
 };
+
+// Gives each alert that has no start the one in `earlier`, or else `now`.
+void add_starts(std::vector<Alert>& alerts, const std::vector<Alert>& earlier, Nanoseconds now);
 
 }  // namespace holdfast

@@ -63,8 +63,8 @@ HealthReport health_report(const ApplianceStatus& status, Nanoseconds status_age
     const std::string problem = "the spool has not responded for " + duration_text(status_age);
     report.not_ready.push_back(problem);
     report.issues.push_back({"status_stale", "", problem + ", so the figures below are old",
-                             "wait for a running command to finish. If there is none, check the disk",
-                             Health::waiting});
+                             "wait for a running command to finish. If there is none, check the disk", Health::waiting,
+                             false, "new messages may have to wait"});
     report.health = std::max(report.health, Health::waiting);
   }
   report.issues.insert(report.issues.end(), assessment.alerts.begin(), assessment.alerts.end());

@@ -1,5 +1,7 @@
 #include "appliance/web/page_summary.h"
 
+#include "appliance/status/status_text.h"
+
 namespace holdfast {
 namespace {
 
@@ -18,8 +20,8 @@ Html summary_card(Health health, std::string_view headline, const Html& body) {
       {health_name(health), health_icon(health), headline, body});
 }
 
-Html summary_entry(const Alert& alert) {
-  Html entry = Html::markup("<p>{}</p>", {html_sentence(alert.problem)});
+Html summary_entry(const Alert& alert, Nanoseconds now) {
+  Html entry = Html::markup("<p>{}</p>", {html_sentence(as_sentence(alert.problem) + alert_age_text(alert.age(now)))});
   if (!alert.safety.empty()) entry += Html::markup("<p>{}</p>", {html_sentence(alert.safety)});
   if (!alert.action.empty())
     entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});

@@ -10,7 +10,7 @@ namespace holdfast {
 
 // An icon, the headline, and `body` below them.
 Html summary_card(Health health, std::string_view headline, const Html& body);
-// What is wrong, and what to do.
-Html summary_entry(const Alert& alert);
+// What is wrong and since when, whether the records are safe, and what to do. `now` is monotonic.
+Html summary_entry(const Alert& alert, std::chrono::nanoseconds now = {});
 
 }  // namespace holdfast

@@ -127,7 +127,7 @@ std::string safety_text(const PageInput& page) {
 Html summary_section(const PageInput& page) {
   std::vector<Html> entries;
   entries.reserve(page.report.issues.size());
-  for (const Alert& issue : page.report.issues) entries.push_back(summary_entry(issue));
+  for (const Alert& issue : page.report.issues) entries.push_back(summary_entry(issue, page.status.monotonic));
   if (entries.empty()) {
     const char* text = page.status.spool.in_custody == 0 ? "holdfast accepts messages and has nothing left to deliver"
                                                          : "holdfast accepts messages and is delivering them";

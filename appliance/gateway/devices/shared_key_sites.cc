@@ -44,10 +44,10 @@ std::vector<Alert> SharedKeySites::alerts(Nanoseconds now) const {
   for (const auto& [key_site, sites] : senders) {
     if (sites.size() < 2 || alerts_.size() == kMostAlerts) continue;
     alerts_.push_back({kSharedKeySite, "",
-                       fmt::format("{} devices, such as {} and {}, send idempotency keys of the same site {}, so a "
-                                   "target may discard one device's records as duplicates of another's",
+                       fmt::format("{} devices, such as {} and {}, send idempotency keys of the same site {}",
                                    sites.size(), *sites.begin(), *std::next(sites.begin()), key_site),
-                       "upgrade holdfast on them, which gives new records their own site"});
+                       "upgrade holdfast on these devices, which gives new records their own site", Health::attention,
+                       false, "a target may discard one device's records as duplicates of another's"});
   }
   return alerts_;
 }

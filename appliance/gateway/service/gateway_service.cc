@@ -16,12 +16,12 @@
 #include "appliance/base/quoting.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
-#include "appliance/fleet/fleet_text.h"
 #include "appliance/gateway/gateway.h"
 #include "appliance/gateway/service/gateway_control.h"
 #include "appliance/gateway/service/gateway_reload.h"
 #include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/gateway/status/gateway_answer.h"
+#include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_web.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/watch.h"
@@ -33,7 +33,8 @@ namespace {
 // A changed file is read within two ticks.
 constexpr timespec kGatewayTick{.tv_sec = 0, .tv_nsec = 100'000'000};
 constexpr Nanoseconds kNotifyInterval = std::chrono::milliseconds(500);
-constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);  // a reload takes up to seven
+constexpr Nanoseconds kAssessPausePerDevice = std::chrono::milliseconds(1);  // an assessment ranks all devices
+constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);        // a reload takes up to seven
 
 sigset_t block_gateway_signals() {
   sigset_t signals;
@@ -82,9 +83,7 @@ class GatewayProcess {
         log_changes(authenticator_.refresh(false));
       }
       if (gateway_.is_hung()) return false;
-      const GatewayStatus status = gateway_.status();
-      log_alerts(status.alerts);
-      notify(status);
+      notify();
     }
   }
 
@@ -97,20 +96,27 @@ class GatewayProcess {
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};
   }
 
+  // The status with all alerts. It logs what has changed, so the log has every alert that a view has shown. Any thread.
+  GatewayStatus assess(const FleetView& fleet) {
+    const ConfigValues in_file = read_config_values(file_);
+    const std::lock_guard lock(values_mutex_);
+    GatewayStatus current = gateway_.status();
+    if (in_file != values_)
+      current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
+    if (!needs_restart_.empty())
+      current.alerts.push_back(
+          {"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
+    current = assess_gateway(std::move(current), fleet);
+    add_starts(current.alerts, watch_.present(), current.uptime);
+    log_alerts(watch_.look(current.uptime, current.alerts));
+    return current;
+  }
+
  private:
   Json status() {
-    const GatewayStatus current = gateway_.status();
-    std::vector<Alert> alerts = fleet_alerts(gateway_.fleet_view(), any_target_fails(current));
-    const ConfigValues in_file = read_config_values(file_);
-    {
-      const std::lock_guard lock(values_mutex_);
-      if (in_file != values_) alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
-      if (!needs_restart_.empty())
-        alerts.push_back({"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
-    }
     const GatewayConfig& config = configs_.at_start().loaded.config;
     const auto claims = PendingClaims(config.state_dir).read(*authenticator_.devices());
-    return gateway_status_answer(current, config.appliance.site, alerts, claims ? claims->size() : 0);
+    return gateway_status_answer(assess(gateway_.fleet_view()), config.appliance.site, claims ? claims->size() : 0);
   }
 
   Result<Json> reload() {
@@ -168,13 +174,7 @@ class GatewayProcess {
               {{"keys", std::uint64_t{table->devices().size()}}, {"bad_lines", std::uint64_t{table->bad_lines()}}});
   }
 
-  void log_alerts(std::vector<Alert> alerts) {
-    // These are logged where they arise.
-    std::erase_if(alerts, [](const Alert& alert) {
-      return alert.about.empty() && alert.code != "file_unusable" && alert.code != kSharedKeySite &&
-             alert.code != "no_devices";
-    });
-    const Watch::Changes changes = watch_.look(Progress::now(), alerts);
+  void log_alerts(const Watch::Changes& changes) {
     for (const Alert& alert : changes.began)
       log_.warning(
           "alert raised",
@@ -184,14 +184,19 @@ class GatewayProcess {
   }
 
   // Ready even if the first connection failed: a restart would not bring the server back.
-  void notify(const GatewayStatus& status) {
-    if (status.requests.attempted && !std::exchange(ready_, true)) notify_ready();
-    if (Progress::now() < notify_at_) return;
-    notify_at_ = Progress::now() + kNotifyInterval;
+  void notify() {
+    if (!ready_ && gateway_.status().requests.attempted && !std::exchange(ready_, true)) notify_ready();
+    const Nanoseconds now = Progress::now();
+    if (now >= assess_at_) {
+      const GatewayStatus status = assess(gateway_.fleet_view());
+      assess_at_ = now + kNotifyInterval + kAssessPausePerDevice * static_cast<std::int64_t>(status.devices);
+      notify_status(status.alerts.empty()
+                        ? fmt::format("{} keys enrolled, {} bundles relayed", status.devices, status.bundles)
+                        : status.alerts.front().text());
+    }
+    if (now < notify_at_) return;
+    notify_at_ = now + kNotifyInterval;
     notify_watchdog();
-    notify_status(status.alerts.empty()
-                      ? fmt::format("{} keys enrolled, {} bundles relayed", status.devices, status.bundles)
-                      : status.alerts.front().text());
   }
 
   const std::string file_;
@@ -201,12 +206,12 @@ class GatewayProcess {
   Log& log_;
   std::mutex reload_mutex_;  // guards changes to configs_ and authenticator_, and devices_file_
   std::string devices_file_;
-  std::mutex values_mutex_;  // guards the next two
+  std::mutex values_mutex_;  // guards the next two, and orders the looks of watch_
   ConfigValues values_;
   std::string needs_restart_;
   Watch watch_{Nanoseconds(0)};
   bool ready_ = false;
-  Nanoseconds notify_at_{0};
+  Nanoseconds notify_at_{0}, assess_at_{0};
 };
 
 }  // namespace
@@ -239,7 +244,9 @@ int run_gateway(const std::string& config_file) {
   GatewayControl control(
       config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,
       [&process](const CommandCall& call, const Peer& peer) { return process.answer(call, peer); }, log);
-  const auto web = start_read_only_server(config.web, gateway_web_content(gateway, config, **authenticator), log);
+  const auto assessed = [&process](const FleetView& fleet) { return process.assess(fleet); };
+  const auto web =
+      start_read_only_server(config.web, gateway_web_content(gateway, config, **authenticator, assessed), log);
   // A thread that hangs cannot be joined. Nothing is lost: the devices resend what has no receipt.
   if (!process.supervise(signals)) {
     log.error("a thread hangs; exiting, to be restarted");

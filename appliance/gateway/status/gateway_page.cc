@@ -3,13 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <functional>
 #include <utility>
 
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
-#include "appliance/gateway/status/gateway_answer.h"
+#include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/web/page_summary.h"
 #include "appliance/web/read_only_server.h"
 #include "crypto/text.h"
@@ -35,41 +34,16 @@ Html gateway_list(const std::vector<Html>& items) {
   return Html::markup("<ul>{}</ul>", {list});
 }
 
-// An alert is worded for the log, where the code helps.
-Alert alert_for_page(Alert alert) {
-  const std::string code = fmt::format(" ({})", alert.code);
-  if (const std::size_t at = alert.problem.find(code); at != std::string::npos) alert.problem.erase(at, code.size());
-  // A target's alert is "CAUSE; REMEDY (DETAIL)", and the detail may repeat both.
-  const std::string text(code_text(alert.code));
-  if (const std::size_t at = alert.problem.find(text); !text.empty() && at != std::string::npos) {
-    Alert parts = with_separate_action({"", "", text});
-    const std::string detail = detail_beyond_code(alert.code, alert.problem.substr(at + text.size()));
-    alert.problem = alert.problem.substr(0, at) + parts.problem + detail;
-    if (alert.action.empty()) alert.action = std::move(parts.action);
-  }
-  if (!alert.about.empty()) alert.problem = fmt::format("target {}: {}", alert.about, alert.problem);
-  alert = with_separate_action(std::move(alert));
-  if (alert.action.empty() && alert.severity == Health::waiting && !alert.about.empty())
-    alert.action = "if this lasts, check the target and the network";
-  return alert;
-}
-
 bool is_about_target(const Alert& alert) {
   return !alert.about.empty() || alert.code == kDevicesHeld;
 }
 
-Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
-  std::vector<Alert> alerts = status.alerts;
+Html gateway_summary(const GatewayStatus& status) {
+  const std::vector<Alert>& alerts = status.alerts;
   const bool target_fails = std::ranges::any_of(alerts, [](const Alert& alert) { return !alert.about.empty(); });
-  const bool needs_unload = std::ranges::any_of(fleet.rows, [](const FleetRow& row) { return !row.on_stick.empty(); });
-  for (Alert& alert : fleet_alerts(fleet, any_target_fails(status))) {
-    // The target's own alert has the cause, and the fleet's list has the devices. But a stick has its own remedy.
-    if (!target_fails || needs_unload || alert.code != kDevicesHeld) alerts.push_back(std::move(alert));
-  }
-  std::ranges::stable_sort(alerts, std::greater(), &Alert::severity);
   std::vector<Html> entries;
   entries.reserve(alerts.size());
-  for (const Alert& alert : alerts) entries.push_back(summary_entry(alert_for_page(alert)));
+  for (const Alert& alert : alerts) entries.push_back(summary_entry(alert, status.uptime));
 
   if (!status.is_ready()) {
     if (entries.empty()) entries.push_back(html_sentence(status.stopping ? "it is stopping" : "it is starting"));
@@ -82,9 +56,7 @@ Html gateway_summary(const GatewayStatus& status, const FleetView& fleet) {
   const char* headline = health != Health::waiting ? "Needs attention"
                          : only_targets            ? "Waiting for a target"
                                                    : "Waiting";
-  return summary_card(health, status.is_ready() ? headline : "Not receiving",
-                      Html::markup("{}<p class=\"safety\">Devices keep their records until a target has them.</p>",
-                                   {gateway_list(entries)}));
+  return summary_card(health, status.is_ready() ? headline : "Not receiving", gateway_list(entries));
 }
 
 Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details) {
@@ -117,8 +89,7 @@ Html gateway_targets(const GatewayStatus& status) {
   std::vector<Html> rows;
   rows.reserve(status.targets.size());
   for (const RelayTargetStatus& target : status.targets) {
-    const char* code = *target.code != '\0' || target.holds.empty() ? target.code : target.holds.front().code;
-    const Health health = *code == '\0' ? Health::ok : severity_of(code);
+    const Health health = relay_health(target);
     std::string counts = count_text(target.delivered) + " delivered";
     for (const auto& [count, what] : {std::pair{target.duplicates, "duplicate"},
                                       {target.rejected, "rejected"},
@@ -199,7 +170,7 @@ std::string gateway_page(const std::string& name, const GatewayStatus& status, c
                          const GatewayDetails& details) {
   Html sections;
   for (const Html& section :
-       {gateway_summary(status, fleet), fleet_section(fleet), gateway_claims(details), gateway_figures(status, details),
+       {gateway_summary(status), fleet_section(fleet), gateway_claims(details), gateway_figures(status, details),
         gateway_targets(status), gateway_transports(status, details), gateway_refusals(fleet, details)})
     sections += section;
   return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});

@@ -7,7 +7,7 @@
 
 namespace holdfast {
 
-// `fleet` has all rows. The page is under 50 KiB, and has no status codes.
+// `status` is from assess_gateway(), and `fleet` has all rows. The page is under 50 KiB, and has no status codes.
 std::string gateway_page(const std::string& name, const GatewayStatus& status, const FleetView& fleet,
                          const GatewayDetails& details);
 

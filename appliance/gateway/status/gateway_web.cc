@@ -3,7 +3,6 @@
 #include <set>
 #include <utility>
 
-#include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/devices/pending_claims.h"
 #include "appliance/gateway/fleet_notes.h"
@@ -68,24 +67,22 @@ GatewayDetails configured_details(const GatewayConfig& config) {
 
 }  // namespace
 
-WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config,
-                               const Authenticator& authenticator) {
+WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
+                               const std::function<GatewayStatus(const FleetView&)>& assessed) {
   const std::string& name = config.appliance.site;
   WebContent content;
-  content.page = [&gateway, &authenticator, name, configured = configured_details(config),
+  content.page = [&gateway, &authenticator, assessed, name, configured = configured_details(config),
                   claims = PendingClaims(config.state_dir), parts = PartCache(config.parts)](std::string_view) {
     GatewayDetails details = configured;
     details.refusals = gateway.recent_refusals();
     if (const auto pending = claims.read(*authenticator.devices())) details.pending_claims = pending->size();
     const FleetView fleet = gateway.fleet_view();
     details.parts = parts.progress(awaited_parts(fleet));
-    return gateway_page(name, gateway.status(), fleet, details);
+    return gateway_page(name, assessed(fleet), fleet, details);
   };
-  content.metrics = [&gateway, name] {
-    GatewayStatus status = gateway.status();
+  content.metrics = [&gateway, assessed, name] {
     const FleetView fleet = gateway.fleet_view();
-    for (Alert& alert : fleet_alerts(fleet)) status.alerts.push_back(std::move(alert));
-    return gateway_metrics(name, status) + fleet_metrics(fleet);
+    return gateway_metrics(name, assessed(fleet)) + fleet_metrics(fleet);
   };
   content.live = [&gateway] { return !gateway.status().stopping && !gateway.is_hung(); };
   content.not_ready = [&gateway]() -> std::vector<std::string> {

@@ -1,12 +1,16 @@
 // A gateway's page, metrics and health checks (docs/gateway-reference.md, "Monitoring").
 #pragma once
 
+#include <functional>
+
 #include "appliance/gateway/gateway.h"
 #include "appliance/web/read_only_server.h"
 
 namespace holdfast {
 
 // Its functions never wait for the network or a target. `gateway` and `authenticator` outlive the result.
-WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator);
+// `assessed` returns the status with all alerts.
+WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
+                               const std::function<GatewayStatus(const FleetView&)>& assessed);
 
 }  // namespace holdfast

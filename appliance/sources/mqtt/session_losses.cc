@@ -42,7 +42,6 @@ void SessionLosses::report(SourceStatus& status) const {
     alert.action = "to collect them, restore the previous settings for a while. ";
   }
   alert.action += notice_.how_to_clear();
-  alert.safety = "stored records are not affected";
   alert.tally = notice_.tally();
   status.alerts.push_back(std::move(alert));
 }

@@ -1,0 +1,66 @@
+#include "appliance/gateway/status/gateway_assessment.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "appliance/fleet/alert_phrases.h"
+#include "appliance/fleet/fleet_text.h"
+
+namespace holdfast {
+namespace {
+
+void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
+  const auto add = [&](const char* name, const char* effect, const std::string& detail) {
+    const Code& code = code_named(name);
+    const std::string more = detail_beyond_code(name, detail);
+    alerts.push_back(
+        {AlertCode::of_target(name), target.name,
+         fmt::format("target {}: {}{}{}", target.name, code.cause, more.empty() ? "" : " (" + more + ')', effect),
+         *code.remedy != '\0' ? code.remedy : "if this lasts, check the target and the network", severity_of(name),
+         target.required, target.required ? "" : "the target is optional, so it misses these records"});
+  };
+  if (*target.code != '\0') add(target.code, "", target.error);
+  for (const HoldCause& hold : target.holds) {
+    if (std::string_view(hold.code) != target.code)
+      add(hold.code, target.required ? ". Some records are held" : "", hold.detail);
+  }
+  for (const RetentionFinding& finding : target.retention) {
+    if (finding.risk <= Risk::weak)
+      alerts.push_back({AlertCode::of_target(finding.code), target.name, "target " + target.name + ": " + finding.text,
+                        "", Health::attention, false, "data that it has confirmed may be lost or incomplete"});
+  }
+}
+
+}  // namespace
+
+GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
+  std::vector<Alert>& alerts = status.alerts;
+  for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
+  const auto fails = [](const RelayTargetStatus& target) { return relay_health(target) != Health::ok; };
+  for (Alert& alert : fleet_alerts(fleet, std::ranges::any_of(status.targets, fails)))
+    alerts.push_back(std::move(alert));
+  for (Alert& alert : alerts) {
+    if (alert.safety.empty()) alert.safety = "devices keep their records until a target has them";
+  }
+  std::ranges::stable_sort(alerts, std::greater(),
+                           [](const Alert& one) { return std::pair(one.severity, one.on_hold); });
+  return status;
+}
+
+const char* worst_code(const RelayTargetStatus& target) {
+  const char* worst = target.code;
+  for (const HoldCause& hold : target.holds) {
+    if (*worst == '\0' || severity_of(hold.code) > severity_of(worst)) worst = hold.code;
+  }
+  return worst;
+}
+
+Health relay_health(const RelayTargetStatus& target) {
+  const char* code = worst_code(target);
+  return *code == '\0' ? Health::ok : severity_of(code);
+}
+
+}  // namespace holdfast
