@@ -77,12 +77,21 @@ const char* warnings_note(const Json& status) {
   return only_warns ? "  (only warnings, so the exit status is 0)\n" : "";
 }
 
+std::string alert_lines(const Json& status) {
+  std::string out;
+  for (const Json& one : status["attention"].list()) {
+    const std::chrono::seconds age(std::llround(one["age_s"].number()));
+    out += "  - " + wrapped(one["text"].text() + alert_age_text(age), 4) + '\n';
+  }
+  return out;
+}
+
 std::string headline(const Json& status) {
   const char* word = health_word(status);
   std::string out = fmt::format("holdfast at {}: {}\n", status["site"].text(), word);
   const std::string& configured = status["configured_site"].text();
   if (configured != status["site"].text()) out += fmt::format("  (the configured site is {})\n", configured);
-  for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
+  out += alert_lines(status);
   for (const Json& one : status["waits"].list()) {
     if (one["severity"].text() != "ok") out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   }
@@ -309,7 +318,7 @@ std::string since_line(const Json& status) {
 
 std::string gateway_status_report(const Json& status) {
   std::string out = fmt::format("holdfast gateway {}: {}\n", status["site"].text(), health_word(status));
-  for (const Json& one : status["attention"].list()) out += "  - " + wrapped(one["text"].text(), 4) + '\n';
+  out += alert_lines(status);
   if (!status["running"].flag()) return out;
   out += warnings_note(status);
   std::vector<std::string> transports, targets;

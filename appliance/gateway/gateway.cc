@@ -7,7 +7,6 @@
 #include <map>
 #include <utility>
 
-#include "appliance/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
 
@@ -19,22 +18,6 @@ constexpr Nanoseconds kOpenBound = std::chrono::minutes(1);
 // Together they stay below the unit's TimeoutStopSec.
 constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5), kFinishOptionalLimit = std::chrono::seconds(2),
                       kInterruptTargetsLimit = std::chrono::seconds(10);
-
-void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
-  const auto add = [&](const char* code, const std::string& effect, const std::string& detail) {
-    const std::string more = detail_beyond_code(code, detail);
-    const std::string cause = std::string(code_text(code)) + (more.empty() ? "" : " (" + more + ')');
-    alerts.push_back({AlertCode::of_target(code), target.name, effect + cause, "", severity_of(code)});
-  };
-  if (*target.code != '\0') add(target.code, "", target.error);
-  for (const HoldCause& hold : target.holds) {
-    if (std::string_view(hold.code) != target.code)
-      add(hold.code, fmt::format("records are held ({}): ", hold.code), hold.detail);
-  }
-  for (const RetentionFinding& finding : target.retention) {
-    if (finding.risk <= Risk::weak) alerts.push_back({AlertCode::of_target(finding.code), target.name, finding.text});
-  }
-}
 
 }  // namespace
 
@@ -195,25 +178,27 @@ GatewayStatus Gateway::status() const {
 
   std::vector<Alert>& alerts = status.alerts;
   for (const RequestServer::State& transport : status.transports) {
-    if (!transport.error.empty()) alerts.push_back({transport.alert, "", transport.error});
+    if (!transport.error.empty())
+      alerts.push_back({transport.alert, "", "the gateway cannot receive bundles: " + transport.error,
+                        "correct the cause, and the gateway retries by itself", Health::attention,
+                        !transport.receiving});
   }
   for (const std::string& text : authenticator_.alerts())
-    alerts.push_back({"file_unusable", "", text + "; its previous content stays in use", "repair the file"});
+    alerts.push_back({"file_unusable", "", text + ". Its previous content stays in use", "repair the file"});
   if (status.bad_lines > 0)
     alerts.push_back({"devices_file_bad_lines", "",
                       fmt::format("the devices file has bad lines ({}), the first at line {}", status.bad_lines,
                                   table->problems().front().line),
-                      "`holdfast check` lists them"});
+                      "run `holdfast check`, and correct the lines that it lists"});
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
   if (status.devices == 0)
     alerts.push_back({"no_devices", "", "the devices file lists no device, so all bundles are refused",
-                      "restore the file, or enrol a device with `holdfast gateway add`; `holdfast gateway pending` "
+                      "restore the file, or enrol a device with `holdfast gateway add`. `holdfast gateway pending` "
                       "lists those that ask for it"});
   if (std::optional<Alert> alert = fleet_.alert())
     alerts.push_back(fleet_store_alert(*std::move(alert), status.transports));
-  for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
   return status;
 }
 

@@ -36,7 +36,7 @@ struct GatewayStatus {
   std::uint64_t memory_bytes = 0;
   RefusalCounts refusals;
   std::vector<RelayTargetStatus> targets;
-  std::vector<Alert> alerts;  // `about` is a target, or empty
+  std::vector<Alert> alerts;  // complete only after assess_gateway(); `since` is an uptime
 
   bool is_ready() const { return requests.receiving && !stopping; }
 };

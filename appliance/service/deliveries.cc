@@ -101,6 +101,7 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.uptime = status_->uptime;
     status.sources = status_->sources;
     status.targets = status_->targets;
+    status.earlier_alerts = status_->earlier_alerts;
     status.full_in = status_->full_in;
     status.config_changed = status_->config_changed;
   }

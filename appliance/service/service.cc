@@ -67,12 +67,13 @@ void exit_for_restart(Log& log, Fixed why, LogFields fields) {
 }
 
 Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused,
-                 Log& log)
+                 Log& log, Watch& watch)
     : service_config_(std::move(config)),
       config_(service_config_->config()),
       custody_(std::move(custody)),
       spool_(*custody_.spool),
       log_(log),
+      watch_(watch),
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
   start_loops(paused);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
@@ -227,6 +228,7 @@ ApplianceStatus Service::view() const {
   for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
   add_endpoints(status, config_);
   update_losses(custody_, status);
+  status.earlier_alerts = watch_.present();
   status.config_changed = service_config_->file_has_changed();
   const auto on_sticks = custody_.carry ? custody_.carry->targets_on_sticks() : std::set<std::string>();
   const std::lock_guard lock(mutex_);

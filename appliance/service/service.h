@@ -44,7 +44,8 @@ struct StopLimits {
 class Service {
  public:
   // Starts the threads. The targets named in `paused` start paused.
-  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log);
+  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log,
+          Watch& watch);
 
   // Runs a command of commands.h. The caller has checked the peer's rights.
   Result<Json> answer(const CommandCall& call, const Peer& peer);
@@ -87,6 +88,7 @@ class Service {
   const Custody custody_;
   Spool& spool_;
   Log& log_;
+  Watch& watch_;
   const Nanoseconds began_ = Progress::now();
   std::atomic<bool> stopping_ = false;
   Activity activity_;
@@ -103,7 +105,6 @@ class Service {
   std::unique_ptr<Worker> watcher_;
   std::unique_ptr<WebService> web_;
   Forecaster forecaster_;
-  Watch watch_;
   DropLog drop_log_{config_, custody_, log_};
   UplinkLog uplink_log_{log_};
   RefusedRequestLog refused_request_log_{log_};

@@ -79,6 +79,7 @@ class Supervisor {
   std::shared_ptr<const ServiceConfig> config_;
   const SecretKey& key_;
   Log& log_;
+  Watch watch_;
   std::atomic<bool> stopping_ = false;
 
   ControlLoop loop_;
@@ -106,7 +107,7 @@ int Supervisor::run(Custody custody) {
     log_.error("cannot open the control socket", {{"error", listening.error()}});
   }
   const Spool& spool = *custody.spool;
-  service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), log_);
+  service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), log_, watch_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
   loop_.on_signal([this](int signal) { on_signal(signal); });
   mask_reload_signal(SIG_UNBLOCK);
@@ -312,7 +313,7 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
     if (custody) {
       config_ = config;
       log_.configure(config->config().appliance.log_level, config->config().appliance.log_format);
-      service_ = std::make_unique<Service>(config, std::move(*custody), paused, log_);
+      service_ = std::make_unique<Service>(config, std::move(*custody), paused, log_, watch_);
       return {};
     }
     const Error& error = custody.error();
