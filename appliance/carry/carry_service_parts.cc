@@ -22,15 +22,14 @@ Json offer_state(const char* state) {
 Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records) {
   const std::string problem = fmt::format("target {} has {} that sticks have not delivered, such as {}", first.target,
                                           carry_count_text(records, "large record"), first.id.short_hex());
-  if (!first.hold.empty())
-    return {kRecordNotCarried, first.target, fmt::format("{}: {} ({})", problem, code_text(first.hold), first.hold), "",
-            Health::attention, true};
-  return {kRecordNotCarried,
-          first.target,
-          problem + ": the hub has not answered its parts within resend_after",
-          "bring back a stick that was unloaded, and check that the hub's holdfast is recent enough to read parts",
-          Health::attention,
-          false};
+  const Code unanswered{
+      "", "the hub has not answered its parts within resend_after",
+      "bring back a stick that was unloaded, and check that the hub's holdfast is recent enough to read parts"};
+  const bool is_held = !first.hold.empty();
+  const Code& code = is_held ? code_named(first.hold) : unanswered;
+  const std::string cause = fmt::format("{}: {}{}", problem, code.cause, is_held ? " (" + first.hold + ')' : "");
+  return {
+      kRecordNotCarried, first.target, cause, code.remedy, Health::attention, is_held, "the records stay in the spool"};
 }
 
 }  // namespace
@@ -159,11 +158,8 @@ std::vector<Alert> CarryService::renew_alerts() {
     if (gone && gone->empty()) ++causes.try_emplace({record.target, record.hold}, record, 0).first->second.second;
   }
   std::vector<Alert> alerts;
-  for (const auto& [cause, records] : causes) {
-    // One for each target, as for other alerts. A hold sorts after an overdue answer, and says more.
-    if (!alerts.empty() && alerts.back().about == cause.first) alerts.pop_back();
-    alerts.push_back(not_carried_alert(records.first, records.second));
-  }
+  alerts.reserve(causes.size());
+  for (const auto& [cause, records] : causes) alerts.push_back(not_carried_alert(records.first, records.second));
   std::set<std::string> on_sticks = find_targets_on_sticks();
   const std::lock_guard lock(alerts_mutex_);
   alerts_ = alerts;

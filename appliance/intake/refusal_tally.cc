@@ -30,11 +30,15 @@ const RefusalCause& refusal_cause(std::span<const RefusalCause> causes, std::str
 
 Alert refusal_alert(const RefusedRequests& refused, std::size_t alerting) {
   const std::size_t named = std::min(alerting, refused.producers.size());
-  return {"source_requests_refused", "",
+  return {"source_requests_refused",
+          "",
           fmt::format("requests from {}{} were refused because {}, {} in all since holdfast started",
                       producers_text(std::span(refused.producers).first(named)), alerting > named ? " and others" : "",
                       refused.cause_text(), count_text(refused.count)),
-          std::string(refused.action)};
+          std::string(refused.action),
+          Health::attention,
+          false,
+          "their messages were not stored"};
 }
 
 }  // namespace

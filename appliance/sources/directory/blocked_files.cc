@@ -66,14 +66,14 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
         {"source_file_too_large", "",
          fmt::format("{}{} stays in the directory, because its {} and headers exceed spool.max_record_bytes, {}",
                      printable_path(path), and_others(too_large), bytes_text(size), bytes_text(max_record_bytes)),
-         remedy_for_large_file(path), Health::attention, true});
+         remedy_for_large_file(path), Health::attention, true, "other files pass"});
   }
   if (with_other != nullptr) {
     const auto& [path, problem] = *with_other->other_.begin();
     alerts.push_back(
         {"source_file_blocked", "",
          fmt::format("cannot {} {}{}: {}", problem.verb, printable_path(path), and_others(other), problem.cause),
-         problem.remedy, Health::attention, true});
+         problem.remedy, Health::attention, true, "nothing is lost, and other files pass"});
   }
   return alerts;
 }

@@ -97,14 +97,15 @@ void SubscriberHealth::add_alerts(std::vector<Alert>& alerts, Nanoseconds now) c
     alerts.push_back(
         {"mqtt_subscription_refused", "",
          fmt::format("the broker refused the filter \"{}\": {}", refused->text, mqtt_reason_text(refused->suback)),
-         "allow it on the broker, or change topics", Health::attention, true});
+         "allow it on the broker, or change topics", Health::attention, true, "its messages are not received"});
   const bool is_steady = now - connected_at_.value_or(now) >= kSteadyAfter;
   if (quick_disconnects_ >= kQuickDisconnectsOfConflict && !is_steady)
     alerts.push_back(
         {"mqtt_client_id_conflict", "",
          fmt::format("the broker keeps closing the connection, probably because another client has the id \"{}\"",
                      client_id_),
-         "give each client its own client_id", Health::attention, true});
+         "give each client its own client_id", Health::attention, true,
+         "that client may take messages that are meant for holdfast"});
   if (!save_error_.empty())
     alerts.push_back({"mqtt_state_unsaved", "", "cannot save the list of filters: " + save_error_,
                       "make the state directory writable, or free disk space"});

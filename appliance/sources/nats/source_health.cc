@@ -12,14 +12,16 @@ Alert denial_alert(std::string_view effect, std::string_view subject) {
   return {.code = "source_not_permitted",
           .about = "",
           .problem = fmt::format("{}the NATS user lacks the permission to publish to {}", effect, subject),
-          .action = "add it to the user's permissions",
-          .on_hold = true};
+          .action = "add that subject to the user's permissions",
+          .on_hold = true,
+          .safety = "the messages stay in the stream"};
 }
 
 }  // namespace
 
 std::string denial_text(std::string_view subject) {
-  return denial_alert("", subject).text();
+  const Alert alert = denial_alert("", subject);
+  return alert.problem + "; " + alert.action;
 }
 
 void SourceHealth::note_bound(std::optional<Alert> expiry_warning, std::string rename_advice) {
@@ -92,14 +94,14 @@ std::vector<Alert> SourceHealth::alerts(const std::string& name, const ConsumerI
                      consumer.pending, consumer.unacknowledged, pull_problem_.empty() ? "" : "; ", pull_problem_),
          fmt::format("check {}, the user's permissions and the server's log",
                      options_.cli().command({"consumer", "info", options_.stream, name})),
-         Health::attention, true});
+         Health::attention, true, "the messages stay in the stream"});
   }
   if (probe_.shared || may_be_shared) {
     all.push_back({"source_consumer_shared", "",
-                   fmt::format("another site {} a consumer named {} on a stream named {}. Acknowledgements cross leaf "
-                               "node connections, so messages are at risk of loss at both sites",
+                   fmt::format("another site {} a consumer named {} on a stream named {}",
                                probe_.shared ? "has" : "may have", name, options_.stream),
-                   rename_advice_, Health::attention, probe_.shared});
+                   rename_advice_, Health::attention, probe_.shared,
+                   "acknowledgements cross leaf node connections, so messages are at risk of loss at both sites"});
   }
   if (expiry_warning_) all.push_back(*expiry_warning_);
   return all;
