@@ -277,9 +277,13 @@ Result<void> PosixFileSystem::unlink(const std::string& path, int flags) const {
 }
 
 // Where the file system knows no RENAME_NOREPLACE, a crash between the two steps leaves both names.
+// Without hard links either, as on exFAT under FUSE, a file that appears between the check and the rename is replaced.
 int link_then_unlink(int from_parent, const char* from, int to_parent, const char* to) {
-  if (::linkat(from_parent, from, to_parent, to, 0) != 0) return -1;
-  return ::unlinkat(from_parent, from, 0);
+  if (::linkat(from_parent, from, to_parent, to, 0) == 0) return ::unlinkat(from_parent, from, 0);
+  if (errno != EPERM && errno != EOPNOTSUPP && errno != ENOSYS) return -1;
+  struct stat about {};
+  if (::fstatat(to_parent, to, &about, AT_SYMLINK_NOFOLLOW) == 0) errno = EEXIST;
+  return errno == ENOENT ? ::renameat(from_parent, from, to_parent, to) : -1;
 }
 
 Result<void> PosixFileSystem::rename(const std::string& from, const std::string& to, Rename rename) {

@@ -458,6 +458,25 @@ TEST(PosixFile, AnInterruptedCall_IsMadeAgain) {
   EXPECT_EQ(calls, 3);
 }
 
+TEST(PosixFileSystem, WithoutRenameFlagsAndHardLinks_RenamesOnlyToAFreeName) {
+  for (const std::uint32_t error : {EPERM, EOPNOTSUPP, ENOSYS}) {
+    const TemporaryDirectory directory;
+    std::ofstream(directory / "new") << "new";
+    std::ofstream(directory / "taken") << "old";
+    const int code = exit_code_of([&] {
+      if (!refuse_calls({{SYS_renameat2, EINVAL}, {SYS_linkat, error}})) return kCannotMount;
+      const auto fs = opened(directory.path());
+      STORY_EXPECT(fs->rename("new", "taken", Rename::no_replace).error().kind == ErrorKind::exists);
+      STORY_EXPECT(fs->rename("new", "free", Rename::no_replace).ok());
+      STORY_EXPECT(fs->rename("new", "other", Rename::no_replace).error().kind == ErrorKind::not_found);
+      STORY_EXPECT(as_text(*read_file(*fs, "taken", 3)) == "old" && as_text(*read_file(*fs, "free", 3)) == "new");
+      return kGood;
+    });
+    if (code == kCannotMount) GTEST_SKIP() << "may not filter system calls";
+    EXPECT_EQ(code, kGood) << error;
+  }
+}
+
 // --- Old kernels
 
 int run_on_old_kernel(const std::filesystem::path& program) {

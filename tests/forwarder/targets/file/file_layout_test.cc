@@ -265,24 +265,11 @@ TEST(KeepCase, OnACaseSensitiveFileSystem_LeavesCapitalsReadable) {
                                {"tele/Pump1/msg%3a1", "tele/pump1/msg%3a1"});
 }
 
-// Unlike the kernel's driver, the FUSE driver for exFAT cannot rename without replacing.
-class WithPlainRename : public FaultyFileSystem {
- public:
-  explicit WithPlainRename(FileSystem& fs) : FaultyFileSystem(fs, [](auto, auto) { return std::optional<Error>(); }) {}
-  Result<void> rename(const std::string& from, const std::string& to, Rename /*rename*/) override {
-    return FaultyFileSystem::rename(from, to, Rename::replace);
-  }
-};
-
+// The FUSE driver has neither RENAME_NOREPLACE nor hard links.
 TEST(KeepCase, OnExFat_StillKeepsSubjectsApart) {
   const FatStick stick(true);
   if (!stick.trouble.empty()) GTEST_SKIP() << stick.trouble;
-  const auto fs = open_posix_file_system(stick.path());
-  ASSERT_TRUE(fs.ok());
-  const OpenDirectory open = [&]() -> Result<std::unique_ptr<FileSystem>> {
-    return std::unique_ptr<FileSystem>(std::make_unique<WithPlainRename>(**fs));
-  };
-  deliver_repeat_and_read_back(open, stick.path(), {"tele/=50ump1/msg%3a1", "tele/pump1/msg%3a1"});
+  deliver_repeat_and_read_back(directory_at(stick.path()), stick.path(), {"tele/=50ump1/msg%3a1", "tele/pump1/msg%3a1"});
 }
 
 TEST(KeepCase, PowerCutAtEveryStep_LosesNothing) {
@@ -488,26 +475,10 @@ TEST(PathLayout, FileSystemThatRefusesTimes_GetsTheFile_AndRaisesAWarning) {
   EXPECT_STREQ(files.retention().findings().at(0).code, "file_times");
 }
 
-// A FUSE mount of exFAT, with the rename that the kernel's own driver has.
-class ExFatDirectory final : public WithPlainRename, public FileTimes {
- public:
-  explicit ExFatDirectory(FileSystem& fs) : WithPlainRename(fs), times_(times_of(fs)) {}
-  Result<PathStamp> stamp(const std::string& path) override { return times_.stamp(path); }
-  Result<void> set_modified(const std::string& path, std::int64_t ns) override { return times_.set_modified(path, ns); }
-  Result<RootIdentity> root_identity() override { return times_.root_identity(); }
-
- private:
-  FileTimes& times_;
-};
-
 TEST(PathLayout, OnExFat_NamesAreEscaped_AndRoundedTimesMakeNoSecondFile) {
   const FatStick stick(true);
   if (!stick.trouble.empty()) GTEST_SKIP() << stick.trouble;
-  const auto fs = open_posix_file_system(stick.path());
-  const OpenDirectory open = [&]() -> Result<std::unique_ptr<FileSystem>> {
-    return std::unique_ptr<FileSystem>(std::make_unique<ExFatDirectory>(**fs));
-  };
-  FileTarget files(open, by_path());
+  FileTarget files(directory_at(stick.path()), by_path());
   const Records records{dropped_record(1, "caf\xc3\xa9/12:00\xff.jpg", "one"), dropped_record(2, "a.jpg", "two")};
   EXPECT_EQ(deliver(files, records).count(OutcomeKind::delivered), 2u);
   EXPECT_EQ(deliver(files, records).count(OutcomeKind::duplicate), 2u);
