@@ -114,7 +114,7 @@ Result<void> ClaimStore::make_directories(ClaimDirectory& claim, const std::stri
   return {};
 }
 
-// Only markers are ever replaced. Rename::no_replace would fail on FAT under FUSE.
+// Only markers are ever replaced.
 Result<void> ClaimStore::move(const std::string& from, const std::string& to) {
   auto moved = fs_->rename(from, to, Rename::replace);
   if (moved || moved.error().kind != ErrorKind::full || !release_reserve()) return moved;
