@@ -13,42 +13,29 @@
 #include <filesystem>
 #include <thread>
 
+#include "spool/fs/path.h"
+#include "spool/fs/posix_path.h"
+#include "spool/fs/state_file.h"
+
 namespace holdfast {
 namespace {
 
 constexpr auto kFileLockLimit = std::chrono::seconds(10);
 constexpr auto kFileLockPoll = std::chrono::milliseconds(5);
 constexpr int kLockedFileFlags = O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+constexpr const char* kRunAsOwner = "; run the command as its owner or as root";
 
 Error locked_file_error(const char* verb, const std::string& path) {
   const bool denied = errno == EACCES || errno == EPERM;
-  return {ErrorKind::io, fmt::format("cannot {} {}: {}{}", verb, path, std::strerror(errno),
-                                     denied ? "; run the command as its owner or as root" : "")};
-}
-
-std::string directory_of_file(const std::string& path) {
-  const std::filesystem::path parent = std::filesystem::path(path).parent_path();
-  return parent.empty() ? "." : parent.string();
-}
-
-Result<void> sync_directory_of_file(const std::string& path) {
-  const Descriptor directory(::open(directory_of_file(path).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!directory || ::fsync(directory.get()) != 0) return locked_file_error("sync the directory of", path);
-  return {};
+  return {ErrorKind::io,
+          fmt::format("cannot {} {}: {}{}", verb, path, std::strerror(errno), denied ? kRunAsOwner : "")};
 }
 
 // The service's system call filter forbids chown(2), so it is called only to change something.
-bool give_file_to(const Descriptor& file, const struct stat& owner) {
+bool give_file_to(int file, const struct stat& owner) {
   struct stat now{};
-  if (::fstat(file.get(), &now) != 0) return false;
-  return (now.st_uid == owner.st_uid && now.st_gid == owner.st_gid) ||
-         ::fchown(file.get(), owner.st_uid, owner.st_gid) == 0;
-}
-
-// Does nothing for other users than root.
-bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
-  struct stat parent{};
-  return ::geteuid() != 0 || (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file, parent));
+  if (::fstat(file, &now) != 0) return false;
+  return (now.st_uid == owner.st_uid && now.st_gid == owner.st_gid) || ::fchown(file, owner.st_uid, owner.st_gid) == 0;
 }
 
 Result<void> make_state_directory_for(const std::string& path) {
@@ -60,7 +47,7 @@ Result<void> make_state_directory_for(const std::string& path) {
     return errno == EEXIST ? Result<void>() : locked_file_error("create", directory);
   const Descriptor made(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | kLockedFileFlags));
   if (!give_to_owner_of_parent(made, directory)) return locked_file_error("set the owner of", directory);
-  return sync_directory_of_file(directory);
+  return sync_directory_of_file(directory) ? Result<void>() : locked_file_error("sync the directory of", directory);
 }
 
 Result<void> create_file_if_missing(const std::string& path, FileKind kind) {
@@ -90,17 +77,25 @@ Result<std::string> read_whole_descriptor(const Descriptor& file, const std::str
   return content;
 }
 
-bool copy_file_access(const Descriptor& from, const Descriptor& to) {
-  constexpr const char* kAccessList = "system.posix_acl_access";
-  struct stat facts{};
-  if (::fstat(from.get(), &facts) != 0 || !give_file_to(to, facts) || ::fchmod(to.get(), facts.st_mode & 0777) != 0)
-    return false;
-  std::array<char, 4096> list{};
-  const ssize_t size = ::fgetxattr(from.get(), kAccessList, list.data(), list.size());
-  return size <= 0 || ::fsetxattr(to.get(), kAccessList, list.data(), static_cast<std::size_t>(size), 0) == 0;
+}  // namespace
+
+bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
+  struct stat parent{};
+  return ::geteuid() != 0 ||
+         (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file.get(), parent));
 }
 
-}  // namespace
+bool copy_file_access(int from, int to) {
+  constexpr const char* kAccessList = "system.posix_acl_access";
+  std::array<char, 4096> list{};
+  const ssize_t size = ::fgetxattr(from, kAccessList, list.data(), list.size());
+  struct stat facts{};
+  if (::fstat(from, &facts) != 0) return false;
+  const bool has_owner = give_file_to(to, facts);
+  if (::fchmod(to, facts.st_mode & 0777) != 0) return false;
+  if (size > 0 && ::fsetxattr(to, kAccessList, list.data(), static_cast<std::size_t>(size), 0) != 0) return false;
+  return ::fsync(to) == 0 && has_owner;  // File::sync() need not store the owner
+}
 
 Result<LockedFile> LockedFile::open(const std::string& path, FileKind kind) {
   std::error_code error;
@@ -130,25 +125,17 @@ Result<std::string> LockedFile::read(std::size_t max_bytes) const {
 }
 
 Result<void> LockedFile::replace(std::string_view content) const {
-  const std::string temporary = path_ + ".unfinished";
-  const auto write = [&]() -> Result<void> {
-    (void)::unlink(temporary.c_str());
-    const Descriptor file(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | kLockedFileFlags, 0600));
-    if (!file) return locked_file_error("create a file beside", path_);
-    if (!copy_file_access(file_, file)) return locked_file_error("keep the owner and mode of", path_);
-    while (!content.empty()) {
-      const ssize_t written = uninterrupted([&] { return ::write(file.get(), content.data(), content.size()); });
-      if (written <= 0) return locked_file_error("write", path_);
-      content.remove_prefix(static_cast<std::size_t>(written));
-    }
-    if (::fsync(file.get()) != 0) return locked_file_error("sync", path_);
-    if (::rename(temporary.c_str(), path_.c_str()) != 0) return locked_file_error("replace", path_);
-    return {};
+  const auto fill = [&](File& file) -> Result<void> {
+    if (copy_file_access(file_.get(), descriptor_of(file))) return file.write_at(0, as_bytes(content));
+    return posix_error("keep", "its owner and mode", errno, Effect::makes);
   };
-  Result<void> written = write();
-  if (written) return sync_directory_of_file(path_);
-  (void)::unlink(temporary.c_str());
-  return written;
+  const auto directory = open_directory_of_file(path_);
+  const Result<void> done =
+      directory ? replace_file(**directory, last_name(path_), fill, FileSync::content_and_name, ".unfinished")
+                : directory.error();
+  if (done) return {};
+  const char* advice = done.error().kind == ErrorKind::invalid ? kRunAsOwner : "";
+  return Error{ErrorKind::io, fmt::format("cannot replace {}: {}{}", path_, done.error().text, advice)};
 }
 
 Result<std::string> read_state_file(const std::string& path, std::size_t max_bytes) {

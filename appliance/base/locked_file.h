@@ -41,4 +41,9 @@ class LockedFile {
 // Reads a state file without the lock. A missing file is empty.
 Result<std::string> read_state_file(const std::string& path, std::size_t max_bytes);
 
+// Both set errno if they return false. The first does nothing for other users than root. The second durably copies as
+// much as it may of the owner, mode and access list.
+bool give_to_owner_of_parent(const Descriptor& file, const std::string& path);
+bool copy_file_access(int from, int to);
+
 }  // namespace holdfast

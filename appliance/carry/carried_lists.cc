@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "spool/fs/state_file.h"
+
 namespace holdfast {
 namespace {
 
@@ -97,12 +99,7 @@ std::optional<BundleList> CarriedLists::read_list(const std::string& path) {
 }
 
 Result<void> CarriedLists::write_file(const std::string& path, ByteView bytes) {
-  const auto file = files_.open(path, OpenMode::create);
-  if (!file) return file.error();
-  HOLDFAST_TRY((*file)->write_at(0, bytes));
-  HOLDFAST_TRY((*file)->truncate(bytes.size()));
-  HOLDFAST_TRY((*file)->sync());
-  return files_.sync_directory(directory_);
+  return overwrite_file(files_, path, bytes, FileSync::content_and_name);
 }
 
 Result<void> CarriedLists::make_directories() {

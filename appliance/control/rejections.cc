@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "appliance/base/json.h"
-#include "appliance/intake/source_state.h"
 #include "crypto/frame.h"
 #include "forwarder/delivery/fault_report.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -151,7 +151,7 @@ Result<void> Rejections::write(const std::string& body) {
   header.data_key_id = 1;
   Bytes frame;
   seal_frame(header, as_bytes(body), key_, namer_, frame);
-  return replace_state_file(directory_, kRejectionsFile, frame);
+  return replace_file(directory_, kRejectionsFile, frame, FileSync::content_and_name);
 }
 
 }  // namespace holdfast

@@ -9,6 +9,7 @@
 #include "crypto/key_slot.h"
 #include "forwarder/net/secret_file.h"
 #include "spool/base/text_encoding.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -19,17 +20,11 @@ constexpr std::size_t kMaxIdentityFile = 4096;  // a site or key has under 100 b
 constexpr std::size_t kMaxImageSubjects = 256;  // what a line of the devices file may have
 
 Result<void> publish_file(const FilePlace& place, ByteView content, FileRole role, const SetAccess& set_access) {
-  FileSystem& directory = *place.directory;
-  const FilePlace temporary = place.with_suffix(kUnfinishedSuffix);
-  // A leftover is removed, not overwritten: after a power loss it may be a second name of the finished file.
-  HOLDFAST_TRY(unless_missing(directory.remove(temporary.name)));
-  const auto file = directory.open(temporary.name, OpenMode::create_new);
-  if (!file) return file.error();
-  HOLDFAST_TRY(set_access(temporary, role));
-  HOLDFAST_TRY((*file)->write_at(0, content));
-  HOLDFAST_TRY((*file)->sync());
-  HOLDFAST_TRY(directory.rename(temporary.name, place.name, Rename::replace));
-  return directory.sync_directory("");
+  const auto fill = [&](File& file) -> Result<void> {
+    HOLDFAST_TRY(set_access(place.with_suffix(kUnfinishedSuffix), role));
+    return file.write_at(0, content);
+  };
+  return replace_file(*place.directory, place.name, fill, FileSync::content_and_name, kUnfinishedSuffix);
 }
 
 // Wipes `content`.

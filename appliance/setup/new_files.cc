@@ -10,6 +10,7 @@
 
 #include "appliance/config/key_file.h"
 #include "spool/fs/posix_file.h"
+#include "spool/fs/posix_path.h"
 
 namespace holdfast {
 namespace {
@@ -19,9 +20,7 @@ Error file_error(const char* verb, const std::filesystem::path& path) {
 }
 
 Result<void> sync_parent(const std::filesystem::path& path) {
-  const Descriptor parent(::open(path.parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!parent || ::fsync(parent.get()) != 0) return file_error("sync", path.parent_path());
-  return {};
+  return sync_directory_of_file(path) ? Result<void>() : file_error("sync", path.parent_path());
 }
 
 }  // namespace
@@ -43,11 +42,7 @@ Result<void> NewFiles::add_file(const std::filesystem::path& path, std::string_v
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode));
   if (!file) return file_error("create", path);
   created_.push_back(path);
-  while (!content.empty()) {
-    const ssize_t written = uninterrupted([&] { return ::write(file.get(), content.data(), content.size()); });
-    if (written <= 0) return file_error("write", path);
-    content.remove_prefix(static_cast<std::size_t>(written));
-  }
+  if (!write_to_descriptor(file.get(), content)) return file_error("write", path);
   if (::fsync(file.get()) != 0) return file_error("sync", path);
   return sync_parent(path);
 }

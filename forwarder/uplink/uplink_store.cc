@@ -5,6 +5,7 @@
 
 #include "crypto/digest.h"
 #include "spool/base/check.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -118,18 +119,17 @@ Result<std::optional<UplinkRecord>> UplinkStore::load() {
 }
 
 Result<void> UplinkStore::save(const UplinkRecord& record) {
-  const bool first = generation_ == 0;
-  const std::string name = first ? path_ + ".new" : path_;
-  const auto file = files_.open(name, OpenMode::create);
-  if (!file) return file.error();
   const std::uint64_t generation = generation_ + 1;
   const Bytes slot = encode_slot(record, generation);
-  for (std::size_t number = 0; number < kSlots; ++number) {
-    if (first || number == generation % kSlots) HOLDFAST_TRY((*file)->write_at(number * kSlotBytes, slot));
-  }
-  HOLDFAST_TRY((*file)->sync());
-  if (first) {
-    HOLDFAST_TRY(files_.rename(name, path_, Rename::replace));
+  if (generation_ > 0) {
+    HOLDFAST_TRY(overwrite_file(files_, path_, slot, FileSync::content, generation % kSlots * kSlotBytes));
+  } else {
+    // Not replace_file(): btrfs would need free space for each later save.
+    const std::string temporary = path_ + ".new";
+    Bytes slots;
+    while (slots.size() < kSlots * kSlotBytes) slots.insert(slots.end(), slot.begin(), slot.end());
+    HOLDFAST_TRY(overwrite_file(files_, temporary, slots, FileSync::content));
+    HOLDFAST_TRY(files_.rename(temporary, path_, Rename::replace));
     HOLDFAST_TRY(files_.sync_directory(""));
   }
   generation_ = generation;

@@ -9,6 +9,8 @@
 #include <array>
 #include <system_error>
 
+#include "spool/fs/posix_path.h"
+
 namespace holdfast {
 
 static_assert(sizeof(off_t) == 8, "build with _FILE_OFFSET_BITS=64");
@@ -172,6 +174,7 @@ class PosixFile : public File {
   }
 
   Result<void> sync() override { return sync_point_.sync(&::fdatasync, descriptor_.get(), "sync", path_); }
+  int descriptor() const { return descriptor_.get(); }
 
  private:
   bool direct() const { return access_ == Access::read_direct; }
@@ -200,6 +203,12 @@ class PosixFile : public File {
 std::unique_ptr<File> make_posix_file(OpenedFile file, std::string path, Access access,
                                       std::shared_ptr<const Descriptor> root) {
   return std::make_unique<PosixFile>(std::move(file), std::move(path), access, std::move(root));
+}
+
+int descriptor_of(File& file) {
+  const auto* real = dynamic_cast<const PosixFile*>(&file);
+  CHECK(real != nullptr);
+  return real->descriptor();
 }
 
 }  // namespace holdfast

@@ -14,6 +14,7 @@
 #include "crypto/text.h"
 #include "forwarder/bundle/receipt.h"
 #include "spool/fs/file_system.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -134,13 +135,7 @@ class CacheDirectory {
   }
 
   Result<void> write(const std::string& path, ByteView bytes) {
-    const std::string temporary = path + '.' + to_hex(ByteView(fresh_nonce()).first(8));
-    auto file = files_->open(temporary, OpenMode::create_new);
-    if (!file) return file.error();
-    Result<void> written = (*file)->write_at(0, bytes);
-    if (written) written = files_->rename(temporary, path, Rename::replace);
-    if (!written) (void)files_->remove(temporary);
-    return written;
+    return replace_file(*files_, path, bytes, FileSync::none, '.' + to_hex(ByteView(fresh_nonce()).first(8)));
   }
 
   void mark(const std::string& entry, const char* name) { (void)files_->open(entry + '/' + name, OpenMode::create); }

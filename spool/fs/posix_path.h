@@ -1,0 +1,18 @@
+// For files that the user names, which are outside any FileSystem. Symbolic links among their directories are followed.
+// A function that returns false has set errno.
+#pragma once
+
+#include "spool/fs/file_system.h"
+
+namespace holdfast {
+
+// "." for a bare name.
+std::string directory_of_file(const std::string& path);
+Result<std::unique_ptr<FileSystem>> open_directory_of_file(const std::string& path);
+bool sync_directory_of_file(const std::string& path);
+
+bool write_to_descriptor(int file, std::string_view bytes);
+// `file` must be of the real file system, and keeps the descriptor.
+int descriptor_of(File& file);
+
+}  // namespace holdfast
