@@ -15,8 +15,8 @@
 #include "forwarder/net/secret_file.h"
 #include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
-#include "spool/fs/path.h"
 #include "spool/fs/posix_file.h"
+#include "spool/fs/posix_path.h"
 
 namespace holdfast {
 namespace {
@@ -96,19 +96,10 @@ Result<SecretKey> read_key_at(const std::string& path, Kept kept, uid_t also_own
 }
 
 Result<void> write_whole(const Descriptor& file, ByteView bytes, const std::string& path) {
-  while (!bytes.empty()) {
-    const ssize_t wrote = ::write(file.get(), bytes.data(), bytes.size());
-    if (wrote < 0 && errno == EINTR) continue;
-    if (wrote <= 0) return system_error("write", path);
-    bytes = bytes.subspan(static_cast<std::size_t>(wrote));
-  }
+  if (!write_to_descriptor(file.get(), as_text(bytes))) return system_error("write", path);
   // A power cut after this must not leave a spool that was begun and no key for it.
   if (::fsync(file.get()) != 0) return system_error("sync", path);
-  const std::string parent = path.find('/') == std::string::npos ? "."
-                             : parent_path(path).empty()         ? "/"
-                                                                 : parent_path(path);
-  const Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!directory || ::fsync(directory.get()) != 0) return system_error("sync the directory of", path);
+  if (!sync_directory_of_file(path)) return system_error("sync the directory of", path);
   return {};
 }
 

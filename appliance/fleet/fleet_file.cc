@@ -10,6 +10,11 @@
 #include <system_error>
 #include <thread>
 
+#include "appliance/base/locked_file.h"
+#include "spool/fs/path.h"
+#include "spool/fs/posix_path.h"
+#include "spool/fs/state_file.h"
+
 namespace holdfast {
 namespace {
 
@@ -31,12 +36,7 @@ bool is_same_file(const struct stat& one, const struct stat& other) {
 }
 
 Result<void> write_fleet_text(int file, std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t written = uninterrupted([&] { return ::write(file, text.data(), text.size()); });
-    if (written < 0) return fleet_file_errno();
-    text.remove_prefix(static_cast<std::size_t>(written));
-  }
-  return {};
+  return write_to_descriptor(file, text) ? Result<void>() : fleet_file_errno();
 }
 
 std::string fleet_line(const std::string& key, const FleetContact& value) {
@@ -44,12 +44,6 @@ std::string fleet_line(const std::string& key, const FleetContact& value) {
 }
 
 // `unload` often runs under sudo, and the gateway must be able to use what it has created.
-void give_to_owner_of(const std::filesystem::path& directory, int created) {
-  struct stat above{};
-  if (::geteuid() != 0 || ::stat(directory.empty() ? "." : directory.c_str(), &above) != 0) return;
-  [[maybe_unused]] const int ignored = ::fchown(created, above.st_uid, above.st_gid);
-}
-
 Result<void> make_fleet_directory(const std::filesystem::path& directory) {
   std::filesystem::path made;
   for (const std::filesystem::path& part : directory) {
@@ -57,7 +51,7 @@ Result<void> make_fleet_directory(const std::filesystem::path& directory) {
     if (::access(made.c_str(), F_OK) == 0) continue;
     if (::mkdir(made.c_str(), 0700) == 0) {
       const Descriptor created(::open(made.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-      give_to_owner_of(made.parent_path(), created.get());
+      (void)give_to_owner_of_parent(created, made);
     } else if (errno != EEXIST) {
       return fleet_file_errno();
     }
@@ -128,7 +122,7 @@ Result<Descriptor> FleetFile::open_locked() const {
       HOLDFAST_TRY(make_fleet_directory(directory));
       const Descriptor created = open_fleet_file(path_, O_WRONLY | O_CREAT | O_EXCL);
       if (!created && errno != EEXIST) return fleet_file_errno();
-      if (created) give_to_owner_of(directory, created.get());
+      if (created) (void)give_to_owner_of_parent(created, path_);
       continue;
     }
     if (!file) return fleet_file_errno();
@@ -171,23 +165,20 @@ Result<void> FleetFile::append_text(std::string text) {
 }
 
 Result<void> FleetFile::compact(int old_file) {
-  const std::string temporary = path_ + ".new";
-  (void)::unlink(temporary.c_str());
-  const Descriptor file = open_fleet_file(temporary, O_WRONLY | O_CREAT | O_EXCL);
-  struct stat old{};
-  if (!file || ::fstat(old_file, &old) != 0) return fleet_file_errno();
-  [[maybe_unused]] const int ignored = ::fchown(file.get(), old.st_uid, old.st_gid);
-  (void)::fchmod(file.get(), old.st_mode & 0666);
-  std::string text(kFleetFileHeader);
-  for (const auto& [fingerprint, entry] : entries_) {
-    for (const std::optional<FleetContact>* value : {&entry.report, &entry.contact, &entry.refusal}) {
-      if (value->has_value()) text += fleet_line(fleet_key(fingerprint, **value), **value);
+  const auto fill = [&](File& temporary) -> Result<void> {
+    const int file = descriptor_of(temporary);
+    (void)copy_file_access(old_file, file);
+    std::string text(kFleetFileHeader);
+    for (const auto& [fingerprint, entry] : entries_) {
+      for (const std::optional<FleetContact>* value : {&entry.report, &entry.contact, &entry.refusal}) {
+        if (value->has_value()) text += fleet_line(fleet_key(fingerprint, **value), **value);
+      }
+      if (text.size() >= kFleetFileChunk) HOLDFAST_TRY(write_fleet_text(file, std::exchange(text, {})));
     }
-    if (text.size() >= kFleetFileChunk) HOLDFAST_TRY(write_fleet_text(file.get(), std::exchange(text, {})));
-  }
-  HOLDFAST_TRY(write_fleet_text(file.get(), text));
-  if (::fsync(file.get()) != 0 || ::rename(temporary.c_str(), path_.c_str()) != 0) return fleet_file_errno();
-  return {};
+    return write_fleet_text(file, text);
+  };
+  const auto directory = open_directory_of_file(path_);
+  return directory ? replace_file(**directory, last_name(path_), fill, FileSync::content) : directory.error();
 }
 
 FleetEntry FleetFile::find(const std::string& fingerprint) const {

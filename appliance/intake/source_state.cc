@@ -1,6 +1,7 @@
 #include "appliance/intake/source_state.h"
 
 #include "crypto/digest.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -15,15 +16,6 @@ Result<FileSystem*> state_directory(FileSystem* files, const std::string& path, 
   if (!directory) return directory.error();
   opened = std::move(*directory);
   return opened.get();
-}
-
-Result<void> write_synced_state(FileSystem& files, const std::string& name, ByteView bytes) {
-  // Always a new file, so that no sync is repeated after it has failed.
-  HOLDFAST_TRY(unless_missing(files.remove(name)));
-  const auto file = files.open(name, OpenMode::create_new);
-  if (!file) return file.error();
-  HOLDFAST_TRY((*file)->write_at(0, bytes));
-  return (*file)->sync();
 }
 
 }  // namespace
@@ -64,14 +56,7 @@ Result<void> SourceStateFile::save(const std::vector<std::string>& entries) cons
   std::unique_ptr<FileSystem> opened;
   const auto files = state_directory(files_, state_dir_, opened);
   if (!files) return files.error();
-  return replace_state_file(**files, name_, bytes);
-}
-
-Result<void> replace_state_file(FileSystem& directory, const std::string& name, ByteView bytes) {
-  const std::string temporary = name + ".new";
-  HOLDFAST_TRY(write_synced_state(directory, temporary, bytes));
-  HOLDFAST_TRY(directory.rename(temporary, name, Rename::replace));
-  return directory.sync_directory("");
+  return replace_file(**files, name_, bytes, FileSync::content_and_name);
 }
 
 }  // namespace holdfast

@@ -23,9 +23,6 @@ inline constexpr std::size_t kMaxSourceStateBytes = std::size_t{16} << 20;  // i
 // The file's name in the state directory.
 std::string source_state_name(std::string_view source);
 
-// Durable when it returns. After an error or a power loss, the file has the old or the new content.
-Result<void> replace_state_file(FileSystem& directory, const std::string& name, ByteView bytes);
-
 class SourceStateFile {
  public:
   // `kind` says what the entries mean, like "mqtt subscriber". Does not touch the disk.

@@ -12,7 +12,7 @@
 
 #include "forwarder/uplink/uplink_renames.h"
 #include "spool/fs/overlay_file_system.h"
-#include "spool/fs/path.h"
+#include "spool/fs/posix_path.h"
 #include "spool/spool_view.h"
 
 namespace holdfast {
@@ -38,11 +38,8 @@ Result<void> NewDirectories::make(const std::string& path) {
     return Error{ErrorKind::invalid, "cannot create " + path + ": " + std::strerror(errno)};
   }
   made_.push_back(path);
-  const std::string parent = parent_path(path).empty() ? "/" : parent_path(path);
-  const Descriptor directory(::open(parent.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!directory || ::fsync(directory.get()) != 0)
-    return Error{ErrorKind::io, "cannot sync " + parent + ": " + std::strerror(errno)};
-  return {};
+  if (sync_directory_of_file(path)) return {};
+  return Error{ErrorKind::io, "cannot sync " + directory_of_file(path) + ": " + std::strerror(errno)};
 }
 
 // The targets that a route names, or all of them.

@@ -1,6 +1,6 @@
 #include "appliance/service/socket_note.h"
 
-#include "spool/fs/file_system.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -19,8 +19,7 @@ void write_socket_note(const std::string& state_dir, const std::string& socket) 
   const auto directory = open_state_directory(state_dir);
   if (!directory) return;
   (void)(*directory)->remove(kSocketNote);
-  if (const auto file = (*directory)->open(kSocketNote, OpenMode::create_new))
-    (void)(*file)->write_at(0, as_bytes(socket));
+  (void)overwrite_file(**directory, kSocketNote, as_bytes(socket), FileSync::none);
 }
 
 void remove_socket_note(const std::string& state_dir) {

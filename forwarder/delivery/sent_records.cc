@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crypto/digest.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -123,16 +124,10 @@ void SentRecords::save() {
   CHECK(block.size() <= kSentFileBytes);
   block.resize(kSentFileBytes);
   store_le(block.data(), crc32c(ByteView(block).subspan(kSentChecksumBytes)));
-  const auto write = [&]() -> Result<void> {
-    const auto file = files_.open(path_, OpenMode::create);
-    if (!file) return file.error();
-    HOLDFAST_TRY((*file)->write_at(0, block));
-    if (!has_file_) HOLDFAST_TRY((*file)->truncate(block.size()));
-    synced_ = (*file)->sync();
-    if (synced_ && !std::exchange(has_file_, true)) synced_ = files_.sync_directory("");
-    return synced_;
-  };
-  failed_ = !write();
+  const FileSync sync = std::exchange(has_file_, true) ? FileSync::content : FileSync::content_and_name;
+  const Result<void> written = overwrite_file(files_, path_, block, sync);
+  failed_ = !written;
+  if (failed_ && is_failed_sync(written.error())) synced_ = written;
   // The old content would make records that are sent from now on look unsent.
   if (failed_ && files_.remove(path_)) (void)files_.sync_directory("");
 }
@@ -159,7 +154,7 @@ void SentRecords::forget_from(Sequence first) {
 Result<void> SentRecords::open() {
   const auto lock = lock_and_load();
   // The kernel reports a failure of the disk only once, so the spool may not learn of it.
-  return synced_ || synced_.error().kind != ErrorKind::io ? Result<void>() : synced_;
+  return synced_;
 }
 
 void SentRecords::add(std::span<const Mark> records, Reserve reserve) {

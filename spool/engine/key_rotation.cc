@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "spool/engine/storage.h"
+#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
@@ -66,16 +67,12 @@ Result<void> finish_key_rotation(FileSystem& spool, const SecretKey& installed) 
 
 Result<void> replace_key_file(FileSystem& directory, const std::string& name, const SecretKey& key,
                               const std::function<Result<void>(const std::string&)>& prepare) {
-  const std::string temporary = name + ".rotating";
-  // A leftover is removed, not overwritten: after a power loss it may be a second name of the key file.
-  HOLDFAST_TRY(unless_missing(directory.remove(temporary)));
-  const auto file = directory.open(temporary, OpenMode::create_new);
-  if (!file) return file.error();
-  if (prepare) HOLDFAST_TRY(prepare(temporary));
-  HOLDFAST_TRY(write_key(**file, key));
-  HOLDFAST_TRY((*file)->sync());
-  HOLDFAST_TRY(directory.rename(temporary, name, Rename::replace));
-  return directory.sync_directory("");
+  constexpr const char* kSuffix = ".rotating";
+  const auto fill = [&](File& file) -> Result<void> {
+    if (prepare) HOLDFAST_TRY(prepare(name + kSuffix));
+    return write_key(file, key);
+  };
+  return replace_file(directory, name, fill, FileSync::content_and_name, kSuffix);
 }
 
 }  // namespace holdfast

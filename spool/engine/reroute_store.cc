@@ -3,21 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "spool/fs/state_file.h"
+
 namespace holdfast {
 namespace {
 
 constexpr const char* kReroutePath = "reroutes";
-constexpr const char* kRerouteTemporaryPath = "reroutes.tmp";
 
 Result<void> replace_reroute_file(FileSystem& fs, ByteView bytes) {
-  // A leftover is removed, not overwritten: after a power loss it may be a second name of the file.
-  HOLDFAST_TRY(unless_missing(fs.remove(kRerouteTemporaryPath)));
-  const auto file = fs.open(kRerouteTemporaryPath, OpenMode::create_new);
-  if (!file) return file.error();
-  HOLDFAST_TRY((*file)->write_at(0, bytes));
-  HOLDFAST_TRY((*file)->sync());
-  HOLDFAST_TRY(fs.rename(kRerouteTemporaryPath, kReroutePath, Rename::replace));
-  return fs.sync_directory("");
+  return replace_file(fs, kReroutePath, bytes, FileSync::content_and_name, ".tmp");
 }
 
 }  // namespace
