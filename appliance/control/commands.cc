@@ -97,7 +97,7 @@ Result<Json> progress_of_command(const Premises&, const Json& arguments) {
   return Json(Json::Fields{{"examined", CommandProgress::examined(arguments["progress"].count())}});
 }
 
-template <auto query, Place place>
+template <auto query, SpoolArea place>
 Result<Json> query_in(const Premises& premises, const Json& arguments) {
   return query(premises, arguments, place);
 }
@@ -125,10 +125,10 @@ Result<void> check_note_is_no_filter(std::string_view note, const RecordFilter& 
 }
 
 // A dry run returns `through`. With that argument, records that were accepted after the dry run are not deleted.
-Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
+Result<Json> delete_records(Spool& spool, const Json& arguments, SpoolArea place) {
   auto filter = parse_filter(arguments["filter"], spool, place);
   if (!filter) return filter.error();
-  if (place == Place::quarantine) HOLDFAST_TRY(check_note_is_no_filter(arguments["reason"].text(), *filter));
+  if (place == SpoolArea::quarantine) HOLDFAST_TRY(check_note_is_no_filter(arguments["reason"].text(), *filter));
   if (!arguments["dry_run"].is_null() && !arguments["dry_run"].is_flag())
     return invalid("dry_run must be true or false");
   const bool dry_run = arguments["dry_run"].flag();
@@ -138,19 +138,19 @@ Result<Json> delete_records(Spool& spool, const Json& arguments, Place place) {
   HOLDFAST_TRY(check_id_is_unique(*filter, spool, place));
   CommandProgress progress(arguments);
   std::uint64_t kept = 0;
-  const auto count = place == Place::custody ? spool.discard(*filter, dry_run, progress.callback(), &kept)
+  const auto count = place == SpoolArea::custody ? spool.discard(*filter, dry_run, progress.callback(), &kept)
                                              : spool.drop_quarantined(*filter, dry_run, progress.callback());
   if (!count) return count.error();
   HOLDFAST_TRY(check_found(*filter, *count, place));
   Json answer = Json::Fields{{"changed", *count}, {"dry_run", dry_run}};
-  if (place == Place::custody) answer.set("kept", kept);
+  if (place == SpoolArea::custody) answer.set("kept", kept);
   if (dry_run) answer.set("through", through);
   return answer;
 }
 
 Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
   HOLDFAST_TRY(check_reason(arguments));
-  return delete_records(premises.spool, arguments, Place::custody);
+  return delete_records(premises.spool, arguments, SpoolArea::custody);
 }
 
 std::optional<Identity> identity_now(const Premises& premises, const Envelope& envelope) {
@@ -178,7 +178,7 @@ const char* requeue_failure_text(RequeueFailure cause) {
 }
 
 Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments) {
-  const auto filter = parse_filter(arguments["filter"], premises.spool, Place::quarantine);
+  const auto filter = parse_filter(arguments["filter"], premises.spool, SpoolArea::quarantine);
   if (!filter) return filter.error();
   const auto reroute = [&](const Envelope& envelope) -> std::optional<NewWay> {
     const auto routed = premises.router.route(envelope);
@@ -190,7 +190,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
   const auto done = premises.spool.requeue(*filter, reroute, CommandProgress(arguments).callback());
   for (const auto& sent : premises.sent) sent->end_requeue();
   if (!done) return done.error();
-  HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, Place::quarantine));
+  HOLDFAST_TRY(check_found(*filter, done->changed + done->stayed, SpoolArea::quarantine));
   Json causes{Json::Fields()};
   for (const auto& [cause, records] : done->stayed_by_cause) causes.set(requeue_failure_text(cause), records);
   return Json(Json::Fields{{"changed", done->changed}, {"stayed", done->stayed}, {"stayed_by_cause", causes}});
@@ -198,7 +198,7 @@ Result<Json> quarantine_requeue(const Premises& premises, const Json& arguments)
 
 Result<Json> quarantine_drop(const Premises& premises, const Json& arguments) {
   if (!arguments["reason"].is_null()) HOLDFAST_TRY(check_reason(arguments));
-  return delete_records(premises.spool, arguments, Place::quarantine);
+  return delete_records(premises.spool, arguments, SpoolArea::quarantine);
 }
 
 template <TargetOrder order>
@@ -223,17 +223,17 @@ constexpr std::array kCommands{
     Command{"backlog", Right::read, backlog_of_targets},
     Command{"audit", Right::read, audit},
     Command{"progress", Right::read, progress_of_command},
-    Command{"spool list", Right::read, query_in<list_records, Place::custody>},
-    Command{"spool search", Right::change, query_in<search_records, Place::custody>},
-    Command{"spool show", Right::change, query_in<show_record, Place::custody>},
-    Command{"spool export", Right::change, query_in<export_records, Place::custody>},
+    Command{"spool list", Right::read, query_in<list_records, SpoolArea::custody>},
+    Command{"spool search", Right::change, query_in<search_records, SpoolArea::custody>},
+    Command{"spool show", Right::change, query_in<show_record, SpoolArea::custody>},
+    Command{"spool export", Right::change, query_in<export_records, SpoolArea::custody>},
     Command{"spool verify", Right::change, verify_records},
     Command{"spool retarget", Right::change, spool_retarget},
     Command{"spool discard", Right::change, spool_discard},
-    Command{"quarantine list", Right::read, query_in<list_records, Place::quarantine>},
-    Command{"quarantine search", Right::change, query_in<search_records, Place::quarantine>},
-    Command{"quarantine show", Right::change, query_in<show_record, Place::quarantine>},
-    Command{"quarantine export", Right::change, query_in<export_records, Place::quarantine>},
+    Command{"quarantine list", Right::read, query_in<list_records, SpoolArea::quarantine>},
+    Command{"quarantine search", Right::change, query_in<search_records, SpoolArea::quarantine>},
+    Command{"quarantine show", Right::change, query_in<show_record, SpoolArea::quarantine>},
+    Command{"quarantine export", Right::change, query_in<export_records, SpoolArea::quarantine>},
     Command{"quarantine requeue", Right::change, quarantine_requeue},
     Command{"quarantine drop", Right::change, quarantine_drop},
     Command{"target hold", Right::change, target_order<TargetOrder::hold>},

@@ -25,7 +25,7 @@ bool is_hexadecimal(std::string_view text) {
   return !text.empty() && text.find_first_not_of("0123456789abcdefABCDEF") == std::string_view::npos;
 }
 
-Result<void> add_condition(RecordFilter& filter, const std::string& word, const Spool& spool, Place place) {
+Result<void> add_condition(RecordFilter& filter, const std::string& word, const Spool& spool, SpoolArea place) {
   if (word == "all") {
     filter.everything = true;
     return {};
@@ -47,14 +47,14 @@ Result<void> add_condition(RecordFilter& filter, const std::string& word, const 
   } else if (name == "sequence") {
     filter.sequence = parse_decimal<Sequence>(value);
     if (!filter.sequence) return invalid_filter("sequence= must be a spool sequence number");
-  } else if (name == "reason" && place == Place::quarantine) {
+  } else if (name == "reason" && place == SpoolArea::quarantine) {
     filter.reason = reason_from_text(in_lower_case(value));
     if (!filter.reason) return invalid_filter("reason= must be a quarantine reason such as no_route");
   } else if (name == "reason") {
     return invalid_filter("reason= applies only to `holdfast quarantine` commands");
   } else {
     return invalid_filter(fmt::format("expected target=NAME, id=HEX, subject=PATTERN, sequence=N, {}or all",
-                                      place == Place::quarantine ? "reason=REASON, " : ""));
+                                      place == SpoolArea::quarantine ? "reason=REASON, " : ""));
   }
   return {};
 }
@@ -82,7 +82,7 @@ Result<void> check_one_id_matches(const RecordFilter& filter, const auto& list_p
 
 }  // namespace
 
-Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, Place place) {
+Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, SpoolArea place) {
   RecordFilter filter;
   std::set<std::string> names;
   for (const Json& word : words.list()) {
@@ -120,15 +120,15 @@ Result<TargetNumber> known_target(const Spool& spool, const std::string& name, b
   return Error{ErrorKind::not_found, "target " + name + " not found; `holdfast status` lists the targets"};
 }
 
-Result<void> check_found(const RecordFilter& filter, std::uint64_t matches, Place place) {
+Result<void> check_found(const RecordFilter& filter, std::uint64_t matches, SpoolArea place) {
   if (matches > 0 || !filter.names_one()) return {};
   return Error{ErrorKind::not_found,
-               fmt::format("no {} record matches the filter", place == Place::custody ? "queued" : "quarantined")};
+               fmt::format("no {} record matches the filter", place == SpoolArea::custody ? "queued" : "quarantined")};
 }
 
-Result<void> check_id_is_unique(const RecordFilter& filter, Spool& spool, Place place) {
+Result<void> check_id_is_unique(const RecordFilter& filter, Spool& spool, SpoolArea place) {
   if (!filter.id_prefix) return {};
-  if (place == Place::custody)
+  if (place == SpoolArea::custody)
     return check_one_id_matches(filter, [&](Sequence after, std::size_t limit) { return spool.list(after, limit); });
   return check_one_id_matches(filter,
                               [&](Sequence after, std::size_t limit) { return spool.list_quarantine(after, limit); });

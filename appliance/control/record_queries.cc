@@ -32,7 +32,7 @@ Sequence after_of(const Json& arguments) {
   return std::min<Sequence>(arguments["after"].count(), std::numeric_limits<std::int64_t>::max());
 }
 
-Result<RecordFilter> optional_filter(const Json& arguments, const Spool& spool, Place place) {
+Result<RecordFilter> optional_filter(const Json& arguments, const Spool& spool, SpoolArea place) {
   const Json& words = arguments["filter"];
   const bool none = words.is_null() || (words.is_list() && words.list().empty());
   return parse_filter(none ? Json(Json::List{"all"}) : words, spool, place);
@@ -103,14 +103,14 @@ Result<ScannedPage> scan_records(const Result<std::vector<Record>>& records, std
   return page;
 }
 
-Result<ScannedPage> scan_page(Spool& spool, Place place, Sequence after, std::size_t limit, const RecordFilter& filter,
-                              const auto& visit, const auto& full) {
-  if (place == Place::custody) return scan_records(spool.list(after, limit), limit, filter, visit, full);
+Result<ScannedPage> scan_page(Spool& spool, SpoolArea place, Sequence after, std::size_t limit,
+                              const RecordFilter& filter, const auto& visit, const auto& full) {
+  if (place == SpoolArea::custody) return scan_records(spool.list(after, limit), limit, filter, visit, full);
   return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
 }
 
 // Decrypts nothing unless the filter has a subject or `bytes_for_subjects` allows it.
-Result<Json> matching_rows(const Premises& premises, const Json& arguments, Place place, const RecordFilter& filter,
+Result<Json> matching_rows(const Premises& premises, const Json& arguments, SpoolArea place, const RecordFilter& filter,
                            std::uint64_t bytes_for_subjects) {
   const std::size_t limit = limit_of(arguments);
   Spool& spool = premises.spool;
@@ -149,8 +149,8 @@ Result<Json> matching_rows(const Premises& premises, const Json& arguments, Plac
   return Json(Json::Fields{{"records", std::move(rows)}, {"next", next}});
 }
 
-Result<OpenedRecord> show_in(Spool& spool, Place place, const std::string& id) {
-  return place == Place::custody ? spool.show(id) : spool.show_quarantined(id);
+Result<OpenedRecord> show_in(Spool& spool, SpoolArea place, const std::string& id) {
+  return place == SpoolArea::custody ? spool.show(id) : spool.show_quarantined(id);
 }
 
 // Why the current identity rule finds no id in the payload; empty if that is not why the record is in quarantine.
@@ -168,26 +168,26 @@ Sequence through_of(const Json& arguments, const Spool& spool) {
   return given != 0 ? given : spool.status().next_sequence - 1;
 }
 
-Result<Json> list_records(const Premises& premises, const Json& arguments, Place place) {
+Result<Json> list_records(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
   if (filter->subject) return Error{ErrorKind::invalid, "subject= decrypts records; use the command `search`"};
   return matching_rows(premises, arguments, place, *filter, 0);
 }
 
-Result<Json> search_records(const Premises& premises, const Json& arguments, Place place) {
+Result<Json> search_records(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
   return matching_rows(premises, arguments, place, *filter, kBytesReadForSubjects);
 }
 
-Result<Json> show_record(const Premises& premises, const Json& arguments, Place place) {
+Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto id = parse_record_id(arguments["id"].text());
   if (!id) return id.error();
   const auto record = show_in(premises.spool, place, *id);
   if (!record && record.error().kind == ErrorKind::not_found) {
-    const bool queued = place == Place::quarantine;
-    const auto elsewhere = show_in(premises.spool, queued ? Place::custody : Place::quarantine, *id);
+    const bool queued = place == SpoolArea::quarantine;
+    const auto elsewhere = show_in(premises.spool, queued ? SpoolArea::custody : SpoolArea::quarantine, *id);
     if (!elsewhere && elsewhere.error().kind == ErrorKind::io) return elsewhere.error();
     if (elsewhere || elsewhere.error().kind != ErrorKind::not_found)
       return Error{ErrorKind::not_found,
@@ -197,13 +197,13 @@ Result<Json> show_record(const Premises& premises, const Json& arguments, Place 
   if (!record) return record.error();
   Json answer = opened_answer(*record, names_of(premises.spool),
                               arguments["compact"].flag() ? PayloadForm::compact : PayloadForm::text);
-  if (place == Place::custody) add_rejections(answer, premises, record->summary, true);
+  if (place == SpoolArea::custody) add_rejections(answer, premises, record->summary, true);
   if (std::string why = identity_explanation(premises, *record); !why.empty())
     answer.set("explanation", std::move(why));
   return answer;
 }
 
-Result<Json> export_records(const Premises& premises, const Json& arguments, Place place) {
+Result<Json> export_records(const Premises& premises, const Json& arguments, SpoolArea place) {
   Spool& spool = premises.spool;
   auto filter = optional_filter(arguments, spool, place);
   if (!filter) return filter.error();

@@ -11,12 +11,12 @@ namespace holdfast {
 inline constexpr std::uint64_t kExportPageBytes = std::uint64_t{1} << 20;
 
 // Refuses a subject filter, which would reveal subjects to users who may not decrypt (I7).
-Result<Json> list_records(const Premises& premises, const Json& arguments, Place place);
+Result<Json> list_records(const Premises& premises, const Json& arguments, SpoolArea place);
 // The same, with any filter. Rows also have `subject` and `target_said`, as far as a page may decrypt.
-Result<Json> search_records(const Premises& premises, const Json& arguments, Place place);
-Result<Json> show_record(const Premises& premises, const Json& arguments, Place place);
+Result<Json> search_records(const Premises& premises, const Json& arguments, SpoolArea place);
+Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place);
 // Pass the first page's `through` with the later calls, so that the export ends even while records keep arriving.
-Result<Json> export_records(const Premises& premises, const Json& arguments, Place place);
+Result<Json> export_records(const Premises& premises, const Json& arguments, SpoolArea place);
 Result<Json> verify_records(const Premises& premises, const Json& arguments);
 
 // The argument `through`, or else the highest sequence that a record can have now.
