@@ -58,7 +58,7 @@ std::optional<std::string> site_to_keep(ConfigTable& in, const std::string& stat
                 "share a site can lose each other's messages as duplicates, so write this device's own name here");
     return stored;
   }
-  const Expansion expansion = expand_environment(written);
+  const ExpandedText expansion = expand_environment(written);
   if (expansion.unset.empty()) return std::nullopt;
   in.warn("site", "the environment variable " + expansion.unset.front() + " is not set; keeping the spool's site, \"" +
                       *stored + '"');

@@ -164,7 +164,7 @@ struct ConfigTable::Inside {
 
   Spelling expand(std::string_view key, const toml::node& string) {
     const std::string written = written_text(string);
-    Expansion expansion = expand_environment(written);
+    ExpandedText expansion = expand_environment(written);
     if (expansion.malformed)
       warn(key, "has a \"${\" that is not expanded; write a variable as ${NAME}, or the literal text as $${");
     for (const std::string& name : expansion.empty) warn(key, "the environment variable " + name + " is empty");

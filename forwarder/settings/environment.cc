@@ -15,7 +15,7 @@ void add_once(std::vector<std::string>& names, const std::string& name) {
 }
 
 // `text` begins with "${". Appends the value, and returns the length of the reference, or 0 if it is malformed.
-std::size_t expand_reference(std::string_view text, Expansion& into) {
+std::size_t expand_reference(std::string_view text, ExpandedText& into) {
   const std::size_t close = text.substr(0, kLongestReference).find('}');
   if (close == std::string_view::npos) return 0;
   const std::string_view inside = text.substr(2, close - 2);
@@ -39,8 +39,8 @@ std::size_t expand_reference(std::string_view text, Expansion& into) {
 
 }  // namespace
 
-Expansion expand_environment(std::string_view text) {
-  Expansion expansion;
+ExpandedText expand_environment(std::string_view text) {
+  ExpandedText expansion;
   while (!text.empty()) {
     std::size_t used = 0;
     if (text.starts_with("$${")) {

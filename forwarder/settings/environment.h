@@ -7,7 +7,7 @@
 
 namespace holdfast {
 
-struct Expansion {
+struct ExpandedText {
   std::string text;                // an unset or malformed reference stays as it was written
   std::vector<std::string> unset;  // names, as is `empty`
   std::vector<std::string> empty;
@@ -15,7 +15,7 @@ struct Expansion {
 };
 
 // The value of a variable is not expanded again.
-Expansion expand_environment(std::string_view text);
+ExpandedText expand_environment(std::string_view text);
 
 inline bool mentions_variable(std::string_view text) {
   return text.find("${") != std::string_view::npos;
