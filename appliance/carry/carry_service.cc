@@ -137,17 +137,17 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       pruned_at_(clock.monotonic()),
       maintained_at_(pruned_at_) {}
 
-Result<Json> CarryService::run(const Premises& premises, std::string_view command, const Json& arguments) {
+Result<Json> CarryService::run(const Premises& premises, CarryStep step, const Json& arguments) {
   const std::lock_guard lock(command_mutex_);
-  if (command == "carry list") return list_loads();
-  if (command == "carry begin") return begin(arguments);
-  if (command == "carry receipt") return receive_receipt(arguments);
-  if (command == "carry bundle") return next_bundle(premises, arguments);
-  if (command == "carry parts") return run_parts_step(arguments);
-  if (command == "carry report") return make_report(premises, arguments);
+  if (step == CarryStep::list) return list_loads();
+  if (step == CarryStep::begin) return begin(arguments);
+  if (step == CarryStep::receipt) return receive_receipt(arguments);
+  if (step == CarryStep::bundle) return next_bundle(premises, arguments);
+  if (step == CarryStep::parts) return run_parts_step(arguments);
+  if (step == CarryStep::report) return make_report(premises, arguments);
   const auto bundles = digests_in(arguments);
   if (!bundles) return bundles.error();
-  if (command == "carry confirm") {
+  if (step == CarryStep::confirm) {
     HOLDFAST_TRY(lists_.mark(*bundles));
     HOLDFAST_TRY(parts_.lists().mark(*bundles));
     renew_alerts();

@@ -47,7 +47,7 @@ class CarryService {
                const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
                const Clock& clock, const SecretKey& spool_key);
 
-  Result<Json> run(const Premises& premises, std::string_view command, const Json& arguments);
+  Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
   std::shared_ptr<CarriedRecords> records_of(const std::string& target);
   // Null unless the target sends bundles.

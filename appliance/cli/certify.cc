@@ -236,7 +236,7 @@ int run_certify(const CertifyOptions& options) {
   CertificationReport report;
   run_interruptible(stop, kStopping, [&] { report = certify(std::move(certified), *meant); });
   const Json answer = certification_answer(report, *meant, options.target);
-  fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : report_text("certify", answer));
+  fmt::print("{}", options.json ? pretty_json_text(answer) + '\n' : certify_report(answer));
   std::fflush(stdout);
   return exit_code(report.safety);
 }

@@ -26,87 +26,27 @@ class CommandLine : public CommandTree {
     add_gateway_command(*this);
     add_fleet_command(*this);
     add_certify();
-    add_looking_commands();
-    add_spool_commands();
-    add_quarantine_commands();
-    add_target_commands();
-    add_uplink_commands(*this);
+    for (const Command& row : command_table()) {
+      if (row.help != nullptr) add_row(row);
+    }
+    add_target_schema();
     add_sync_command(*this);
     add_carry_commands(*this);
     add_help_commands(*this);
   }
 
  private:
-  // One that the running appliance answers, or the spool itself.
-  CLI::App* add_operator(CLI::App& parent, const std::string& name, const std::string& what,
-                         const std::string& examples, bool opens_spool = true) {
-    CLI::App* command = add_configured(parent, name, what, examples);
-    add_json(command);
-    if (opens_spool) add_key_file(command);
-    const std::string full = &parent == &root() ? name : parent.get_name() + ' ' + name;
-    on_run(command, [this, full] { return operate(common(), full, arguments()); });
-    return command;
-  }
-
-  CLI::Option* add_filter(const CLI::App& group, CLI::App* command) {
-    return command
-        ->add_option("filter", filter_,
-                     std::string("target=NAME, id=HEX, subject=PATTERN, sequence=N") +
-                         (group.get_name() == "quarantine" ? ",\nreason=REASON" : "") +
-                         ";\na record must match every condition given.\nUse \"all\" to select every record")
-        ->type_name(kFilterType);
-  }
-
-  void add_list(CLI::App& group, const std::string& what, const std::string& examples) {
-    CLI::App* command = add_operator(group, "list", what, examples);
-    add_filter(group, command);
-    command->add_option("--after", after_, "Start after this spool sequence number");
-    command->add_option("--limit", limit_, "Maximum number of records")
-        ->capture_default_str()
-        ->check(CLI::Range(1, 1000));
-  }
-
-  void add_show(CLI::App& group) {
-    const std::string full = group.get_name() + " show";
-    CLI::App* command =
-        add_operator(group, "show", "Decrypt and print a record (root or service user)",
-                     "  holdfast " + full + " 1f2e3d4c\n  holdfast " + full + " 1f2e3d4c --raw > payload.bin");
-    command->add_option("id", id_, "Record id, or a unique prefix of at least 4 digits")->required();
-    command->add_flag("--raw", raw_, "Print only the payload, byte for byte")->excludes("--json");
-    on_run(command, [this, full] { return (raw_ ? show_raw : operate)(common(), full, arguments()); });
-  }
-
-  void add_export(CLI::App& group, const std::string& example_filter) {
-    const std::string full = group.get_name() + " export";
-    CLI::App* command = add_configured(
-        group, "export", "Write decrypted records as NDJSON (root or service user)",
-        "  holdfast " + full + " -o records.ndjson\n  holdfast " + full + ' ' + example_filter + " | jq .subject");
-    add_filter(group, command);
-    command->add_option("-o,--output", output_, "File to create (default: standard output)")->type_name("FILE");
-    command->add_flag("--json", common().json, "No effect: each line is always a JSON object");
-    add_key_file(command);
-    on_run(command, [this, full] { return run_export(common(), full, arguments(), output_); });
-  }
-
-  // Returns the option --reason.
-  CLI::Option* add_deletion(const CLI::App& group, CLI::App* command) {
-    add_filter(group, command)->required();
-    command->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
-    command->add_flag("-y,--yes", common().yes, "Do not ask for confirmation on a terminal");
-    return command->add_option("--reason", reason_, "Note to write to the log; not a filter");
-  }
-
   void add_check();
   void add_certify();
-  void add_looking_commands();
-  void add_spool_commands();
-  void add_quarantine_commands();
-  void add_target_commands();
-
-  Json arguments() const;
+  void add_target_schema();
+  void add_row(const Command& row);
+  CLI::Option* add_filter(const Command& row, CLI::App* command);
+  void add_arguments(const Command& row, CLI::App* command);
+  int run_row(const Command& row);
 
   CertifyOptions certify_;
-  std::string id_, from_, to_, target_, reason_;
+  Json arguments_;
+  std::string target_, reason_;
   std::vector<std::string> filter_;
   std::uint64_t after_ = 0;
   std::uint64_t limit_ = 100;
@@ -146,85 +86,78 @@ void CommandLine::add_certify() {
   });
 }
 
-void CommandLine::add_looking_commands() {
-  CLI::App* status =
-      add_operator(root(), "status", "Show alerts, sources, backlog, targets and disk usage",
-                   "  holdfast status\n  holdfast status --watch\n  holdfast status --json | jq .backlog");
-  CLI::Option* watch = status->add_flag("-w,--watch", watch_, "Repeat until interrupted");
-  status->add_option("--interval", interval_, "Time between updates")->capture_default_str()->needs(watch);
-  on_run(status,
-         [this] { return watch_ ? watch_status(common(), interval_) : operate(common(), "status", arguments()); });
-  add_operator(root(), "audit", "Verify that every accepted record is accounted for",
-               "  holdfast audit && echo balanced");
-}
-
-void CommandLine::add_spool_commands() {
-  CLI::App& spool = add_group("spool", "Inspect, export, retarget or delete queued records");
-  add_list(spool, "List queued records",
-           "  holdfast spool list --limit 20\n  holdfast spool list target=hub 'subject=pump.>' --after 4711");
-  add_show(spool);
-  add_export(spool, "'subject=pump.>'");
-  add_operator(spool, "verify", "Decrypt every record and report each failure", "  holdfast spool verify");
-  CLI::App* retarget = add_operator(spool, "retarget", "Move queued records from one target to another",
-                                    "  holdfast spool retarget old-hub hub");
-  retarget->add_option("old", from_, "Target that the records are queued for")->type_name(kTargetType)->required();
-  retarget->add_option("new", to_, "Configured target that should receive them")->type_name(kTargetType)->required();
-  CLI::App* discard =
-      add_operator(spool, "discard", "Delete records permanently (counted and logged)",
-                   "  holdfast spool discard target=hub 'subject=debug.>' --reason \"noise\" --dry-run\n"
-                   "  holdfast spool discard all --reason \"device retired\"\n\n"
-                   "With target=NAME, records that other targets still need stay queued for those.");
-  add_deletion(spool, discard)->required();
-}
-
-void CommandLine::add_quarantine_commands() {
-  CLI::App& quarantine = add_group("quarantine", "Inspect, export, requeue or delete quarantined records");
-  add_list(quarantine, "List quarantined records with their reasons",
-           "  holdfast quarantine list\n  holdfast quarantine list reason=no_route");
-  add_show(quarantine);
-  add_export(quarantine, "reason=not_json");
-  add_filter(quarantine,
-             add_operator(quarantine, "requeue", "Queue records again, using the current routes",
-                          "  holdfast quarantine requeue 1f2e3d4c\n  holdfast quarantine requeue reason=no_route"))
-      ->required();
-  CLI::App* drop = add_operator(quarantine, "drop", "Delete records permanently (counted and logged)",
-                                "  holdfast quarantine drop id=1f2e3d4c\n"
-                                "  holdfast quarantine drop reason=duplicate --reason \"seen\" --dry-run");
-  add_deletion(quarantine, drop);
-}
-
-void CommandLine::add_target_commands() {
-  CLI::App& target = add_group("target", "List, pause, resume or retry targets; print a schema");
-  on_run(add_operator(target, "list", "List the targets with their state and backlog", "  holdfast target list", false),
-         [this] { return target_list(common()); });
-  for (const auto& [name, what] :
-       {std::pair("hold", "Pause delivery until `target resume` or a restart"), std::pair("resume", "Resume delivery"),
-        std::pair("kick", "Retry now, skipping the backoff")})
-    add_operator(target, name, what, std::string("  holdfast target ") + name + " hub", false)
-        ->add_option("name", target_, "Target name")
-        ->type_name(kTargetType)
-        ->required();
-  CLI::App* schema = add_configured(target, "schema", "Print the SQL that creates the target's tables",
-                                    "  holdfast target schema ledger | psql ops");
+void CommandLine::add_target_schema() {
+  CLI::App* schema =
+      add_configured(*root().get_subcommand("target"), "schema", "Print the SQL that creates the target's tables",
+                     "  holdfast target schema ledger | psql ops");
   schema->add_option("name", target_, "Name of a SQL target")->type_name(kTargetType)->required();
   on_run(schema, [this] { return target_schema(common(), target_); });
 }
 
-Json CommandLine::arguments() const {
-  Json arguments{Json::Fields()};
-  const auto set = [&](const char* name, const std::string& text) {
-    if (!text.empty()) arguments.set(name, text);
-  };
-  set("id", id_);
-  set("from", from_);
-  set("to", to_);
-  set("target", target_);
-  set("reason", reason_);
-  if (!filter_.empty()) arguments.set("filter", json_list(filter_));
-  if (after_ != 0) arguments.set("after", after_);
-  arguments.set("limit", limit_);
-  if (dry_run_) arguments.set("dry_run", true);
-  return arguments;
+void CommandLine::add_row(const Command& row) {
+  const std::size_t space = row.name.find(' ');
+  const std::string first(row.name.substr(0, space)), last(row.name.substr(space + 1));
+  if (row.group != nullptr) add_group(first, row.group);
+  CLI::App& parent = space == std::string_view::npos ? root() : *root().get_subcommand(first);
+  CLI::App* command = add_configured(parent, last, row.help, row.examples);
+  if (row.form == AnswerForm::exported) {
+    add_filter(row, command);
+    command->add_option("-o,--output", output_, "File to create (default: standard output)")->type_name("FILE");
+    command->add_flag("--json", common().json, "No effect: each line is always a JSON object");
+  } else {
+    add_json(command);
+  }
+  if (row.run != nullptr && !row.needs_service) add_key_file(command);
+  add_arguments(row, command);
+  on_run(command, [this, &row] { return run_row(row); });
+}
+
+CLI::Option* CommandLine::add_filter(const Command& row, CLI::App* command) {
+  const std::string help = std::string("target=NAME, id=HEX, subject=PATTERN, sequence=N") +
+                           (row.area == SpoolArea::quarantine ? ",\nreason=REASON" : "") +
+                           ";\na record must match every condition given.\nUse \"all\" to select every record";
+  return command->add_option("filter", filter_, help)->type_name(kFilterType);
+}
+
+// The row's own, then those that follow from its effect or form.
+void CommandLine::add_arguments(const Command& row, CLI::App* command) {
+  for (const CommandArgument& argument : row.arguments) {
+    if (argument.option == nullptr) break;
+    const auto set = [this, &argument](const std::string& text) { arguments_.set(argument.key, text); };
+    CLI::Option* option = std::string_view(argument.type) == kFilterType
+                              ? add_filter(row, command)
+                              : command->add_option_function<std::string>(argument.option, set, argument.help);
+    option->type_name(argument.type)->required(option->get_positional());
+  }
+  if (row.effect == CommandEffect::deletes) {
+    command->add_flag("--dry-run", dry_run_, "Count the matching records without deleting them");
+    command->add_flag("-y,--yes", common().yes, "Do not ask for confirmation on a terminal");
+    command->add_option("--reason", reason_, "Note to write to the log; not a filter")
+        ->required(row.area == SpoolArea::custody);
+  } else if (row.form == AnswerForm::status) {
+    CLI::Option* watch = command->add_flag("-w,--watch", watch_, "Repeat until interrupted");
+    command->add_option("--interval", interval_, "Time between updates")->capture_default_str()->needs(watch);
+  } else if (row.form == AnswerForm::records) {
+    add_filter(row, command);
+    command->add_option("--after", after_, "Start after this spool sequence number");
+    command->add_option("--limit", limit_, "Maximum number of records")
+        ->capture_default_str()
+        ->check(CLI::Range(1, 1000));
+  } else if (row.form == AnswerForm::record) {
+    command->add_flag("--raw", raw_, "Print only the payload, byte for byte")->excludes("--json");
+  }
+}
+
+int CommandLine::run_row(const Command& row) {
+  if (watch_) return watch_status(common(), interval_);
+  if (!reason_.empty()) arguments_.set("reason", reason_);
+  if (!filter_.empty()) arguments_.set("filter", json_list(filter_));
+  if (after_ != 0) arguments_.set("after", after_);
+  arguments_.set("limit", limit_);
+  if (dry_run_) arguments_.set("dry_run", true);
+  const std::string name(row.name);
+  if (row.form == AnswerForm::exported) return run_export(common(), name, arguments_, output_);
+  return (raw_ ? show_raw : operate)(common(), name, arguments_);
 }
 
 }  // namespace

@@ -59,7 +59,6 @@ void add_image_commands(CommandTree& tree);
 void add_service_commands(CommandTree& tree);
 void add_gateway_command(CommandTree& tree);
 void add_fleet_command(CommandTree& tree);
-void add_uplink_commands(CommandTree& tree);
 void add_sync_command(CommandTree& tree);
 void add_carry_commands(CommandTree& tree);
 

@@ -155,7 +155,8 @@ class Completer {
   }
 
   void offer_filters() {
-    const bool has_reasons = command_->get_parent()->get_name() == "quarantine";
+    const std::string name = command_->get_parent()->get_name() + ' ' + command_->get_name();
+    const bool has_reasons = find_command(name).area == SpoolArea::quarantine;
     if (typed_.starts_with("target=")) return offer_targets("target=");
     if (has_reasons && typed_.starts_with("reason=")) {
       for (const std::string_view reason : quarantine_reason_names()) offer("reason=" + std::string(reason));

@@ -7,15 +7,13 @@
 #include <string_view>
 
 #include "appliance/cli/command_tree.h"
+#include "appliance/control/commands.h"
 
 namespace holdfast {
 
 inline constexpr std::string_view kCompleteCommand = "__complete";
 
-// Type names that give an argument its candidates.
-inline constexpr const char* kTargetType = "TARGET";
-inline constexpr const char* kUplinkType = "UPLINK";
-inline constexpr const char* kFilterType = "FILTER";
+// Gives an argument its candidates, as the type names in commands.h do.
 inline constexpr const char* kCommandType = "COMMAND";
 
 // `shell` is "bash" or "zsh".

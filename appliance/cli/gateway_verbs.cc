@@ -9,6 +9,7 @@
 #include "appliance/cli/session.h"
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
+#include "appliance/control/commands.h"
 #include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/terminal/console.h"
 
@@ -92,7 +93,7 @@ Result<Json> ask_gateway(const std::string& file, const std::string& socket, con
     if (!config) return Error{ErrorKind::invalid, "the gateway is not running, and its configuration has errors"};
     status = stopped_gateway_status(*config);
   }
-  if (!status || command == "status") return status;
+  if (!status || find_command(command).form == AnswerForm::status) return status;
   return Json(Json::Fields{{"running", (*status)["running"]}, {"targets", (*status)["targets"]}});
 }
 
@@ -105,6 +106,10 @@ int reload_gateway(const CommonOptions& options, const std::string& socket) {
                     socket));
     return kExitTemporary;
   }
+  return print_reload_answer(options, answer);
+}
+
+int print_reload_answer(const CommonOptions& options, const Result<Json>& answer) {
   if (!answer) return fail(answer.error(), exit_code(answer.error()));
   if (options.json) {
     put(pretty_json_text(*answer) + '\n');

@@ -16,7 +16,8 @@ std::optional<std::string> find_gateway_socket(const std::string& file);
 // the file has errors, which it prints.
 Result<Json> ask_gateway(const std::string& file, const std::string& socket, const std::string& command);
 
-// Returns the exit code.
+// Both return the exit code. The second also prints a device's answer.
 int reload_gateway(const CommonOptions& options, const std::string& socket);
+int print_reload_answer(const CommonOptions& options, const Result<Json>& answer);
 
 }  // namespace holdfast

@@ -7,6 +7,7 @@
 
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
+#include "appliance/control/commands.h"
 #include "appliance/control/disk_guard.h"
 #include "appliance/control/record_filter.h"
 #include "appliance/terminal/console.h"
@@ -30,7 +31,8 @@ struct ExportCounts {
 // In JSON a record takes at least as much as in the spool. A filtered export has no such lower bound.
 std::uint64_t least_export_bytes(const std::string& command, const Json& arguments, const Json& status) {
   const auto is_all = [](const Json& word) { return word.text() == "all"; };
-  const bool whole_backlog = command == "spool export" && std::ranges::all_of(arguments["filter"].list(), is_all);
+  const bool whole_backlog =
+      find_command(command).area == SpoolArea::custody && std::ranges::all_of(arguments["filter"].list(), is_all);
   return whole_backlog ? status["backlog"]["bytes"].count() : 0;
 }
 
@@ -40,7 +42,7 @@ Result<void> export_pages(Respondent& respondent, const Config& config, const st
   if (!status) return status.error();
   const DiskGuard guard(output.descriptor(), config, *status);
   HOLDFAST_TRY(guard.check(least_export_bytes(command, arguments, *status), *status));
-  ProgressBar bar("Exporting", output.is_terminal() ? 0 : records_to_examine(respondent, command));
+  ProgressBar bar(find_command(command).progress, output.is_terminal() ? 0 : records_to_examine(respondent, command));
   std::uint64_t examined = 0;
   do {
     const auto page = respondent.ask(command, arguments);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "appliance/control/commands.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
@@ -467,11 +468,7 @@ std::string_view requeue_advice(std::string_view cause) {
   return cause;
 }
 
-std::string changed_report(std::string_view command, const Json& answer) {
-  const char* what = command == "spool discard"        ? "discarded"
-                     : command == "spool retarget"     ? "retargeted"
-                     : command == "quarantine requeue" ? "requeued"
-                                                       : "dropped";
+std::string changed_report(const char* what, const Json& answer) {
   const std::uint64_t kept = answer["kept"].count();
   const char* mood = answer["dry_run"].flag() ? " would be " : " ";
   std::string out = records_text(answer["changed"].count() - kept) + mood + what + '\n';
@@ -496,13 +493,6 @@ std::string target_list_report(const Json& answer) {
                queued.is_null() ? "-" : count_text(queued.count()));
   }
   return out;
-}
-
-std::string order_report(std::string_view command, const Json& answer) {
-  const char* what = command == "target hold"     ? "paused"
-                     : command == "target resume" ? "resumed"
-                                                  : "will be retried now";
-  return fmt::format("target {} {}\n", answer["target"].text(), what);
 }
 
 std::string uplink_report(const Json& uplink) {
@@ -538,6 +528,8 @@ const char* verdict_word(const std::string& verdict) {
   return verdict == "unproven" ? "UNPROVEN" : "-";
 }
 
+}  // namespace
+
 std::string certify_report(const Json& answer) {
   std::string out = fmt::format("target {}: {}\n\n", answer["target"].text(), safety_headline(answer["safety"].text()));
   for (const Json& one : answer["properties"].list()) {
@@ -551,26 +543,27 @@ std::string certify_report(const Json& answer) {
          "header.\n";
 }
 
-}  // namespace
-
 std::string records_text(std::uint64_t count) {
   return count == 1 ? "1 record" : count_text(count) + " records";
 }
 
 std::string report_text(std::string_view command, const Json& answer) {
-  if (command == "status") return status_report(answer);
-  if (command == "audit") return audit_report(answer);
-  if (command == "certify") return certify_report(answer);
-  if (command == "spool list") return list_report(answer, record_rows(answer["records"]));
-  if (command == "quarantine list") return list_report(answer, quarantine_rows(answer["records"]));
-  if (command == "spool show" || command == "quarantine show") return opened_report(answer);
-  if (command == "spool verify") return verify_report(answer);
-  if (command == "uplink list") return uplink_list_report(answer);
-  if (command == "uplink open") return uplink_open_report(answer);
-  if (command.starts_with("uplink ")) return uplink_report(answer);
-  if (command == "target list") return target_list_report(answer);
-  if (command.starts_with("target ")) return order_report(command, answer);
-  return changed_report(command, answer);
+  const Command& row = find_command(command);
+  const auto rows = row.area == SpoolArea::quarantine ? quarantine_rows : record_rows;
+  switch (row.form) {
+    case AnswerForm::status: return status_report(answer);
+    case AnswerForm::audit: return audit_report(answer);
+    case AnswerForm::records: return list_report(answer, rows(answer["records"]));
+    case AnswerForm::record: return opened_report(answer);
+    case AnswerForm::verified: return verify_report(answer);
+    case AnswerForm::changed: return changed_report(row.done, answer);
+    case AnswerForm::targets: return target_list_report(answer);
+    case AnswerForm::target: return fmt::format("target {} {}\n", answer["target"].text(), row.done);
+    case AnswerForm::uplinks: return uplink_list_report(answer);
+    case AnswerForm::uplink: return uplink_report(answer);
+    case AnswerForm::opened_uplink: return uplink_open_report(answer);
+    default: return escape_json(pretty_json_text(answer)) + '\n';
+  }
 }
 
 }  // namespace holdfast

@@ -16,5 +16,6 @@ std::string records_text(std::uint64_t count);
 
 // Ends with a newline. `command` as in commands.h ("spool list").
 std::string report_text(std::string_view command, const Json& answer);
+std::string certify_report(const Json& answer);
 
 }  // namespace holdfast

@@ -31,13 +31,6 @@ Result<void> no_orders(const std::string&, TargetOrder) {
   return Error{ErrorKind::unavailable, "the service is not running; start it to pause, resume or retry a target"};
 }
 
-// The right does not tell, because decrypting a record needs the right to change it.
-bool only_reads(std::string_view command, const Json& arguments) {
-  if (command == "spool discard" || command == "quarantine drop") return arguments["dry_run"].flag();
-  return right_of(command) == Right::read || command == "spool verify" || command.ends_with(" search") ||
-         command.ends_with(" show") || command.ends_with(" export");
-}
-
 }  // namespace
 
 Result<std::unique_ptr<Respondent>> Respondent::find(const Config& config, const std::string& key_file) {
@@ -54,8 +47,12 @@ Respondent::~Respondent() {
 
 Result<Json> Respondent::ask(const std::string& command, const Json& arguments) {
   if (running_) return ask_service(config_.control.socket, command, arguments);
-  if (command.starts_with("target ")) return no_orders("", {}).error();
-  const SpoolAccess needed = only_reads(command, arguments) ? SpoolAccess::view : SpoolAccess::write;
+  const Command& row = find_command(command);
+  if (row.form == AnswerForm::target) return no_orders("", {}).error();
+  if (row.needs_service) return Error{ErrorKind::unavailable, "the service is not running"};
+  const bool writes =
+      row.effect == CommandEffect::deletes ? !arguments["dry_run"].flag() : row.effect == CommandEffect::changes;
+  const SpoolAccess needed = writes ? SpoolAccess::write : SpoolAccess::view;
   if (access_ < needed && opened_) opened_ = open_spool(needed);
   Result<Json> answer = run_offline(command, arguments);
   // The service would exit here, and rebuild the index at its next start.
@@ -69,7 +66,7 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
   HOLDFAST_TRY(opened_);
   // Scanning a large backlog takes long, and a starting service waits only briefly for the lock. On a full disk, a
   // command that frees space must still run.
-  const bool on_records = command.starts_with("spool ");
+  const bool on_records = find_command(command).area == SpoolArea::custody;
   const auto updated =
       custody_->spool->update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
   HOLDFAST_TRY(view_ ? updated : unless_full(updated));

@@ -130,14 +130,7 @@ int reload(const CommonOptions& options) {
   const auto answer = (*client)->ask("reload", Json());
   if (!answer && has_code(answer.error(), kUnknownCommand))
     return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
-  if (!answer) return fail(answer.error(), exit_code(answer.error()));
-  if (options.json) {
-    put(pretty_json_text(*answer) + '\n');
-    return kExitGood;
-  }
-  for (const Json& warning : (*answer)["warnings"].list()) say(warning.text() + " (warning)");
-  put(fmt::format("{}: reloaded\n", (*answer)["config"].text()));
-  return kExitGood;
+  return print_reload_answer(options, answer);
 }
 
 }  // namespace

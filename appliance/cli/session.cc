@@ -10,6 +10,7 @@
 #include <sstream>
 
 #include "appliance/cli/source_survey.h"
+#include "appliance/control/commands.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
 #include "spool/base/ascii.h"
@@ -122,11 +123,12 @@ std::uint64_t records_to_examine(Respondent& respondent, std::string_view comman
   if (!can_draw_progress()) return 0;
   const auto status = respondent.ask("status", Json());
   if (!status) return 0;
-  return (*status)[command.starts_with("quarantine") ? "quarantine" : "backlog"]["records"].count();
+  return (*status)[find_command(command).area == SpoolArea::quarantine ? "quarantine" : "backlog"]["records"].count();
 }
 
-Result<Json> ask_with_progress(Respondent& respondent, const std::string& label, const std::string& command,
-                               Json arguments) {
+Result<Json> ask_with_progress(Respondent& respondent, const std::string& command, Json arguments) {
+  const char* label = arguments["dry_run"].flag() ? "Counting" : find_command(command).progress;
+  if (label == nullptr) return respondent.ask(command, arguments);
   ProgressBar bar(label, records_to_examine(respondent, command));
   if (!bar.visible()) return respondent.ask(command, arguments);
   const auto token = static_cast<std::uint64_t>(::getpid());

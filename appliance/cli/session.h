@@ -46,8 +46,7 @@ int with_respondent_and_survey(const CommonOptions& options,
 // The total for a progress bar: how many records the command's group has. 0 if no bar would be drawn.
 std::uint64_t records_to_examine(Respondent& respondent, std::string_view command);
 
-// Asks, with a progress bar while the answer is outstanding.
-Result<Json> ask_with_progress(Respondent& respondent, const std::string& label, const std::string& command,
-                               Json arguments);
+// Asks, with the command's progress bar, if it has one, while the answer is outstanding.
+Result<Json> ask_with_progress(Respondent& respondent, const std::string& command, Json arguments);
 
 }  // namespace holdfast

@@ -32,21 +32,16 @@ constexpr std::size_t kMostBad = 10'000;
 
 int print_answer(const CommonOptions& options, const std::string& command, const Json& answer) {
   put(options.json ? escape_json(pretty_json_text(answer)) + '\n' : report_text(command, answer));
-  if (command == "status" && !answer["running"].flag()) return kExitTemporary;
-  if (command == "status") return answer["on_hold"].flag() ? kExitFailed : kExitGood;
-  if (command == "audit") return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
+  const AnswerForm form = find_command(command).form;
+  if (form == AnswerForm::status && !answer["running"].flag()) return kExitTemporary;
+  if (form == AnswerForm::status) return answer["on_hold"].flag() ? kExitFailed : kExitGood;
+  if (form == AnswerForm::audit)
+    return answer["balanced"].flag() && answer["lost"].count() == 0 ? kExitGood : kExitFailed;
   return answer["stayed"].count() > 0 ? kExitFailed : kExitGood;
-}
-
-int print_gateway_answer(const CommonOptions& options, const std::string& socket, const std::string& command) {
-  const auto answer = ask_gateway(options.config, socket, command);
-  return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));
 }
 
 // What was moved or given up without the appliance goes to the system's journal, where the appliance's log is.
 void note_offline(const std::string& command, const Json& arguments, const Json& answer) {
-  if (right_of(command) != Right::change) return;
-  if (answer["changed"].is_null() && !command.starts_with("uplink ")) return;
   const std::string what = about(arguments), why = arguments["reason"].text();
   const std::string line =
       fmt::format("offline operator command command=\"{}\"{} uid={} dry_run={} records={}{}", command,
@@ -60,7 +55,7 @@ void note_offline(const std::string& command, const Json& arguments, const Json&
 int verify(Respondent& respondent, const CommonOptions& options) {
   Json all{Json::List()};
   std::uint64_t bad = 0, examined = 0;
-  ProgressBar bar("Verifying", records_to_examine(respondent, "spool verify"));
+  ProgressBar bar(find_command("spool verify").progress, records_to_examine(respondent, "spool verify"));
   Json arguments;
   arguments.set("limit", 1000);
   do {
@@ -95,7 +90,7 @@ int verify(Respondent& respondent, const CommonOptions& options) {
 Result<bool> confirm_deletion(Respondent& respondent, const std::string& command, Json& arguments) {
   Json trial = arguments;
   trial.set("dry_run", true);
-  const auto counted = ask_with_progress(respondent, "Counting", command, std::move(trial));
+  const auto counted = ask_with_progress(respondent, command, std::move(trial));
   if (!counted) return counted.error();
   arguments.set("through", (*counted)["through"]);
   const std::uint64_t records = (*counted)["changed"].count();
@@ -103,8 +98,8 @@ Result<bool> confirm_deletion(Respondent& respondent, const std::string& command
   if (const std::uint64_t kept = (*counted)["kept"].count(); kept > 0)
     return confirm(fmt::format("Never send {} to this target? {} of them stay queued for other targets.",
                                records_text(records), count_text(kept)));
-  return records == 0 || confirm(fmt::format("Permanently delete {} from the {}?", records_text(records),
-                                             command == "spool discard" ? "queue" : "quarantine"));
+  const char* area = find_command(command).area == SpoolArea::custody ? "queue" : "quarantine";
+  return records == 0 || confirm(fmt::format("Permanently delete {} from the {}?", records_text(records), area));
 }
 
 // Asking the service instead would log a denied command for each list by a member of its group.
@@ -117,25 +112,14 @@ bool may_decrypt(const Respondent& respondent, const Config& config) {
 // `search` is `list` with subjects. It decrypts and is logged, so a script that polls with --json does not get it.
 Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
                           const Json& arguments, bool json) {
-  const std::string search = command.substr(0, command.find(' ')) + " search";
+  const std::string search = find_command(command).area == SpoolArea::custody ? "spool search" : "quarantine search";
   const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
   if (std::ranges::any_of(arguments["filter"].list(), is_subject))
-    return ask_with_progress(respondent, "Searching", search, arguments);
+    return ask_with_progress(respondent, search, arguments);
   if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
   Result<Json> answer = respondent.ask(search, arguments);
   if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
   return respondent.ask(command, arguments);  // a service of an earlier release
-}
-
-Result<Json> carry_out(Respondent& respondent, const Config& config, const std::string& command,
-                       const Json& arguments, bool json) {
-  if (command == "audit") return ask_with_progress(respondent, "Auditing", command, arguments);
-  if (command == "quarantine requeue") return ask_with_progress(respondent, "Requeuing", command, arguments);
-  if (command == "spool discard" || command == "quarantine drop")
-    return ask_with_progress(respondent, arguments["dry_run"].flag() ? "Counting" : "Deleting", command, arguments);
-  if (command == "spool list" || command == "quarantine list")
-    return ask_for_list(respondent, config, command, arguments, json);
-  return respondent.ask(command, arguments);
 }
 
 Result<Json> list_targets(Respondent& respondent, const Config& config) {
@@ -158,7 +142,6 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
 }
 
 int print_status(const CommonOptions& options, const Json& arguments) {
-  if (const auto socket = find_gateway_socket(options.config)) return print_gateway_answer(options, *socket, "status");
   Result<Json> answer = Json();
   const auto ask = [&](Respondent& respondent, const Config&) {
     answer = respondent.ask("status", arguments);
@@ -193,35 +176,33 @@ int target_schema(const CommonOptions& options, const std::string& name) {
   return kExitUsage;
 }
 
-int target_list(const CommonOptions& options) {
-  if (const auto socket = find_gateway_socket(options.config))
-    return print_gateway_answer(options, *socket, "target list");
-  return with_respondent(options, [&](Respondent& respondent, const Config& config) {
-    const auto answer = list_targets(respondent, config);
-    return answer ? print_answer(options, "target list", *answer) : fail(answer.error(), exit_code(answer.error()));
-  });
-}
-
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
-  if (command == "status") return print_status(options, arguments);
+  const Command& row = find_command(command);
+  if (const auto socket = row.needs_spool ? std::nullopt : find_gateway_socket(options.config)) {
+    const auto answer = ask_gateway(options.config, *socket, command);
+    return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));
+  }
+  if (row.form == AnswerForm::status) return print_status(options, arguments);
   return with_respondent(options, [&](Respondent& respondent, const Config& config) {
-    if (command == "spool verify") return verify(respondent, options);
+    if (row.form == AnswerForm::verified) return verify(respondent, options);
     Json confirmed = arguments;
-    const bool deletes = (command == "spool discard" || command == "quarantine drop") && !arguments["dry_run"].flag();
+    const bool deletes = row.effect == CommandEffect::deletes && !arguments["dry_run"].flag();
     if (deletes && !options.yes && can_confirm()) {
       const auto agreed = confirm_deletion(respondent, command, confirmed);
       if (!agreed) return fail(agreed.error(), exit_code(agreed.error()));
       if (!*agreed) return fail({ErrorKind::invalid, "cancelled; nothing was deleted"}, kExitFailed);
     }
-    const bool running = respondent.is_running();
-    const auto answer = carry_out(respondent, config, command, confirmed, options.json);
-    if (answer.ok() && !running) note_offline(command, arguments, *answer);
-    if (answer.ok() && command.ends_with(" show")) {
+    const auto answer =
+        row.form == AnswerForm::targets   ? list_targets(respondent, config)
+        : row.form == AnswerForm::records ? ask_for_list(respondent, config, command, confirmed, options.json)
+                                          : ask_with_progress(respondent, command, confirmed);
+    if (!answer) return fail(answer.error(), exit_code(answer.error()));
+    if (!respondent.is_running() && row.effect >= CommandEffect::changes) note_offline(command, arguments, *answer);
+    if (row.form == AnswerForm::record) {
       const auto fits = check_standard_output(respondent, config, json_text(*answer).size());
       if (!fits) return fail(fits.error(), kExitFailed);
     }
-    if (answer.ok()) return print_answer(options, command, *answer);
-    return fail(answer.error(), exit_code(answer.error()));
+    return print_answer(options, command, *answer);
   });
 }
 

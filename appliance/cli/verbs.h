@@ -19,8 +19,6 @@ struct CommonOptions {
 int check(const CommonOptions& options);
 // The tables that a target of a database needs.
 int target_schema(const CommonOptions& options, const std::string& name);
-// Does not open the spool.
-int target_list(const CommonOptions& options);
 // A command of commands.h.
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments);
 

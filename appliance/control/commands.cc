@@ -27,8 +27,13 @@ Result<void> check_reason(const Json& arguments) {
   return invalid("the reason must be 1 to 200 bytes long");
 }
 
+Json with_sticks(const Premises& premises, Json answer) {
+  if (!premises.targets_on_sticks.empty()) answer.set("targets_on_sticks", json_list(premises.targets_on_sticks));
+  return answer;
+}
+
 Result<Json> status(const Premises& premises, const Json&) {
-  return status_answer(premises.status());
+  return with_sticks(premises, status_answer(premises.status()));
 }
 
 Result<Json> begin_catch_up(const Premises& premises, const Json&) {
@@ -79,12 +84,12 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
   const ApplianceStatus status = premises.status();
   Json dropped{Json::Fields()};
   for (const TargetStatus& target : status.spool.targets) dropped.set(target.name, target.dropped);
-  return Json(Json::Fields{{"next_sequence", next},
-                           {"oldest_sequences", std::move(oldest)},
-                           {"dropped_in_this_run", std::move(dropped)},
-                           {"faults", faults_of_targets(status)},
-                           {"sources", std::move(sources)},
-                           {"status", status_answer(status)}});
+  return with_sticks(premises, Json::Fields{{"next_sequence", next},
+                                            {"oldest_sequences", std::move(oldest)},
+                                            {"dropped_in_this_run", std::move(dropped)},
+                                            {"faults", faults_of_targets(status)},
+                                            {"sources", std::move(sources)},
+                                            {"status", status_answer(status)}});
 }
 
 Result<Json> audit(const Premises& premises, const Json& arguments) {
@@ -212,54 +217,140 @@ Result<Json> target_kick(const Premises& premises, const Json& arguments) {
                                                : target_order<TargetOrder::kick>(premises, arguments);
 }
 
-struct Command {
-  std::string_view name;
-  Right right;
-  Result<Json> (*run)(const Premises&, const Json&);  // null: Premises::carry
-};
-
-constexpr std::array kCommands{
-    Command{"status", Right::read, status},
-    Command{"backlog", Right::read, backlog_of_targets},
-    Command{"audit", Right::read, audit},
-    Command{"progress", Right::read, progress_of_command},
-    Command{"spool list", Right::read, query_in<list_records, SpoolArea::custody>},
-    Command{"spool search", Right::change, query_in<search_records, SpoolArea::custody>},
-    Command{"spool show", Right::change, query_in<show_record, SpoolArea::custody>},
-    Command{"spool export", Right::change, query_in<export_records, SpoolArea::custody>},
-    Command{"spool verify", Right::change, verify_records},
-    Command{"spool retarget", Right::change, spool_retarget},
-    Command{"spool discard", Right::change, spool_discard},
-    Command{"quarantine list", Right::read, query_in<list_records, SpoolArea::quarantine>},
-    Command{"quarantine search", Right::change, query_in<search_records, SpoolArea::quarantine>},
-    Command{"quarantine show", Right::change, query_in<show_record, SpoolArea::quarantine>},
-    Command{"quarantine export", Right::change, query_in<export_records, SpoolArea::quarantine>},
-    Command{"quarantine requeue", Right::change, quarantine_requeue},
-    Command{"quarantine drop", Right::change, quarantine_drop},
-    Command{"target hold", Right::change, target_order<TargetOrder::hold>},
-    Command{"target resume", Right::change, target_order<TargetOrder::resume>},
-    Command{"target kick", Right::change, target_kick},
-    Command{"source catch-up", Right::change, begin_catch_up},
-    Command{"uplink list", Right::read, list_uplinks},
-    Command{"uplink open", Right::change, open_uplink},
-    Command{"uplink close", Right::change, close_uplink},
-    Command{"uplink set-spent", Right::change, set_uplink_spent},
-    Command{"carry list", Right::read, nullptr},
-    Command{"carry begin", Right::change, nullptr},
-    Command{"carry lookup", Right::change, nullptr},
-    Command{"carry receipt", Right::change, nullptr},
-    Command{"carry bundle", Right::change, nullptr},
-    Command{"carry parts", Right::change, nullptr},
-    Command{"carry report", Right::change, nullptr},
-    Command{"carry confirm", Right::change, nullptr},
-};
-
-const Command* find_command(std::string_view name) {
-  const auto found = std::ranges::find(kCommands, name, &Command::name);
-  return found == kCommands.end() ? nullptr : &*found;
+template <CarryStep step>
+Result<Json> carry_step(const Premises& premises, const Json& arguments) {
+  if (premises.carry) return premises.carry(premises, step, arguments);
+  return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/carry.md");
 }
 
+namespace rows {
+
+using enum CommandEffect;
+using enum SpoolArea;
+using Form = AnswerForm;
+
+constexpr CommandArgument kFilter{"filter", "filter", kFilterType};
+constexpr CommandArgument kId{"id", "id", "TEXT", "Record id, or a unique prefix of at least 4 digits"};
+constexpr CommandArgument kTarget{"name", "target", kTargetType, "Target name"};
+constexpr CommandArgument kUplink{"name", "uplink", kUplinkType, "Uplink name"};
+
+// In the order of the help.
+constexpr Command kCommands[]{
+    {.name = "status", .effect = reads, .run = status, .form = Form::status, .needs_spool = false,
+     .help = "Show alerts, sources, backlog, targets and disk usage",
+     .examples = "  holdfast status\n  holdfast status --watch\n  holdfast status --json | jq .backlog"},
+    {.name = "audit", .effect = reads, .run = audit, .form = Form::audit, .progress = "Auditing",
+     .help = "Verify that every accepted record is accounted for", .examples = "  holdfast audit && echo balanced"},
+
+    {.name = "spool list", .effect = reads, .run = query_in<list_records, custody>, .form = Form::records,
+     .area = custody, .group = "Inspect, export, retarget or delete queued records", .help = "List queued records",
+     .examples = "  holdfast spool list --limit 20\n  holdfast spool list target=hub 'subject=pump.>' --after 4711"},
+    {.name = "spool search", .effect = decrypts, .run = query_in<search_records, custody>, .area = custody,
+     .progress = "Searching"},
+    {.name = "spool show", .effect = decrypts, .run = query_in<show_record, custody>, .form = Form::record,
+     .area = custody, .help = "Decrypt and print a record (root or service user)",
+     .examples = "  holdfast spool show 1f2e3d4c\n  holdfast spool show 1f2e3d4c --raw > payload.bin",
+     .arguments = {kId}},
+    {.name = "spool export", .effect = decrypts, .run = query_in<export_records, custody>, .form = Form::exported,
+     .area = custody, .progress = "Exporting", .help = "Write decrypted records as NDJSON (root or service user)",
+     .examples = "  holdfast spool export -o records.ndjson\n  holdfast spool export 'subject=pump.>' | jq .subject"},
+    {.name = "spool verify", .effect = decrypts, .run = verify_records, .form = Form::verified, .area = custody,
+     .progress = "Verifying", .help = "Decrypt every record and report each failure",
+     .examples = "  holdfast spool verify"},
+    {.name = "spool retarget", .effect = changes, .run = spool_retarget, .form = Form::changed, .area = custody,
+     .done = "retargeted", .help = "Move queued records from one target to another",
+     .examples = "  holdfast spool retarget old-hub hub",
+     .arguments = {{"old", "from", kTargetType, "Target that the records are queued for"},
+                   {"new", "to", kTargetType, "Configured target that should receive them"}}},
+    {.name = "spool discard", .effect = deletes, .run = spool_discard, .form = Form::changed, .area = custody,
+     .progress = "Deleting", .done = "discarded", .help = "Delete records permanently (counted and logged)",
+     .examples = "  holdfast spool discard target=hub 'subject=debug.>' --reason \"noise\" --dry-run\n"
+                 "  holdfast spool discard all --reason \"device retired\"\n\n"
+                 "With target=NAME, records that other targets still need stay queued for those.",
+     .arguments = {kFilter}},
+
+    {.name = "quarantine list", .effect = reads, .run = query_in<list_records, quarantine>, .form = Form::records,
+     .area = quarantine, .group = "Inspect, export, requeue or delete quarantined records",
+     .help = "List quarantined records with their reasons",
+     .examples = "  holdfast quarantine list\n  holdfast quarantine list reason=no_route"},
+    {.name = "quarantine search", .effect = decrypts, .run = query_in<search_records, quarantine>, .area = quarantine,
+     .progress = "Searching"},
+    {.name = "quarantine show", .effect = decrypts, .run = query_in<show_record, quarantine>, .form = Form::record,
+     .area = quarantine, .help = "Decrypt and print a record (root or service user)",
+     .examples = "  holdfast quarantine show 1f2e3d4c\n  holdfast quarantine show 1f2e3d4c --raw > payload.bin",
+     .arguments = {kId}},
+    {.name = "quarantine export", .effect = decrypts, .run = query_in<export_records, quarantine>,
+     .form = Form::exported, .area = quarantine, .progress = "Exporting",
+     .help = "Write decrypted records as NDJSON (root or service user)",
+     .examples = "  holdfast quarantine export -o records.ndjson\n"
+                 "  holdfast quarantine export reason=not_json | jq .subject"},
+    {.name = "quarantine requeue", .effect = changes, .run = quarantine_requeue, .form = Form::changed,
+     .area = quarantine, .progress = "Requeuing", .done = "requeued",
+     .help = "Queue records again, using the current routes",
+     .examples = "  holdfast quarantine requeue 1f2e3d4c\n  holdfast quarantine requeue reason=no_route",
+     .arguments = {kFilter}},
+    {.name = "quarantine drop", .effect = deletes, .run = quarantine_drop, .form = Form::changed, .area = quarantine,
+     .progress = "Deleting", .done = "dropped", .help = "Delete records permanently (counted and logged)",
+     .examples = "  holdfast quarantine drop id=1f2e3d4c\n"
+                 "  holdfast quarantine drop reason=duplicate --reason \"seen\" --dry-run",
+     .arguments = {kFilter}},
+
+    {.name = "target list", .effect = reads, .form = Form::targets, .needs_spool = false,
+     .group = "List, pause, resume or retry targets; print a schema",
+     .help = "List the targets with their state and backlog", .examples = "  holdfast target list"},
+    {.name = "target hold", .effect = changes, .run = target_order<TargetOrder::hold>, .form = Form::target,
+     .needs_service = true, .done = "paused", .help = "Pause delivery until `target resume` or a restart",
+     .examples = "  holdfast target hold hub", .arguments = {kTarget}},
+    {.name = "target resume", .effect = changes, .run = target_order<TargetOrder::resume>, .form = Form::target,
+     .needs_service = true, .done = "resumed", .help = "Resume delivery", .examples = "  holdfast target resume hub",
+     .arguments = {kTarget}},
+    {.name = "target kick", .effect = changes, .run = target_kick, .form = Form::target, .needs_service = true,
+     .done = "will be retried now", .help = "Retry now, skipping the backoff",
+     .examples = "  holdfast target kick hub", .arguments = {kTarget}},
+
+    {.name = "uplink list", .effect = reads, .run = list_uplinks, .form = Form::uplinks,
+     .group = "List, open or close uplinks; correct their spending",
+     .help = "Show each uplink's state, budget and backlog", .examples = "  holdfast uplink list"},
+    {.name = "uplink open", .effect = changes, .run = open_uplink, .form = Form::opened_uplink,
+     .help = "Open an uplink now, whatever its hours",
+     .examples = "  holdfast uplink open satellite --for 20m\n  holdfast uplink open satellite --bytes 50MB\n\n"
+                 "The rate always applies. The budget applies unless --bytes is given.",
+     .arguments = {kUplink,
+                   {"--for", "for", "TIME", "How long (default: 1h, or 24h with --bytes)"},
+                   {"--bytes", "bytes", "SIZE", "How much it may carry, even beyond its budget"}}},
+    {.name = "uplink close", .effect = changes, .run = close_uplink, .form = Form::uplink,
+     .help = "Close an uplink until `uplink open`", .examples = "  holdfast uplink close satellite",
+     .arguments = {kUplink}},
+    {.name = "uplink set-spent", .effect = changes, .run = set_uplink_spent, .form = Form::uplink,
+     .help = "Set how much of the budget has been spent", .examples = "  holdfast uplink set-spent satellite 240MB",
+     .arguments = {kUplink, {"amount", "spent", "SIZE", "Spent in this period, as the provider counts it"}}},
+
+    {.name = "reload", .effect = changes, .form = Form::reloaded, .needs_service = true, .needs_spool = false},
+    {.name = "source catch-up", .effect = changes, .run = begin_catch_up, .needs_service = true},
+    {"backlog", reads, backlog_of_targets, Form::backlog},
+    {"progress", reads, progress_of_command},
+    {"carry list", reads, carry_step<CarryStep::list>},
+    {"carry begin", changes, carry_step<CarryStep::begin>},
+    {"carry lookup", changes, carry_step<CarryStep::lookup>},
+    {"carry receipt", changes, carry_step<CarryStep::receipt>},
+    {"carry bundle", changes, carry_step<CarryStep::bundle>},
+    {"carry parts", changes, carry_step<CarryStep::parts>},
+    {"carry report", changes, carry_step<CarryStep::report>},
+    {"carry confirm", changes, carry_step<CarryStep::confirm>},
+};
+
+}  // namespace rows
 }  // namespace
+
+std::span<const Command> command_table() {
+  return rows::kCommands;
+}
+
+const Command& find_command(std::string_view name) {
+  static constexpr Command kNone{};
+  const auto* found = std::ranges::find(rows::kCommands, name, &Command::name);
+  return found == std::end(rows::kCommands) ? kNone : *found;
+}
 
 std::string about(const Json& arguments) {
   std::string text;
@@ -281,9 +372,9 @@ std::string about(const Json& arguments) {
 }
 
 std::optional<Right> right_of(std::string_view command) {
-  const Command* found = find_command(command);
-  if (found == nullptr) return std::nullopt;
-  return found->right;
+  const Command& row = find_command(command);
+  if (row.name.empty()) return std::nullopt;
+  return row.effect == CommandEffect::reads ? Right::read : Right::change;
 }
 
 bool may(Right right, unsigned uid, unsigned own) {
@@ -291,11 +382,8 @@ bool may(Right right, unsigned uid, unsigned own) {
 }
 
 Result<Json> run_command(const Premises& premises, std::string_view command, const Json& arguments) {
-  const Command* found = find_command(command);
-  if (found == nullptr) return unknown_command();
-  if (found->run != nullptr) return found->run(premises, arguments);
-  if (!premises.carry) return invalid("no target has type = \"gateway\", so nothing can be carried; see docs/carry.md");
-  return premises.carry(premises, command, arguments);
+  const Command& row = find_command(command);
+  return row.run == nullptr ? unknown_command() : row.run(premises, arguments);
 }
 
 const IdentityRule* identity_rule_for(const Premises& premises, const Envelope& envelope) {

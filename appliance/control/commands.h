@@ -9,6 +9,8 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +33,7 @@ class SentRecords;
 class Uplinks;
 
 enum class TargetOrder : std::uint8_t { hold, resume, kick, hurry };
+enum class CarryStep : std::uint8_t { list, begin, lookup, receipt, bundle, parts, report, confirm };
 
 // Where a command is carried out.
 struct Premises {
@@ -41,13 +44,54 @@ struct Premises {
   std::function<Result<void>(const std::string& target, TargetOrder order)> order;
   Uplinks* uplinks = nullptr;
   // Runs the commands that begin with "carry " (appliance/carry/carry_service.h).
-  std::function<Result<Json>(const Premises&, std::string_view command, const Json& arguments)> carry{};
+  std::function<Result<Json>(const Premises&, CarryStep step, const Json& arguments)> carry{};
   std::vector<std::shared_ptr<SentRecords>> sent{};  // of each target
   // As in SourceLoop, for the source at this index of `sources`. Never called for a listener.
   std::function<void(std::size_t source)> begin_catch_up{};
   std::function<std::optional<CatchUp>(std::size_t source)> catch_up{};
   const Rejections* rejections = nullptr;
+  std::set<std::string> targets_on_sticks{};
 };
+
+// In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry
+// run, and asks for confirmation.
+enum class CommandEffect : std::uint8_t { reads, decrypts, changes, deletes };
+
+// What an answer holds. That decides how the command line fetches and prints it, and its exit code.
+enum class AnswerForm : std::uint8_t {
+  other, status, backlog, reloaded, audit, records, record, exported, verified, changed, targets, target, uplinks,
+  uplink, opened_uplink
+};
+
+// Type names for which the shell completes an argument.
+inline constexpr const char* kTargetType = "TARGET";
+inline constexpr const char* kUplinkType = "UPLINK";
+inline constexpr const char* kFilterType = "FILTER";
+
+// The command gets its text as `key`. It is required unless `option` begins with "--".
+struct CommandArgument {
+  const char *option = nullptr, *key = "", *type = "", *help = "";
+};
+
+// A row of the command table.
+struct Command {
+  std::string_view name{};
+  CommandEffect effect = CommandEffect::reads;
+  Result<Json> (*run)(const Premises&, const Json&) = nullptr;  // null: the caller builds the answer
+  AnswerForm form = AnswerForm::other;
+  std::optional<SpoolArea> area{};  // of the records that it acts on
+  bool needs_service = false;       // otherwise it also runs on a stopped spool
+  bool needs_spool = true;          // otherwise a gateway without one has it too
+  const char* progress = nullptr;   // the label of its progress bar
+  const char* done = "";            // "discarded", for the forms `changed` and `target`
+  const char* group = nullptr;      // the help of its group, in the group's first row
+  const char *help = nullptr, *examples = "";  // null: the command line does not offer it from this row
+  CommandArgument arguments[3]{};
+};
+
+std::span<const Command> command_table();
+// A row without a name if there is no such command.
+const Command& find_command(std::string_view name);
 
 inline constexpr std::size_t kMaxPage = 1000;  // records in one answer; the caller asks again with "after"
 

@@ -74,7 +74,7 @@ TEST(CertifyReport, FitsATerminal_AndSaysTheWorstFirst) {
                    {"silence", Proof::unproven, "there was no more time"},
                    {"repeat", Proof::failed, "it holds 2 copies of one record"}}),
       options(), "hub");
-  const std::string text = report_text("certify", answer);
+  const std::string text = certify_report(answer);
   EXPECT_TRUE(text.starts_with("target hub: NOT SAFE\n")) << text;
   EXPECT_NE(text.find("\nrepeat            FAILED     it holds 2 copies of one record\n"), std::string::npos) << text;
   EXPECT_NE(text.find("61 records in run 0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0f9; none remain upstream\n"),
@@ -92,7 +92,7 @@ TEST(CertifyReport, InJson_HasWhatAMachineNeeds) {
             R"({"target":"hub","safety":"safe_with_conditions","run":"0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0f9",)"
             R"("subject":"a.certify","records":61,"may_be_left":true,"properties":[{"name":"delivery",)"
             R"("verdict":"conditional","reason":"by its own word"}]})");
-  EXPECT_NE(report_text("certify", answer).find("may remain at the target"), std::string::npos);
+  EXPECT_NE(certify_report(answer).find("may remain at the target"), std::string::npos);
 }
 
 }  // namespace

@@ -269,7 +269,8 @@ TEST(KeepCase, OnACaseSensitiveFileSystem_LeavesCapitalsReadable) {
 TEST(KeepCase, OnExFat_StillKeepsSubjectsApart) {
   const FatStick stick(true);
   if (!stick.trouble.empty()) GTEST_SKIP() << stick.trouble;
-  deliver_repeat_and_read_back(directory_at(stick.path()), stick.path(), {"tele/=50ump1/msg%3a1", "tele/pump1/msg%3a1"});
+  deliver_repeat_and_read_back(directory_at(stick.path()), stick.path(),
+                               {"tele/=50ump1/msg%3a1", "tele/pump1/msg%3a1"});
 }
 
 TEST(KeepCase, PowerCutAtEveryStep_LosesNothing) {
