@@ -242,11 +242,8 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
   premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
+  if (custody_.carry) premises.targets_on_sticks = custody_.carry->targets_on_sticks();
   Result<Json> result = run_command(premises, call.command, call.arguments);
-  if (result.ok() && custody_.carry && (call.command == "status" || call.command == "backlog")) {
-    if (const auto names = custody_.carry->targets_on_sticks(); !names.empty())
-      result->set("targets_on_sticks", json_list(names));
-  }
   if (right_of(call.command) == Right::change) {
     note_command(call, peer, result);
     activity_.note();

@@ -26,8 +26,6 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::string_view kReloadCommand = "reload";
-
 // TimeoutStopSec of the unit is 30 s.
 constexpr StopLimits kStopLimits{.flights = 6s, .loops = 9s, .upkeep = 12s, .flush = 18s};
 constexpr Nanoseconds kExitLimit = 20s;
@@ -171,14 +169,13 @@ int Supervisor::stop() {
 }
 
 CallAnswer Supervisor::answer(const CommandCall& call, const Peer& peer) {
-  const bool reloads = call.command == kReloadCommand;
-  const auto right = reloads ? std::optional(Right::change) : right_of(call.command);
+  const auto right = right_of(call.command);
   if (!right) return {unknown_command()};
   if (!may(*right, peer.uid, ::geteuid())) {
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the service's user"}, 403};
   }
-  if (!reloads) return run_in_service(call, peer);
+  if (find_command(call.command).form != AnswerForm::reloaded) return run_in_service(call, peer);
   log_.info("reload requested", {{"uid", peer.uid}});
   return {request_reload().get()};
 }

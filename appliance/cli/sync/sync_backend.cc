@@ -19,7 +19,7 @@ Result<Json> SyncBackend::ask(const std::string& command, const Json& arguments,
   if (local_ && spool_is_requested(config)) {
     service_seen_ = Progress::now();
     auto last = finish();
-    if (!last || command == "backlog") return last;
+    if (!last || find_command(command).form == AnswerForm::backlog) return last;
   }
   if (local_) return local_->ask(command, arguments);
   const auto client = ControlClient::connect(config.control.socket);

@@ -90,8 +90,9 @@ class GatewayProcess {
 
   // On a thread of the control server.
   CallAnswer answer(const CommandCall& call, const Peer& peer) {
-    if (call.command == "status") return {status()};
-    if (call.command != "reload") return {unknown_command()};
+    const AnswerForm form = find_command(call.command).form;
+    if (form == AnswerForm::status) return {status()};
+    if (form != AnswerForm::reloaded) return {unknown_command()};
     if (may(Right::change, peer.uid, ::geteuid())) return {reload()};
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};
