@@ -255,6 +255,46 @@ TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   expect_none(lines_that_match(files, "ErrorKind::[a-z_]+, (fmt::format\\()?\"[a-z]+_[a-z_]+: "), "use coded_error()");
 }
 
+TEST(Tidy, OnlyListedFilesSyncOrRename) {
+  const Names allowed = {
+      // The file system, and the spool's stores.
+      "spool/files/older_files.cc", "spool/files/record_files.cc", "spool/files/unread_file.cc",
+      "spool/format/manifest.cc", "spool/fs/file_system.cc", "spool/fs/file_system.h",
+      "spool/fs/overlay_file_system.cc", "spool/fs/posix_file_system.cc", "spool/fs/posix_path.cc",
+      "spool/fs/posix_path.h", "spool/fs/reserve.cc", "spool/fs/state_file.cc", "spool/index/index.cc",
+      "spool/journal/journal.cc", "spool/journal/segment_file.cc", "spool/journal/unread_starts.cc",
+      "spool/sqlite/database_file.cc", "spool/sqlite/database_vfs.cc", "spool/sqlite/wal_renewal.cc",
+      // The user's data.
+      "appliance/carry/stick.cc", "appliance/gateway/unload/stick_parts.cc",
+      "appliance/sources/directory/claim_store.cc", "appliance/sources/directory/directory_sender.cc",
+      "appliance/terminal/data_output.cc", "forwarder/targets/file/archive_keys.cc",
+      "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
+      "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
+      // They rename or remove a state file.
+      "appliance/carry/carried_lists.cc", "forwarder/delivery/sent_records.cc", "forwarder/uplink/uplink_store.cc",
+      // Directories, keys, owners and installed files.
+      "appliance/base/locked_file.cc", "appliance/cli/image_layout.cc", "appliance/cli/image_prepare.cc",
+      "appliance/cli/key_commands.cc", "appliance/cli/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
+      "appliance/config/key_file.cc", "appliance/install/install.cc", "appliance/service/custody.cc",
+      "appliance/setup/device_identity.cc", "appliance/setup/new_files.cc",
+  };
+  const char* call = R"((\.|->)(sync_directory|sync_all)\(|(\)->|file_?(\.|->))sync\(\))"
+                     R"(|\bsync_(file|directory_of_file)\()"
+                     R"(|Rename::|[^A-Za-z](std)?::(f?sync|fdatasync|syncfs|rename(at2?)?)\(|filesystem::rename)";
+  Names unused = allowed;
+  for (const auto& line : lines_that_match(room_sources(), call)) {
+    EXPECT_TRUE(allowed.contains(line.file)) << "use replace_file() or overwrite_file()\n  " << line;
+    unused.erase(line.file);
+  }
+  EXPECT_EQ(unused, Names()) << "remove these files from the list";
+}
+
+TEST(Tidy, OnlyTheCommandTableComparesACommandsName) {
+  const char* comparison = R"((command|row\.name|get_name\(\))( [!=]= ["k]|\.(starts_with|ends_with|compare)\())"
+                           R"(|[!=]= "(spool|quarantine|target|uplink|carry) [a-z-]+")";
+  expect_none(lines_that_match(files_under("appliance", {".h", ".cc"}), comparison), "use a column of find_command()");
+}
+
 TEST(Tidy, NothingOfOursThrows) {
   expect_none(lines_that_match(room_sources(), "^[^/\"]*\\bthrow\\b[^\"]*;"), "failures are values");
 }
