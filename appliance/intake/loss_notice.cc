@@ -19,12 +19,16 @@ std::string loss_notice_name(std::string_view source) {
 }
 
 LossNotice::LossNotice(const std::string& state_dir, std::string_view source)
-    : file_(state_dir, with_loss_suffix(source), kLossNoticeKind), path_(state_dir + '/' + loss_notice_name(source)) {
+    : file_(state_dir, with_loss_suffix(source), kLossNoticeKind),
+      path_(state_dir + '/' + loss_notice_name(source)),
+      tally_{0, 0, std::string(source)} {
   load();
 }
 
 LossNotice::LossNotice(FileSystem& files, std::string_view source)
-    : file_(files, with_loss_suffix(source), kLossNoticeKind), path_(loss_notice_name(source)) {
+    : file_(files, with_loss_suffix(source), kLossNoticeKind),
+      path_(loss_notice_name(source)),
+      tally_{0, 0, std::string(source)} {
   load();
 }
 
@@ -51,8 +55,7 @@ void LossNotice::add(std::string detail) {
   if (details_.size() >= kMaxDetails) details_.erase(details_.begin());
   details_.push_back(std::move(detail));
   if (count_ < UINT32_MAX) ++count_;
-  if (unsaved_losses_.count++ == 0)
-    unsaved_losses_.series = static_cast<std::uint64_t>(system_clock().monotonic().count());
+  if (tally_.count++ == 0) tally_.series = static_cast<std::uint64_t>(system_clock().monotonic().count());
   unsaved_ = true;
 }
 
@@ -74,7 +77,7 @@ Result<void> LossNotice::sync() {
   entries.insert(entries.end(), details_.begin(), details_.end());
   HOLDFAST_TRY(file_.save(entries));
   unsaved_ = false;
-  unsaved_losses_ = {};
+  tally_.series = tally_.count = 0;
   return {};
 }
 

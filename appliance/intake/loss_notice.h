@@ -38,7 +38,7 @@ class LossNotice {
   // The last sentence of the alert's action.
   std::string how_to_clear() const;
   // For the alert.
-  LossTally tally() const { return unsaved_losses_; }
+  LossTally tally() const { return tally_; }
 
   void add(std::string detail);
   // For data that was not lost after all. Returns whether the notice had that detail.
@@ -54,7 +54,7 @@ class LossNotice {
   std::uint64_t count_ = 0;
   std::vector<std::string> details_;
   bool unsaved_ = false;
-  LossTally unsaved_losses_;
+  LossTally tally_;  // counts the unsaved losses
 };
 
 }  // namespace holdfast

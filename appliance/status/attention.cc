@@ -76,7 +76,7 @@ void look_at_uplink(const UplinkStatus& uplink, std::vector<Alert>& out) {
         "synchronise the clock, or set trust_clock = true if the clock is reliable", uplink.name));
   if (!uplink.state_error.empty())
     out.push_back(blocking_alert("uplink_state", "uplink " + uplink.name + ": " + uplink.state_error, kStoredAreSafe,
-                                 "check the disk of the state directory", uplink.name));
+                                 "", uplink.name));
 }
 
 // Delivery helps only if queued records take the space.

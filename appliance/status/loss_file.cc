@@ -22,6 +22,7 @@ Bytes encode_loss_slot(const LossFile::Content& content, std::uint64_t generatio
     const Alert& alert = loss.alert;
     out.prefixed(as_bytes(alert.code));
     out.prefixed(as_bytes(alert.about));
+    out.prefixed(as_bytes(alert.tally.notice));
     for (const std::string* text : {&alert.problem, &alert.action, &alert.safety})
       out.prefixed(loss.active && text->size() <= longest_text ? as_bytes(*text) : ByteView());
     out.u8(static_cast<std::uint8_t>((loss.active ? 1 : 0) | (alert.on_hold ? 2 : 0)));
@@ -42,7 +43,8 @@ StoredLoss read_stored_loss(ByteReader& in) {
   StoredLoss loss;
   Alert& alert = loss.alert;
   alert.code = AlertCode::find(as_text(in.prefixed()));
-  for (std::string* text : {&alert.about, &alert.problem, &alert.action, &alert.safety}) *text = as_text(in.prefixed());
+  for (std::string* text : {&alert.about, &alert.tally.notice, &alert.problem, &alert.action, &alert.safety})
+    *text = as_text(in.prefixed());
   if (alert.problem.empty())
     alert.problem = (alert.about.empty() ? "" : alert.about + ": ") + std::string(alert.code.type().phrase);
   const std::uint8_t flags = in.u8();
@@ -56,9 +58,9 @@ StoredLoss read_stored_loss(ByteReader& in) {
   return loss;
 }
 
-// The subject can become part of a file's name.
+// The notice becomes part of a file's name.
 bool is_valid_loss(const Alert& alert) {
-  return alert.is_loss() && std::ranges::none_of(alert.about, [](char c) { return c == '/' || c == '\0'; });
+  return alert.is_loss() && std::ranges::none_of(alert.tally.notice, [](char c) { return c == '/' || c == '\0'; });
 }
 
 // Returns the generation, or 0 if the slot is not valid.

@@ -83,7 +83,9 @@ void LossStore::note_source(const SourceStatus& source) {
 }
 
 void LossStore::note(const Alert& alert, Nanoseconds at) {
-  const auto found = std::ranges::find_if(losses_, [&](const auto& one) { return one.alert.is_like(alert); });
+  const auto found = std::ranges::find_if(losses_, [&](const auto& one) {
+    return alert.tally.notice.empty() ? one.alert.is_like(alert) : one.alert.tally.notice == alert.tally.notice;
+  });
   StoredLoss& loss = found != losses_.end() ? *found : losses_.emplace_back(StoredLoss{{alert.code, alert.about, ""}});
   const bool continues = loss.alert.tally.series == alert.tally.series;
   if (alert.tally.series == 0) {
@@ -117,7 +119,7 @@ void LossStore::advance() {
 }
 
 bool LossStore::has_notice(const Alert& alert) const {
-  return LossNotice(directory_, alert.about).count() > 0;
+  return LossNotice(directory_, alert.tally.notice).count() > 0;
 }
 
 bool LossStore::is_reported(const StoredLoss& loss) const {
@@ -172,8 +174,8 @@ Result<std::vector<Alert>> LossStore::clear(std::string_view code) {
   for (StoredLoss& loss : losses_) {
     const Alert& alert = loss.alert;
     if (!loss.active || !(code.empty() || alert.code == code)) continue;
-    if (alert.code.type().group == AlertGroup::source && alert.code.type().lasts == Nanoseconds(0)) {
-      const auto removed = unless_missing(directory_.remove(loss_notice_name(alert.about)));
+    if (!alert.tally.notice.empty()) {
+      const auto removed = unless_missing(directory_.remove(loss_notice_name(alert.tally.notice)));
       if (!removed) return failure(removed.error().text);
       mark_unsaved(FileSync::content_and_name);
     }
