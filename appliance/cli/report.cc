@@ -504,6 +504,13 @@ std::string target_list_report(const Json& answer) {
   return out;
 }
 
+std::string cleared_report(const Json& answer) {
+  std::string out = counted(answer["cleared"].list().size(), "loss alert") + " cleared\n";
+  for (const Json& one : answer["cleared"].list())
+    out += "  - " + wrapped(one["problem"].text() + ". " + as_sentence(one["safety"].text()), 4) + '\n';
+  return out;
+}
+
 std::string uplink_report(const Json& uplink) {
   std::string out = wrapped(fmt::format("uplink {} is {}", uplink["name"].text(), uplink_condition_text(uplink)), 2);
   std::vector<std::string> details = uplink_detail_texts(uplink);
@@ -571,6 +578,7 @@ std::string report_text(std::string_view command, const Json& answer) {
     case AnswerForm::uplinks: return uplink_list_report(answer);
     case AnswerForm::uplink: return uplink_report(answer);
     case AnswerForm::opened_uplink: return uplink_open_report(answer);
+    case AnswerForm::cleared: return cleared_report(answer);
     default: return escape_json(pretty_json_text(answer)) + '\n';
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "appliance/control/alert_commands.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
@@ -241,6 +242,10 @@ constexpr Command kCommands[]{
      .examples = "  holdfast status\n  holdfast status --watch\n  holdfast status --json | jq .backlog"},
     {.name = "audit", .effect = reads, .run = audit, .form = Form::audit, .progress = "Auditing",
      .help = "Verify that every accepted record is accounted for", .examples = "  holdfast audit && echo balanced"},
+    {.name = "alert clear", .effect = changes, .run = clear_loss_alerts, .form = Form::cleared,
+     .group = "Clear the alerts about lost data", .help = "End the loss alerts until the next loss",
+     .examples = "  holdfast alert clear\n  holdfast alert clear --code records_evicted",
+     .arguments = {{"--code", "code", "CODE", "Only the alerts with this code"}}},
 
     {.name = "spool list", .effect = reads, .run = query_in<list_records, custody>, .form = Form::records,
      .area = custody, .group = "Inspect, export, retarget or delete queued records", .help = "List queued records",
@@ -355,7 +360,7 @@ const Command& find_command(std::string_view name) {
 std::string about(const Json& arguments) {
   std::string text;
   const auto add = [&](const std::string& word) { text += (text.empty() ? "" : " ") + word; };
-  for (const char* name : {"id", "from", "to", "target", "uplink", "for", "bytes", "spent"}) {
+  for (const char* name : {"id", "from", "to", "target", "uplink", "for", "bytes", "spent", "code"}) {
     const std::string value = quantity_argument(arguments[name]);
     if (!value.empty()) add(std::string(name) + "=" + value);
   }

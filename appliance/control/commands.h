@@ -28,6 +28,7 @@ namespace holdfast {
 // holds up records.
 enum class Right : std::uint8_t { read, change };
 
+class LossStore;
 class Rejections;
 class SentRecords;
 class Uplinks;
@@ -51,6 +52,7 @@ struct Premises {
   std::function<std::optional<CatchUp>(std::size_t source)> catch_up{};
   const Rejections* rejections = nullptr;
   std::set<std::string> targets_on_sticks{};
+  LossStore* losses = nullptr;
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry
@@ -60,7 +62,7 @@ enum class CommandEffect : std::uint8_t { reads, decrypts, changes, deletes };
 // What an answer holds. That decides how the command line fetches and prints it, and its exit code.
 enum class AnswerForm : std::uint8_t {
   other, status, backlog, reloaded, audit, records, record, exported, verified, changed, targets, target, uplinks,
-  uplink, opened_uplink
+  uplink, opened_uplink, cleared
 };
 
 // Type names for which the shell completes an argument.

@@ -87,8 +87,8 @@ struct SourceType {
   // `sites` are the current and former names of this device.
   std::unique_ptr<OwnOutput> (*make_own_output)(std::vector<std::string> sites,
                                                 std::span<const TargetConfig> targets) = nullptr;
-  // May be null. Adds the loss alerts that are in the state files of the source `status.name`, without starting it.
-  void (*report_stored_losses)(const std::string& state_dir, SourceStatus& status) = nullptr;
+  // May be null. Adds the loss alerts that are in the state files of that name, without starting the source.
+  void (*report_stored_losses)(const std::string& state_dir, const std::string& id, SourceStatus& status) = nullptr;
 };
 
 }  // namespace holdfast

@@ -88,7 +88,8 @@ std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& cust
   for (const SourceConfig& source : config.sources) {
     SourceStatus& stored = status.sources.emplace_back().status;
     stored.name = source.name;
-    if (source.type->report_stored_losses) source.type->report_stored_losses(config.appliance.state_dir, stored);
+    if (source.type->report_stored_losses)
+      source.type->report_stored_losses(config.appliance.state_dir, source.name, stored);
   }
   std::vector<std::string> gateways;
   for (const TargetConfig& target : config.targets) {

@@ -242,6 +242,7 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
                     [this](const std::string& name, TargetOrder what) { return order(name, what); },
                     custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  premises.losses = custody_.losses.get();
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };
   premises.catch_up = [this](std::size_t source) { return sources_.at(source)->catch_up(); };
@@ -318,6 +319,7 @@ Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {
   upkeep_->stop();
   const bool watcher_ended = watcher_->ended_by(began + limits.upkeep);
   if (!upkeep_->ended_by(began + limits.upkeep)) return {.upkeep_ended = false};
+  for (const auto& source : sources_) source_starter_.note_losses(*source);
   if (watcher_ended) (void)idle_status(config_, custody_);  // stores the last losses
   if (watcher_ended) drop_log_.flush();
   if (watcher_ended && custody_.rejections) custody_.rejections->close();

@@ -28,4 +28,8 @@ void SourceStarter::note_output(const DueRecord& record) const {
   }
 }
 
+void SourceStarter::note_losses(const SourceLoop& source) const {
+  if (custody_.losses) custody_.losses->note_source(source.view().status);
+}
+
 }  // namespace holdfast

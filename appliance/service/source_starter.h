@@ -19,6 +19,8 @@ class SourceStarter {
   std::unique_ptr<SourceLoop> start(const SourceConfig& source, Activity* activity, const EndOfLife& end) const;
   // For DeliveriesOptions::on_read_for_loop.
   void note_output(const DueRecord& record) const;
+  // Stores the losses that the source reports.
+  void note_losses(const SourceLoop& source) const;
 
  private:
   const Config& config_;

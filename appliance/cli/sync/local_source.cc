@@ -11,7 +11,7 @@ constexpr Nanoseconds kSourceEndsWithin = std::chrono::seconds(9), kUnreachedEnd
 }  // namespace
 
 LocalSource::LocalSource(const SourceStarter& starter, const SourceConfig& config, const EndOfLife& end)
-    : worker_("source", [this, &starter, &config, end] {
+    : starter_(starter), worker_("source", [this, &starter, &config, end] {
         run(starter.start(config, nullptr, end));
         return std::nullopt;
       }) {}
@@ -27,6 +27,7 @@ void LocalSource::run(std::unique_ptr<SourceLoop> loop) {
   publish(nullptr);
   loop->stop();
   for (bool ended = false; !ended;) ended = loop->ended_by(Progress::now() + kSourceEndsWithin);
+  starter_.note_losses(*loop);
   const std::lock_guard lock(mutex_);
   loop_ended_ = true;
 }
@@ -35,6 +36,7 @@ CatchUp LocalSource::catch_up() {
   const std::lock_guard lock(mutex_);
   if (done_) return loop_ended_ ? *done_ : CatchUp{CatchUp::State::reading};
   CatchUp answer = (loop_ == nullptr ? std::nullopt : loop_->catch_up()).value_or(CatchUp{CatchUp::State::unreachable});
+  if (loop_ != nullptr) starter_.note_losses(*loop_);
   if (answer.state != CatchUp::State::done) return answer;
   done_ = std::move(answer);
   request_stop();

@@ -28,6 +28,7 @@ class LocalSource {
   void run(std::unique_ptr<SourceLoop> loop);
   void request_stop();
 
+  const SourceStarter& starter_;
   std::mutex mutex_;  // guards the next two members
   SourceLoop* loop_ = nullptr;
   bool loop_ended_ = false;

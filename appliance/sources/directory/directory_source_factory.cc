@@ -102,8 +102,8 @@ std::unique_ptr<SourceFactory> parse_directory_source(ConfigTable& in, SourceTra
   return std::make_unique<DirectorySourceFactory>(in, traits);
 }
 
-void report_stored_file_losses(const std::string& state_dir, SourceStatus& status) {
-  report_lost_files(LossNotice(state_dir, status.name), status);
+void report_stored_file_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {
+  report_lost_files(LossNotice(state_dir, id), status);
 }
 
 }  // namespace

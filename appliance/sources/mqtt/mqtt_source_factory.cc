@@ -111,10 +111,10 @@ std::unique_ptr<OwnOutput> make_mqtt_own_output(std::vector<std::string> /*sites
   return std::ranges::any_of(targets, may_loop_back) ? std::make_unique<MqttOwnOutput>() : nullptr;
 }
 
-void report_stored_mqtt_losses(const std::string& state_dir, SourceStatus& status) {
-  SessionLosses(state_dir, status.name).report(status);
+void report_stored_mqtt_losses(const std::string& state_dir, const std::string& id, SourceStatus& status) {
+  SessionLosses(state_dir, id).report(status);
   for (const char* kind : {kSubscriberStateKind, kListenerStateKind})
-    report_stop_loss(SourceStateFile(state_dir, status.name, kind), status);
+    report_stop_loss(SourceStateFile(state_dir, id, kind), status);
 }
 
 }  // namespace

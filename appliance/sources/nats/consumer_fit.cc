@@ -143,15 +143,16 @@ std::optional<Alert> expiry_warning(const ConsumerConfig& made, const StreamInfo
   return Alert{
       "source_consumer_expires", "",
       fmt::format("consumer {} expires when idle for {} (inactive_threshold), for example while holdfast is "
-                  "stopped; {}",
-                  made.name, duration_text(made.inactive_threshold),
-                  stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
-                                     : "the stream keeps its messages, but the consumer must then be recreated"),
+                  "stopped",
+                  made.name, duration_text(made.inactive_threshold)),
       fmt::format("if the stream has consumer_limits, set inactive_threshold to 315360000000000000 (87600h) and "
                   "max_ack_pending to {} there: save its configuration as stream.json, edit that, and run {}. Then "
                   "run {}",
                   made.max_ack_pending, cli.command({"stream", "edit", stream.name, "--config", "stream.json"}),
-                  cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"}))};
+                  cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"})),
+      Health::attention, false,
+      stream.by_interest ? "the stream has interest retention, so pending and new messages are then lost"
+                         : "the stream keeps its messages, but the consumer must then be recreated"};
 }
 
 std::string creation_advice(const ApiError& error, const std::string& stream, const std::string& consumer,
