@@ -12,6 +12,7 @@
 #include <set>
 
 #include "appliance/gateway/devices/pending_claims.h"
+#include "appliance/status/loss_file.h"
 #include "forwarder/bundle/part.h"
 #include "forwarder/bundle/receipt.h"
 #include "tests/integration/pseudo_terminal.h"
@@ -715,7 +716,19 @@ TEST_F(CarryToStream, RecordsDiscardedAfterUnloadsThatDeliveredNothing_AreReport
   hub.enrol(twin.key, "lighthouse");
   EXPECT_EQ(hub.unload(stick).findings, Codes{"duplicate"});
   EXPECT_TRUE(files_on(stick, ".unsent").empty());
+  ASSERT_EQ(twin.box.terminate(), 0);
   EXPECT_TRUE(twin.load(stick).findings.contains("duplicate_unexpected"));
+
+  // The alert is stored, and the next stick's receipt confirms that the hub knows it.
+  twin.box.start();
+  EXPECT_TRUE(needs_attention(twin.box, "duplicate_unexpected"));
+  const auto state = open_posix_file_system(twin.box.state());
+  twin.post("g", "Idempotency-Key: 2\r\n");
+  EXPECT_EQ(twin.load(stick).code, 0);
+  EXPECT_EQ(hub.unload(stick).code, 0);
+  EXPECT_EQ(LossFile(**state).load().losses.at(0).confirmed_by.size(), 0U);
+  EXPECT_EQ(twin.load(stick).code, 0);
+  EXPECT_EQ(LossFile(**state).load().losses.at(0).confirmed_by.size(), 1U);
 }
 
 TEST_F(CarryToStream, RecordsLoadedAgain_RaiseNoAlarm) {

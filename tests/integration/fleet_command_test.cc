@@ -7,6 +7,7 @@
 #include <regex>
 
 #include "appliance/fleet/fleet_entry.h"
+#include "appliance/status/loss_file.h"
 #include "forwarder/bundle/key_files.h"
 #include "tests/support/appliance.h"
 #include "tests/support/paths.h"
@@ -121,6 +122,51 @@ TEST_F(FleetCommand, ListsEnrolledDevices_AndExitsByWhetherOneIsLate) {
   EXPECT_EQ(run_program({holdfast_binary(), "fleet", "-c", truck.config_file()}).code, 2);
   server.stop();
   EXPECT_EQ(fleet().code, 75);
+}
+
+TEST_F(FleetCommand, EvictionDuringAnOutage_OutlastsAKill_AndReachesTheHubBySync) {
+  NatsServer server;
+  JetStreamClient(server.url()).make_stream("HUB", {"edge.>"});
+  configure(server.url());
+  ApplianceSetup setup = truck_setup(server.url());
+  setup.spool = "max_records = 30\nevict = [\"normal\"]";
+  Appliance truck(holdfast_binary(), setup);
+  truck.start();
+  JetStreamClient client(edge.url());
+  for (std::uint64_t taken = 10; taken <= 50; taken += 10) {
+    ASSERT_TRUE(eventually([&] { return truck.status()["accounting"]["taken"].count() == taken; }, kPatience));
+    if (taken < 50) client.publish_many("edge.reading", taken + 1, 10);
+  }
+  const auto is_shown = [&] {
+    return truck.command({"status", "--json"}).out.find("records_evicted") != std::string::npos;
+  };
+  ASSERT_EQ(truck.command({"reload"}).code, 0);
+  EXPECT_TRUE(is_shown());
+  truck.kill9();
+  EXPECT_TRUE(is_shown());
+
+  start_gateway();
+  EXPECT_EQ(truck.command({"sync"}).code, 0);
+  EXPECT_TRUE(serves("/", "records were dropped to make space"));
+  EXPECT_EQ(row_of("truck")["holds"].list().at(0).text(), "records_evicted");
+  EXPECT_EQ(LossFile(**open_posix_file_system(truck.state())).load().losses.at(0).confirmed_by.size(), 1U);
+  EXPECT_EQ(truck.command({"alert", "clear", "--code", "quarantine"}).code, 2);
+  EXPECT_TRUE(truck.command({"alert", "clear"}).out.starts_with("1 loss alert cleared\n"));
+  truck.start();
+  EXPECT_FALSE(is_shown());
+}
+
+TEST_F(FleetCommand, ChangedSetting_IsOnThePageInTheMetricsAndInTheLog) {
+  const NatsServer server;
+  configure(server.url());
+  start_gateway();
+  configure(server.url(), "answer_within = '20s'");
+  for (const std::string code : {"config_changed", "restart_needed"}) {
+    EXPECT_TRUE(
+        eventually([&] { return file_text(directory / "log").find("raised code=" + code) != std::string::npos; }));
+    EXPECT_TRUE(serves("/metrics", code) && serves("/", code == "config_changed" ? "file differs" : "cannot apply"));
+    gateway.signal(SIGHUP);
+  }
 }
 
 TEST_F(FleetCommand, ForbiddenBucket_RaisesAnAlert_AndRecordsAreDelivered) {

@@ -421,7 +421,7 @@ TEST_P(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) 
   const std::string alert = R"(alert{about="hub",code="no_stream"})";
   ASSERT_TRUE(moved.reaches(alert, 1)) << moved.log();
   EXPECT_TRUE(has(moved.get("/").body, "hub</b><span class=\"badge attention\">needs attention"));
-  EXPECT_TRUE(eventually([&] { return has(moved.log(), "records are held (no_stream)"); })) << moved.log();
+  EXPECT_TRUE(eventually([&] { return has(moved.log(), "alert raised code=no_stream"); })) << moved.log();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
   EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: no stream"); })) << status();
 

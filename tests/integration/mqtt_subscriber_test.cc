@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
 #include <functional>
 #include <future>
@@ -79,6 +80,20 @@ class MqttSubscription : public testing::Test {
   Mosquitto broker_{{.extra = "max_queued_messages 0"}};
   Appliance box_{holdfast_binary(), setup()};
 };
+
+TEST_F(MqttSubscription, LostSession_IsShownWithoutTheService_UntilItIsCleared) {
+  start();
+  ASSERT_EQ(box_.terminate(), 0);
+  box_.configure(setup("client_id = \"another\""));
+  start();
+  ASSERT_TRUE(eventually([&] { return needs_attention(box_, "mqtt_session_lost"); }, kPatience));
+  box_.kill9();
+  std::filesystem::remove(box_.state() + "/losses.state");  // as after 0.3.0
+  EXPECT_NE(box_.command({"status", "--json"}).out.find("mqtt_session_lost"), std::string::npos);
+  start();
+  EXPECT_EQ(box_.command({"alert", "clear", "--code", "mqtt_session_lost"}).code, 0);
+  EXPECT_FALSE(needs_attention(box_, "mqtt_session_lost"));
+}
 
 TEST_F(MqttSubscription, RepeatedKills_LoseNothing) {
   const std::uint64_t kills = is_long_run() ? 20 : 5;

@@ -27,6 +27,17 @@ void add_relay_metrics(MetricSet& out, const RelayTargetStatus& target) {
             {{"outcome", outcome}, {"target", target.name}});
 }
 
+GatewayDetails configured_details(const GatewayConfig& config) {
+  GatewayDetails details{config.subject, ""};
+  if (config.listener) {
+    details.listener = config.listener->address.text();
+    details.listener_has_tls = !config.listener->tls_cert.empty();
+  }
+  return details;
+}
+
+}  // namespace
+
 std::string gateway_metrics(const std::string& name, const GatewayStatus& status) {
   MetricSet out;
   out.add("gateway_info", "Name and version; always 1.", true, {{"name", name}, {"version", HOLDFAST_VERSION}});
@@ -55,17 +66,6 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
   for (const RelayTargetStatus& target : status.targets) add_relay_metrics(out, target);
   return out.text();
 }
-
-GatewayDetails configured_details(const GatewayConfig& config) {
-  GatewayDetails details{config.subject, ""};
-  if (config.listener) {
-    details.listener = config.listener->address.text();
-    details.listener_has_tls = !config.listener->tls_cert.empty();
-  }
-  return details;
-}
-
-}  // namespace
 
 WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
                                const std::function<GatewayStatus(const FleetView&)>& assessed) {

@@ -8,6 +8,9 @@
 
 namespace holdfast {
 
+// Without those of the fleet. `status` is from assess_gateway().
+std::string gateway_metrics(const std::string& name, const GatewayStatus& status);
+
 // Its functions never wait for the network or a target. `gateway` and `authenticator` outlive the result.
 // `assessed` returns the status with all alerts.
 WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,

@@ -141,12 +141,12 @@ TEST(Report, EveryIdentityStrategyInTheJson_IsShown) {
 TEST(Report, PauseWithoutABacklog_NamesWhatTakesTheSpace) {
   ApplianceStatus status = good_status();
   status.spool.pressure.kind = PressureKind::disk_bytes;
-  EXPECT_TRUE(attentions(status).at(0).text().ends_with("; remove other files from the disk, or lower that limit"));
+  EXPECT_TRUE(attentions(status).at(0).text().ends_with(". Remove other files from the disk, or lower that limit."));
   status.spool.pressure.kind = PressureKind::max_bytes;
-  EXPECT_TRUE(attentions(status).at(0).text().ends_with("is reached; raise the limit"));
+  EXPECT_TRUE(attentions(status).at(0).text().ends_with("affected. Raise the limit."));
   status.spool.quarantine_bytes = 50U << 20;
   EXPECT_TRUE(
-      attentions(status).at(0).text().ends_with("quarantined records, which take 50.0 MiB, or raise the limit"));
+      attentions(status).at(0).text().ends_with("quarantined records, which take 50.0 MiB, or raise the limit."));
 }
 
 TEST(Report, SmallDisk_ShowsItsOwnCapacityInsteadOfMaxBytes) {
@@ -192,7 +192,7 @@ TEST(Report, SourceRemedy_IsGivenOnce) {
   SourceStatus& source = status.sources[0].status;
   source.state = SourceState::connecting;
   source.why = "refused; check password_file";
-  EXPECT_EQ(attentions(status).at(0).text(), "source local is not connected: refused; check password_file");
+  EXPECT_EQ(attentions(status).at(0).problem, "source local is not connected: refused; check password_file");
   source.why = "refused";
   EXPECT_NE(attentions(status).at(0).action, "");
 
@@ -200,8 +200,8 @@ TEST(Report, SourceRemedy_IsGivenOnce) {
   EXPECT_NE(status_text(status).find("shrink"), std::string::npos);
   source.alerts = {{"source_requests_refused", "", "requests were refused", "shrink"}};
   const std::string text = status_text(status);
-  EXPECT_NE(text.find("shrink"), std::string::npos) << text;
-  EXPECT_EQ(text.find("shrink"), text.rfind("shrink")) << text;
+  EXPECT_NE(text.find("Shrink"), std::string::npos) << text;
+  EXPECT_EQ(text.find("hrink"), text.rfind("hrink")) << text;
 }
 
 TEST(Report, SourceThatHasLostMessages_FailsTheStatus_ButStillFlows) {
@@ -273,7 +273,7 @@ TEST(Report, OfAnOptionalTarget_WhatWaitsForItAloneAndWhatLeftWithoutIt) {
   hub.left_without_now = 4000;
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_NE(text.find("  - 4,000 records skipped optional target hub since holdfast started, because it"),
+  EXPECT_NE(text.find("  - optional target hub fell too far behind. 5,000 records reached the required"),
             std::string::npos)
       << text;
   EXPECT_NE(text.find("optional: 8,000 queued only for this target; 5,000 skipped"), std::string::npos) << text;
@@ -478,7 +478,7 @@ TEST(StatusAnswer, EveryAttention_HasACodeOfItsOwn) {
   status.targets[0].status.window.lanes_held = 2;
   status.targets[0].status.window.apart = 1;
   status.targets[0].status.window.code = "rejected_unproven";
-  status.targets[0].status.window.fates.duplicates_unexpected = 1;
+  status.spool.targets[0].duplicates_unexpected = 1;
   status.spool.site_changed = true;
   status.spool.unsafe_file_system = true;
   std::string codes;
@@ -486,8 +486,8 @@ TEST(StatusAnswer, EveryAttention_HasACodeOfItsOwn) {
   EXPECT_EQ(
       codes,
       "intake_paused slow_disk unsafe_file_system source_on_hold source_not_connected source_hung source_no_stream "
-      "quarantine_full source_differs target_hung target_on_hold lane_on_hold target_rejects_all duplicate_unexpected "
-      "lost target_gone "
+      "quarantine_full source_differs target_hung target_on_hold lane_on_hold target_rejects_all "
+      "lost duplicate_unexpected target_gone "
       "quarantine "
       "site_changed ");
 }
@@ -504,8 +504,8 @@ TEST(Report, AFullQuarantine_IsSaidOfTheSourceThatFillsIt) {
   EXPECT_EQ(answer["sources"].list()[1]["shut_out"].count(), 1300u);
   ASSERT_EQ(answer["attention"].list().size(), 1u);
   EXPECT_EQ(answer["attention"].list()[0]["text"].text(),
-            "source noisy is on hold: the quarantine is full, which blocks 1,300 messages; requeue or drop quarantined "
-            "records, or raise spool.quarantine_max_bytes");
+            "source noisy is on hold: the quarantine is full, which blocks 1,300 messages. Blocked messages stay at "
+            "the source. Requeue or drop quarantined records, or raise spool.quarantine_max_bytes.");
   EXPECT_TRUE(answer["on_hold"].flag());
   status.spool.pressure.kind = PressureKind::max_bytes;
   EXPECT_EQ(status_answer(status)["sources"].list()[1]["state"].text(), "paused");

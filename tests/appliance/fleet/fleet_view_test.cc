@@ -23,7 +23,7 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/fleet_notes.h"
-#include "appliance/gateway/status/gateway_answer.h"
+#include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
 #include "appliance/status/device_report.h"
 #include "crypto/text.h"
@@ -39,6 +39,10 @@ namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
+
+std::string assessed_page(const GatewayStatus& status, const FleetView& fleet, const GatewayDetails& details) {
+  return gateway_page("hub", assess_gateway(status, fleet), fleet, details);
+}
 using Texts = std::vector<std::string>;
 
 const Nanoseconds kNoon(parse_time("2026-03-02T12:00:00Z").value_or(0));  // a Monday
@@ -371,7 +375,7 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   GatewayDetails details;
   details.refusals.push_back({"site_refused", false, truck.key.id(), truck.site, "correct `site`", 3});
   const auto page = [&] {
-    const std::string html = gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details);
+    const std::string html = assessed_page(status, make_fleet_view(members, entries, kNoon), details);
     return html.substr(html.find("<main"));
   };
   const auto has = [&](const char* text) { return page().find(text) != std::string::npos; };
@@ -386,11 +390,10 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   DeviceHealth faulty = health_of(3, 25h, {"lane_on_hold", "quarantine", "a_new_code"});
   faulty.quarantine_reasons = {{Reason::no_route, 1}};
   store(enrol("pump"), 1h, faulty);
-  status.alerts.push_back({AlertCode::of_target("no_stream"), "out",
-                           fmt::format("records are held (no_stream): {}", code_text("no_stream"))});
-  const std::string_view login = code_text("credentials_refused");
-  status.alerts.push_back(
-      {AlertCode::of_target("credentials_refused"), "out", fmt::format("{0} (HTTP 401, {0})", login)});
+  status.targets.push_back({"out", true});
+  status.targets[0].holds.push_back({"no_stream"});
+  status.targets[0].code = "credentials_refused";
+  status.targets[0].error = fmt::format("HTTP 401, {}", code_text("credentials_refused"));
   EXPECT_TRUE(has("<p>Target out: authentication failed (HTTP 401).</p>") && has("Backlog unknown")) << page();
   details.pending_claims = 2;
   EXPECT_TRUE(has("In quarantine: 1 (without a matching route).") && has("2 devices ask to be enrolled")) << page();
@@ -398,18 +401,18 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
 
   for (int count = 0; count < 100; ++count) {
     store(enrol(std::string(64, '&')), 30h, faulty);
-    status.alerts.push_back(status.alerts.front());
+    status.targets.push_back(status.targets.front());
     details.refusals.push_back(details.refusals.front());
     status.targets.push_back({std::string(64, 'x')});
   }
-  EXPECT_LT(gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details).size(), 50U << 10);
+  EXPECT_LT(assessed_page(status, make_fleet_view(members, entries, kNoon), details).size(), 50U << 10);
 }
 
 TEST_F(FleetViews, GatewayPage_WaitsForATarget_OnlyIfOneFails) {
   GatewayStatus status;
   status.requests.receiving = true;
   const auto has = [&](const char* text) {
-    return gateway_page("hub", status, make_fleet_view(members, entries, kNoon), {}).find(text) != std::string::npos;
+    return assessed_page(status, make_fleet_view(members, entries, kNoon), {}).find(text) != std::string::npos;
   };
   status.alerts.push_back({AlertCode::of_target("unreachable"), "out", "no connection", "", Health::waiting});
   EXPECT_TRUE(has("Waiting for a target</h1>"));
@@ -431,7 +434,7 @@ TEST_F(FleetViews, GatewayPage_GivesReasonsInWords_AndTheBudgetInTheDevicesUnits
   store(barge, 1h, health);
   GatewayDetails details;
   details.refusals.push_back({"rejected", true, barge.key.id(), barge.site, "", 3});
-  const std::string page = gateway_page("hub", status, make_fleet_view(members, entries, kNoon), details);
+  const std::string page = assessed_page(status, make_fleet_view(members, entries, kNoon), details);
   for (const char* text : {"barge reports a fault (records are in quarantine)", "1 (too large for a target)",
                            "Rejected as invalid for a target. 3 times, counting each attempt", "31.4 MB of budget left",
                            "next within 1\u00a0d\u00a01\u00a0h"})
@@ -701,12 +704,12 @@ TEST_F(FleetUpdates, FailedUnload_NamesTheStick_WhileNewRecordsPass_UntilTheNext
   ASSERT_EQ(alerts.size(), 1U);
   EXPECT_EQ(alerts[0].code, kDevicesHeld);
   EXPECT_EQ(alerts[0].text(),
-            "records of device site-0 are still on a stick, because a target did not take them; once the target works, "
-            "unload the stick again with `holdfast carry unload`");
+            "records of device site-0 are still on a stick, because a target did not take them. Once the target works, "
+            "unload the stick again with `holdfast carry unload`.");
   GatewayStatus status;
   status.requests.receiving = true;
   status.alerts.push_back({AlertCode::of_target("server_error"), "out", "records are held", "", Health::waiting});
-  EXPECT_NE(gateway_page("hub", status, view(), {}).find("unload the stick again"), std::string::npos);
+  EXPECT_NE(assessed_page(status, view(), {}).find("unload the stick again"), std::string::npos);
 
   unload(stamped(11, 1, 1));
   conclude("a", 11, "", 11);
@@ -731,16 +734,16 @@ TEST_F(FleetUpdates, HoldThatOutlastsTheFailure_SuggestsAKick_InsteadOfARepair) 
   GatewayStatus status;
   status.requests.receiving = true;
   status.targets.push_back({"out"});
-  EXPECT_FALSE(any_target_fails(status));
-  const std::string page = gateway_page("hub", status, view(), {});
+  EXPECT_EQ(relay_health(status.targets[0]), Health::ok);
+  const std::string page = assessed_page(status, view(), {});
   EXPECT_NE(page.find("<code>holdfast target kick NAME</code>"), std::string::npos) << page;
   for (const char* text : {"epair the target", "Waiting for a target"})
     EXPECT_EQ(page.find(text), std::string::npos) << page;
   status.targets[0].code = "unreachable";
-  EXPECT_TRUE(any_target_fails(status));
+  EXPECT_NE(assessed_page(status, view(), {}).find("Repair the target"), std::string::npos);
   status.targets[0].code = "";
   status.targets[0].holds.push_back({"no_stream"});
-  EXPECT_TRUE(any_target_fails(status));
+  EXPECT_NE(assessed_page(status, view(), {}).find("Repair the target"), std::string::npos);
 }
 
 TEST_F(FleetUpdates, OlderStick_SubtractsOnlyWhatALaterReportStillCounts) {

@@ -325,7 +325,7 @@ TEST(Health, WarningsAlone_ExplainTheExitStatus) {
   EXPECT_FALSE(has(status_text_of(status), "exit status"));
   status.config_changed = true;
   expect_everywhere(status, Health::attention);
-  EXPECT_TRUE(has(status_text_of(status), "if a reload was refused, fix the errors"));
+  EXPECT_TRUE(has(status_text_of(status), "If a reload was refused, fix the errors"));
   EXPECT_TRUE(has(status_text_of(status), "(only warnings, so the exit status is 0)"));
   status.spool.totals.lost = 1;
   EXPECT_FALSE(has(status_text_of(status), "exit status"));
@@ -353,13 +353,13 @@ TEST(Health, WaitForABudgetThatFailuresSpent_NeedsAttention) {
   }
 }
 
-TEST(Health, RecentExpiry_NeedsAttentionForTenMinutes) {
+TEST(Health, Expiry_NeedsAttentionUntilTheLossStoreEndsIt) {
   ApplianceStatus status = waiting_for_uplink();
-  status.spool.last_expiry = LastDrop{status.monotonic - 9min, 50};
+  status.spool.totals.expired = 50;
   expect_everywhere(status, Health::attention);
   EXPECT_EQ(attentions(status).at(0).code, "records_expired");
   EXPECT_FALSE(status_answer(status)["on_hold"].flag());
-  status.monotonic += 1min;
+  status.losses.emplace();
   expect_everywhere(status, Health::ok);
 }
 

@@ -688,13 +688,14 @@ TEST(DirectorySource, OversizedClaim_AdviceAnnouncesTheNoticeThatItsRemovalRaise
   drop.after(2s);
   EXPECT_FALSE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
   EXPECT_TRUE(has(drop.alerts(), "source_file_lost: a disappeared")) << drop.alerts();
-  EXPECT_TRUE(has(drop.alerts(), "to clear this alert, delete")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "To clear this alert, run `holdfast alert clear` or delete")) << drop.alerts();
 }
 
 TEST(DirectorySource, UnreadableFileOrDirectory_StaysAndRaisesAnAlert_WhileOthersPass) {
-  for (const auto& [verb, path, alert] : {std::tuple("open", "in/a", "cannot read in/a: Refused; let the service"),
-                                          {"inspect", "in/a", "cannot inspect in/a: Refused"},
-                                          {"list", "in", "cannot enter in: Refused"}}) {
+  for (const auto& [verb, path, alert] :
+       {std::tuple("open", "in/a", "cannot read in/a: Refused. Nothing is lost, and other files pass. Let the service"),
+        {"inspect", "in/a", "cannot inspect in/a: Refused"},
+        {"list", "in", "cannot enter in: Refused"}}) {
     Drop drop(Ready::renamed);
     drop.put("in/a", "x");
     drop.put("b", "y");

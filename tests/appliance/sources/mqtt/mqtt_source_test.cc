@@ -504,7 +504,7 @@ TEST_F(Subscriber, ForgottenSession_RaisesAnAlert_ThatOutlastsRestartsUntilItIsC
   source_->keep_alive();
   const std::string notice = state_ / "source-site+loss.state";
   EXPECT_NE(alert("mqtt_session_lost").find("forgotten"), std::string::npos);
-  EXPECT_TRUE(alert("mqtt_session_lost").ends_with("delete " + notice)) << alert("mqtt_session_lost");
+  EXPECT_TRUE(alert("mqtt_session_lost").ends_with("delete " + notice + '.')) << alert("mqtt_session_lost");
   EXPECT_EQ(counter("sessions_lost"), 1U);
   source_.reset();
   broker.kill();
