@@ -260,7 +260,7 @@ TEST(HttpSource, RefusedRequests_ShowInStatusPageLogAndMetrics_WithoutTokens) {
   const std::string text = std::regex_replace(box.command({"status"}).out, std::regex("\\s+"), " ");
   const std::string page = web_request(web_port, "/").body;
   for (const std::string& shown : {text, page}) {
-    for (const char* part : {"50 requests refused", "camera (127.0.0.1)", "(401)", "(405)", "raise max_body_bytes"})
+    for (const char* part : {"50 requests refused", "camera (127.0.0.1)", "(401)", "(405)", "Raise max_body_bytes"})
       EXPECT_NE(shown.find(part), std::string::npos) << part << " in " << shown;
   }
   EXPECT_EQ(page.find("<b>camera"), std::string::npos);

@@ -508,7 +508,7 @@ TEST(ConsumerExpiry, SetOnTheConsumer_RaisesAnAlert) {
   Site site;
   site.add_consumer(R"("inactive_threshold":600000000000,)");
   ASSERT_TRUE(site.starts());
-  EXPECT_TRUE(site.alerts("source_consumer_expires", "the stream keeps its messages"));
+  EXPECT_TRUE(site.alerts("source_consumer_expires", "The stream keeps its messages"));
 }
 
 class EditedStream : public testing::Test {
