@@ -1,15 +1,33 @@
 #include "forwarder/code.h"
 
 #include <algorithm>
+#include <map>
+#include <string>
 
 #include "forwarder/general_codes.h"
 
 namespace holdfast {
 namespace {
 
-const Code* find_code(const CodeFilter& matches) {
-  const Code* found = std::ranges::find_if(kGeneralCodes, matches);
-  return found != std::end(kGeneralCodes) ? found : find_type_code(matches);
+struct CodeRow {
+  Code code;
+  std::string text;
+};
+
+const CodeRow& code_row(std::string_view name) {
+  // Never destroyed, because an abandoned thread may use it while the process exits.
+  static const auto* const kRows = [] {
+    auto* rows = new std::map<std::string_view, CodeRow>{{"", {{"", "", ""}, ""}}};
+    const CodeFilter add = [&](const Code& one) {
+      rows->emplace(one.code, CodeRow{one, std::string(one.cause) + (*one.remedy == '\0' ? "" : "; ") + one.remedy});
+      return false;
+    };
+    std::ranges::for_each(kGeneralCodes, add);
+    find_type_code(add);
+    return rows;
+  }();
+  const auto found = kRows->find(name);
+  return (found == kRows->end() ? kRows->begin() : found)->second;
 }
 
 }  // namespace
@@ -19,21 +37,24 @@ const char* code_of(const Error& error) {
 }
 
 const char* known_code(std::string_view name) {
-  const Code* found = find_code([&](const Code& one) { return name == one.code; });
-  return found == nullptr ? "unknown_error" : found->code;
+  const char* code = code_named(name).code;
+  return *code == '\0' ? "unknown_error" : code;
+}
+
+const Code& code_named(std::string_view name) {
+  return code_row(name).code;
 }
 
 std::string_view code_text(std::string_view code) {
-  const Code* found = find_code([&](const Code& one) { return code == one.code; });
-  return found == nullptr ? "" : found->text;
+  return code_row(code).text;
 }
 
 bool is_outage(std::string_view code) {
-  return find_code([&](const Code& one) { return one.kind == CodeKind::outage && code == one.code; }) != nullptr;
+  return code_named(code).kind == CodeKind::outage;
 }
 
 bool is_unfit(std::string_view code) {
-  return find_code([&](const Code& one) { return one.kind == CodeKind::unfit && code == one.code; }) != nullptr;
+  return code_named(code).kind == CodeKind::unfit;
 }
 
 }  // namespace holdfast

@@ -19,7 +19,8 @@ enum class CodeKind : std::uint8_t {
 
 struct Code {
   const char* code;
-  const char* text;
+  const char* cause;   // what is wrong, as a clause in lower case
+  const char* remedy;  // what to do, likewise; empty if the failure ends by itself
   CodeKind kind = CodeKind::plain;
 };
 
@@ -34,7 +35,10 @@ const char* code_of(const Error& error);
 // The code of that name, which lives for ever; "unknown_error" if there is none.
 const char* known_code(std::string_view name);
 
-// One line for an operator; empty for a code that is not one.
+// The row of that name. Its texts are all empty if there is none.
+const Code& code_named(std::string_view name);
+
+// The cause and the remedy in one line for an operator; empty for a code that is not one.
 std::string_view code_text(std::string_view code);
 
 // Whether the failure ends without work on the device: the link is down, or the server is busy.

@@ -44,7 +44,7 @@ std::string section(const std::string& title, std::span<const Code> codes) {
   std::string roff = ".SS " + title + "\n";
   for (const Code& one : sorted) {
     roff.append(".TP\n.B ").append(one.code).append(one.kind == CodeKind::outage ? " \\fR(outage)\n" : "\n");
-    roff.append(as_roff(one.text)).append("\n");
+    roff.append(as_roff(code_text(one.code))).append("\n");
   }
   return roff;
 }

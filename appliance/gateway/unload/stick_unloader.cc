@@ -219,7 +219,7 @@ class StickUnloader {
     const std::string key_id = to_hex(refused.device.value_or(KeyId{}));
     std::string device = !refused.site.empty() ? refused.site : key_id;
     if (!refused.claimed_site.empty()) device += " (as enrolled), which claims site " + refused.claimed_site;
-    std::string text = refused.why.empty() ? code.text : refused.why;
+    std::string text = refused.why.empty() ? std::string(code_text(code.code)) : refused.why;
     if (refused.refusal == Refusal::gateway_key_unknown) text = kUnloadOtherKeyText;
     if (refused.refusal == Refusal::device_unknown)
       text = fmt::format(

@@ -24,9 +24,9 @@
 
 namespace holdfast {
 
-inline constexpr Code kMqttProtocolRefused{"protocol_refused",
-                                           "the server does not speak this MQTT version; check protocol and url"};
-inline constexpr Code kMqttClientIdRefused{"client_id_refused", "the broker refused the client id; set client_id"};
+inline constexpr Code kMqttProtocolRefused{"protocol_refused", "the server does not speak this MQTT version",
+                                           "check protocol and url"};
+inline constexpr Code kMqttClientIdRefused{"client_id_refused", "the broker refused the client id", "set client_id"};
 
 struct MqttSessionOptions {
   bool lasting = false;  // false: a clean session that ends with the connection; true: one that never expires

@@ -7,12 +7,12 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCoherenceCodes[] = {
-    {"cache_forbidden", "access to the cache was denied; check the cluster's authorizer"},
-    {"no_cache", "the cluster has no mapping for this cache; correct cache or add a mapping"},
-    {"no_json_format", "the proxy lacks the JSON format; add coherence-json to its class path"},
-    {"no_scope", "the cluster has no such scope; correct scope or leave it out"},
-    {"not_coherence", "the server does not offer Coherence's gRPC protocol version 0; check address"},
-    {"value_too_large", "the value already stored under the key is too large to read; raise max_message_bytes"},
+    {"cache_forbidden", "access to the cache was denied", "check the cluster's authorizer"},
+    {"no_cache", "the cluster has no mapping for this cache", "correct cache or add a mapping"},
+    {"no_json_format", "the proxy lacks the JSON format", "add coherence-json to its class path"},
+    {"no_scope", "the cluster has no such scope", "correct scope or leave it out"},
+    {"not_coherence", "the server does not offer Coherence's gRPC protocol version 0", "check address"},
+    {"value_too_large", "the value already stored under the key is too large to read", "raise max_message_bytes"},
 };
 
 constexpr const char* kDefaultGrpcPort = "1408";

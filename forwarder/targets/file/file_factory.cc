@@ -13,13 +13,15 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"directory_missing", "directory not found; create it or mount its disk"},
-    {"directory_refused", "the directory is not writable; check its permissions, its mount and ReadWritePaths"},
-    {"directory_transient", "systemd empties the directory when the service stops; use one below /srv, /mnt or /media"},
-    {"directory_taken", "a file has the name of a required subdirectory; move that file away"},
-    {"group_refused", "cannot give files their group; give the directory that group, then run `chmod g+s` on it"},
-    {"mode_refused", "the file system cannot give files their mode; remove `mode` and `group`, and use mount options"},
-    {"name_taken", "another process is writing the file; if this persists, stop that process", CodeKind::outage},
+    {"directory_missing", "directory not found", "create it or mount its disk"},
+    {"directory_refused", "the directory is not writable", "check its permissions, its mount and ReadWritePaths"},
+    {"directory_transient", "systemd empties the directory when the service stops",
+     "use one below /srv, /mnt or /media"},
+    {"directory_taken", "a file has the name of a required subdirectory", "move that file away"},
+    {"group_refused", "cannot give files their group", "give the directory that group, then run `chmod g+s` on it"},
+    {"mode_refused", "the file system cannot give files their mode",
+     "remove `mode` and `group`, and use mount options"},
+    {"name_taken", "another process is writing the file", "if this persists, stop that process", CodeKind::outage},
 };
 
 const char* group_name_rule(std::string_view value) {

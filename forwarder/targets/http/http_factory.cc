@@ -17,22 +17,22 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"forbidden", "access forbidden; check the account's permissions and any content filter"},
-    {"no_endpoint", "endpoint not found or request not supported; check url, method and content_type"},
-    {"no_verdict", "the batch response omits some records; fix the endpoint or set batch = 1"},
-    {"not_sendable", "cannot build the request; check the URL and the headers"},
-    {"proxy_refused", "the proxy refused the request; check proxy and proxy_login_file"},
-    {"redirected", "redirects are not followed; correct the URL, or check for a captive portal"},
-    {"request_timeout", "the server timed out reading the request; lower in_flight or raise the server's timeout",
+    {"forbidden", "access forbidden", "check the account's permissions and any content filter"},
+    {"no_endpoint", "endpoint not found or request not supported", "check url, method and content_type"},
+    {"no_verdict", "the batch response omits some records", "fix the endpoint or set batch = 1"},
+    {"not_sendable", "cannot build the request", "check the URL and the headers"},
+    {"proxy_refused", "the proxy refused the request", "check proxy and proxy_login_file"},
+    {"redirected", "redirects are not followed", "correct the URL, or check for a captive portal"},
+    {"request_timeout", "the server timed out reading the request", "lower in_flight or raise the server's timeout",
      CodeKind::outage},
-    {"response_cut", "the response was truncated; check the network and any proxy", CodeKind::outage},
-    {"response_too_large", "the response is too large; raise response_bytes"},
-    {"server_error", "server error; see the server's log", CodeKind::outage},
-    {"throttled", "rate limited; if this persists, lower in_flight or raise the server's limit", CodeKind::outage},
-    {"too_early", "the server asked for a retry", CodeKind::outage},
-    {"unexpected_answer", "unexpected response; check url and expect, or check for a captive portal"},
-    {"unknown_status", "unrecognised status; see the server's log, and add the status to reject_on if it is final"},
-    {"unknown_verdict", "the batch response has an unknown verdict; fix the endpoint or set batch = 1"},
+    {"response_cut", "the response was truncated", "check the network and any proxy", CodeKind::outage},
+    {"response_too_large", "the response is too large", "raise response_bytes"},
+    {"server_error", "server error", "see the server's log", CodeKind::outage},
+    {"throttled", "rate limited", "if this persists, lower in_flight or raise the server's limit", CodeKind::outage},
+    {"too_early", "the server asked for a retry", "", CodeKind::outage},
+    {"unexpected_answer", "unexpected response", "check url and expect, or check for a captive portal"},
+    {"unknown_status", "unrecognised status", "see the server's log, and add the status to reject_on if it is final"},
+    {"unknown_verdict", "the batch response has an unknown verdict", "fix the endpoint or set batch = 1"},
 };
 
 constexpr std::uint64_t kMostInBatch = 10'000;

@@ -287,7 +287,7 @@ Result<void> MqttTarget::connect() {
   if (!connack.ok()) {
     HOLDFAST_TRY(take_interruption());
     if (connecting && connecting->was_recognised() && has_code(connack.error(), kMqttClientIdRefused.code))
-      return coded_error(ErrorKind::unavailable, kMqttLoopsBack.code, kMqttLoopsBack.text);
+      return coded_error(ErrorKind::unavailable, kMqttLoopsBack.code, code_text(kMqttLoopsBack.code));
     return connack.error();
   }
   if (connack->maximum_qos == 0) {

@@ -12,8 +12,8 @@
 namespace holdfast {
 
 inline constexpr std::string_view kMqttKeyProperty = "Idempotency-Key";
-inline constexpr Code kMqttLoopsBack{"loops_back",
-                                     "url leads back to the device's own MQTT listener; give the broker's address"};
+inline constexpr Code kMqttLoopsBack{"loops_back", "url leads back to the device's own MQTT listener",
+                                     "give the broker's address"};
 
 // A record as a PUBLISH. One object serves many records, so that its buffers are reused.
 class MqttMessage {

@@ -45,7 +45,10 @@ TEST(Registry, EverySourceType_HasAUniqueNameAPageAndTests) {
 // Codes are looked up by name alone, so one type must not give another's code a second meaning.
 TEST(Registry, EveryCodeOfAType_ResolvesToItsOwnText) {
   for (const TargetType& type : target_types()) {
-    for (const Code& code : type.codes) EXPECT_EQ(code_text(code.code), code.text) << type.name << ": " << code.code;
+    for (const Code& code : type.codes) {
+      EXPECT_STREQ(code_named(code.code).cause, code.cause) << type.name << ": " << code.code;
+      EXPECT_STREQ(code_named(code.code).remedy, code.remedy) << type.name << ": " << code.code;
+    }
   }
   EXPECT_TRUE(code_text("no_such_code").empty());
 }

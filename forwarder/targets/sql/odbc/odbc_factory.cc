@@ -14,11 +14,11 @@ namespace holdfast {
 namespace {
 
 constexpr Code kOdbcCodes[] = {
-    {"driver_missing", "the ODBC driver or data source is not installed; `holdfast check` says what to install"},
-    {"driver_hung", "the ODBC driver does not return from its calls; restart holdfast, and update the driver"},
-    {"wrong_dialect", "the data source is another kind of database; correct `dialect`, `dsn` or `driver`"},
-    {"text_not_unicode",
-     "Oracle would replace characters; set NLS_LANG=.AL32UTF8, and use a Unicode database or a BLOB"},
+    {"driver_missing", "the ODBC driver or data source is not installed", "`holdfast check` says what to install"},
+    {"driver_hung", "the ODBC driver does not return from its calls", "restart holdfast, and update the driver"},
+    {"wrong_dialect", "the data source is another kind of database", "correct `dialect`, `dsn` or `driver`"},
+    {"text_not_unicode", "Oracle would replace characters",
+     "set NLS_LANG=.AL32UTF8, and use a Unicode database or a BLOB"},
 };
 
 class OdbcTargetFactory final : public SqlTargetFactory {
