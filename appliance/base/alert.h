@@ -1,7 +1,9 @@
 // A problem of a device or a gateway, as `status`, the pages, the metrics and the log report it. Values only.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -33,15 +35,23 @@ inline Health severity_of(std::string_view code) {
   return is_outage(code) ? Health::waiting : Health::attention;
 }
 
+// Adds a capital letter and a full stop. A configuration key, a code, a site or the program's name keeps its case.
+std::string as_sentence(std::string_view clause);
+
+// Each text is a clause without a full stop. It begins in lower case, and may go on with further sentences.
 struct Alert {
   AlertCode code;
-  std::string about;     // a source, target or uplink; empty for the whole process
-  std::string problem;   // begins with the cause
-  std::string action{};  // empty if the problem quotes an error with its own remedy, or another alert has the remedy
+  std::string about;     // the subject: a source, target or uplink; empty for the whole process
+  std::string problem;   // the cause: what failed, where and why
+  std::string action{};  // the remedy; empty if the problem quotes an error with its own, or another alert has it
   Health severity = Health::attention;
   bool on_hold = false;  // something is blocked or lost, so `status` exits with 1; otherwise it is a warning
+  std::string safety{};  // whether the records are safe: "25 records are safe in the spool"
+  // The start, on the monotonic clock. If the code that raises the alert leaves it empty, it is when it was first seen.
+  std::optional<std::chrono::nanoseconds> since{};
 
-  std::string text() const { return action.empty() ? problem : problem + "; " + action; }
+  // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
+  std::string text() const;
 };
 
 }  // namespace holdfast

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "appliance/base/alert.h"
 #include "crypto/text.h"
 #include "spool/base/check.h"
 
@@ -67,12 +68,7 @@ Html& Html::operator+=(const Html& other) {
 
 Html html_sentence(std::string_view text) {
   if (text.empty()) return {};
-  std::string sentence(text);
-  // A configuration key, a code or the program's name keeps its case.
-  const std::string_view word = text.substr(0, text.find(' '));
-  const bool is_name = word.find_first_of("._") != std::string_view::npos || word.starts_with("holdfast");
-  if (!is_name && word >= "a" && word < "{") sentence[0] = static_cast<char>(sentence[0] - 'a' + 'A');
-  if (!sentence.ends_with('.') && !sentence.ends_with('?')) sentence += '.';
+  std::string sentence = as_sentence(text);
   bind_time_units(sentence);
 
   Html out;

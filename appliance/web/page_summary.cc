@@ -20,6 +20,7 @@ Html summary_card(Health health, std::string_view headline, const Html& body) {
 
 Html summary_entry(const Alert& alert) {
   Html entry = Html::markup("<p>{}</p>", {html_sentence(alert.problem)});
+  if (!alert.safety.empty()) entry += Html::markup("<p>{}</p>", {html_sentence(alert.safety)});
   if (!alert.action.empty())
     entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});
   return entry;
