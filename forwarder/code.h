@@ -2,6 +2,7 @@
 // peer's own words are never among them (I7). Pure.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -17,11 +18,24 @@ enum class CodeKind : std::uint8_t {
   unfit,   // see is_unfit()
 };
 
+// Which other records a failure says something about (D3).
+enum class FailureScope : std::uint8_t {
+  unknown,
+  // Those of one table or stream. If Target::contact() finds such a fault, it has reached the upstream. No record may
+  // ever need that table, so the finding is a warning and delays no delivery.
+  subject,
+  site,        // those of the same former site
+  size,        // large records of about the same size
+  hub_target,  // only those that a gateway routes to the same target
+};
+
 struct Code {
   const char* code;
   const char* cause;   // what is wrong, as a clause in lower case
   const char* remedy;  // what to do, likewise; empty if the failure ends by itself
   CodeKind kind = CodeKind::plain;
+  FailureScope scope = FailureScope::unknown;
+  std::chrono::seconds backoff_cap{0};  // if somebody is probably waiting to see the repair work; see backoff_for()
 };
 
 // Searches the codes of every target type; defined in targets/registry.cc. Shared codes are in code.cc.

@@ -6,7 +6,9 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "forwarder/code.h"
 #include "spool/base/clock.h"
 #include "spool/record/reason.h"
 
@@ -22,6 +24,17 @@ enum class OutcomeKind : std::uint8_t {
                 // accepts others
 };
 
+// Why one of a gateway's targets lacks a record.
+struct HubFault {
+  std::string target;
+  const char* code = "";
+  std::string response{};
+
+  bool operator==(const HubFault& other) const {
+    return target == other.target && std::string_view(code) == other.code && response == other.response;
+  }
+};
+
 struct Outcome {
   OutcomeKind kind = OutcomeKind::delivered;
   Reason reason = Reason::none;  // rejected
@@ -29,9 +42,16 @@ struct Outcome {
   std::optional<Nanoseconds> retry_after;  // retry and holds: as the target asked, from now
   std::string words;                       // rejected: the target's own, kept sealed beside the record
   // Retry and holds: shown in status and the log. The server's error number or SQLSTATE, or the setting at fault, in
-  // holdfast's own wording. Never a server's message, which may quote the record (I7).
+  // holdfast's own wording. Never a server's message, which may quote the record (I7). It takes the place of the code's
+  // text, so it ends in a remedy. It is only displayed.
   std::string detail = {};
   bool harmless = false;  // duplicate: see harmless_duplicate()
+
+  FailureScope scope = FailureScope::unknown;  // unknown: that of the code
+  bool relayed = false;  // a receipt reports it for one of the gateway's targets
+  bool partly_delivered = false;  // other required targets of the gateway have the record
+  std::vector<HubFault> hub_faults = {};  // sorted by target
+  std::string response = {};  // such as "HTTP 503", if the detail adds only that to the code's text
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {
@@ -56,7 +76,21 @@ inline Outcome rejected(Reason reason, std::string words = {}) {
 }
 inline Outcome with_detail(Outcome outcome, std::string detail) {
   outcome.detail = std::move(detail);
+  outcome.response.clear();
   return outcome;
+}
+// Puts the server's status or error number before the explanation.
+Outcome with_response(Outcome outcome, std::string response, std::string_view joint = ", ");
+// For a gateway: names the target whose retry or hold it is, and adds those of another outcome of the same record.
+Outcome at_hub_target(Outcome outcome, const std::string& target, FailureScope scope = FailureScope::unknown);
+void add_hub_faults(Outcome& outcome, const Outcome& other);
+
+// The cause and the remedy of a retry or hold. It may point into `outcome`.
+inline std::string_view explanation(const Outcome& outcome) {
+  return outcome.detail.empty() ? code_text(outcome.state) : outcome.detail;
+}
+inline FailureScope scope_of(const Outcome& outcome) {
+  return outcome.scope != FailureScope::unknown ? outcome.scope : code_named(outcome.state).scope;
 }
 
 // Whether the target has the record.

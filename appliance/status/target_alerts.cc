@@ -3,18 +3,15 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 
 #include "appliance/status/status_text.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/code.h"
-#include "forwarder/former_site.h"
-#include "forwarder/lane_finding.h"
-#include "forwarder/partly_delivered.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/settings/quantity.h"
-#include "forwarder/size_holds.h"
 #include "forwarder/target_state.h"
 
 namespace holdfast {
@@ -23,24 +20,46 @@ namespace {
 constexpr Nanoseconds kBlip = std::chrono::seconds(30);  // a target that fails for no longer raises no alert
 constexpr std::uint64_t kOtherRecordsBytes = 100'000;    // an opening also sends the small records that have gathered
 constexpr std::uint64_t kWastedShare = 5;  // a budget counts as spent on deliveries if failures took at most a fifth
-constexpr std::string_view kRelayedMark = "at the gateway";  // begins the detail of a failure behind a gateway
 
-const char* general_action(Health severity) {
-  return severity == Health::waiting ? "no action is needed if the outage is expected"
-                                     : "fix the cause, and delivery resumes by itself";
+bool is_at_hub(const WaitCause& cause) {
+  constexpr std::string_view kOfGateway[] = {"gateway_busy", "gateway_no_route", "subject_forbidden"};
+  return cause.relayed || code_named(cause.code).scope == FailureScope::size ||
+         std::ranges::count(kOfGateway, std::string_view(cause.code)) > 0;
 }
 
-// A code's text and a target's detail end in their own remedy.
-std::string cause_text(std::string_view code, std::string_view detail) {
-  const std::string_view text = detail.empty() ? code_text(code) : detail;
-  return fmt::format("{} ({})", text.empty() ? "unrecognised failure" : text, code);
+// Such a detail takes the place of the code's cause and remedy.
+bool has_own_remedy(const WaitCause& cause) {
+  return !cause.detail.empty() && cause.response.empty();
 }
 
-// False if only some subjects or records are known to fail.
-bool whole_target_fails(const WindowStatus& window) {
-  if (window.standing == StandingKind::good)
-    return window.lanes_held + window.refused + window.apart + window.stuck == 0;
-  return window.standing == StandingKind::cut_off || window.lanes_held == 0;
+std::string cause_text(const WaitCause& cause) {
+  const std::string_view text = has_own_remedy(cause) ? cause.detail.c_str() : code_named(cause.code).cause;
+  return fmt::format("{}{}{} ({})", cause.response, cause.response.empty() ? "" : ", ",
+                     text.empty() ? "unrecognised failure" : text, cause.code);
+}
+
+std::string remedy_text(const WaitCause& cause) {
+  const std::string remedy = has_own_remedy(cause) ? "" : code_named(cause.code).remedy;
+  if (is_at_hub(cause)) return remedy.empty() ? "`holdfast status` at the hub shows more" : "at the hub: " + remedy;
+  if (is_outage(cause.code))
+    return remedy.empty() ? "no action is needed if the outage is expected"
+                          : remedy + ". No action is needed if the outage is expected";
+  return (remedy.empty() ? "fix the cause" : remedy) + ". Delivery then resumes by itself";
+}
+
+// If no cause is known singly, the window's totals are those of one.
+WaitCauses causes_to_report(const ForwarderStatus& target) {
+  const WindowStatus& window = target.window;
+  if (!window.causes.empty()) return window.causes;
+  WaitCause all{*window.code != '\0' || target.reached ? window.code : target.contact_code, target.detail};
+  if (*window.code == '\0' && window.costliest) all.code = window.costliest->code;
+  all.since = target.since;
+  all.records = std::max<std::uint64_t>(window.refused + window.apart + window.lane_records, window.stuck);
+  all.lanes = window.lanes_held;
+  all.subjects_blocked = window.subjects_blocked;
+  all.holds_all = window.standing == StandingKind::cut_off ||
+                  (all.lanes == 0 && (window.standing == StandingKind::doubted || all.records == 0));
+  return {all};
 }
 
 // A target with uplinks connects only when it may, and with a budget only when it has records to send.
@@ -69,7 +88,7 @@ class TargetAlerts {
         target_(view.status),
         window_(view.status.window),
         queue_(queue_of(status, view.status)),
-        detail_(failure_detail(view.status)),
+        causes_(causes_to_report(view.status)),
         name_("target " + view.status.target),
         out_(out) {}
 
@@ -79,9 +98,9 @@ class TargetAlerts {
       add("target_held", name_ + " has been paused by an operator" + since(),
           fmt::format("run `holdfast target resume {}`", target_.target));
     } else {
-      add_failure();
+      add_failures();
     }
-    add_lanes();
+    for (const WaitCause& cause : causes_) add_lanes(cause);
     add_rejections();
     add_oversize();
     add_waste();
@@ -91,16 +110,37 @@ class TargetAlerts {
   }
 
  private:
-  void add(AlertCode code, std::string problem, std::string action, Health severity = Health::attention,
-           bool on_hold = true) {
-    out_.push_back({code, target_.target, std::move(problem), std::move(action), severity, on_hold});
+  Alert& add(AlertCode code, std::string problem, std::string action, Health severity = Health::attention,
+             bool on_hold = true) {
+    return out_.emplace_back(Alert{code, target_.target, std::move(problem), std::move(action), severity, on_hold,
+                                   safety_text(queue_.waiting_records)});
   }
 
-  // The subject of a sentence, after the cause. Several alerts can have the same cause, and only one explains it.
-  std::string cause_and_subject(std::string_view code) {
-    if (code.empty() || std::exchange(explained_, code) == code) return name_;
-    return fmt::format("{}{}: {}. It", name_, lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "",
-                       cause_text(code, code == failure_code(target_) ? detail_ : std::string_view()));
+  std::string safety_text(std::uint64_t records) const {
+    if (queue_.optional) return "the target is optional, so the spool keeps its records only up to its backlog limit";
+    if (records == 0) return "new records are kept in the spool";
+    return counted(records, "record") + (records == 1 ? " is" : " are") + " safe in the spool";
+  }
+
+  // `effect` follows the subject of a sentence. Several alerts can have the same cause, and only one explains it.
+  Alert& add_for(AlertCode code, const WaitCause& cause, const std::string& effect, bool may_be_record = false) {
+    const bool is_unknown = *cause.code == '\0';
+    Alert& alert = add(code, name_ + ' ' + effect, remedy_text(cause),
+                       is_unknown && !target_.reached ? Health::waiting : severity_of(cause.code));
+    alert.since = cause.since;
+    if (!cause.holds_all && cause.records > 0) alert.safety = safety_text(cause.records);
+    if (is_unknown || std::ranges::any_of(explained_, std::bind_front(&WaitCause::is_same, &cause))) return alert;
+    explained_.push_back(cause);
+    alert.cause = cause.code;
+    std::string place = name_ + (lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "");
+    if (is_at_hub(cause)) {
+      place += lacks_uplink(target_) ? " was at the hub" : ": the fault is at the hub";
+      if (!may_be_record) place += ", and nothing needs doing on this device";
+      place +=
+          cause.hub_target.empty() ? ". The gateway reports" : ". The gateway's target " + cause.hub_target + " fails";
+    }
+    alert.problem = fmt::format("{}: {}. It {}", place, cause_text(cause), effect);
+    return alert;
   }
 
   Nanoseconds lasted() const { return status_.monotonic - target_.since; }
@@ -116,15 +156,16 @@ class TargetAlerts {
   std::string next_retry(std::optional<Nanoseconds> at) const {
     if (!at) return "";
     const Nanoseconds wait = *at - status_.monotonic;
-    return wait < std::chrono::seconds(1) ? ", retrying now" : ", next retry in " + duration_text(wait);
+    return wait < std::chrono::seconds(1) ? ". A retry is under way" : ". The next retry is in " + duration_text(wait);
   }
 
   // The cause may have ended during the backoff. Only the first alert says so.
-  std::string kick_advice() {
+  std::string kick_advice(const WaitCause& cause) {
     const std::optional<Nanoseconds>& next = target_.next_attempt;
-    if (!next || *next - status_.monotonic < std::chrono::seconds(1) || std::exchange(names_kick_, true)) return "";
+    if (is_at_hub(cause) || !next || *next - status_.monotonic < std::chrono::seconds(1)) return "";
+    if (std::exchange(names_kick_, true)) return "";
     constexpr std::size_t kLongestName = 40;  // a command is never wrapped, and must fit on a line of `status`
-    return fmt::format(". `holdfast target kick {}` retries at once",
+    return fmt::format("{}, or at once after `holdfast target kick {}`", next_retry(next),
                        target_.target.size() > kLongestName ? "NAME" : target_.target);
   }
 
@@ -145,104 +186,110 @@ class TargetAlerts {
     return (target_.state == ForwarderState::retrying || tests_target) && lasted() >= kBlip;
   }
 
-  std::string record_text(const FailingRecord& record, bool is_only) const {
-    const std::string wait = record.next_attempt ? next_retry(record.next_attempt)
-                                                 : ", and waits for the next budget period because retries have used "
-                                                   "up their share";
-    return fmt::format(". Record {} ({}{}) has failed {}{} at a cost of {}{}", record.id.short_hex(),
-                       billed_bytes_text(record.bytes), is_only ? "" : ", the costliest",
-                       counted(record.attempts, "time"),
-                       explained_ == record.code ? "" : fmt::format(" ({})", record.code),
-                       billed_bytes_text(record.wasted_bytes), wait);
-  }
-
-  std::string record_action(const FailingRecord& record) const {
-    if (!may_blame_record(record.others_accepted))
-      return fmt::format("once the target works again, `holdfast target kick {}` retries at once", target_.target);
+  std::string record_text(const FailingRecord& record, std::string_view explained) const {
     return fmt::format(
-        "run `holdfast target kick {0}` to retry now, or `holdfast spool discard id={1} target={0} --reason NOTE` to "
-        "give the record up{2}",
-        target_.target, record.id.short_hex(), rejection_advice(record.code, record.others_accepted));
+        ". Record {} ({}{}) has failed {}{} at a cost of {}{}", record.id.short_hex(), billed_bytes_text(record.bytes),
+        window_.stuck <= 1 ? "" : ", the costliest", counted(record.attempts, "time"),
+        explained == record.code ? "" : fmt::format(" ({})", record.code), billed_bytes_text(record.wasted_bytes),
+        record.next_attempt ? next_retry(record.next_attempt)
+                            : ". It waits for the next budget period, because retries have used up their share");
   }
 
-  // One alert for the target and its records, because they share a code.
-  void add_failure() {
+  std::string record_action(const FailingRecord& record, const WaitCause& cause) const {
+    if (!may_blame_record(record.others_accepted))
+      return fmt::format("{}. Once the target works again, `holdfast target kick {}` retries at once",
+                         remedy_text(cause), target_.target);
+    const std::string_view remedy = has_own_remedy(cause) ? "" : code_named(cause.code).remedy;
+    return fmt::format(
+        "{3}{4} `holdfast target kick {0}` to retry now. To give the record up, run `holdfast spool discard id={1} "
+        "target={0} --reason NOTE`{2}",
+        target_.target, record.id.short_hex(), rejection_advice(record.code, record.others_accepted), remedy,
+        remedy.empty() ? "run" : ". Run");
+  }
+
+  // One alert for each cause that holds the whole target or single records. Held lanes have their own.
+  void add_failures() {
     const bool stopped = accepts_nothing() && (window_.stuck == 0 || silence() >= std::min(lasted(), kBlip));
-    if (!stopped && window_.stuck == 0) return;
-    const std::optional<FailingRecord>& record = window_.costliest;
-    const std::string_view code = record && (!stopped || *window_.code == '\0') ? record->code : failure_code(target_);
-    Health severity = code.empty() && !target_.reached ? Health::waiting : severity_of(code);
-    std::string problem, action = general_action(severity);
-    if (!stopped) {
-      problem = fmt::format("{} keeps failing on {}{}", cause_and_subject(code), counted(window_.stuck, "record"),
-                            record && record->others_accepted ? " but accepts others" : "");
-    } else if (whole_target_fails(window_)) {
-      problem = fmt::format("{} has accepted nothing{}, with {} queued", cause_and_subject(code), during(silence()),
-                            counted(queue_.waiting_records, "record"));
-    } else {
-      const bool lanes_explain = window_.lanes_held > 0;
-      const std::uint64_t records = window_.refused + window_.apart + window_.lane_records;
-      problem = fmt::format("{} has not accepted {}{}", lanes_explain ? name_ : cause_and_subject(code),
-                            counted(std::max<std::uint64_t>(records, window_.stuck), "record"), since());
-      if (lanes_explain) action.clear();
+    const FailingRecord* record = window_.costliest ? &*window_.costliest : nullptr;
+    const auto found = std::ranges::find_if(causes_, [&](const WaitCause& one) {
+      return one.stuck > 0 && (record == nullptr || std::string_view(one.code) == record->code);
+    });
+    const WaitCause& of_record = found == causes_.end() ? causes_.front() : *found;
+    const std::size_t before = out_.size();
+    for (const WaitCause& cause : causes_) {
+      const bool has_all_stuck = causes_.size() == 1 || (&cause == &of_record && cause.stuck == 0);
+      const std::size_t stuck = has_all_stuck ? window_.stuck : cause.stuck;
+      // Beside a held lane, a cause must not come and go with the target's state.
+      const bool lasts = window_.lanes_held > 0 && (cause.relayed || status_.monotonic - cause.since >= kBlip);
+      if (stuck > 0 || (stopped && cause.holds_all) || (cause.lanes == 0 && (stopped || lasts)))
+        add_failure(cause, stopped, stuck, &cause == &of_record ? record : nullptr);
     }
-    if (!record || (stopped && whole_target_fails(window_))) problem += next_retry(target_.next_attempt);
-    if (record) {
-      problem += record_text(*record, window_.stuck <= 1);
-      action = record_action(*record);
-      names_kick_ = true;
-      if (needs_operator(*record)) severity = Health::attention;
-    } else if (!action.empty()) {
-      action += kick_advice();
-      if (window_.stuck > 0) action += rejection_advice(code);
+    if (!stopped || out_.size() > before) return;
+    const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
+    const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
+    add("target_on_hold", fmt::format("{}{} has not accepted {}{}", place, name_, records, since()), "",
+        severity_of(causes_.front().code))
+        .safety = queue_.optional ? safety_text(0) : "nothing is lost";
+  }
+
+  void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {
+    std::string effect =
+        "has not accepted " + counted(cause.records, "record") + during(status_.monotonic - cause.since);
+    if (stopped && cause.holds_all) effect = "has accepted nothing" + during(silence());
+    if (!stopped && stuck > 0)
+      effect = "keeps failing on " + counted(stuck, "record") +
+               (record && record->others_accepted ? " but accepts others" : "");
+    const bool may_be_record = (record != nullptr && may_blame_record(record->others_accepted)) ||
+                               std::string_view(cause.code) == kRejectedUnproven;
+    Alert& alert = add_for("target_on_hold", cause, effect, may_be_record);
+    if (record == nullptr) {
+      alert.action += kick_advice(cause) + (stuck > 0 ? rejection_advice(cause.code) : "");
+      return;
     }
-    add("target_on_hold", std::move(problem), std::move(action), severity);
+    alert.problem += record_text(*record, cause.code);
+    alert.action = record_action(*record, cause);
+    names_kick_ = true;
+    if (needs_operator(*record)) alert.severity = Health::attention;
   }
 
   // A link that cuts every large record holds a class of sizes instead of a subject.
   bool link_may_cut_large_records() const {
-    if (detail_.starts_with(kRelayedMark)) return false;
     const std::uint64_t average = queue_.waiting_bytes / std::max<std::uint64_t>(queue_.waiting_records, 1);
     return average >= kLargeRecordBytes || (window_.costliest && window_.costliest->bytes >= kLargeRecordBytes);
   }
 
-  std::string lanes_text() const {
-    const std::string_view code = window_.code;
-    const std::size_t blocked = std::min(window_.subjects_blocked, window_.lanes_held);
-    if (blocked == 0 && detail_.starts_with(kPartlyDeliveredMark)) return "delivers to its other targets";
+  std::string lanes_text(const WaitCause& cause) const {
+    const std::string_view code = cause.code;
+    const std::size_t blocked = std::min(cause.subjects_blocked, cause.lanes);
+    if (code_named(code).scope == FailureScope::site) return "refuses the records of a former site";
+    if (blocked == 0 && cause.partly_delivered) return "lacks records that other targets there have received";
     std::string text;
-    if (const std::size_t held = window_.lanes_held - blocked; held > 0) {
+    if (const std::size_t held = cause.lanes - blocked; held > 0) {
       const bool by_link = code == "unreachable" || code == "no_answer";
       text = by_link ? "does not receive some records" : "refuses " + counted(held, "subject");
-      if (by_link && link_may_cut_large_records()) text = "does not receive some subjects or large records";
-      if (is_size_hold(code)) text = "refuses large records";
+      if (by_link && !cause.relayed && link_may_cut_large_records())
+        text = "does not receive some subjects or large records";
+      if (code_named(code).scope == FailureScope::size) text = "refuses large records";
     }
     if (blocked == 0) return text;
     return fmt::format("{}{}has {} waiting behind a failed record because of keep_order", text,
                        text.empty() ? "" : " and ", counted(blocked, "subject"));
   }
 
-  void add_lanes() {
-    if (window_.lanes_held == 0) return;
-    const std::string_view code = window_.code;
-    const Health severity = severity_of(code);
-    const std::string subject = cause_and_subject(code);
-    if (code == kSiteRefused)
-      return add("lane_on_hold", subject + " refuses the records of a former site", general_action(severity), severity);
-    add("lane_on_hold",
-        fmt::format("{} {}, with {} queued (see `holdfast spool list target={}`)", subject, lanes_text(),
-                    counted(window_.lane_records, "record"), target_.target),
-        general_action(severity) + kick_advice() + rejection_advice(code), severity);
+  void add_lanes(const WaitCause& cause) {
+    if (cause.lanes == 0) return;
+    Alert& alert = add_for("lane_on_hold", cause, lanes_text(cause));
+    if (!is_at_hub(cause)) alert.safety += fmt::format(" (see `holdfast spool list target={}`)", target_.target);
+    alert.action += kick_advice(cause) + rejection_advice(cause.code);
   }
 
   // What is rejected before anything was accepted may be the target's fault, so it is not quarantined yet.
   void add_rejections() {
-    if (std::string_view(window_.code) != kRejectedUnproven || window_.apart == 0) return;
-    if (target_.state == ForwarderState::flowing) return;
-    add("target_rejects_all",
-        fmt::format("{} has rejected {}, which will stay queued until it accepts another",
-                    cause_and_subject(window_.code), counted(window_.apart, "record")),
-        "check the target's configuration");
+    const auto cause = std::ranges::find(causes_, std::string_view(kRejectedUnproven), &WaitCause::code);
+    if (cause == causes_.end() || window_.apart == 0 || target_.state == ForwarderState::flowing) return;
+    Alert& alert = add_for("target_rejects_all", *cause, "has rejected " + counted(window_.apart, "record"), true);
+    alert.safety = "rejected records stay in the spool until it accepts another, and are then quarantined";
+    alert.action = "check the target's configuration";
   }
 
   void add_oversize() {
@@ -262,13 +309,14 @@ class TargetAlerts {
       if (!uplink->budget || !lacks_budget(target_.link, *uplink)) continue;
       const BudgetStatus& budget = *uplink->budget;
       if (budget.wasted <= std::min(budget.spent, budget.bytes) / kWastedShare) continue;
-      return add("budget_wasted",
-                 fmt::format("failed attempts have cost {} of the {} spent on uplink {}, and {} waits for more budget, "
-                             "which renews in {}",
-                             billed_bytes_text(budget.wasted), billed_bytes_text(budget.spent), uplink->name, name_,
-                             duration_text(budget.renews_in)),
-                 fmt::format("fix what failed, then run `holdfast uplink open {} --bytes SIZE`", uplink->name),
-                 Health::attention, false);
+      add("budget_wasted",
+          fmt::format("failed attempts have cost {} of the {} spent on uplink {}. Target {} waits for more budget, "
+                      "which renews in {}",
+                      billed_bytes_text(budget.wasted), billed_bytes_text(budget.spent), uplink->name, target_.target,
+                      duration_text(budget.renews_in)),
+          fmt::format("fix what failed, then run `holdfast uplink open {} --bytes SIZE`", uplink->name),
+          Health::attention, false);
+      return;
     }
   }
 
@@ -279,36 +327,47 @@ class TargetAlerts {
     add("duplicate_unexpected",
         fmt::format("{} has discarded {} as already received since the last start or reload, so data may be lost",
                     name_, counted(discarded, "new record")),
-        "check whether another device uses the same site name or message ids", Health::attention, false);
+        "check whether another device uses the same site name or message ids", Health::attention, false)
+        .safety.clear();
   }
 
   void add_first_contact() {
     const bool reported = target_.state == ForwarderState::holding || target_.state == ForwarderState::held_by_operator;
     if (target_.reached || reported || !contact_is_due(target_)) return;
     const std::string_view code = target_.contact_code;
-    if (code.empty())
-      return add("target_not_reached", name_ + " has not been contacted yet", "wait a moment", Health::waiting, false);
-    if (is_lane_finding(code))
-      return add("target_not_ready",
-                 cause_and_subject(code) + " is reachable, but may hold the records that this affects",
-                 fmt::format("after a repair, `holdfast target kick {}` checks again", target_.target),
-                 Health::attention, false);
-    add("target_not_reached", cause_and_subject(code) + " has not been reached since holdfast started",
-        general_action(severity_of(code)), severity_of(code), !queue_.optional);
+    if (code.empty()) {
+      add("target_not_reached", name_ + " has not been contacted yet", "wait a moment", Health::waiting, false);
+      return;
+    }
+    const auto found = std::ranges::find(causes_, code, &WaitCause::code);
+    const WaitCause plain{.code = target_.contact_code, .since = target_.since};
+    const WaitCause& cause = found == causes_.end() ? plain : *found;
+    if (code_named(code).scope != FailureScope::subject) {
+      add_for("target_not_reached", cause, "has not been reached since holdfast started").on_hold = !queue_.optional;
+      return;
+    }
+    Alert& alert = add_for("target_not_ready", cause, "is reachable, but may hold the records that this affects");
+    alert.action += fmt::format(". After a repair, `holdfast target kick {}` checks again", target_.target);
+    alert.on_hold = false;
   }
 
+  // A finding's text ends in its remedy.
   void add_retention() {
+    const auto warn = [&](AlertCode code, const std::string& text, const char* safety) {
+      add(code, name_ + ": " + text, "", Health::attention, false).safety = safety;
+    };
     std::string weak;
     for (const RetentionFinding& finding : target_.retention) {
       if (std::string_view(finding.code) == kQueryDropped) {
-        add(kQueryDropped, name_ + ": " + finding.text, "", Health::attention, false);
+        warn(kQueryDropped, finding.text, "records are delivered without their query");
       } else if (std::string_view(finding.code) == kColumnNeverFilled) {
-        add(kColumnNeverFilled, name_ + ": " + finding.text, "", Health::attention, false);
+        warn(kColumnNeverFilled, finding.text, "records are delivered without that value");
       } else if (finding.risk == Risk::weak) {
         weak.append(weak.empty() ? "" : "; ").append(finding.text);
       }
     }
-    if (!weak.empty()) add("target_at_risk", name_ + ": " + weak, "", Health::attention, false);
+    if (!weak.empty())
+      warn("target_at_risk", weak, "delivery goes on, and the spool keeps no copy of delivered records");
   }
 
   const ApplianceStatus& status_;
@@ -316,10 +375,10 @@ class TargetAlerts {
   const ForwarderStatus& target_;
   const WindowStatus& window_;
   const TargetStatus& queue_;
-  const std::string_view detail_;
+  const WaitCauses causes_;
   const std::string name_;
   std::vector<Alert>& out_;
-  std::string_view explained_;  // the code of the last cause that was given
+  WaitCauses explained_;
   bool names_kick_ = false;
 };
 
@@ -338,18 +397,6 @@ bool stops_delivery(const Alert& alert) {
 
 bool needs_operator(const FailingRecord& record) {
   return record.others_accepted || !record.next_attempt || !is_outage(record.code);
-}
-
-std::string_view failure_code(const ForwarderStatus& target) {
-  return *target.window.code != '\0' || target.reached ? target.window.code : target.contact_code;
-}
-
-// A gateway's failure to reach its target and the device's failure to reach the gateway have the same codes.
-std::string_view failure_detail(const ForwarderStatus& target) {
-  const std::string_view detail = target.detail;
-  if (!detail.starts_with(kRelayedMark) || target.last_error.empty()) return detail;
-  const std::string_view latest = code_of({ErrorKind::unavailable, "", target.last_error_code});
-  return latest == failure_code(target) && !target.last_error.ends_with(detail) ? std::string_view() : detail;
 }
 
 const TargetStatus& queue_of(const ApplianceStatus& status, const ForwarderStatus& target) {

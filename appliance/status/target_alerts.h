@@ -17,13 +17,6 @@ bool stops_delivery(const Alert& alert);
 // their share of the budget, or the code is that of a fault.
 bool needs_operator(const FailingRecord& record);
 
-// The code of the target's current failure; empty if there is none.
-std::string_view failure_code(const ForwarderStatus& target);
-
-// The explanation of that failure; empty if there is none, or if a gateway gave it and the link to the gateway has
-// failed since. Points into `target`.
-std::string_view failure_detail(const ForwarderStatus& target);
-
 // What the spool holds for the target; all zeros if it does not know the target.
 const TargetStatus& queue_of(const ApplianceStatus& status, const ForwarderStatus& target);
 

@@ -14,6 +14,71 @@ constexpr std::array kWireOutcomes{OutcomeKind::delivered, OutcomeKind::duplicat
                                    OutcomeKind::hold_lane, OutcomeKind::hold_target, OutcomeKind::rejected};
 constexpr std::size_t kLongestCode = 64, kLongestOutcomeText = 1024, kMostReceiptText = std::size_t{64} << 10;
 constexpr std::int64_t kLongestRetryMilliseconds = std::int64_t{1} << 32;
+constexpr std::size_t kLongestResponse = 160;
+constexpr std::size_t kMostHubFaults = 16;  // a run repeats them for each of its records
+
+// Released devices read a receipt strictly, so these facts are parts of the detail. They must not be reworded.
+constexpr std::string_view kPartlyMark = "at the gateway, partly delivered; waiting for ";
+constexpr std::string_view kTargetMark = "at the gateway's target ";
+constexpr std::string_view kNoDetailMark = "at the gateway";  // a released device then adds the code's text
+constexpr std::string_view kFaultsMark = " [failing ";
+
+bool is_gateways_own(std::string_view code) {
+  return std::ranges::any_of(bundle_codes(), [code](const Code& own) { return code == own.code; });
+}
+
+std::string detail_on_wire(const Outcome& outcome) {
+  std::string names, faults;
+  for (const HubFault& fault : outcome.hub_faults) {
+    std::string entry = fault.target + ' ' + fault.code;
+    if (!fault.response.empty()) entry += ' ' + fault.response.substr(0, kLongestResponse);
+    std::ranges::replace(entry, ';', ',');
+    if (faults.size() + entry.size() > kLongestOutcomeText / 2) break;
+    names.append(names.empty() ? "" : ", ").append(fault.target);
+    faults.append(faults.empty() ? kFaultsMark : "; ").append(entry);
+  }
+  std::string text = outcome.detail;
+  if (outcome.partly_delivered) {
+    text = std::string(kPartlyMark) + names + ':';
+  } else if (outcome.scope == FailureScope::hub_target) {
+    text = std::string(kTargetMark) + names + (text.empty() ? "" : ": " + text);
+  }
+  if (faults.empty() || is_gateways_own(outcome.state)) return text;
+  return (text.empty() ? std::string(kNoDetailMark) : text).substr(0, kLongestOutcomeText - faults.size() - 1) +
+         faults + ']';
+}
+
+// Returns what is before the separator, and leaves what is after it.
+std::string_view take_until(std::string_view& wire, std::string_view separator) {
+  const std::string_view first = wire.substr(0, wire.find(separator));
+  wire.remove_prefix(std::min(wire.size(), first.size() + separator.size()));
+  return first;
+}
+
+void read_detail(std::string_view wire, Outcome& outcome) {
+  outcome.relayed = !is_gateways_own(outcome.state);
+  if (const std::size_t at = wire.rfind(kFaultsMark); at != std::string_view::npos && wire.ends_with(']')) {
+    std::string_view faults = wire.substr(0, wire.size() - 1).substr(at + kFaultsMark.size());
+    wire = wire.substr(0, at);
+    while (!faults.empty() && outcome.hub_faults.size() < kMostHubFaults) {
+      std::string_view entry = take_until(faults, "; ");
+      const std::string_view target = take_until(entry, " "), code = take_until(entry, " ");
+      outcome.hub_faults.push_back({std::string(target), known_code(code), std::string(entry)});
+    }
+  }
+  outcome.partly_delivered = wire.starts_with(kPartlyMark);
+  if (wire.starts_with(kTargetMark)) outcome.scope = FailureScope::hub_target;
+  if (outcome.partly_delivered || outcome.scope == FailureScope::hub_target) {
+    wire.remove_prefix((outcome.partly_delivered ? kPartlyMark : kTargetMark).size());
+    // An earlier gateway does not say which of the targets the code is about.
+    std::string any;
+    for (std::string_view names = take_until(wire, ":"); !names.empty();)
+      any.append(any.empty() ? "" : " or ").append(take_until(names, ", "));
+    if (outcome.hub_faults.empty()) outcome.hub_faults.push_back({any, outcome.state});
+    if (wire.starts_with(' ')) wire.remove_prefix(1);
+  }
+  if (wire != kNoDetailMark) outcome.detail = wire;
+}
 
 // The format has no flag for a harmless duplicate, and the device would report it as a possible loss.
 OutcomeKind kind_on_wire(const Outcome& outcome) {
@@ -24,7 +89,9 @@ bool is_same_outcome(const Outcome& first, const Outcome& second) {
   if (kind_on_wire(first) != kind_on_wire(second)) return false;
   return is_accepted(first) ||
          (first.reason == second.reason && std::string_view(first.state) == second.state &&
-          first.retry_after == second.retry_after && first.words == second.words && first.detail == second.detail);
+          first.retry_after == second.retry_after && first.words == second.words && first.detail == second.detail &&
+          first.scope == second.scope && first.partly_delivered == second.partly_delivered &&
+          first.hub_faults == second.hub_faults);
 }
 
 }  // namespace
@@ -42,7 +109,7 @@ void write_outcome(const Outcome& outcome, VarintWriter& out) {
   out.text(std::string_view(outcome.state).substr(0, kLongestCode));
   const auto wait = std::chrono::ceil<std::chrono::milliseconds>(outcome.retry_after.value_or(Nanoseconds(0)));
   out.number(static_cast<std::uint64_t>(std::clamp<std::int64_t>(wait.count(), 0, kLongestRetryMilliseconds)));
-  out.text(std::string_view(outcome.detail).substr(0, longest));
+  out.text(detail_on_wire(outcome).substr(0, longest));
 }
 
 Outcome read_outcome(VarintReader& in) {
@@ -57,8 +124,9 @@ Outcome read_outcome(VarintReader& in) {
   outcome.state = known_code(in.text(kLongestCode));
   if (const auto wait = static_cast<std::int64_t>(in.number(kLongestRetryMilliseconds)); wait > 0)
     outcome.retry_after = std::chrono::milliseconds(wait);
-  outcome.detail = in.text(kLongestOutcomeText);
-  std::ranges::replace_if(outcome.detail, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  std::string wire(in.text(kLongestOutcomeText));
+  std::ranges::replace_if(wire, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  read_detail(wire, outcome);
   return outcome;
 }
 

@@ -1,6 +1,7 @@
 #include "forwarder/certify/certification.h"
 
 #include <algorithm>
+#include <set>
 #include <functional>
 
 #include "forwarder/certify/certification_checks.h"
@@ -94,6 +95,8 @@ class Certification {
 
   void add_findings() {
     std::vector<Property>& properties = report_.properties;
+    std::set<std::string> added;
+    for (const Property& property : properties) added.insert(property.reason);
     for (const RetentionFinding& finding : trial_.findings()) {
       if (finding.risk == Risk::unverified) {
         properties.front().reason += "; not verified: " + finding.text;
@@ -101,12 +104,13 @@ class Certification {
       }
       const Proof verdict = finding.risk == Risk::discards ? Proof::failed : Proof::conditional;
       const auto same = std::ranges::find(properties, std::string_view(finding.code), &Property::name);
+      const bool is_new = added.insert(finding.text).second;
       if (same == properties.end()) {
         add(finding.code, {verdict, finding.text});
         continue;
       }
       if (verdict == Proof::failed || same->verdict == Proof::passed) same->verdict = verdict;
-      if (same->reason.find(finding.text) == std::string::npos) same->reason += "; " + finding.text;
+      if (is_new) same->reason += "; " + finding.text;
     }
   }
 

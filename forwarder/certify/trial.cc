@@ -48,18 +48,14 @@ std::string why_not(const Attempt& attempt) {
     if (std::string_view(outcome->state) == "no_table_for_subject")
       return fmt::format("{}, or choose another subject with --subject ({})", code_text(outcome->state),
                          outcome->state);
-    return fmt::format("{} ({})", outcome->detail.empty() ? code_text(outcome->state) : outcome->detail,
-                       outcome->state);
+    return fmt::format("{} ({})", explanation(*outcome), outcome->state);
   }
   if (attempt.result.ok()) return "the target reported no outcome for some records";
   const Error& error = attempt.result.error();
   const std::string_view code = code_of(error), detail = detail_of(error), meaning = code_text(code);
   if (*error.code == '\0' && !detail.empty()) return fmt::format("{} ({})", detail, code);
-  if (detail.empty() || detail.ends_with(meaning)) return fmt::format("{} ({})", meaning, code);
-  // The remedy comes last. The error's own is more specific than the code's.
-  const std::string_view summary = meaning.substr(0, meaning.find(';'));
-  const std::string_view remedy = detail.find(';') == std::string::npos ? meaning.substr(summary.size()) : "";
-  return fmt::format("{}: {}{} ({})", summary, detail, remedy, code);
+  if (detail.empty() || detail == meaning) return fmt::format("{} ({})", meaning, code);
+  return fmt::format("{} ({}: {})", meaning, code, detail);
 }
 
 bool would_discard(Target& target, std::string_view code) {

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "forwarder/code.h"
-#include "forwarder/partly_delivered.h"
 
 namespace holdfast {
 namespace {
@@ -158,7 +157,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   if (std::exchange(entry.is_reported, true)) return;
   TrackedRecord& pending = *entry.attempt.pending;
   // With keep_order, later records must not reach the failing target first.
-  const bool is_partial = is_partly_delivered(outcome) && !backlog_.window().keep_order;
+  const bool is_partial = outcome.partly_delivered && !backlog_.window().keep_order;
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;
   const bool is_final = outcome.kind == OutcomeKind::rejected && pending.failures.has_proof(blame_.accepted());
   // While parts arrive, a cut is the link's fault and no record's.

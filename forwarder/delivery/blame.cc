@@ -5,10 +5,7 @@
 #include <utility>
 
 #include "forwarder/code.h"
-#include "forwarder/enrolment_wait.h"
-#include "forwarder/partly_delivered.h"
-#include "forwarder/route_hold.h"
-#include "forwarder/size_holds.h"
+#include "forwarder/delivery/fault_report.h"
 
 namespace holdfast {
 namespace {
@@ -29,8 +26,8 @@ const char* code_for_status(const Outcome& outcome) {
 // The lane that a failure may be about. `is_cut`: there was no response.
 std::string lane_name(const DueRecord& record, const Outcome& outcome, bool is_cut) {
   std::string name;
-  if (is_cut || is_size_hold(outcome.state)) name = size_lane(record);
-  if (outcome.state == std::string_view(kSiteRefused)) name = site_lane(record);
+  if (is_cut || scope_of(outcome) == FailureScope::size) name = size_lane(record);
+  if (scope_of(outcome) == FailureScope::site) name = site_lane(record);
   return name.empty() ? record.envelope.subject : name;
 }
 
@@ -144,6 +141,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   TrackedRecord pending = *attempt.pending;
   if (Lane* lane = end_attempt(attempt)) {
     lane->is_proven = lane->is_proven || (lane->pause.is_active() && accepted_ > lane->accepted_before);
+    if (lane->is_proven && !lane->causes) lane->causes = std::make_shared<const WaitCauses>(causes_of(outcome, now));
     if (pending.is_untried() && !pending.is_newest) lane->has_next = false;
     if (!lane->pause.is_active()) lane->accepted_before = accepted_;
     extend(lane->pause, outcome.kind == OutcomeKind::hold_lane ? outcome.retry_after : std::nullopt, now);
@@ -174,6 +172,17 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   pending.round = backlog_.round();
   pending.is_newest = pending.is_returning = false;
   return pending;
+}
+
+void Blame::park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseconds now) {
+  WaitCauses causes = causes_of(outcome, now);
+  if (outcome.kind == OutcomeKind::rejected)
+    causes = {{.code = kRejectedUnproven,
+               .detail = rejection_text(pending.record.id.short_hex(), rejection_error(outcome)),
+               .seen_at = now}};
+  pending.failures.causes = std::make_shared<const WaitCauses>(std::move(causes));
+  if (Lane* lane = backlog_.lane_of(pending.record)) lane->causes = pending.failures.causes;
+  backlog_.park(std::move(pending));
 }
 
 // False if too many lanes are held already.
@@ -227,7 +236,7 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   if (backlog_.put_back_if_joined(*attempt.pending)) return (void)end_attempt(attempt);
   const bool is_new = !attempt.pending->parked, was_untried = attempt.pending->is_untried();
   // A failure of one of a gateway's targets says nothing about the link or about other subjects.
-  const bool is_of_one_route = names_gateway_target(outcome);
+  const bool is_of_one_route = outcome.scope == FailureScope::hub_target;
   const bool is_cut = outcome.state == std::string_view("no_answer") && !is_of_one_route;
   const bool names_lane = outcome.kind == OutcomeKind::hold_lane, keeps_order = backlog_.window().keep_order;
   TrackedRecord pending = charge(attempt, outcome, now);
@@ -240,7 +249,7 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   bool blames_lane = is_believed || (is_cut && pending.is_large() && pending.failures.attempts >= kQuickAttempts);
   // A rejection or a held lane names its cause. Only a budget is reason enough to look for a wider one. A route
   // hold has none, nor has a lane that is held for an outage: a gateway says so only if other targets take other lanes.
-  const bool may_be_wider = link_.is_metered() && !(names_lane && is_outage(outcome.state)) && !is_route_hold(outcome);
+  const bool may_be_wider = link_.is_metered() && !(names_lane && (is_outage(outcome.state) || is_of_one_route));
   const bool has_no_lane = backlog_.lanes().size() >= backlog_.window().held;
   const bool is_vague = outcome.kind == OutcomeKind::retry || may_be_wider || (names_lane && has_no_lane);
   const bool is_too_many = is_new && is_vague && loses_patience(lane);
@@ -253,7 +262,7 @@ void Blame::record_refused(const SendAttempt& attempt, const Outcome& outcome, N
   streak_.is_down = false;
   if (!streak_.is_failing) streak_.outage = {};
   if (streak_.is_failing && (attempt.tests_target || !was_failing)) extend(streak_.outage, std::nullopt, now);
-  backlog_.park(std::move(pending));
+  park_refused(std::move(pending), outcome, now);
 }
 
 // For the target and the record's other lanes this counts as a success. The record joins a lane of its own kind, which
@@ -265,17 +274,18 @@ void Blame::record_partly_delivered(const SendAttempt& attempt, const Outcome& o
   streak_ = {};
   Lanes& lanes = backlog_.lanes();
   for (auto lane = find_lane(lanes, pending.record); lane != lanes.end(); lane = find_lane(lanes, pending.record)) {
-    if (!lane->second.partly_delivered.empty()) return backlog_.park(std::move(pending));
+    if (!lane->second.partly_delivered.empty()) return park_refused(std::move(pending), outcome, now);
     backlog_.release_lane(lane);
   }
-  const std::string name = std::string(1, kPartlyDeliveredLane).append(awaited_targets(outcome));
+  std::string name(1, kPartlyDeliveredLane);
+  for (const HubFault& fault : outcome.hub_faults) name.append(fault.target).append(" ").append(fault.code).append(" ");
   const bool is_first = !lanes.contains(name);
   if (is_first && !hold(name, hold_lane(outcome.state, outcome.retry_after), now))
-    return backlog_.park(std::move(pending));
+    return park_refused(std::move(pending), outcome, now);
   awaits_recovery_ = awaits_recovery_ || is_first;
   Lane& lane = lanes.at(name);
   lane.partly_delivered.insert(pending.record.sequence);
-  if (is_first) return backlog_.park(std::move(pending));
+  if (is_first) return park_refused(std::move(pending), outcome, now);
   lane.skip(pending.mark());
 }
 

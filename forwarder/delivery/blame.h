@@ -98,6 +98,7 @@ class Blame {
   Lane* end_attempt(const SendAttempt& attempt);
   void end_streak();
   TrackedRecord charge(const SendAttempt& attempt, const Outcome& outcome, Nanoseconds now);
+  void park_refused(TrackedRecord pending, const Outcome& outcome, Nanoseconds now);
   bool hold(const std::string& name, const Outcome& outcome, Nanoseconds now);
   void block_subject(TrackedRecord& pending, const Outcome& outcome, Nanoseconds now);
   void doubt(const SendAttempt& attempt, const std::string& held_lane, Nanoseconds now);

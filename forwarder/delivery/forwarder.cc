@@ -6,7 +6,6 @@
 #include "forwarder/code.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/waiting_report.h"
-#include "forwarder/lane_finding.h"
 
 namespace holdfast {
 namespace {
@@ -18,6 +17,10 @@ constexpr int kReadsPerStep = 16, kReadsInBatch = 3;
 // During a batch, outcomes are settled and new records are read after so many outcomes, or after this time.
 constexpr std::size_t kSettleTogether = 128;
 constexpr Nanoseconds kCatchUpEvery = std::chrono::milliseconds(100);
+
+bool is_troubled(ForwarderState state) {
+  return state == ForwarderState::retrying || state == ForwarderState::holding;
+}
 
 // Calls ForwarderOptions::on_working.
 class WorkingScope {
@@ -67,6 +70,34 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
   status_.target = options_.name;
   status_.reached = heartbeat_.has_reached();
   status_.since = clock_.monotonic();
+  inherit_failures();
+}
+
+// A reload tries every record again at once, but ends no failure: the status stays until those attempts have ended.
+void Forwarder::inherit_failures() {
+  const ForwarderStatus& before = options_.before_reload;
+  if (before.window.causes.empty()) return;
+  status_ = before;
+  status_.step_entered.reset();
+  status_.fault = {};
+  status_.window.fates = {};
+  delivered_at_ = before.last_delivered;
+  trouble_began_ = is_troubled(before.state) ? before.since : before.window.causes.front().since;
+  to_retry_.emplace();
+  for (const WaitCause& cause : before.window.causes) {
+    if (!cause.holds_all && cause.first_failed < spool_.next_sequence()) to_retry_->insert(cause.first_failed);
+  }
+}
+
+bool Forwarder::keeps_inherited(ForwarderState state) {
+  if (!to_retry_) return false;
+  const bool has_untried = backlog_.has_unread() || backlog_.ready().size() + backlog_.in_flight().size() > 0 ||
+                           state == ForwarderState::waiting;
+  const bool has_retried = to_retry_->empty() && (blame_.accepted() > 0 || is_troubled(state));
+  // A failure of the whole target is known only when its batch ends.
+  const bool is_conclusive = batch_.deliveries().empty() || blame_.accepted() > 0;
+  if (is_conclusive && (!has_untried || has_retried || blame_.holds_new_records())) to_retry_.reset();
+  return to_retry_.has_value();
 }
 
 Forwarder::~Forwarder() {
@@ -286,7 +317,8 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   }
   DueRecord& record = batch_.record_at(place);
   if (options_.carried && options_.carried->may_have_loaded(record.sequence)) record.surely_unsent = false;
-  if (outcome.kind == OutcomeKind::rejected) note_rejection(record, outcome);
+  if (outcome.kind == OutcomeKind::rejected && options_.on_rejected) options_.on_rejected(record, outcome);
+  if (to_retry_) to_retry_->erase(record.sequence);
   batch_.report(place, outcome, now);
   const bool is_due = batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;
   if (is_due && spool_result_.ok()) spool_result_ = catch_up();
@@ -365,14 +397,13 @@ void Forwarder::note_target_error(const Error& error) {
   const std::string_view code = code_of(error);
   // The link's status explains a connection that holdfast itself refused or ended. The error would blame the target.
   if (code == "unreachable" && options_.link && options_.link->denied_connection()) return;
+  if (const Outcome* hold = reporter_ != nullptr ? reporter_->lasting_hold() : nullptr) return note_outcome(*hold);
   // Only the error knows whether the certificate failed on its dates, or names the device's site, a table or a stream.
-  if (code == kCertificateRefused || awaits_enrolment(code) || is_lane_finding(code)) details_[code] = detail_of(error);
+  const bool is_specific =
+      code == kCertificateRefused || code == "device_unknown" || code_named(code).scope != FailureScope::unknown;
+  const WaitCause cause{.code = code_of(error), .detail = std::string(is_specific ? detail_of(error) : "")};
+  if (is_specific || target_causes_.empty() || !target_causes_.front().is_same(cause)) target_causes_ = {cause};
   note_error(error);
-}
-
-void Forwarder::note_rejection(const DueRecord& record, const Outcome& outcome) {
-  details_[kRejectedUnproven] = rejection_text(record.id.short_hex(), rejection_error(outcome));
-  if (options_.on_rejected) options_.on_rejected(record, outcome);
 }
 
 void Forwarder::note_outcome(const Outcome& outcome) {
@@ -381,12 +412,23 @@ void Forwarder::note_outcome(const Outcome& outcome) {
                      outcome.state == std::string_view("no_answer");
   if (!local) heartbeat_.responded();
   if (*outcome.state == '\0') return;
-  details_[outcome.state] = outcome.detail;
+  WaitCauses causes = causes_of(outcome, clock_.monotonic());
+  const char* code = causes.front().code;
+  const std::string detail = causes.front().located_detail();
+  if (outcome.kind == OutcomeKind::hold_target) {
+    // A test says nothing about the gateway's targets that its subject is not routed to.
+    for (const WaitCause& other : target_causes_) {
+      const bool both_name_targets = !other.hub_target.empty() && !causes.front().hub_target.empty();
+      if (both_name_targets && std::ranges::count(causes, other.hub_target, &WaitCause::hub_target) == 0)
+        causes.push_back(other);
+    }
+    target_causes_ = std::move(causes);
+  }
   if (outcome.state == std::string_view("no_answer") && options_.link && options_.link->denied_connection()) return;
   // A held lane is news even without a detail: the last error must not remain an earlier connection failure.
-  const bool by_code = outcome.detail.empty() && outcome.kind == OutcomeKind::hold_lane;
-  const std::string text = by_code ? std::string(code_text(outcome.state)) : outcome.detail;
-  if (!text.empty()) note_error(coded_error(ErrorKind::unavailable, outcome.state, text));
+  const bool by_code = detail.empty() && outcome.kind == OutcomeKind::hold_lane;
+  const std::string text = by_code ? std::string(code_text(code)) : detail;
+  if (!text.empty()) note_error(coded_error(ErrorKind::unavailable, code, text));
 }
 
 ForwarderState Forwarder::state_of(const WindowStatus& window) const {
@@ -408,17 +450,24 @@ ForwarderState Forwarder::state_of(const WindowStatus& window) const {
 
 void Forwarder::publish() {
   const Nanoseconds now = clock_.monotonic();
-  WindowStatus window = describe_window(backlog_, blame_, scheduler_, link_, now);
+  if (!blame_.is_down() && heartbeat_.has_reached() && batch_.deliveries().empty()) target_causes_.clear();
+  WindowStatus window = describe_window(backlog_, blame_, scheduler_, link_, target_causes_, now);
+  const bool contact_fails = !heartbeat_.has_reached() && *heartbeat_.code() != '\0';
+  if (*window.code == '\0' && contact_fails) window.causes = target_causes_;
+  const ForwarderStatus& before = options_.before_reload;
+  continue_causes(window, status_.window, before.window, now);
+  ForwarderState state = state_of(window);
+  const bool is_inherited = keeps_inherited(state);
+  if (is_inherited) window = before.window;
+  if (is_inherited && !held_ && state != ForwarderState::waiting && is_troubled(before.state)) state = before.state;
   window.fates = batch_.fates();
-  const ForwarderState state = state_of(window);
   LinkStatus link = describe_link(backlog_, link_, plan_, now);
   if (options_.by_stick_only) link.wait = LinkWait::stick;
-  const bool troubled = state == ForwarderState::retrying || state == ForwarderState::holding;
+  const bool troubled = is_troubled(state);
   const bool rests = state == ForwarderState::idle || state == ForwarderState::waiting;
   // A trouble lasts through the tries in it, until something is settled. A held lane outlasts other lanes' deliveries.
-  if (window.lanes_held == 0 && (settled_ || (rests && window.refused == 0))) trouble_began_.reset();
+  if (!is_inherited && window.lanes_held == 0 && (settled_ || (rests && window.refused == 0))) trouble_began_.reset();
   if (troubled && !trouble_began_) trouble_began_ = now;
-  const auto detail = details_.find(*window.code != '\0' || heartbeat_.has_reached() ? window.code : heartbeat_.code());
   const Nanoseconds next = plan_.first != nullptr ? now : std::max(plan_.until, now);
 
   const std::lock_guard lock(mutex_);
@@ -426,8 +475,8 @@ void Forwarder::publish() {
   status_.state = state;
   status_.window = window;
   status_.link = std::move(link);
-  status_.detail = detail == details_.end() ? "" : detail->second;
-  status_.reached = heartbeat_.has_reached();
+  status_.detail = window.causes.empty() ? "" : window.causes.front().located_detail();
+  status_.reached = heartbeat_.has_reached() || (is_inherited && before.reached);
   status_.contact_code = heartbeat_.code();
   status_.next_attempt = held_ || rests || next == kNever ? std::nullopt : std::optional(next);
   status_.last_delivered = delivered_at_;

@@ -15,6 +15,7 @@
 #include <atomic>
 #include <functional>
 #include <mutex>
+#include <set>
 
 #include "forwarder/delivery/batch.h"
 #include "forwarder/delivery/heartbeat.h"
@@ -40,6 +41,7 @@ struct ForwarderOptions {
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
   std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
   std::function<void(const DueRecord&, const Outcome&)> on_rejected{};  // final or not; must not wait
+  ForwarderStatus before_reload{};  // of the same target, if its settings are unchanged
 };
 
 class Forwarder : private TransferControl {
@@ -101,9 +103,10 @@ class Forwarder : private TransferControl {
   void withdraw_fault();
   void note_error(const Error& error);
   void note_target_error(const Error& error);
-  void note_rejection(const DueRecord& record, const Outcome& outcome);
   void note_outcome(const Outcome& outcome);
   ForwarderState state_of(const WindowStatus& window) const;
+  void inherit_failures();
+  bool keeps_inherited(ForwarderState state);
   void publish();
 
   Spool& spool_;
@@ -131,7 +134,8 @@ class Forwarder : private TransferControl {
   Nanoseconds read_at_{0}, idle_sleep_{0};
   std::optional<Nanoseconds> delivered_at_;
   std::optional<Nanoseconds> trouble_began_;         // since something was settled
-  std::map<std::string_view, std::string> details_;  // the latest for each code
+  WaitCauses target_causes_;                         // of the last failure of the whole target
+  std::optional<std::set<Sequence>> to_retry_;       // while the status is inherited: a record for each cause
   std::uint64_t receipts_seen_ = 0;                  // CarriedRecords::receipts() when the backlog was last checked
   std::atomic<std::uint64_t> removals_seen_ = 0;     // likewise, Spool::removals()
   bool removed_in_flight_ = false;                   // possibly: the check leaves out the records in flight

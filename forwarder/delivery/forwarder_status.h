@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crypto/digest.h"
+#include "forwarder/delivery/wait_cause.h"
 #include "forwarder/retention.h"
 #include "forwarder/uplink/uplink_status.h"
 
@@ -65,6 +66,7 @@ struct WindowStatus {
   // With keep_order: subjects that wait behind a record that has failed. They also count in `lanes_held`.
   std::size_t subjects_blocked = 0;
   std::optional<FailingRecord> costliest;  // of those counted in `stuck`
+  WaitCauses causes;  // those of the whole target first, then faults before outages; `code` is the first one's
   FateCounts fates;
 };
 

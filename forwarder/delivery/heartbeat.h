@@ -7,7 +7,6 @@
 #include <optional>
 
 #include "forwarder/delivery/retry_wait.h"
-#include "forwarder/enrolment_wait.h"
 
 namespace holdfast {
 

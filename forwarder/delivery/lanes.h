@@ -24,6 +24,7 @@ inline bool prefers_newest(const Pause& pause) {
 
 struct Lane {
   Pause pause;
+  SharedCauses causes;                // of the last refusal of one of its records
   std::uint64_t accepted_before = 0;  // records that the target had accepted when the hold began
   bool is_proven = false;             // the target has named it, or it has failed again while others were accepted
   bool in_test = false;
@@ -60,7 +61,7 @@ inline std::string size_lane(const DueRecord& record) {
   if (record.bytes < kLargeRecordBytes) return {};
   return '\t' + std::to_string((std::bit_width(record.bytes / kLargeRecordBytes) + 1) / 2);  // a factor of four each
 }
-inline constexpr char kPartlyDeliveredLane = '\n';  // followed by the names of the targets
+inline constexpr char kPartlyDeliveredLane = '\n';  // followed by the names and codes of the targets
 
 using Lanes = std::map<std::string, Lane>;
 

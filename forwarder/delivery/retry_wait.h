@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "forwarder/delivery/wait_cause.h"
 #include "forwarder/net/backoff.h"
 
 namespace holdfast {
@@ -15,6 +16,14 @@ enum class Urgency : std::uint8_t { ordinary, urgent, new_urgent };
 
 // The wait that pays for so many wasted bytes.
 Nanoseconds wait_for_waste(std::int64_t bytes, bool metered);
+
+// The backoff of a free link after `failures` in a row. The code's own cap applies for about half an hour.
+inline BackoffOptions backoff_for(std::string_view code, std::uint32_t failures, BackoffOptions usual) {
+  constexpr std::uint32_t kQuickTests = 360;
+  const Nanoseconds cap = code_named(code).backoff_cap;
+  if (cap > Nanoseconds(0) && cap < usual.cap && failures < kQuickTests) usual.cap = cap;
+  return usual;
+}
 
 // The backoff of a target or a lane.
 class Pause {
@@ -42,6 +51,7 @@ struct Failures {
   std::uint32_t rejections = 0;
   std::int64_t wasted = 0;  // bytes on the link
   const char* code = "";
+  SharedCauses causes{};  // of its last refusal; null if it has only failed with the whole target
   Nanoseconds first_at{0}, last_at{0}, backoff_until{0}, asked_until{0};
   std::uint64_t accepted_at_first = 0, accepted_at_last = 0, accepted_at_rejection = 0;
   std::optional<std::int64_t> retried_in{};  // the budget period of its last attempt outside the retry share

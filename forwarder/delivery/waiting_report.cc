@@ -1,6 +1,8 @@
 #include "forwarder/delivery/waiting_report.h"
 
 #include <algorithm>
+#include <functional>
+#include <tuple>
 
 namespace holdfast {
 namespace {
@@ -9,39 +11,102 @@ namespace {
 constexpr std::uint32_t kStuckStrikes = 3;
 constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 
+template <typename Causes>
+auto* same_cause(Causes& causes, const WaitCause& cause) {
+  const auto found = std::ranges::find_if(causes, [&](const WaitCause& one) { return one.is_same(cause); });
+  return found == causes.end() ? nullptr : &*found;
+}
+
+// Calls `count` with the entry of each cause in the list. An entry has the latest detail.
+template <typename Count>
+void tally(WaitCauses& list, const WaitCauses& causes, Count count) {
+  for (const WaitCause& cause : causes) {
+    WaitCause* entry = same_cause(list, cause);
+    if (entry == nullptr) entry = &list.emplace_back(cause);
+    if (cause.seen_at >= entry->seen_at)
+      std::tie(entry->detail, entry->response, entry->seen_at) = std::tie(cause.detail, cause.response, cause.seen_at);
+    entry->partly_delivered = entry->partly_delivered && cause.partly_delivered;
+    count(*entry);
+  }
+}
+
+// Adds the failure of the whole target, and puts the causes in order.
+void complete_causes(WindowStatus& status, const Blame& blame, const WaitCauses& of_target) {
+  WaitCauses& causes = status.causes;
+  if (blame.is_down()) {
+    const bool is_explained = std::ranges::count(of_target, std::string_view(blame.code()), &WaitCause::code) > 0;
+    tally(causes, is_explained ? of_target : WaitCauses{{blame.code()}}, [](WaitCause& one) { one.holds_all = true; });
+    // Nothing is known about a gateway's targets while it is out of reach. Single records share in an outage.
+    const bool hears_hub = is_explained && of_target.front().relayed;
+    std::erase_if(causes, [&](const WaitCause& one) {
+      return !one.holds_all && (one.relayed ? !hears_hub : one.lanes == 0 && is_outage(one.code));
+    });
+  } else if (status.standing == StandingKind::doubted && status.lanes_held == 0) {
+    const auto has_same_records = [&](const WaitCause& one) {
+      return one.first_failed == causes.front().first_failed && one.records == causes.front().records;
+    };
+    const bool all_alike = std::ranges::all_of(causes, has_same_records);
+    for (WaitCause& one : causes) one.holds_all = all_alike;
+  }
+  std::ranges::sort(causes, {}, [](const WaitCause& one) {
+    return std::tuple(!one.holds_all, is_outage(one.code), std::string_view(one.hub_target),
+                      std::string_view(one.code));
+  });
+  if (status.lanes_held + status.apart > 0) status.code = "refused";
+  if (status.standing != StandingKind::good) status.code = blame.code();
+  if (!causes.empty()) status.code = causes.front().code;
+}
+
 }  // namespace
 
 // A lane that has only failed together with the whole target is not reported by itself.
 WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Scheduler& scheduler, const LinkGate& link,
-                             Nanoseconds now) {
+                             const WaitCauses& of_target, Nanoseconds now) {
   WindowStatus status;
   status.standing = blame.standing();
   status.failed_flights = blame.failed_batches();
   status.records = backlog.ready().size();
   status.bytes = backlog.window_bytes();
   status.apart = backlog.untracked();
+  const auto count_lane = [](const Lane& lane, WaitCause& cause) {
+    cause.records += lane.skipped;
+    if (!lane.is_proven) return;
+    ++cause.lanes;
+    if (lane.is_blocked) ++cause.subjects_blocked;
+  };
   for (const auto& [name, lane] : backlog.lanes()) {
+    if (lane.causes) tally(status.causes, *lane.causes, std::bind_front(count_lane, std::cref(lane)));
     if (!lane.is_proven) continue;
     ++status.lanes_held;
     status.lane_records += lane.skipped;
     if (lane.is_blocked) ++status.subjects_blocked;
   }
   const std::optional<RetryShare> share = backlog.parked().empty() ? std::nullopt : link.retry_share();
-  Nanoseconds latest = Nanoseconds::min();
   const auto count = [&](const TrackedRecord& pending) {
     const Failures& failures = pending.failures;
     const Lane* lane = backlog.lane_of(pending.record);
     const bool in_lane = lane != nullptr && lane->is_proven, is_rejected = failures.rejections > 0;
     if (in_lane && !pending.was_skipped) ++status.lane_records;
     if (!in_lane) ++(is_rejected ? status.apart : status.refused);
-    if (failures.last_at >= latest) status.code = failures.code;
-    latest = std::max(latest, failures.last_at);
 
     const bool has_share = scheduler.fits_retry_share(pending, share);
     const Nanoseconds next = scheduler.own_wait(pending);
     const bool is_passed = blame.accepted() > failures.accepted_at_first && now - failures.first_at > kStuckWait;
     const bool keeps_failing = (!in_lane || pending.blocks) && (failures.strikes >= kStuckStrikes || is_passed);
-    if (has_share && next - failures.last_at <= kStuckWait && !keeps_failing) return;
+    const bool is_stuck = !has_share || next - failures.last_at > kStuckWait || keeps_failing;
+    const auto count_record = [&](WaitCause& cause) {
+      if (lane == nullptr || !pending.was_skipped) ++cause.records;
+      if (is_stuck) ++cause.stuck;
+      cause.first_failed = std::min(cause.first_failed, pending.record.sequence);
+    };
+    // Few records of a held lane are tried again, so the lane's cause is the more recent.
+    const bool by_lane = lane != nullptr && lane->causes && !is_rejected;
+    if (const SharedCauses& causes = by_lane ? lane->causes : failures.causes) {
+      tally(status.causes, *causes, count_record);
+    } else if (!blame.is_down() && (status.standing == StandingKind::good || is_stuck)) {
+      tally(status.causes, {{failures.code}}, count_record);
+    }
+    if (!is_stuck) return;
     ++status.stuck;
     const auto wasted = static_cast<std::uint64_t>(std::max<std::int64_t>(failures.wasted, 0));
     if (status.costliest && status.costliest->wasted_bytes >= wasted) return;
@@ -63,9 +128,29 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
   }
   status.records += status.refused;
   status.stuck += backlog.untracked();
-  if (*status.code == '\0' && status.lanes_held + status.apart > 0) status.code = "refused";
-  if (status.standing != StandingKind::good) status.code = blame.code();
+  complete_causes(status, blame, of_target);
   return status;
+}
+
+void continue_causes(WindowStatus& window, const WindowStatus& before, const WindowStatus& before_reload,
+                     Nanoseconds now) {
+  for (WaitCause& cause : window.causes) {
+    const WaitCause* earlier = same_cause(before.causes, cause);
+    cause.since = earlier != nullptr ? earlier->since : now;
+    earlier = same_cause(before_reload.causes, cause);
+    if (earlier == nullptr || earlier->since != cause.since || cause.first_failed > earlier->first_failed) continue;
+    if (cause.stuck == 0 && earlier->stuck > 0) {
+      cause.stuck = std::min<std::size_t>(earlier->stuck, cause.records);
+      window.stuck += cause.stuck;
+      if (!window.costliest) window.costliest = before_reload.costliest;
+    }
+    if (cause.lanes == 0 && earlier->lanes > 0) {
+      cause.holds_all = window.standing == StandingKind::cut_off && cause.holds_all;
+      cause.lanes = earlier->lanes;
+      cause.subjects_blocked = earlier->subjects_blocked;
+      window.lanes_held += cause.lanes;
+    }
+  }
 }
 
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now) {

@@ -15,8 +15,22 @@ constexpr Nanoseconds kConnectTimeout = 10s, kSlowResponse = 8s;
 constexpr Nanoseconds kShortestWait = 20ms;  // on a fast link, many records pass in one step of the simulation
 constexpr Nanoseconds kQuietAfter = 30s;     // without a new record or a response; then grown() is called less often
 
-Error connection_lost() {
-  return {ErrorKind::unavailable, "connection failed or lost"};
+// No rule may depend on a detail, not even on one that reads like a part of a receipt.
+std::string random_detail(std::minstd_rand& random) {
+  constexpr std::array kParts{"",
+                              "at the gateway's target ",
+                              "at the gateway, partly delivered; waiting for ",
+                              "at the gateway: ",
+                              "no_answer",
+                              "; ",
+                              ": "};
+  std::string text = kParts.at(random() % kParts.size());
+  while (random() % 4 != 0) text += static_cast<char>(' ' + random() % 95);
+  return text + kParts.at(random() % kParts.size());
+}
+
+Error connection_lost(std::minstd_rand& random) {
+  return {ErrorKind::unavailable, random_detail(random)};
 }
 
 std::optional<Outcome> outcome_of(const Fault& fault) {
@@ -78,19 +92,19 @@ Result<void> SimulatedTarget::exchange(double bytes, int round_trips) {
   for (const Nanoseconds end = world_.now() + takes; world_.now() < end && is_connected();)
     world_.timeline.wait_until(end);
   flow_.connecting = false;
-  if (unreachable || !is_connected()) return connection_lost();
+  if (unreachable || !is_connected()) return connection_lost(wording_);
   if (fault != nullptr && fault->effect == Effect::refuses_login && !setup_.parallel)
-    return coded_error(ErrorKind::unavailable, "credentials_refused", "wrong password");
+    return coded_error(ErrorKind::unavailable, "credentials_refused", random_detail(wording_));
   return {};
 }
 
 Result<void> SimulatedTarget::connect() {
   if (is_connected()) return {};
   close();
-  if (interrupted_) return connection_lost();
+  if (interrupted_) return connection_lost(wording_);
   flow_.socket = world_.link.open_socket(index_);
   world_.journal.note(world_.now(), setup_.name, "connect");
-  if (uplink_ && !uplink_->admit_connection(flow_.socket, PeerAddress{})) return connection_lost();
+  if (uplink_ && !uplink_->admit_connection(flow_.socket, PeerAddress{})) return connection_lost(wording_);
   return exchange(kHandshakeBytes, kHandshakeRoundTrips);
 }
 
@@ -299,11 +313,17 @@ Result<void> SimulatedTarget::abandon(const Report& report) {
   responses_.clear();
   flow_.sending.clear();
   flow_.awaiting = 0;
-  if (unreported) return connection_lost();
+  if (unreported) return connection_lost(wording_);
   return {};
 }
 
 Result<void> SimulatedTarget::deliver(std::span<const Delivery> window, const Report& report) {
+  return exchange(window, [&](std::size_t place, const Outcome& outcome) {
+    report(place, is_accepted(outcome) ? outcome : with_detail(outcome, random_detail(wording_)));
+  });
+}
+
+Result<void> SimulatedTarget::exchange(std::span<const Delivery> window, const Report& report) {
   window_ = {};
   part_has_arrived_ = false;
   take(window);

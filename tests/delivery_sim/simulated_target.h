@@ -2,6 +2,7 @@
 #pragma once
 
 #include <map>
+#include <random>
 
 #include "forwarder/resumable_target.h"
 #include "tests/delivery_sim/checks.h"
@@ -33,6 +34,7 @@ class SimulatedTarget : public ResumableTarget {
   bool is_connected();
   void close();
   Result<void> connect();
+  Result<void> exchange(std::span<const Delivery> window, const Report& report);
   Result<void> exchange(double bytes, int round_trips);
   void take(std::span<const Delivery> window);
   std::size_t transfers_at_once() const;
@@ -60,8 +62,9 @@ class SimulatedTarget : public ResumableTarget {
   std::multimap<Nanoseconds, Response> responses_;  // by when they come
   std::vector<Transfer> passengers_;                // that have arrived behind a failed record of their subject
   std::deque<Transfer> between_parts_;
-  bool part_has_arrived_ = false;              // in this call
-  std::array<double, 2> learned_ratio_{1, 1};  // of small and of large records
+  bool part_has_arrived_ = false;                                               // in this call
+  std::array<double, 2> learned_ratio_{1, 1};                                   // of small and of large records
+  std::minstd_rand wording_{static_cast<std::uint32_t>(world_.scenario.seed)};  // apart, so that it changes no scenario
 };
 
 }  // namespace holdfast::sim

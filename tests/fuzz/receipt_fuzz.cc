@@ -19,6 +19,13 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (const auto addressed = read_addressed(bytes))
     CHECK(std::ranges::equal(address_message(addressed->to, addressed->message), bytes));
 
+  // As a detail, which holds further fields.
+  VarintWriter out;
+  write_outcome(with_detail(retry("refused"), std::string(as_text(bytes))), out);
+  VarintReader in(out.bytes());
+  const Outcome hold = read_outcome(in);
+  CHECK(in.good() && hold.relayed && hold.hub_faults.size() <= 16 && hold.detail.size() <= size);
+
   const auto decoded = decode_receipt(bytes);
   const auto* receipt = std::get_if<Receipt>(&decoded);
   if (receipt == nullptr) return 0;

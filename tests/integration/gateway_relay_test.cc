@@ -36,11 +36,12 @@ class Receiver {
     return eventually([&] { return distinct() == count; }, limit);
   }
 
-  std::atomic<bool> is_silent = false, is_failing = false;
+  std::atomic<bool> is_silent = false, is_failing = false, refuses_login = false;
 
  private:
   StubAnswer receive(const StubRequest& request) {
     if (is_silent || request.header("holdfast-subject") == "stuck") return {204, {}, "", {}, Manner::hang};
+    if (refuses_login) return {401, {}, ""};
     if (is_failing) return {503, {}, ""};
     const std::lock_guard lock(mutex_);
     keys_.push_back(request.header("idempotency-key"));
@@ -161,6 +162,111 @@ TEST_P(GatewayRelay, WhileTheTargetIsDown_ADeviceOnlyProbes_AndShowsTheCause) {
 
   receiver.stub.start();
   EXPECT_TRUE(truck.drains());
+}
+
+// The alert that contains the text; null if there is none.
+Json alert_with(const Json& status, const std::string& text) {
+  for (const Json& alert : status["attention"].list()) {
+    if (has(alert["text"].text(), text)) return alert;
+  }
+  return {};
+}
+
+using GatewayWithTwoFaults = testing::TestWithParam<std::string>;
+INSTANTIATE_TEST_SUITE_P(Targets, GatewayWithTwoFaults, testing::Values("routed", "unrouted", "beside_a_working_one"),
+                         [](const auto& one) { return one.param; });
+
+TEST_P(GatewayWithTwoFaults, DeviceNamesEachTargetWithItsCauseAndBacklog_ThroughRetriesAndReloads) {
+  const Office office;
+  const std::string url = new_gateway_url();
+  const bool is_routed = GetParam() == "routed";
+  Receiver warehouse, webhook, archive;
+  warehouse.stub.stop();
+  webhook.refuses_login = true;
+  std::string tables = warehouse.table("warehouse") + webhook.table("webhook");
+  if (is_routed) tables += route({"telemetry.event"}, {"webhook"}) + route({">"}, {"warehouse"});
+  if (GetParam() == "beside_a_working_one") tables += archive.table("archive");
+  GatewayProgram gateway(office, url, tables);
+  Truck truck(office, url, "truck-1");
+  office.enroll(truck.identity.line());
+  gateway.start();
+  truck.publish(1, 20);
+  truck.publish(21, 5, "telemetry.event");
+  truck.box.start();
+
+  Json status;
+  const auto names = [&](const std::string& cause, int records, const std::string& severity) {
+    const Json alert = alert_with(status, cause);
+    return alert["text"].text().starts_with("target office: the fault is at the hub, and nothing needs doing") &&
+           has(alert["text"].text(), fmt::format(". {} records are safe", records)) &&
+           alert["severity"].text() == severity;
+  };
+  const auto names_warehouse = [&] {
+    status = truck.box.status();
+    return names("target warehouse fails: connection failed or lost (unreachable)", is_routed ? 20 : 25, "waiting");
+  };
+  const auto names_both = [&] {
+    return names_warehouse() &&
+           names("target webhook fails: HTTP 401, authentication failed", is_routed ? 5 : 25, "attention") &&
+           status["targets"].list().at(0)["code"].text() == "credentials_refused";
+  };
+  const auto kick = [&] { truck.box.ask("target kick", Json::Fields{{"target", "office"}}); };
+  ASSERT_TRUE(eventually(names_both)) << pretty_json_text(status);
+  for (int round = 1; round <= 30; ++round) {
+    kick();
+    if (round % 10 == 5) truck.box.ask("reload");
+    ASSERT_TRUE(names_both()) << round << pretty_json_text(status);
+  }
+
+  webhook.refuses_login = false;
+  const auto names_only_warehouse = [&] {
+    kick();
+    return names_warehouse() && alert_with(status, "webhook").is_null();
+  };
+  EXPECT_TRUE(eventually(names_only_warehouse, kPatience, 100ms)) << pretty_json_text(status);
+  warehouse.stub.start();
+  EXPECT_TRUE(truck.drains());
+}
+
+TEST(GatewayFaultAndReload, UnchangedTargetKeepsItsFailureAndItsStart_OnTheDeviceAndAtTheGateway) {
+  const Office office;
+  const std::string url = new_gateway_url();
+  Receiver api;
+  api.is_failing = true;
+  GatewayProgram gateway(office, url, api.table("api"));
+  Truck truck(office, url, "truck-1");
+  office.enroll(truck.identity.line());
+  gateway.start();
+  truck.publish(1, 20);
+  truck.box.start();
+  const auto failing_for = [&] {
+    const Json target = truck.box.target("office");
+    if (target["code"].text() != "server_error") return 0.0;
+    return std::min(target["state_for_s"].number(), target["causes"].list().at(0)["for_s"].number());
+  };
+  ASSERT_TRUE(eventually([&] { return failing_for() >= 2; }));
+  for (int round = 0; round < 3; ++round) {
+    const double before = failing_for();
+    const auto requests = api.stub.requests();
+    truck.box.ask("reload");
+    ASSERT_TRUE(eventually([&] { return failing_for() < before || api.stub.requests() > requests; }));
+    ASSERT_GE(failing_for(), before) << pretty_json_text(truck.box.status());
+  }
+
+  // A paused device makes no attempt that could raise the gateway's alert again.
+  truck.box.ask("target hold", Json::Fields{{"target", "office"}});
+  const std::string counter = R"(target_records_total{outcome="held",target="api"})";
+  const double held = gateway.metric(counter);
+  ASSERT_GT(held, 0);
+  ASSERT_EQ(run_program({holdfast_binary(), "reload", "--config", gateway.config_file()}).code, 0);
+  EXPECT_TRUE(has(gateway.get("/").body, "HTTP 503"));
+  EXPECT_GE(gateway.metric(counter), held);
+
+  truck.box.ask("reload");
+  EXPECT_EQ(truck.box.target("office")["code"].text(), "server_error");
+  truck.box.configure(truck.setup(url, "truck-1", "window = 7"));
+  truck.box.ask("reload");
+  EXPECT_EQ(truck.box.target("office")["code"].text(), "") << "a changed target starts anew";
 }
 
 TEST(GatewaySilentTarget, DoesNotKeepReadingsFromTheOtherRequiredTarget) {

@@ -423,7 +423,7 @@ TEST_P(GatewayTest, MissingStream_IsAnAlertUntilItExists_AndTheDeviceSaysWhere) 
   EXPECT_TRUE(has(moved.get("/").body, "hub</b><span class=\"badge attention\">needs attention"));
   EXPECT_TRUE(eventually([&] { return has(moved.log(), "records are held (no_stream)"); })) << moved.log();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
-  EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: no stream"); })) << status();
+  EXPECT_TRUE(eventually([&] { return has(status(), " fails: no stream"); })) << status();
 
   client.make_stream("NEW", {"new.>"});
   ASSERT_TRUE(truck.drains());
@@ -452,8 +452,7 @@ TEST_P(GatewayTest, MissingDirectoryAtTheHub_IsNotShownAsTheDevicesOwn) {
   truck.publish(1, 1);
   truck.box.start();
   const auto status = [&] { return pretty_json_text(truck.box.status()); };
-  EXPECT_TRUE(eventually([&] { return has(status(), "target office: at the gateway: directory not found"); }))
-      << status();
+  EXPECT_TRUE(eventually([&] { return has(status(), " fails: directory not found"); })) << status();
 }
 
 TEST_P(GatewayTest, Check_NamesMistakesInTheDevicesFile) {

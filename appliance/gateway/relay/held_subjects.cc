@@ -25,7 +25,7 @@ void HeldSubjects::note(const KeyId& device, std::string_view subject, const Out
   }
   if (!is_held) return;
   Hold& hold = holds_[outcome.state];
-  hold.cause = {outcome.state, outcome.detail};
+  hold.cause = {outcome.state, outcome.detail, outcome.response};
   hold.ends = now + kHoldForgottenAfter;
   if (hold.subjects.size() < kMostSubjectsPerCause) hold.subjects.insert(key);
 }

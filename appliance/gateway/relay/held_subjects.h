@@ -18,7 +18,7 @@ namespace holdfast {
 
 struct HoldCause {
   const char* code = "";
-  std::string detail{};
+  std::string detail{}, response{};  // as in Outcome
 };
 
 class HeldSubjects {

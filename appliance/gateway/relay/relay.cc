@@ -29,10 +29,11 @@ SharedRecords::Targets memories_of(const std::vector<std::shared_ptr<RelayTarget
   return memories;
 }
 
-Outcome outcome_of_unsent(const RelayTarget& target) {
-  Outcome outcome = retry("no_answer");
-  if (target.serves_some_routes()) make_route_hold(outcome, target.name());
-  return outcome;
+// The failure of a target that only some routes use holds only their lanes.
+Outcome limited_to_routes(Outcome outcome, const RelayTarget& target) {
+  if (!target.serves_some_routes()) return at_hub_target(std::move(outcome), target.name());
+  outcome.kind = OutcomeKind::hold_lane;
+  return at_hub_target(std::move(outcome), target.name(), FailureScope::hub_target);
 }
 
 std::vector<std::size_t> first_indexes(std::size_t count) {
@@ -188,7 +189,8 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     if (!own.urgent.empty()) target.offer({bundle, job, std::move(own.urgent), true, number});
     if (!own.ordinary.empty())
       target.offer({bundle, target.is_required() ? job : nullptr, std::move(own.ordinary), false, number});
-    for (const RelayWork::Item& item : own.unsent) job->report(item.index, outcome_of_unsent(target), number);
+    for (const RelayWork::Item& item : own.unsent)
+      job->report(item.index, limited_to_routes(retry("no_answer"), target), number);
   }
   return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = current->late] {
     const auto make_late = [&](std::size_t index) {
@@ -221,15 +223,14 @@ std::optional<Outcome> Relay::hold_for(const EnrolledDevice& device, std::string
   if (!device.may_send(subject)) return device.forbidden_subject();
   const auto current = setup();
   const Route* route = current->route_of(subject);
-  std::optional<Outcome> worst = hold_lane(kGatewayNoRoute);
-  if (route == nullptr) return worst;
+  if (route == nullptr || current->required_of(route) == 0) return hold_lane(kGatewayNoRoute);
+  Outcome worst;
   for (const std::size_t index : route->targets) {
     const RelayTarget& target = *current->targets[index];
     if (!target.is_required()) continue;
     std::optional<Outcome> hold = target.expected_hold();
     if (!hold) return std::nullopt;
-    if (target.serves_some_routes()) make_route_hold(*hold, target.name());
-    if (worst->kind != OutcomeKind::hold_target) worst = std::move(hold);
+    combine_outcomes(worst, limited_to_routes(std::move(*hold), target));
   }
   return worst;
 }

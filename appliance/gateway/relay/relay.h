@@ -41,6 +41,7 @@ struct RelayTargetStatus {
   std::string type{};
   // It responds, but its latest records have all failed as in an outage, such as HTTP 503, and some still wait.
   bool accepts_nothing = false;
+  HoldCause failure{};  // explains `code`
 };
 
 enum class RelayMode : std::uint8_t {

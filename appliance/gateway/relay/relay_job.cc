@@ -28,6 +28,15 @@ int precedence_of(const Outcome& outcome) {
 
 }  // namespace
 
+// Among equals a fault beats an outage, so that the result does not depend on which target responds first.
+void combine_outcomes(Outcome& combined, Outcome outcome) {
+  const auto rank = [](const Outcome& one) {
+    return std::pair(precedence_of(one), *one.state != '\0' && !is_outage(one.state));
+  };
+  if (rank(outcome) > rank(combined)) std::swap(combined, outcome);
+  add_hub_faults(combined, outcome);
+}
+
 RelayJob::RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,
                    std::unique_ptr<SharedRecords> shared)
     : outcomes_(std::move(outcomes)),
@@ -59,8 +68,7 @@ void RelayJob::combine(std::unique_lock<std::mutex> lock, std::size_t index, Out
   --awaited_by_record_[index];
   --awaited_;
   if (is_answered_) return;
-  Outcome& combined = outcomes_.at(index);
-  if (precedence_of(outcome) > precedence_of(combined)) combined = std::move(outcome);
+  combine_outcomes(outcomes_.at(index), std::move(outcome));
   if (awaited_ == 0) answer(std::move(lock));
 }
 

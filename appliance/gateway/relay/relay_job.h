@@ -13,6 +13,9 @@
 
 namespace holdfast {
 
+// Keeps the worse of two targets' outcomes for a record, with the faults of both.
+void combine_outcomes(Outcome& combined, Outcome outcome);
+
 class RelayJob : public std::enable_shared_from_this<RelayJob> {
  public:
   // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `reports`

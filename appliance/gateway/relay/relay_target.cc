@@ -7,7 +7,6 @@
 
 #include "appliance/base/progress.h"
 #include "forwarder/delivery/forwarder_status.h"
-#include "forwarder/lane_finding.h"
 #include "forwarder/net/backoff.h"
 
 namespace holdfast {
@@ -151,8 +150,9 @@ RelayTargetStatus RelayTarget::status() const {
       std::ranges::any_of(status.holds, [](const HoldCause& hold) { return is_outage(hold.code); });
   const bool holds_routes = status.queued > 0 && holds_its_routes(true);
   const std::lock_guard lock(mutex_);
-  if (holds_routes && status.holds.empty() && *code_ == '\0') status.holds.push_back({"no_answer", ""});
-  status.code = code_;
+  if (holds_routes && status.holds.empty() && *failure_.code == '\0') status.holds.push_back({"no_answer", ""});
+  status.code = failure_.code;
+  status.failure = failure_;
   status.error = error_;
   return status;
 }
@@ -212,29 +212,35 @@ void RelayTarget::take_offers() {
   for (auto& work : offers) window_.add(std::move(work));
 }
 
-void RelayTarget::set_failure(const char* code, std::string error) {
+void RelayTarget::set_failure(const Error& error) {
+  const char* code = code_of(error);
+  const std::string_view detail = detail_of(error);
+  set_failure({code, std::string(detail == code_text(code) ? "" : detail)}, error.text);
+}
+
+void RelayTarget::set_failure(HoldCause failure, std::string error) {
   const std::lock_guard lock(mutex_);
   if (stopping_) return;
-  code_ = code;
+  failure_ = std::move(failure);
   error_ = std::move(error);
 }
 
 void RelayTarget::contact() {
   if (const Result<void> reached = target_->contact(); !reached) {
     const char* code = code_of(reached.error());
-    if (is_lane_finding(code)) {
+    if (code_named(code).scope == FailureScope::subject) {
       gate_.note_contact();
     } else {
       gate_.note_failed_contact(own_hold(code), Progress::now());
     }
-    set_failure(code, reached.error().text);
+    set_failure(reached.error());
     failure_stands_until_ = Nanoseconds(0);
     contact_at_ = Progress::now() + kIdleContactInterval;
     return;
   }
   gate_.note_contact();
   contact_at_.reset();
-  if (Progress::now() >= failure_stands_until_) return set_failure("", "");
+  if (Progress::now() >= failure_stands_until_) return set_failure(HoldCause());
   if (failure_stands_until_ != Nanoseconds::max()) contact_at_ = failure_stands_until_;
 }
 
@@ -269,13 +275,14 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
     held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
     // Not only at the end of the window, which can keep growing for a long time.
     if (std::exchange(accepted_any_, true)) return;
-    set_failure("", "");
+    set_failure(HoldCause());
     gate_.note_success();
     return;
   }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
   if (serves_some_routes_ && outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key))
-    outcome = with_detail(retry(kRejectedUnproven), std::string(kGatewayTargetMark) + name_);
+    outcome = retry(kRejectedUnproven);
+  if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);
   held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
   ++(outcome.kind == OutcomeKind::rejected ? rejected_ : held_);
   if (outcome.kind == OutcomeKind::hold_target) {
@@ -293,7 +300,7 @@ void RelayTarget::limit_to_subject(const std::string& key, Outcome& outcome) {
   const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
   if (is_stopping) return;
   if (outcome.kind != OutcomeKind::retry || refuses_several_records_) outcome.kind = OutcomeKind::hold_lane;
-  name_gateway_target(outcome, name_);
+  outcome.scope = FailureScope::hub_target;
 }
 
 void RelayTarget::deliver_window() {
@@ -312,7 +319,7 @@ void RelayTarget::deliver_window() {
     stopping = stopping_;
   }
   const char* code = result ? "unreported" : code_of(result.error());
-  if (!result) set_failure(code, result.error().text);
+  if (!result) set_failure(result.error());
   const bool target_named_hold = hold_.has_value();
   window_.close(stopping ? stopping_outcome() : own_hold(code));
 
@@ -326,7 +333,9 @@ void RelayTarget::deliver_window() {
     several_failed_ = false;
     given_up_for_.clear();
   }
-  if (result) set_failure(hold_ ? hold_->state : "", hold_ ? hold_->detail : "");
+  if (result)
+    set_failure(hold_ ? HoldCause{hold_->state, hold_->detail, hold_->response} : HoldCause(),
+                hold_ ? hold_->detail : "");
   if (!hold_) return;
   const Outcome hold = *hold_;
   handle_failure(hold);

@@ -19,7 +19,6 @@
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
-#include "forwarder/route_hold.h"
 
 namespace holdfast {
 
@@ -69,12 +68,10 @@ class RelayTarget {
   void handle_failure(const Outcome& outcome);
   // Holds the waiting records for which the target was given up. Returns whether there were any.
   bool skip_given_up();
-  void set_failure(const char* code, std::string error);
+  void set_failure(HoldCause failure, std::string error = {});
+  void set_failure(const Error& error);
   void finish(const RelayWork& work);
-  // Without the detail, the device's operator would look for the fault between the device and the gateway.
-  Outcome own_hold(const char* code) const {
-    return with_detail(hold_target(code), std::string(kGatewayTargetMark) + name_);
-  }
+  Outcome own_hold(const char* code) const { return at_hub_target(hold_target(code), name_, FailureScope::hub_target); }
 
   const std::string name_, type_;
   const bool required_;
@@ -90,7 +87,7 @@ class RelayTarget {
   std::vector<std::shared_ptr<const RelayWork>> offers_;
   std::uint64_t backlog_records_ = 0, backlog_bytes_ = 0;  // of bundles that are not yet freed
   std::uint64_t queued_joined_ = 0, joined_bytes_ = 0;     // the share of records that arrived in parts
-  const char* code_ = "";
+  HoldCause failure_;
   std::string error_;
   bool stopping_ = false, ended_ = false;
 

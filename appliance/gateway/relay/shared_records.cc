@@ -4,8 +4,6 @@
 #include <utility>
 
 #include "appliance/gateway/relay/late_outcomes.h"
-#include "forwarder/partly_delivered.h"
-#include "forwarder/route_hold.h"
 
 namespace holdfast {
 
@@ -65,13 +63,11 @@ void SharedRecords::conclude(std::vector<Outcome>& outcomes) {
 
 void SharedRecords::conclude(std::size_t index, Outcome& outcome) {
   const std::span<const State> states = states_of(index);
-  if (const auto awaited = std::ranges::find(states, State::awaited);
-      awaited != states.end() && *outcome.state == '\0') {
-    outcome = retry("no_answer");
-    if (std::ranges::none_of(states, has_record))
-      make_route_hold(outcome, targets_[static_cast<std::size_t>(awaited - states.begin())]->name());
+  const bool any_has_it = std::ranges::any_of(states, has_record);
+  if (*outcome.state == '\0' && std::ranges::count(states, State::awaited) > 0) {
+    outcome = any_has_it ? retry("no_answer") : hold_lane("no_answer");
+    outcome.scope = FailureScope::hub_target;
   }
-  std::string lacking;
   for (std::size_t target = 0; target < states.size(); ++target) {
     TargetMemory& memory = *targets_[target];
     if (states[target] == State::awaited) memory.set_unfinished(digest_of(index), true);
@@ -79,11 +75,11 @@ void SharedRecords::conclude(std::size_t index, Outcome& outcome) {
       if (states[target] == State::remembered) memory.forget(digest_of(index));
     } else if (has_record(states[target])) {
       memory.remember(digest_of(index));
-    } else if (states[target] != State::unrouted) {
-      lacking.append(lacking.empty() ? "" : ", ").append(memory.name());
+    } else if (states[target] == State::awaited) {
+      add_hub_faults(outcome, at_hub_target(retry("no_answer"), memory.name()));
     }
   }
-  if (*outcome.state != '\0' && std::ranges::any_of(states, has_record)) mark_partly_delivered(outcome, lacking);
+  if (*outcome.state != '\0' && any_has_it) outcome.partly_delivered = true;
 }
 
 }  // namespace holdfast

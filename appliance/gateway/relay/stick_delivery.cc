@@ -5,9 +5,7 @@
 #include <algorithm>
 #include <thread>
 
-#include "appliance/fleet/alert_phrases.h"
 #include "forwarder/delivery/forwarder_status.h"
-#include "forwarder/route_hold.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -265,9 +263,7 @@ std::string StickDelivery::returned_text(const Delivered& delivered, std::size_t
     if ((*target.code == '\0' || target.code == state) && is_routed_to(config_, record, target.name))
       targets += (targets.empty() ? " by target " : ", ") + target.name;
   }
-  const std::string detail = detail_beyond_code(state, outcome.detail);
-  const bool adds_detail = !detail.empty() && !detail.starts_with(kGatewayTargetMark);
-  return fmt::format("not accepted{}{}: {}", targets, adds_detail ? " (" + detail + ')' : "", code_text(state));
+  return fmt::format("not accepted{}: {}", targets, explanation(outcome));
 }
 
 void StickDelivery::report_outcome(const Delivered& delivered, std::size_t place) {

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "appliance/carry/carried_lists.h"
-#include "appliance/fleet/alert_phrases.h"
 #include "appliance/gateway/unload/earlier_outcomes.h"
 #include "forwarder/settings/quantity.h"
 
@@ -103,11 +102,10 @@ PartAnswer PartUnloader::conclude(const Received& received) {
 }
 
 void PartUnloader::report_hold(const AuthenticPart& request, const Outcome& outcome) {
-  const std::string detail = detail_beyond_code(outcome.state, outcome.detail);
   report_.count("returned_records");
   report_.add(CarrySeverity::temporary, outcome.state,
-              fmt::format("from device {} not accepted in parts ({}): {}", request.sender.device.site,
-                          detail.empty() ? "subject: " + request.part.offer.subject : detail, code_text(outcome.state)),
+              fmt::format("from device {} not accepted in parts (subject: {}): {}", request.sender.device.site,
+                          request.part.offer.subject, explanation(outcome)),
               1, "record");
 }
 

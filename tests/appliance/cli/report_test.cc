@@ -224,9 +224,9 @@ TEST(Report, ABadNight_SaysWhatToLookAtFirst) {
             "  - source local is on hold: the consumer holdfast of TELEMETRY was made by\n"
             "    somebody else and filters other subjects\n"
             "  - target hub: unrecognised failure (no_connection). It has accepted nothing\n"
-            "    for 1 h 6 min, with 1,234,560 records queued, next retry in 23 s; fix the\n"
-            "    cause, and delivery resumes by itself. `holdfast target kick hub` retries at\n"
-            "    once\n"
+            "    for 1 h 6 min. 1,234,560 records are safe in the spool. Fix the cause.\n"
+            "    Delivery then resumes by itself. The next retry is in 23 s, or at once after\n"
+            "    `holdfast target kick hub`.\n"
             "  - 1 acknowledged record lost (missing or corrupt); check the disk and run\n"
             "    `holdfast audit`\n"
             "  - target old-hub is no longer configured but has 7 records queued; restore it,\n"
@@ -301,9 +301,10 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   status.spool.targets[0].waiting_records = 900;
   std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_EQ(attentions(status).at(0).problem,
-            "target hub: " + std::string(code_text("server_error")) +
-                " (server_error). It has accepted nothing for 1 h 0 min, with 900 records queued, next retry in 23 s");
+  EXPECT_EQ(attentions(status).at(0).text(),
+            "target hub: server error (server_error). It has accepted nothing for 1 h 0 min. 900 records are safe in "
+            "the spool. See the server's log. No action is needed if the outage is expected. The next retry is in "
+            "23 s, or at once after `holdfast target kick hub`.");
   EXPECT_EQ(text.find("rejected"), std::string::npos) << text;
 
   hub.state = ForwarderState::holding;
@@ -319,7 +320,7 @@ TEST(Report, ATargetThatOnlyFails_IsTold_WithSinceWhenAndItsCode) {
   text = status_text(status);
   expect_fits(text);
   EXPECT_TRUE(attentions(status).at(0).problem.ends_with(
-      "(no_answer). It has not accepted 1 record for 1 h 0 min, next retry in 23 s"))
+      "(no_answer). It has not accepted 1 record for 1 h 0 min"))
       << text;
 }
 
@@ -333,7 +334,7 @@ TEST(Report, ARecordThatIsStuck_IsTold_ThoughItsTargetFlows) {
   hub.next_attempt = 5023s;
   const std::string text = status_text(status);
   expect_fits(text);
-  EXPECT_TRUE(attentions(status).at(0).problem.ends_with("(raised). It keeps failing on 1 record, next retry in 23 s"))
+  EXPECT_TRUE(attentions(status).at(0).problem.ends_with("(raised). It keeps failing on 1 record"))
       << text;
   EXPECT_TRUE(status_answer(status)["on_hold"].flag());
 }

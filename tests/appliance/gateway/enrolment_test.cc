@@ -399,9 +399,9 @@ TEST(EnrolmentWait, UnknownDevice_AsksOftenAtFirst_ButNotOnABudget) {
     }
     return longest;
   };
-  EXPECT_LE(longest_wait(kDeviceUnknown, false, 360), 11s);
-  EXPECT_GT(longest_wait(kDeviceUnknown, false, 400), 1min);
-  EXPECT_GT(longest_wait(kDeviceUnknown, true, 1), 1min);
+  EXPECT_LE(longest_wait("device_unknown", false, 360), 11s);
+  EXPECT_GT(longest_wait("device_unknown", false, 400), 1min);
+  EXPECT_GT(longest_wait("device_unknown", true, 1), 1min);
   EXPECT_GT(longest_wait("unreachable", false, 40), 1min);
 }
 

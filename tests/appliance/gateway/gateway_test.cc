@@ -13,8 +13,6 @@
 #include "appliance/gateway/relay/target_memory.h"
 #include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/gateway/transport/nats_request_server.h"
-#include "forwarder/partly_delivered.h"
-#include "forwarder/route_hold.h"
 #include "spool/base/error_code.h"
 #include "tests/appliance/gateway/enrolled.h"
 #include "tests/support/patience.h"
@@ -447,16 +445,21 @@ TEST_F(Hub, FailingTargetOfSomeRoutes_HoldsOnlyTheirLanes) {
   EXPECT_EQ(deliver(a, {"t.alarm"}), "hold_target:gateway_busy");
 }
 
+bool is_route_hold(const Outcome& outcome) {
+  return outcome.kind == OutcomeKind::hold_lane && outcome.scope == FailureScope::hub_target &&
+         !outcome.partly_delivered;
+}
+
 TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralRecords_HoldsOnlyTheirLanes) {
   start(split_routes());
   for (const Outcome& refusal : {with_detail(retry("server_error"), "HTTP 503"), rejected(Reason::rejected)}) {
     targets[1]->script([refusal](const Delivery&) { return refusal; });
     const auto outcomes = relay->deliver(bundle(a, a.records({"t.x", "t.x", "t.y", "t.x"})));
     EXPECT_EQ(outcomes.at(0).kind, OutcomeKind::retry);
-    EXPECT_TRUE(names_gateway_target(outcomes.at(0)));
+    EXPECT_TRUE(outcomes.at(0).scope == FailureScope::hub_target);
     EXPECT_TRUE(std::all_of(outcomes.begin() + 1, outcomes.end(), is_route_hold)) << words_of(outcomes);
-    EXPECT_EQ(outcomes.at(3).detail,
-              refusal.detail.empty() ? "at the gateway's target rest" : "at the gateway's target rest: HTTP 503");
+    EXPECT_EQ(outcomes.at(3).detail, refusal.detail);
+    EXPECT_EQ(outcomes.at(3).hub_faults.at(0).target, "rest");
     targets[1]->script([](const Delivery&) { return accepted(); });
     EXPECT_EQ(deliver(a, {"t.y"}), "delivered");
   }
@@ -616,7 +619,7 @@ TEST_F(Hub, SilentTargetOfSomeRoutes_DelaysNoReceipt_KeepsFewBundles_AndItsLateC
   const auto mixed = bundle(a, a.records({"t.x", "t.alarm"}));
   const std::vector<Outcome> outcomes = relay->deliver(mixed);
   ASSERT_EQ(words_of(outcomes), "hold_lane:no_answer delivered");
-  EXPECT_EQ(outcomes.at(0).detail, "at the gateway's target rest");
+  EXPECT_EQ(outcomes.at(0).hub_faults.at(0).target, "rest");
   EXPECT_STREQ(relay->status()[1].holds.at(0).code, "no_answer");
   const std::vector<std::size_t> first{0};
   for (int repeat = 0; repeat < 3; ++repeat) EXPECT_TRUE(is_route_hold(relay->deliver(mixed, first).at(0)));
@@ -733,8 +736,8 @@ TEST_F(Hub, TargetThatHasARecord_IsSkippedForThatRecordAlone_UntilItIsSettled) {
   std::vector<DueRecord> records = a.records({"t.x"});
   for (int round = 0; round < 3; ++round) {
     const Outcome outcome = relay->deliver(bundle(a, records)).at(0);
-    ASSERT_TRUE(is_partly_delivered(outcome)) << words_of({outcome});
-    EXPECT_EQ(awaited_targets(outcome), "two");
+    ASSERT_TRUE(outcome.partly_delivered) << words_of({outcome});
+    EXPECT_EQ(outcome.hub_faults, (std::vector<HubFault>{{"two", "unreachable"}}));
   }
   EXPECT_EQ(targets[0]->delivered_records(), 1u);
 
@@ -746,7 +749,7 @@ TEST_F(Hub, TargetThatHasARecord_IsSkippedForThatRecordAlone_UntilItIsSettled) {
 
   records = a.records({"t.x"});
   targets[1]->script([](const Delivery&) { return retry("refused"); });
-  ASSERT_TRUE(is_partly_delivered(relay->deliver(bundle(a, records)).at(0)));
+  ASSERT_TRUE(relay->deliver(bundle(a, records)).at(0).partly_delivered);
   targets[1]->script({});
   records[0].envelope.payload.push_back('!');
   EXPECT_EQ(words_of(relay->deliver(bundle(a, records))), "rejected") << "the first target has other content";

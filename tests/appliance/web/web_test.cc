@@ -205,8 +205,8 @@ TEST(Health, RecordThatKeepsFailing_IsNamedInEveryState) {
     ASSERT_EQ(alerts.size(), 1U);
     EXPECT_EQ(alerts[0].code, "target_on_hold");
     for (const char* part :
-         {"(no_answer)", "Record ab00000000000000 (2 MB) has failed 5 times", "cost of 10 MB", "next retry in 12 min",
-          "`holdfast target kick hub`", "discard id=ab00000000000000 target=hub"})
+         {"(no_answer)", "Record ab00000000000000 (2 MB) has failed 5 times", "cost of 10 MB",
+          "next retry is in 12 min", "`holdfast target kick hub`", "discard id=ab00000000000000 target=hub"})
       EXPECT_TRUE(has(alerts[0].text(), part)) << alerts[0].text();
 
     expect_target_everywhere(with_failing_record(base, "no_answer", true), Health::attention);
@@ -259,7 +259,7 @@ TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
   TargetStatus& queue = status.spool.targets[0];
   queue.waiting_records = 1000;
   queue.waiting_bytes = 200'000;
-  EXPECT_TRUE(has(status_text_of(status), "does not receive some records,")) << "they are small";
+  EXPECT_TRUE(has(status_text_of(status), "does not receive some records.")) << "they are small";
   queue.waiting_records = 2;
   EXPECT_TRUE(has(status_text_of(status), "does not receive some subjects or large records"));
   status.targets[0].status.state = ForwarderState::holding;
@@ -267,40 +267,36 @@ TEST(Health, LaneAlert_TellsRefusedSubjectsFromKeepOrderAndFromTheLink) {
 }
 
 // The gateway has reported that it cannot reach its own target.
-ApplianceStatus failing_behind_gateway(ApplianceStatus status, const std::string& detail) {
-  ForwarderStatus& target = status.targets[0].status;
-  target.window.code = target.last_error_code = "unreachable";
-  target.window.lanes_held = 1;
-  target.detail = detail;
-  target.last_error = "unreachable: " + detail;
+ApplianceStatus failing_behind_gateway(ApplianceStatus status) {
+  WindowStatus& window = status.targets[0].status.window;
+  window.lanes_held = 1;
+  window.causes = {{.code = "unreachable", .relayed = true, .hub_target = "broker", .records = 20, .lanes = 1}};
   return status;
 }
 
-TEST(Health, FailureBehindAGateway_IsNotBlamed_OnceTheLinkToTheGatewayFails) {
-  for (const char* detail :
-       {"at the gateway's target broker: connection failed", "at the gateway, partly delivered; waiting for broker"}) {
-    for (const char* link_code : {"unreachable", ""}) {
-      ApplianceStatus status = failing_behind_gateway(failing("unreachable"), detail);
-      ForwarderStatus& target = status.targets[0].status;
-      EXPECT_TRUE(has(attentions(status).at(0).problem, detail));
-      target.last_error_code = "server_error";
-      target.last_error = "server_error: about another lane";
-      EXPECT_TRUE(has(attentions(status).at(0).problem, detail));
-
-      target.last_error_code = link_code;
-      target.last_error = "connection refused";
-      EXPECT_TRUE(attentions(status).at(0).problem.starts_with("target hub: connection failed or lost"));
-      for (const std::string& shown : {status_text_of(status), page_of(status), json_text(status_answer(status))})
-        EXPECT_FALSE(has(shown, "at the gateway") || has(shown, "its other targets")) << shown;
-    }
-  }
+TEST(Health, EachFailureBehindAGateway_HasItsOwnAlert_AndTheWorstDecides) {
+  ApplianceStatus status = failing_behind_gateway(healthy());
+  expect_target_everywhere(status, Health::waiting);
+  status.targets[0].status.window.causes.push_back({.code = "credentials_refused",
+                                                    .response = "HTTP 401",
+                                                    .relayed = true,
+                                                    .hub_target = "api",
+                                                    .records = 5,
+                                                    .lanes = 1});
+  expect_target_everywhere(status, Health::attention);
+  ASSERT_EQ(attentions(status).size(), 2U);
+  EXPECT_TRUE(has(attentions(status)[0].text(), "target broker fails: connection failed or lost (unreachable)"));
+  EXPECT_EQ(attentions(status)[1].text(),
+            "target hub: the fault is at the hub, and nothing needs doing on this device. The gateway's target api "
+            "fails: HTTP 401, authentication failed (credentials_refused). It refuses 1 subject. 5 records are safe in "
+            "the spool. At the hub: check the credentials.");
 }
 
 TEST(Health, FailureFromBeforeTheUplinkWentDown_IsShownAsPast) {
-  ApplianceStatus status = failing_behind_gateway(waiting_for_uplink(), "at the gateway: no connection");
+  ApplianceStatus status = failing_behind_gateway(waiting_for_uplink());
   status.uplinks[0].reason = UplinkReason::link_down;
-  EXPECT_TRUE(attentions(status).at(0).problem.starts_with(
-      "target hub waits for its uplink. Its last failure: at the gateway: no connection"));
+  EXPECT_TRUE(
+      attentions(status).at(0).problem.starts_with("target hub waits for its uplink. Its last failure was at the hub"));
 }
 
 TEST(Health, Kick_IsSuggestedOnce_AndOnlyDuringABackoff) {
@@ -434,7 +430,8 @@ TEST(Health, Outage_IsWaitingAndStillReady) {
 TEST(Health, FaultOfATarget_NeedsAttentionAndNamesTheRemedy) {
   const HealthReport report = assessed(failing("credentials_refused"));
   EXPECT_EQ(report.health, Health::attention);
-  EXPECT_TRUE(report.issues.at(0).problem.starts_with("target hub: authentication failed; check the credentials"));
+  EXPECT_TRUE(report.issues.at(0).problem.starts_with("target hub: authentication failed (credentials_refused)"));
+  EXPECT_TRUE(report.issues.at(0).action.starts_with("check the credentials"));
   EXPECT_EQ(report.targets.at(0).condition.word, "needs attention");
   EXPECT_TRUE(report.not_ready.empty());
 }

@@ -206,6 +206,50 @@ TEST_F(BundleTest, LargestRecord_Passes_AndOneByteMoreIsRefused) {
   EXPECT_EQ(result_of(decode_bundle(encode_bundle(origin, deliveries_of(records), true))), "bundle_too_large");
 }
 
+Outcome read_hold(std::string_view detail) {
+  VarintWriter out;
+  out.number(3);
+  out.text("forbidden");
+  out.number(0);
+  out.text(detail);
+  VarintReader in(out.bytes());
+  return read_outcome(in);
+}
+
+TEST(ReceiptDetail, OfAReleasedGateway_BecomesFields) {
+  const Outcome routed = read_hold("at the gateway's target api: HTTP 403, no: really");
+  EXPECT_TRUE(routed.relayed && routed.scope == FailureScope::hub_target && !routed.partly_delivered);
+  EXPECT_EQ(routed.hub_faults, (std::vector<HubFault>{{"api", "forbidden"}}));
+  EXPECT_EQ(routed.detail, "HTTP 403, no: really");
+  const Outcome partly = read_hold("at the gateway, partly delivered; waiting for db, api");
+  EXPECT_TRUE(partly.partly_delivered && partly.scope == FailureScope::unknown && partly.detail.empty());
+  EXPECT_EQ(partly.hub_faults, (std::vector<HubFault>{{"db or api", "forbidden"}}));
+  EXPECT_TRUE(read_hold("HTTP 403").relayed && read_hold("HTTP 403").hub_faults.empty());
+}
+
+TEST(ReceiptDetail, KeepsTheReleasedPrefixes_AndEachTargetsCause) {
+  Outcome hold = hold_lane("forbidden");
+  hold.hub_faults = {{"api", "forbidden", "HTTP 403"}, {"db", "unreachable"}};
+  const auto expect_wire = [&](const std::string& start) {
+    const std::string wire = start + " [failing api forbidden HTTP 403; db unreachable]";
+    VarintWriter out;
+    write_outcome(hold, out);
+    EXPECT_TRUE(as_text(out.bytes()).ends_with(wire)) << as_text(out.bytes());
+    VarintReader in(out.bytes());
+    const Outcome read = read_outcome(in);
+    EXPECT_EQ(read.hub_faults, hold.hub_faults);
+    EXPECT_EQ(read.partly_delivered, hold.partly_delivered);
+    EXPECT_EQ(read.detail.substr(0, 3), hold.partly_delivered ? "" : hold.detail.substr(0, 3));
+  };
+  expect_wire("at the gateway");
+  hold.scope = FailureScope::hub_target;
+  expect_wire("at the gateway's target api, db");
+  hold.detail.assign(2000, 'x');
+  expect_wire("xxx");
+  hold.partly_delivered = true;
+  expect_wire("at the gateway, partly delivered; waiting for api, db:");
+}
+
 TEST_F(BundleTest, Receipt_KeepsEveryKindOfOutcome_AndStaysSmall) {
   Receipt receipt;
   receipt.outcomes = {accepted(OutcomeKind::duplicate), retry("refused", std::chrono::seconds(3)),

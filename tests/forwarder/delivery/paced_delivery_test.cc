@@ -8,7 +8,6 @@
 
 #include "forwarder/code.h"
 #include "forwarder/delivery/forwarder.h"
-#include "forwarder/route_hold.h"
 #include "forwarder/uplink/local_time.h"
 #include "forwarder/uplink/uplinks.h"
 #include "spool/fs/posix_file.h"
@@ -519,7 +518,8 @@ INSTANTIATE_TEST_SUITE_P(Failures, OneTargetBehindAGateway,
 
 TEST_P(OneTargetBehindAGateway, Budget_ItsFailureDelaysNoPhotoForAnother) {
   hub.refusal = hold_lane(GetParam());
-  if (!is_outage(GetParam())) make_route_hold(hub.refusal, "api");
+  if (!is_outage(GetParam()))
+    hub.refusal = at_hub_target(hold_lane(hub.refusal.state), "api", FailureScope::hub_target);
   expect_photos_to_pass(6, 400);
   EXPECT_LT(hub.refused, 6 * 13) << "in ten minutes, a backoff that doubles from 1 s allows about a dozen tests";
 }
@@ -544,7 +544,7 @@ TEST_F(BehindAGateway, Budget_TwoTargetsThatAskForRetries_DelayNoPhotoForAThird)
 
 TEST_F(BehindAGateway, Budget_SilentTargetOfPhotos_DelaysNoPhotoForAnother) {
   hub.refusal = retry("no_answer");
-  make_route_hold(hub.refusal, "api");
+  hub.refusal = at_hub_target(hold_lane(hub.refusal.state), "api", FailureScope::hub_target);
   expect_photos_to_pass(1, 40'000);
 }
 

@@ -8,7 +8,6 @@
 
 #include "forwarder/delivery/forwarder.h"
 #include "forwarder/former_site.h"
-#include "forwarder/partly_delivered.h"
 #include "tests/support/sim/spool_world.h"
 
 namespace holdfast {
@@ -111,8 +110,100 @@ bool always(std::uint64_t) {
 }
 
 Outcome partly(Outcome hold, std::string_view awaited = "archive") {
-  mark_partly_delivered(hold, awaited);
-  return hold;
+  hold.relayed = hold.partly_delivered = true;
+  return at_hub_target(std::move(hold), std::string(awaited));
+}
+
+std::string causes_text(const WindowStatus& window) {
+  std::string text;
+  for (const WaitCause& cause : window.causes)
+    text += cause.hub_target + ':' + cause.code + ':' + (cause.holds_all ? "all" : std::to_string(cause.records)) + ' ';
+  return text;
+}
+
+TEST_F(Scheduling, EachCause_KeepsItsOwnRecordsAndStart_AlsoDuringAnOutage) {
+  hub.answer = [](std::uint64_t number) { return hold_lane(number <= 30 ? "in_progress" : "no_stream"); };
+  put(30, "a");
+  run_for(10s);
+  put(7, "b");
+  for (int second = 0; second < 600; ++second) {
+    run_for(1s);
+    ASSERT_EQ(causes_text(window()), ":no_stream:7 :in_progress:30 ") << second;
+    ASSERT_STREQ(window().code, "no_stream");
+    ASSERT_EQ(window().causes[0].since - window().causes[1].since, 10s);
+  }
+  hub.refuses_connections = true;
+  run_for(5min);
+  EXPECT_EQ(causes_text(window()), ":unreachable:all :no_stream:7 :in_progress:30 ");
+  hub.refuses_connections = false;
+  heal();
+  run_for(5min);
+  EXPECT_EQ(causes_text(window()), "");
+}
+
+TEST_F(Scheduling, FailureBehindAGateway_IsNotBlamed_OnceTheLinkToTheGatewayFails) {
+  Outcome whole = at_hub_target(hold_target("unreachable"), "broker");
+  whole.relayed = true;
+  for (const Outcome& hold : {whole, partly(whole, "broker")}) {
+    answer(always, hold);
+    put(3, "a");
+    run_for(10s);
+    EXPECT_TRUE(causes_text(window()).starts_with("broker:unreachable:")) << causes_text(window());
+    hub.refuses_connections = true;
+    run_for(2min);
+    EXPECT_EQ(causes_text(window()), ":unreachable:all ");
+    EXPECT_EQ(forwarder->status().detail, "");
+    hub.refuses_connections = false;
+    heal();
+    run_for(5min);
+  }
+}
+
+TEST_F(Scheduling, Reload_KeepsEachFailureAndItsStart_UntilTheTargetIsRepaired) {
+  const auto reload = [&] {
+    options.before_reload = forwarder->status();
+    forwarder = std::make_unique<Forwarder>(*world.spool, hub, world.clock, options, 2);
+  };
+  for (const Outcome& failure : {retry("server_error"), hold_lane("no_stream"), hold_target("credentials_refused"),
+                                 partly(retry("server_error"))}) {
+    for (const std::size_t records : {1U, 50U}) {
+      SCOPED_TRACE(std::string(failure.state) + ' ' + std::to_string(records));
+      answer(always, failure);
+      put(records, "a");
+      run_for(10min);
+      const ForwarderStatus before = forwarder->status();
+      const auto expect_unchanged = [&] {
+        const ForwarderStatus now = forwarder->status();
+        ASSERT_EQ(causes_text(now.window), causes_text(before.window));
+        ASSERT_EQ(now.window.causes.at(0).since, before.window.causes.at(0).since);
+        ASSERT_EQ(now.since, before.since);
+      };
+      hub.answer = [&](std::uint64_t) {
+        expect_unchanged();
+        return failure;
+      };
+      for (int second = 0; second < 60 && !HasFailure(); ++second) {
+        if (second % 30 == 0) reload();
+        expect_unchanged();
+        run_for(1s);
+      }
+      heal();
+      reload();
+      run_for(1s);
+      EXPECT_EQ(causes_text(window()), "");
+      EXPECT_EQ(hub.arrived.size(), last);
+    }
+  }
+}
+
+TEST_F(Scheduling, Reload_KeepsARecordThatFailsAmongAcceptedOnesStuck) {
+  answer([](std::uint64_t number) { return number == 1; }, retry("server_error"));
+  for (int second = 0; second < 200; ++second) {
+    if (second == 100) options.before_reload = std::exchange(forwarder, nullptr)->status();
+    put(1, "a");
+    run_for(1s);
+    ASSERT_TRUE(second < 90 || (window().stuck == 1 && window().costliest)) << second;
+  }
 }
 
 TEST_F(Scheduling, PartlyDeliveredRecords_HoldNoNewOnes_AndAreSentAgainOnlyAfterATestSucceeds) {
