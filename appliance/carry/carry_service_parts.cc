@@ -154,7 +154,7 @@ std::vector<Alert> CarryService::renew_alerts() {
   for (const CarriedParts::Stuck& record : parts_.stuck()) {
     const auto gateway = find_gateway(record.target);
     // Other holds apply to records of any size, and `load` reports them.
-    if (!gateway || !(record.hold.empty() || is_size_hold(record.hold))) continue;
+    if (!gateway || !(record.hold.empty() || code_named(record.hold).scope == FailureScope::size)) continue;
     const auto gone = spool_.no_longer_due((*gateway)->number, {&record.sequence, 1});
     if (gone && gone->empty()) ++causes.try_emplace({record.target, record.hold}, record, 0).first->second.second;
   }

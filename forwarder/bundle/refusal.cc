@@ -1,10 +1,11 @@
 #include "forwarder/bundle/refusal.h"
 
-#include "forwarder/enrolment_wait.h"
 #include "forwarder/former_site.h"
 
 namespace holdfast {
 namespace {
+
+constexpr std::chrono::seconds kEnrolmentBackoff{10};
 
 constexpr auto kLastRefusal = static_cast<std::uint64_t>(Refusal::receipt_malformed);
 
@@ -17,9 +18,10 @@ constexpr Code kBundleCodes[] = {
     {"bundle_malformed", "the bundle's content is invalid", "report this as a bug"},
     {"bundle_too_large", "the bundle expands beyond its declared size or the limit", "check the device"},
     {"gateway_key_unknown", "the gateway does not have the key in gateway_key", "install its current public key"},
-    {kDeviceUnknown, "the gateway does not know this device's key", "add it to the gateway's devices file"},
+    {"device_unknown", "the gateway does not know this device's key", "add it to the gateway's devices file",
+     CodeKind::plain, FailureScope::unknown, kEnrolmentBackoff},
     {kSiteRefused, "the device's key is not enrolled for its site, or its records have another device's site",
-     "the gateway's log names both sites and the remedy"},
+     "the gateway's log names both sites and the remedy", CodeKind::plain, FailureScope::site, kEnrolmentBackoff},
     {"gateway_busy", "the gateway is overloaded", "if this persists, add gateways or check their targets",
      CodeKind::outage},
     {"receipt_forged", "the reply is not an authentic receipt", "check that only gateways use the gateway's subject"},
@@ -30,10 +32,11 @@ constexpr Code kBundleCodes[] = {
      "extend its line in the devices file"},
     {kGatewayNoRoute, "no route at the gateway matches the subject", "add a [[route]] there"},
     {kGatewayOutdated, "the record is too large for this gateway, which cannot receive it in parts",
-     "upgrade the gateway"},
+     "upgrade the gateway", CodeKind::plain, FailureScope::size},
     {kPartsCacheFull, "the gateway has no space for a large record",
-     "check its targets, its disk and the limits of its parts_dir"},
-    {kPartsCacheFailed, "the gateway cannot keep the parts of a large record", "check its parts_dir, and see its log"},
+     "check its targets, its disk and the limits of its parts_dir", CodeKind::plain, FailureScope::size},
+    {kPartsCacheFailed, "the gateway cannot keep the parts of a large record", "check its parts_dir, and see its log",
+     CodeKind::plain, FailureScope::size},
 };
 
 }  // namespace
@@ -50,7 +53,7 @@ bool is_refused_on_arrival(std::string_view code) {
   for (const Refusal refusal : {Refusal::gateway_key_unknown, Refusal::device_unknown, Refusal::site_refused}) {
     if (code == refusal_code(refusal).code) return true;
   }
-  return code == kSubjectForbidden || code == kGatewayNoRoute || is_size_hold(code);
+  return code == kSubjectForbidden || code == kGatewayNoRoute || code_named(code).scope == FailureScope::size;
 }
 
 std::span<const Code> bundle_codes() {

@@ -10,7 +10,6 @@
 #include <variant>
 
 #include "forwarder/code.h"
-#include "forwarder/size_holds.h"
 
 namespace holdfast {
 
@@ -39,6 +38,9 @@ std::span<const Code> bundle_codes();
 
 inline constexpr const char* kSubjectForbidden = "subject_forbidden";
 inline constexpr const char* kGatewayNoRoute = "gateway_no_route";
+inline constexpr const char* kGatewayOutdated = "gateway_outdated";
+inline constexpr const char* kPartsCacheFull = "parts_cache_full";
+inline constexpr const char* kPartsCacheFailed = "parts_cache_failed";
 
 // Whether a gateway gives this code only for records that it has passed to none of its targets.
 bool is_refused_on_arrival(std::string_view code);

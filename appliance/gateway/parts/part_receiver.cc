@@ -22,7 +22,7 @@ void add_holding(const PartCache::Holding& holding, PartAnswer& answer) {
 }
 
 Outcome hold_for_cache(const Error& error) {
-  return with_detail(hold_lane(error.code), "at the gateway, " + std::string(detail_of(error)));
+  return with_response(hold_lane(error.code), std::string(detail_of(error)), ": ");
 }
 
 }  // namespace

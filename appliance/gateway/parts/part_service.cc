@@ -186,8 +186,8 @@ void PartService::note_outcome(const AuthenticPart& part, const std::optional<Ou
   if (outcome) hooks_.concluded(part.sender, *outcome);
   const std::lock_guard lock(shared_->mutex);
   if (!outcome && shared_->alert && shared_->alert_about == transfer_of(part)) shared_->alert.reset();
-  if (!outcome || !is_size_hold(outcome->state)) return;
-  shared_->alert = Alert{AlertCode::of_target(outcome->state), "", "large records are held: " + outcome->detail,
+  if (!outcome || scope_of(*outcome) != FailureScope::size) return;
+  shared_->alert = Alert{AlertCode::of_target(outcome->state), "", "large records are held: " + outcome->response,
                          "check parts_dir, its disk and its limits"};
   shared_->alert_at = Progress::now();
   shared_->alert_about = transfer_of(part);

@@ -36,8 +36,7 @@ Outcome with_http_status(Outcome outcome, int status, std::string_view error_cod
   if ((*outcome.state == '\0' && !is_rejection) || status == 0) return outcome;
   std::string detail = "HTTP " + std::to_string(status);
   if (!error_code.empty()) detail.append(" ").append(error_code);
-  if (!is_rejection) detail.append(", ").append(outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
-  return with_detail(std::move(outcome), std::move(detail));
+  return with_response(std::move(outcome), std::move(detail));
 }
 
 Outcome apply_retry_after(Outcome outcome, const HttpResponse& response) {

@@ -62,10 +62,7 @@ Outcome grpc_failure(std::string_view code, std::string_view message) {
   const auto number = parse_decimal<std::uint32_t>(code);
   const std::string_view name = number && *number < kStatusNames.size() ? kStatusNames[*number] : "UNKNOWN";
   Outcome outcome = outcome_of_grpc_status(name, message);
-  if (outcome.kind != OutcomeKind::rejected)
-    outcome.detail =
-        fmt::format("gRPC {}, {}", name, outcome.detail.empty() ? code_text(outcome.state) : outcome.detail);
-  return outcome;
+  return outcome.kind == OutcomeKind::rejected ? outcome : with_response(outcome, fmt::format("gRPC {}", name));
 }
 
 // From a load balancer or the wrong server: Coherence responds with 200 even to a call that fails.

@@ -10,7 +10,6 @@
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/former_site.h"
-#include "forwarder/route_hold.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/gateway/gateway_links.h"
 #include "forwarder/targets/gateway/part_sender.h"
@@ -28,19 +27,6 @@ std::optional<Outcome> refuse_unbundled(const DueRecord& record) {
   if (!valid_subject(record.envelope.subject) || !is_printable_word(record.key, kMaxBundleBytes, ""))
     return rejected(Reason::unencodable, "a bundle cannot carry the record's subject or key");
   return std::nullopt;
-}
-
-// The text of a target's code reads as if the fault were on this device.
-void attribute_to_gateway(Outcome& outcome) {
-  const std::string_view code = outcome.state;
-  if (code.empty() || std::ranges::any_of(bundle_codes(), [&](const Code& own) { return code == own.code; })) return;
-  if (names_gateway_target(outcome) && outcome.detail.find(':') != std::string::npos) return;
-  if (outcome.detail.starts_with("at the gateway")) {  // it only names the target
-    outcome.detail = fmt::format("{}: {}", outcome.detail, code_text(outcome.state));
-  } else {
-    outcome.detail =
-        "at the gateway: " + (outcome.detail.empty() ? std::string(code_text(outcome.state)) : outcome.detail);
-  }
 }
 
 }  // namespace
@@ -79,9 +65,9 @@ class GatewayTarget::Exchange {
       if (failure == nullptr) target_.gateway_hold_.reset();
       if (failure == nullptr) return {};
       // The gateway refuses probes for as long as that hold lasts.
-      if (const auto& hold = target_.gateway_hold_;
-          hold && failure == refusal_code(Refusal::gateway_busy).code && !read_clear_refusal(response.reply))
-        return coded_error(ErrorKind::unavailable, hold->state, hold->detail);
+      target_.hold_lasts_ = failure == refusal_code(Refusal::gateway_busy).code && !read_clear_refusal(response.reply);
+      if (const Outcome* hold = target_.lasting_hold())
+        return coded_error(ErrorKind::unavailable, hold->state, explanation(*hold));
       return coded_error(ErrorKind::unavailable, failure,
                          response.detail.empty() ? code_text(failure) : std::string_view(response.detail));
     }
@@ -412,7 +398,6 @@ class GatewayTarget::Exchange {
       }
       const bool held = end.outcome.kind == OutcomeKind::hold_target || end.outcome.kind == OutcomeKind::hold_lane;
       const bool is_own = end.cause != PartSender::Cause::answered;
-      if (!is_own) attribute_to_gateway(end.outcome);
       if (is_accepted(end.outcome)) {
         choice_.note_large_outcome(true);
         delivered_in_parts_ = true;
@@ -429,7 +414,7 @@ class GatewayTarget::Exchange {
   bool try_bundle(PartSender::End& end) {
     const DueRecord& record = *window_[end.place].record;
     const Nanoseconds now = system_clock().monotonic();
-    if (is_size_hold(end.outcome.state)) choice_.note_without_parts(now);
+    if (code_named(end.outcome.state).scope == FailureScope::size) choice_.note_without_parts(now);
     if (choice_.is_too_large_for_bundle(record)) return false;
     if (target_.control() != nullptr && !target_.goes_in_parts(stored_size(record))) {
       end.cause = PartSender::Cause::paused;
@@ -459,7 +444,6 @@ class GatewayTarget::Exchange {
     Conclusion conclusion = conclude(response);
     if (response.too_large) return planner_.shorten(conclusion.records, 0);
     const Outcome hold = hold_for(conclusion.failure != nullptr ? conclusion.failure : "", response);
-    if (response.failure == nullptr) std::ranges::for_each(conclusion.outcomes, attribute_to_gateway);
     for (std::size_t at = 0; at < conclusion.records.size(); ++at) {
       Outcome outcome = conclusion.failure != nullptr ? Outcome(hold) : std::move(conclusion.outcomes[at]);
       if (conclusion.failure == nullptr && outcome.kind == OutcomeKind::hold_target) target_.gateway_hold_ = outcome;
@@ -545,6 +529,7 @@ Result<void> GatewayTarget::exchange(const std::function<Result<void>(Exchange&)
     claims_.send_if_due(*link_);
     return result;
   };
+  hold_lasts_ = false;
   Result<void> result = run();
   call_failed_ = call_failed_ || !result.ok();
   const std::lock_guard lock(mutex_);

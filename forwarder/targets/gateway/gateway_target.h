@@ -59,6 +59,7 @@ class GatewayTarget final : public ResumableTarget, public ReportingTarget, publ
   std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
   void set_device(const DeviceContext& device) override { device_ = device; }
   bool has_news(bool waits_for_budget) override;
+  const Outcome* lasting_hold() const override { return hold_lasts_ && gateway_hold_ ? &*gateway_hold_ : nullptr; }
 
  private:
   class Exchange;  // the bundles and parts of one call
@@ -77,6 +78,7 @@ class GatewayTarget final : public ResumableTarget, public ReportingTarget, publ
   ReportedState reported_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
+  bool hold_lasts_ = false;                // it has made the last call fail
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site
   bool call_failed_ = false;               // the latest, for at least one record
 

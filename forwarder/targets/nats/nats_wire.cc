@@ -49,7 +49,11 @@ bool is_instruction(std::string_view name) {
 Outcome outcome_of_store_failure(ApiError error) {
   const auto says = [&](std::string_view part) { return error.words.find(part) != std::string::npos; };
   if (says("too large") || says("to large")) return rejected(Reason::oversize, std::move(error.words));
-  if (says("per subject")) return with_detail(hold_lane("stream_full"), std::string(kSubjectFull));
+  if (says("per subject")) {
+    Outcome hold = with_detail(hold_lane("stream_full"), std::string(kSubjectFull));
+    hold.scope = FailureScope::subject;
+    return hold;
+  }
   if (says("maximum")) return hold_lane("stream_full");
   return with_detail(hold_lane("stream_full"),
                      "the stream could not store the record (error 10077); see the server's log");
@@ -173,7 +177,7 @@ std::optional<Outcome> outcome_of_answer(int status, std::string_view document) 
 }
 
 bool says_subject_full(const Outcome& outcome) {
-  return outcome.detail == kSubjectFull;
+  return outcome.scope == FailureScope::subject && std::string_view(outcome.state) == "stream_full";
 }
 
 bool says_taken(const Outcome& outcome) {

@@ -51,10 +51,6 @@ Outcome classify_status(int status) {
   return status / 100 == 2 ? wrong_server : outcome_of_status(status, {{{404, 405, 501}, wrong_server}});
 }
 
-std::string_view explanation(const Outcome& outcome) {
-  return outcome.detail.empty() ? code_text(outcome.state) : std::string_view(outcome.detail);
-}
-
 }  // namespace
 
 Outcome outcome_of_nosql_error(const NosqlResponse& response) {
@@ -62,7 +58,7 @@ Outcome outcome_of_nosql_error(const NosqlResponse& response) {
   if (outcome.kind == OutcomeKind::rejected) {
     outcome.words = response.message.substr(0, kMaxWords);
   } else {
-    outcome.detail = fmt::format("NoSQL error {}, {}", response.error, explanation(outcome));
+    outcome = with_response(outcome, fmt::format("NoSQL error {}", response.error));
   }
   return outcome;
 }

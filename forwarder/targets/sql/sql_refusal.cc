@@ -52,9 +52,7 @@ SqlMeaning meaning_of(const SqlDialect& dialect, const SqlRefusal& refusal, cons
 }
 
 Outcome explained(Outcome outcome, std::string context) {
-  const std::string_view code = outcome.state;
-  if (const std::string_view text = code_text(code); !text.empty()) context.append(": ").append(text);
-  return with_detail(std::move(outcome), std::move(context));
+  return with_response(with_detail(std::move(outcome), ""), std::move(context), ": ");
 }
 
 Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {

@@ -5,7 +5,6 @@
 #include <system_error>
 
 #include "forwarder/code.h"
-#include "forwarder/lane_finding.h"
 #include "forwarder/producer_request.h"
 #include "forwarder/send_queue.h"
 #include "forwarder/targets/sql/sql_inspection.h"
@@ -473,7 +472,7 @@ Result<std::optional<Outcome>> SqlTarget::check_tables() {
     const auto inspection = inspect_table(dialect_, *connection_, table, retention().allows_discard());
     if (!inspection.ok()) return inspection.error();
     if (const std::optional<Outcome>& hold = inspection->hold) {
-      if (hold->kind == OutcomeKind::hold_target || is_lane_finding(hold->state)) return hold;
+      if (hold->kind == OutcomeKind::hold_target || code_named(hold->state).scope == FailureScope::subject) return hold;
       continue;  // a lock timeout, for example, which must not count as a failure of the whole target
     }
     const auto missing = missing_privilege(dialect_, *connection_, delivery_needs(table));
