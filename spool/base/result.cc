@@ -28,7 +28,7 @@ const char* error_kind_text(ErrorKind kind) {
 }
 
 Error within(std::string prefix, Error error) {
-  return {error.kind, std::move(prefix) + ": " + error.text, error.code};
+  return {error.kind, std::move(prefix) + ": " + error.text, error.code, error.cause};
 }
 
 void check_failed(const char* expression, const char* file, int line) noexcept {

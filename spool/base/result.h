@@ -30,6 +30,7 @@ struct [[nodiscard]] Error {
   ErrorKind kind;
   std::string text;
   const char* code = "";  // a string literal that callers may branch on; empty if the kind says enough
+  const char* cause = "";  // of a file system's error: why, without the path; static text
 };
 
 // "prefix: text", same kind: for saying what it was part of.

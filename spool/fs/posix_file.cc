@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include <array>
-#include <system_error>
+#include <cstring>
 
 namespace holdfast {
 
@@ -54,8 +54,8 @@ ErrorKind error_kind(int code, Effect effect) {
 
 Error posix_error(const char* verb, const std::string& path, int code, Effect effect) {
   const std::string name = path.empty() ? "the directory" : path;
-  return {error_kind(code, effect),
-          std::string("cannot ") + verb + " " + name + ": " + std::generic_category().message(code)};
+  const char* cause = std::strerror(code);
+  return {error_kind(code, effect), std::string("cannot ") + verb + " " + name + ": " + cause, "", cause};
 }
 
 // A kernel that was told to write to no disk any more (sysrq u, before a reset by force) lets ext4 say that all is

@@ -201,7 +201,8 @@ Result<OpenedFile> PosixFileSystem::open_file(const std::string& path, int flags
   if (!file) return failed("open", path, errno, Effect::looks);
   struct stat about {};
   if (::fstat(file.get(), &about) != 0) return failed("open", path, errno, Effect::looks);
-  if (!S_ISREG(about.st_mode)) return Error{ErrorKind::invalid, "cannot open " + path + ": not a file"};
+  if (!S_ISREG(about.st_mode))
+    return Error{ErrorKind::invalid, "cannot open " + path + ": not a file", "", "not a file"};
   return OpenedFile{std::move(file), static_cast<std::uint64_t>(about.st_size)};
 }
 

@@ -34,8 +34,7 @@ void BlockedFiles::note_too_large(const std::string& path, std::uint64_t size) {
 
 void BlockedFiles::note_error(const std::string& path, const char* verb, const Error& error) {
   // The error names the file too, but unescaped.
-  const std::size_t colon = error.text.rfind(": ");
-  const std::string cause = colon == std::string::npos ? error.text : error.text.substr(colon + 2);
+  const std::string cause = *error.cause != '\0' ? error.cause : error.text;
   too_large_.erase(path);
   other_.insert_or_assign(path, Problem{verb, printable_path(cause), remedy_for_file(error.kind)});
 }

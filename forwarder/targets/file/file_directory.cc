@@ -43,8 +43,7 @@ std::optional<Outcome> outcome_of_disk(const Error& error) {
 }
 
 Error disk_failed(const char* verb, const Error& error) {
-  const std::size_t colon = error.text.rfind(": ");
-  const std::string why = colon == std::string::npos ? error_kind_text(error.kind) : error.text.substr(colon + 2);
+  const char* why = *error.cause != '\0' ? error.cause : error_kind_text(error.kind);
   return {ErrorKind::unavailable, std::string("cannot ") + verb + " the target's directory: " + why};
 }
 

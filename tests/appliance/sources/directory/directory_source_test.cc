@@ -110,7 +110,7 @@ class Drop {
   void refuse(const std::string& verb, const std::string& ending, ErrorKind kind = ErrorKind::invalid) {
     gate = [=](std::string_view called, std::string_view path) -> std::optional<Error> {
       if (called != verb || !path.ends_with(ending)) return std::nullopt;
-      return Error{kind, fmt::format("cannot {} {}: Refused", verb, path)};
+      return Error{kind, fmt::format("cannot {} {}: Refused", verb, path), "", "Refused"};
     };
   }
 
@@ -271,7 +271,7 @@ TEST(DirectorySource, MarkerOfAFileThatCannotBeMoved_IsPutBack) {
   int renames = 0;
   drop.gate = [&](std::string_view verb, std::string_view) -> std::optional<Error> {
     if (verb != "rename" || ++renames != 2) return std::nullopt;
-    return Error{ErrorKind::invalid, "cannot rename: Operation not permitted"};
+    return Error{ErrorKind::invalid, "cannot rename: Operation not permitted", "", "Operation not permitted"};
   };
   drop.after(0s);
   EXPECT_EQ(drop.left(), (Texts{"a", "a.done"}));
