@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "appliance/status/device_report.h"
+#include "forwarder/settings/config_values.h"
 
 namespace holdfast {
 namespace {
@@ -54,10 +55,14 @@ Deliveries::Deliveries(const Config& config, const Custody& custody, const Deliv
                        const EndOfLife& end)
     : config_(config), custody_(custody) {
   Activity* const activity = options.activity;
+  ConfigValues values = config_values(options.config_text);
   for (std::size_t place = 0; place < config.targets.size(); ++place) {
     const TargetConfig& target = config.targets[place];
     ForwarderOptions forwarder = forwarder_options(config, custody, place);
     forwarder.contact_at_start = options.contact_at_start;
+    settings_.push_back(target.name + ' ' + values["target." + std::to_string(place)]);
+    if (const auto before = options.before_reload.find(settings_.back()); before != options.before_reload.end())
+      forwarder.before_reload = before->second;
     if (target.factory->may_loop_back()) forwarder.on_read = options.on_read_for_loop;
     if (activity != nullptr) forwarder.on_working = std::bind_front(&Activity::set_working, activity);
     auto made = make_target(target);
@@ -102,6 +107,12 @@ DeviceHealth Deliveries::health_for(const TargetConfig& target) const {
     status.config_changed = status_->config_changed;
   }
   return device_report(status, target, config_.uplinks, ReportPath::network);
+}
+
+StatusBySettings Deliveries::status_by_settings() const {
+  StatusBySettings all;
+  for (std::size_t place = 0; place < targets_.size(); ++place) all[settings_[place]] = targets_[place]->view().status;
+  return all;
 }
 
 void Deliveries::stop() {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -17,12 +18,17 @@
 
 namespace holdfast {
 
+// The status of targets by their settings, so that a reload passes it on only to those that it leaves unchanged.
+using StatusBySettings = std::map<std::string, ForwarderStatus>;
+
 struct DeliveriesOptions {
   std::set<std::string> paused{};  // targets that start paused
   bool contact_at_start = true;    // even if no record is pending
   // Called for each record that is read for a target whose output can loop back into a source.
   std::function<void(const DueRecord&)> on_read_for_loop{};
   Activity* activity = nullptr;  // outlives the deliveries; null: they never slow down
+  std::string_view config_text{};
+  StatusBySettings before_reload{};
 };
 
 // What the configuration sets for the target at `place`. The custody must outlive the result.
@@ -39,6 +45,9 @@ class Deliveries {
   // Supplies the status for the health reports to gateways. Until the first call they show only spool and uplinks.
   void note_status(const ApplianceStatus& status);
 
+  // For a reload. Call it before stop(), because an interrupted delivery looks like a failure.
+  StatusBySettings status_by_settings() const;
+
   // No further batch is begun.
   void stop();
   // Interrupts the deliveries that are still running at `interrupt_at`. If it returns false, a thread has not ended by
@@ -53,7 +62,8 @@ class Deliveries {
   mutable std::mutex mutex_;  // guards status_
   std::optional<ApplianceStatus> status_;
   std::vector<std::unique_ptr<TargetLoop>> targets_;
-  std::unique_ptr<Worker> monitor_;  // null without uplinks
+  std::vector<std::string> settings_;  // of each target
+  std::unique_ptr<Worker> monitor_;    // null without uplinks
   std::optional<NetworkWatch> network_watch_;
 };
 

@@ -67,25 +67,27 @@ void exit_for_restart(Log& log, Fixed why, LogFields fields) {
 }
 
 Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused,
-                 Log& log)
+                 Log& log, const StatusBySettings& before_reload)
     : service_config_(std::move(config)),
       config_(service_config_->config()),
       custody_(std::move(custody)),
       spool_(*custody_.spool),
       log_(log),
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
-  start_loops(paused);
+  start_loops(paused, before_reload);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
   web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_}, log_);
 }
 
-void Service::start_loops(const std::set<std::string>& paused) {
+void Service::start_loops(const std::set<std::string>& paused, const StatusBySettings& before_reload) {
   const EndOfLife end = [this](const Error& error) { end_of_life(error); };
   DeliveriesOptions options;
   for (const TargetConfig& target : config_.targets) {
     if (paused.contains(target.name)) paused_.insert(target.name);
   }
   options.paused = paused_;
+  options.config_text = service_config_->text;
+  options.before_reload = before_reload;
   options.activity = &activity_;
   options.on_read_for_loop = [this](const DueRecord& record) { source_starter_.note_output(record); };
   deliveries_ = std::make_unique<Deliveries>(config_, custody_, options, end);

@@ -44,13 +44,15 @@ struct StopLimits {
 class Service {
  public:
   // Starts the threads. The targets named in `paused` start paused.
-  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log);
+  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log,
+          const StatusBySettings& before_reload = {});
 
   // Runs a command of commands.h. The caller has checked the peer's rights.
   Result<Json> answer(const CommandCall& call, const Peer& peer);
   // Exits if a loop hangs (watchdog.h says which). Never waits.
   void exit_if_hung();
   std::set<std::string> paused_targets() const;
+  StatusBySettings target_status() const { return deliveries_->status_by_settings(); }
 
   // Before a reload's stop_loops(): stops the targets and the sources that pull, which can take seconds. Sources that
   // listen go on, because their clients may have no buffer. Neither answer() nor exit_if_hung() may run meanwhile or
@@ -67,7 +69,7 @@ class Service {
 
  private:
   // Starting.
-  void start_loops(const std::set<std::string>& paused);
+  void start_loops(const std::set<std::string>& paused, const StatusBySettings& before_reload);
   void start_upkeep();
   void start_watching();
 

@@ -92,6 +92,7 @@ class Supervisor {
   std::condition_variable changed_;
 
   std::unique_ptr<Service> service_;  // belongs to the reload thread while commands are suspended
+  StatusBySettings before_reload_;    // for the reload thread only
   Progress reload_progress_;
   std::unique_ptr<Worker> reloader_;
 };
@@ -284,6 +285,7 @@ Result<void> Supervisor::replace_service(const std::shared_ptr<const ServiceConf
   reload_progress_.begin(kReloadBound);
 
   const std::set<std::string> paused = service_->paused_targets();
+  before_reload_ = service_->target_status();
   const bool others_stopped = service_->stop_all_but_listeners(Progress::now(), kReloadLimits);
   const Nanoseconds began = Progress::now();
   if (!others_stopped || !service_->stop_loops(began, kReloadLimits))
@@ -312,7 +314,7 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
     if (custody) {
       config_ = config;
       log_.configure(config->config().appliance.log_level, config->config().appliance.log_format);
-      service_ = std::make_unique<Service>(config, std::move(*custody), paused, log_);
+      service_ = std::make_unique<Service>(config, std::move(*custody), paused, log_, before_reload_);
       return {};
     }
     const Error& error = custody.error();
