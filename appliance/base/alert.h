@@ -52,6 +52,8 @@ struct Alert {
 
   // The problem, the safety and the action as separate sentences. The first keeps its case, because it follows a label.
   std::string text() const;
+
+  std::string_view cause{};  // the target code that the problem explains, if any
 };
 
 }  // namespace holdfast

@@ -190,20 +190,17 @@ std::string target_line(const Json& target) {
   return text;
 }
 
-// Whether an alert already names the target's last error.
-bool has_alert_for_last_error(const Json& target, const Json& alerts) {
-  const std::string& code = target["last_error_code"].text();
+// Whether an alert already explains this failure of the target.
+bool has_alert_for(std::string_view code, const Json& target, const Json& alerts) {
   return !code.empty() && std::ranges::any_of(alerts.list(), [&](const Json& alert) {
-           return alert["about"].text() == target["name"].text() &&
-                  alert["text"].text().find('(' + code + ')') != std::string::npos;
+           return alert["about"].text() == target["name"].text() && alert["cause"].text() == code;
          });
 }
 
 // What a target did so far, when it did anything out of the ordinary.
 void add_target_details(const Json& target, const Json& alerts, std::vector<std::string>& out) {
   const std::string& rejection = target["rejected_record"]["text"].text();
-  const auto has_rejection = [&](const Json& alert) { return alert["text"].text().find(rejection) != rejection.npos; };
-  if (!rejection.empty() && std::ranges::none_of(alerts.list(), has_rejection)) out.push_back("  " + rejection);
+  if (!rejection.empty() && !has_alert_for("rejected_unproven", target, alerts)) out.push_back("  " + rejection);
   if (target["state"].text() == "stopped" || target["state"].text() == "gone") return;
   if (const std::string wait = link_wait_text(target["link"]); !wait.empty()) out.push_back("  " + wait);
   if (const Json& parts = target["in_parts"]; !parts.is_null())
@@ -225,7 +222,7 @@ void add_target_details(const Json& target, const Json& alerts, std::vector<std:
     if (risk == "not_verified") out.push_back("  not verified: " + finding["text"].text());
     if (risk == "note") out.push_back("  note: " + finding["text"].text());
   }
-  if (!target["last_error"].text().empty() && !has_alert_for_last_error(target, alerts))
+  if (!target["last_error"].text().empty() && !has_alert_for(target["last_error_code"].text(), target, alerts))
     out.push_back(
         fmt::format("  last error, {} ago: {}", seconds_text(target["last_error_s"]), target["last_error"].text()));
 }

@@ -34,7 +34,7 @@ void add_age(Json& json, const char* prefix, std::optional<std::int64_t> accepte
 Json attention_fields(const Alert& one) {
   return Json::Fields{{"code", std::string(one.code)}, {"about", one.about},     {"text", one.text()},
                       {"on_hold", one.on_hold},        {"problem", one.problem}, {"action", one.action},
-                      {"severity", health_name(one.severity)}};
+                      {"severity", health_name(one.severity)}, {"cause", std::string(one.cause)}};
 }
 
 Json wait_fields(const Alert& wait) {
@@ -163,13 +163,21 @@ Json failing_record_fields(const FailingRecord& record, Nanoseconds now) {
   return json;
 }
 
+Json cause_fields(const WaitCause& cause, Nanoseconds now) {
+  Json json = Json::Fields{{"code", cause.code}, {"detail", cause.detail}, {"for_s", seconds(now - cause.since)}};
+  if (!cause.hub_target.empty()) json.set("hub_target", cause.hub_target);
+  if (!cause.holds_all) json.set("records", cause.records);
+  return json;
+}
+
 void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   const ForwarderStatus& status = view.status;
   json.set("type", view.type);
   json.set("address", view.address);
   json.set("state", forwarder_state_text(status.state));
   json.set("code", status.window.code);
-  json.set("detail", failure_detail(status));
+  json.set("detail", status.detail);
+  json.set("causes", json_list(status.window.causes, [now](const WaitCause& one) { return cause_fields(one, now); }));
   json.set("reached", status.reached);
   json.set("retention", json_list(status.retention, retention_fields));
   json.set("state_for_s", seconds(now - status.since));

@@ -32,8 +32,10 @@ std::string axis_label(std::uint64_t value) {
 
 // "20 min", not "20 min 0 s".
 std::string span_text(Nanoseconds span) {
-  const std::string text = duration_text(span);
-  return text.substr(0, text.find(" 0 "));
+  const std::int64_t seconds = span / std::chrono::seconds(1), minutes = seconds / 60, hours = minutes / 60;
+  if (hours >= 24 && hours % 24 == 0) return fmt::format("{} d", hours / 24);
+  if (hours > 0 && hours < 24 && minutes % 60 == 0) return fmt::format("{} h", hours);
+  return hours == 0 && minutes > 0 && seconds % 60 == 0 ? fmt::format("{} min", minutes) : duration_text(span);
 }
 
 }  // namespace
