@@ -250,8 +250,12 @@ TEST(Tidy, OnlyTheProcessSpeaks) {
 TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   auto files = room_sources();
   std::erase(files, "forwarder/settings/config_text.cc");  // toml++ has no codes for its errors
-  expect_none(lines_that_match(files, "rror(\\(\\))?\\.text(\\.(starts_with|ends_with|find)\\(| [!=]= \")"),
-              "branch on has_code() or the kind");
+  std::erase(files, "appliance/sources/nats/pull_credit.cc");  // `why` is the server's text
+  const std::string own_text =
+      R"((rror(\(\))?\.text|\b(detail|problem|why|remedy|last_error)_?|\b(detail_of|code_text|explanation)\([^()]*\))"
+      R"(|"(text|detail|problem|why)"\]\.text\(\)))";
+  expect_none(lines_that_match(files, own_text + R"((\.(starts_with|ends_with|r?find\w*)\(| [!=]= ("|k[A-Z])))"),
+              "branch on a code, a kind or another field");
   expect_none(lines_that_match(files, "ErrorKind::[a-z_]+, (fmt::format\\()?\"[a-z]+_[a-z_]+: "), "use coded_error()");
 }
 
