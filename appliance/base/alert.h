@@ -57,7 +57,8 @@ struct Alert {
   std::string safety{};  // whether the records are safe: "25 records are safe in the spool"
   // The start, on the monotonic clock. If the code that raises the alert leaves it empty, it is when it was first seen.
   std::optional<std::chrono::nanoseconds> since{};
-  LossTally tally{};  // only for a loss
+  LossTally tally{};         // only for a loss
+  std::string_view cause{};  // the target code that the problem explains, if any
 
   std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
   bool is_like(const Alert& other) const { return code == other.code && about == other.about; }
