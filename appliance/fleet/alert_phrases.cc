@@ -43,16 +43,4 @@ Alert explain_refusal(std::string_view code) {
   return {"", "", *texts.cause == '\0' ? code_in_words(code) : texts.cause, texts.remedy, severity_of(code)};
 }
 
-std::string detail_beyond_code(std::string_view code, std::string detail) {
-  const std::string text(code_text(code));
-  if (text.empty()) return detail;
-  for (const std::string& repeat : {", " + text, ": " + text, " (" + text + ')', text}) {
-    if (const std::size_t at = detail.find(repeat); at != std::string::npos) detail.erase(at, repeat.size());
-  }
-  // Another cause can have the same remedy.
-  const std::string remedy = text.substr(std::min(text.find("; "), text.size()));
-  if (detail.ends_with(remedy)) detail.erase(detail.size() - remedy.size());
-  return detail;
-}
-
 }  // namespace holdfast

@@ -17,7 +17,4 @@ bool is_gateway_code(std::string_view code);
 // The cause and the remedy of a code with which a gateway refuses or holds records, for the gateway's operator.
 Alert explain_refusal(std::string_view code);
 
-// A target's detail may repeat the text of its code, or the remedy in that text. Returns what it adds to that.
-std::string detail_beyond_code(std::string_view code, std::string detail);
-
 }  // namespace holdfast

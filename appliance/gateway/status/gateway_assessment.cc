@@ -6,26 +6,28 @@
 #include <functional>
 #include <utility>
 
-#include "appliance/fleet/alert_phrases.h"
 #include "appliance/fleet/fleet_text.h"
 
 namespace holdfast {
 namespace {
 
 void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
-  const auto add = [&](const char* name, const char* effect, const std::string& detail) {
+  const auto add = [&](const char* name, const HoldCause& hold, const char* effect) {
     const Code& code = code_named(name);
-    const std::string more = detail_beyond_code(name, detail);
-    alerts.push_back(
-        {AlertCode::of_target(name), target.name,
-         fmt::format("target {}: {}{}{}", target.name, code.cause, more.empty() ? "" : " (" + more + ')', effect),
-         *code.remedy != '\0' ? code.remedy : "if this lasts, check the target and the network", severity_of(name),
-         target.required, target.required ? "" : "the target is optional, so it misses these records"});
+    std::string cause = code.cause + (hold.response.empty() ? "" : " (" + hold.response + ')');
+    const char* remedy = *code.remedy != '\0' ? code.remedy : "if this lasts, check the target and the network";
+    if (hold.response.empty() && !hold.detail.empty()) {
+      cause = hold.detail;
+      remedy = "repair the target, and delivery resumes by itself";
+    }
+    alerts.push_back({AlertCode::of_target(name), target.name,
+                      fmt::format("target {}: {}{}", target.name, cause, effect), remedy, severity_of(name),
+                      target.required, target.required ? "" : "the target is optional, so it misses these records"});
   };
-  if (*target.code != '\0') add(target.code, "", target.error);
+  if (*target.code != '\0') add(target.code, target.failure, "");
   for (const HoldCause& hold : target.holds) {
     if (std::string_view(hold.code) != target.code)
-      add(hold.code, target.required ? ". Some records are held" : "", hold.detail);
+      add(hold.code, hold, target.required ? ". Some records are held" : "");
   }
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak)

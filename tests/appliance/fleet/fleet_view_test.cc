@@ -393,7 +393,8 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   status.targets.push_back({"out", true});
   status.targets[0].holds.push_back({"no_stream"});
   status.targets[0].code = "credentials_refused";
-  status.targets[0].error = fmt::format("HTTP 401, {}", code_text("credentials_refused"));
+  status.targets[0].failure = {"credentials_refused", fmt::format("HTTP 401, {}", code_text("credentials_refused")),
+                               "HTTP 401"};
   EXPECT_TRUE(has("<p>Target out: authentication failed (HTTP 401).</p>") && has("Backlog unknown")) << page();
   details.pending_claims = 2;
   EXPECT_TRUE(has("In quarantine: 1 (without a matching route).") && has("2 devices ask to be enrolled")) << page();
@@ -466,15 +467,6 @@ TEST(FleetStoreAlert, WhileNatsIsDown_GivesNoAdviceAboutJetStream) {
   const Alert alert = fleet_store_alert(bucket, transports);
   EXPECT_EQ(alert.code, "fleet_bucket");
   EXPECT_EQ(alert.action, "restore the connection to that server");
-}
-
-TEST(AlertPhrases, Detail_DoesNotRepeatTheTextOfItsCode) {
-  const std::string text(code_text("server_error"));
-  EXPECT_EQ(detail_beyond_code("server_error", "HTTP 503, " + text), "HTTP 503");
-  EXPECT_EQ(detail_beyond_code("server_error", text), "");
-  EXPECT_EQ(detail_beyond_code("no_such_code", "a, b: c"), "a, b: c");
-  EXPECT_EQ(detail_beyond_code("unreachable", "timed out; check the address, the network and the server"), "timed out");
-  EXPECT_EQ(detail_beyond_code("unreachable", "host not found; check DNS"), "host not found; check DNS");
 }
 
 TEST(RefusalLog, UnknownKeys_DoNotDisplaceEnrolledDevices) {
