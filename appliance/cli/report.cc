@@ -78,10 +78,11 @@ const char* warnings_note(const Json& status) {
   return only_warns ? "  (only warnings, so the exit status is 0)\n" : "";
 }
 
+// An alert with a cause says itself how long the target has failed.
 std::string alert_lines(const Json& status) {
   std::string out;
   for (const Json& one : status["attention"].list()) {
-    const std::chrono::seconds age(std::llround(one["age_s"].number()));
+    const std::chrono::seconds age(one["cause"].text().empty() ? std::llround(one["age_s"].number()) : 0);
     out += "  - " + wrapped(one["text"].text() + alert_age_text(age), 4) + '\n';
   }
   return out;

@@ -21,7 +21,8 @@ Html summary_card(Health health, std::string_view headline, const Html& body) {
 }
 
 Html summary_entry(const Alert& alert, Nanoseconds now) {
-  Html entry = Html::markup("<p>{}</p>", {html_sentence(as_sentence(alert.problem) + alert_age_text(alert.age(now)))});
+  const std::string age = alert.cause.empty() ? alert_age_text(alert.age(now)) : "";  // else the problem has it
+  Html entry = Html::markup("<p>{}</p>", {html_sentence(as_sentence(alert.problem) + age)});
   if (!alert.safety.empty()) entry += Html::markup("<p>{}</p>", {html_sentence(alert.safety)});
   if (!alert.action.empty())
     entry += Html::markup("<p class=\"action\"><b>What to do:</b> {}</p>", {html_sentence(alert.action)});
