@@ -21,6 +21,7 @@ namespace holdfast {
 namespace {
 
 constexpr auto kFileLockLimit = std::chrono::seconds(10);
+constexpr auto kLogLockLimit = std::chrono::seconds(1);  // an append takes milliseconds
 constexpr auto kFileLockPoll = std::chrono::milliseconds(5);
 constexpr int kLockedFileFlags = O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
 constexpr const char* kRunAsOwner = "; run the command as its owner or as root";
@@ -38,12 +39,19 @@ bool give_file_to(int file, const struct stat& owner) {
   return (now.st_uid == owner.st_uid && now.st_gid == owner.st_gid) || ::fchown(file, owner.st_uid, owner.st_gid) == 0;
 }
 
-Result<void> make_state_directory_for(const std::string& path) {
+// Does nothing for other users than root.
+bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
+  struct stat parent{};
+  return ::geteuid() != 0 ||
+         (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file.get(), parent));
+}
+
+Result<void> make_state_directory_for(const std::string& path, mode_t mode) {
   const std::string directory = directory_of_file(path);
   std::error_code ignored;
-  if (std::filesystem::is_directory(directory, ignored)) return {};
-  std::filesystem::create_directories(directory_of_file(directory), ignored);
-  if (::mkdir(directory.c_str(), 0700) != 0)
+  if (directory == path || std::filesystem::is_directory(directory, ignored)) return {};
+  HOLDFAST_TRY(make_state_directory_for(directory, 0755));
+  if (::mkdir(directory.c_str(), mode) != 0)
     return errno == EEXIST ? Result<void>() : locked_file_error("create", directory);
   const Descriptor made(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | kLockedFileFlags));
   if (!give_to_owner_of_parent(made, directory)) return locked_file_error("set the owner of", directory);
@@ -52,10 +60,11 @@ Result<void> make_state_directory_for(const std::string& path) {
 
 Result<void> create_file_if_missing(const std::string& path, FileKind kind) {
   if (::faccessat(AT_FDCWD, path.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0) return {};
-  if (kind == FileKind::state) HOLDFAST_TRY(make_state_directory_for(path));
+  if (kind != FileKind::configuration) HOLDFAST_TRY(make_state_directory_for(path, 0700));
   const Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | kLockedFileFlags, 0600));
   if (!file) return errno == EEXIST ? Result<void>() : locked_file_error("create", path);
-  const bool ready = kind == FileKind::state ? give_to_owner_of_parent(file, path) : ::fchmod(file.get(), 0644) == 0;
+  const bool ready =
+      kind != FileKind::configuration ? give_to_owner_of_parent(file, path) : ::fchmod(file.get(), 0644) == 0;
   if (!ready) return locked_file_error("set the owner and mode of", path);
   return {};
 }
@@ -79,12 +88,6 @@ Result<std::string> read_whole_descriptor(const Descriptor& file, const std::str
 
 }  // namespace
 
-bool give_to_owner_of_parent(const Descriptor& file, const std::string& path) {
-  struct stat parent{};
-  return ::geteuid() != 0 ||
-         (::stat(directory_of_file(path).c_str(), &parent) == 0 && give_file_to(file.get(), parent));
-}
-
 bool copy_file_access(int from, int to) {
   constexpr const char* kAccessList = "system.posix_acl_access";
   std::array<char, 4096> list{};
@@ -99,12 +102,12 @@ bool copy_file_access(int from, int to) {
 
 Result<LockedFile> LockedFile::open(const std::string& path, FileKind kind) {
   std::error_code error;
-  std::string real = kind == FileKind::state ? path : std::filesystem::weakly_canonical(path, error).string();
+  std::string real = kind != FileKind::configuration ? path : std::filesystem::weakly_canonical(path, error).string();
   if (error) return Error{ErrorKind::io, fmt::format("cannot open {}: {}", path, error.message())};
-  const auto deadline = std::chrono::steady_clock::now() + kFileLockLimit;
+  const auto deadline = std::chrono::steady_clock::now() + (kind == FileKind::log ? kLogLockLimit : kFileLockLimit);
   do {
     HOLDFAST_TRY(create_file_if_missing(real, kind));
-    Descriptor file(::open(real.c_str(), O_RDONLY | kLockedFileFlags));
+    Descriptor file(::open(real.c_str(), (kind == FileKind::log ? O_RDWR | O_APPEND : O_RDONLY) | kLockedFileFlags));
     if (!file) return locked_file_error("open", path);
     if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
       if (errno != EWOULDBLOCK) return locked_file_error("lock", path);

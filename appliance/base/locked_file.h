@@ -20,6 +20,8 @@ enum class FileKind : std::uint8_t {
   // No link is followed. A missing file or directory is created private, and root gives it to its parent's
   // owner, so that a command under sudo does not lock the service out.
   state,
+  // A state file that is open for appending. The wait for its lock is short.
+  log,
 };
 
 class LockedFile {
@@ -30,6 +32,7 @@ class LockedFile {
   Result<std::string> read(std::size_t max_bytes) const;
   // At most once. After a power loss the file has its old or its new content.
   Result<void> replace(std::string_view content) const;
+  int descriptor() const { return file_.get(); }
 
  private:
   LockedFile(std::string path, Descriptor file) : path_(std::move(path)), file_(std::move(file)) {}
@@ -41,9 +44,7 @@ class LockedFile {
 // Reads a state file without the lock. A missing file is empty.
 Result<std::string> read_state_file(const std::string& path, std::size_t max_bytes);
 
-// Both set errno if they return false. The first does nothing for other users than root. The second durably copies as
-// much as it may of the owner, mode and access list.
-bool give_to_owner_of_parent(const Descriptor& file, const std::string& path);
+// Durably copies as much as it may of the owner, mode and access list. False, with errno, unless that was all.
 bool copy_file_access(int from, int to);
 
 }  // namespace holdfast

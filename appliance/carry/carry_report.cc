@@ -20,10 +20,6 @@ constexpr std::array kSeverityExitCodes{kExitGood, kExitTemporary, kExitFailed, 
 
 }  // namespace
 
-std::string carry_count_text(std::uint64_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
-}
-
 CarryReport::CarryReport(std::initializer_list<const char*> counts) {
   for (const char* name : counts) count(name, 0);
 }

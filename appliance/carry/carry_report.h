@@ -8,6 +8,7 @@
 
 #include "appliance/base/json.h"
 #include "appliance/carry/message_scanner.h"
+#include "appliance/status/status_text.h"
 #include "spool/base/result.h"
 
 namespace holdfast {
@@ -47,8 +48,5 @@ class CarryReport {
   CarrySeverity worst_ = CarrySeverity::note;
   bool safe_to_remove_ = false;
 };
-
-// "1 record", "1,200 records".
-std::string carry_count_text(std::uint64_t count, std::string_view noun);
 
 }  // namespace holdfast

@@ -21,7 +21,7 @@ Json offer_state(const char* state) {
 
 Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records) {
   const std::string problem = fmt::format("target {} has {} that sticks have not delivered, such as {}", first.target,
-                                          carry_count_text(records, "large record"), first.id.short_hex());
+                                          counted(records, "large record"), first.id.short_hex());
   if (!first.hold.empty())
     return {kRecordNotCarried, first.target, fmt::format("{}: {} ({})", problem, code_text(first.hold), first.hold), "",
             Health::attention, true};

@@ -8,11 +8,11 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cstring>
 #include <filesystem>
 #include <vector>
 
+#include "crypto/text.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -43,10 +43,8 @@ UserAccount account_by_id(uid_t user, gid_t group) {
 
 std::optional<UserAccount> account_by_name(const std::string& name, gid_t group) {
   if (const passwd* entry = ::getpwnam(name.c_str())) return account_from(*entry);
-  uid_t user = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), user);
-  if (error != std::errc() || end != name.data() + name.size()) return std::nullopt;
-  return account_by_id(user, group);
+  const auto user = parse_decimal<uid_t>(name);
+  return user ? std::optional(account_by_id(*user, group)) : std::nullopt;
 }
 
 // Empty if several users may write to the directory, and nothing shows which of them runs the gateway.

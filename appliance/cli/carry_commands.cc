@@ -80,7 +80,7 @@ CarryReport with_progress_bars(Work work) {
 }
 
 std::string counted_field(const Json& fields, const char* name, std::string_view noun) {
-  return carry_count_text(fields[name].count(), noun);
+  return counted(fields[name].count(), noun);
 }
 
 std::string load_summary(const Json& report) {
@@ -281,8 +281,7 @@ std::string stick_files_table(const Json& report) {
 }
 
 std::string stick_files_total(const Json& report) {
-  return fmt::format("{} ({})", carry_count_text(report["files"].list().size(), "file"),
-                     bytes_text(report["bytes"].count()));
+  return fmt::format("{} ({})", counted(report["files"].list().size(), "file"), bytes_text(report["bytes"].count()));
 }
 
 int carry_list_stick(CommandTree& tree, const std::string& directory) {
@@ -342,7 +341,7 @@ void add_carry_commands(CommandTree& tree) {
                          "prepared, 75 records are left: unload again once the cause is fixed.");
   unload->add_option("--user", arguments->user, "User that the gateway runs as, for file targets")->type_name("USER");
   default_to_gateway_config(*unload);
-  tree.on_run(unload, [&tree, arguments, unload] { return carry_unload(gateway_options(tree, *unload), *arguments); });
+  tree.on_run(unload, [&tree, arguments] { return carry_unload(gateway_options(tree), *arguments); });
   CLI::App* list = add("list", "List a stick's files, or a device's loads that await receipts",
                        "  holdfast carry list /media/stick\n  holdfast carry list");
   tree.add_key_file(list);

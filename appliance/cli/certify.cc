@@ -22,6 +22,7 @@
 #include "forwarder/settings/quantity.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
+#include "spool/fs/posix_path.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -92,9 +93,9 @@ std::string names_of(const Config& config) {
 }
 
 Result<Bytes> read_payload(const std::string& path) {
-  const auto directory = open_posix_file_system(path.find('/') == std::string::npos ? "." : parent_path(path));
+  const auto directory = open_directory_of_file(path);
   if (!directory.ok()) return directory.error();
-  return read_file(**directory, path.substr(path.rfind('/') + 1), kMostPayload);
+  return read_file(**directory, last_name(path), kMostPayload);
 }
 
 // The words of the command line as what they mean; or why they mean nothing.

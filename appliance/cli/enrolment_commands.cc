@@ -10,6 +10,7 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/gateway/devices/claim_acceptance.h"
 #include "appliance/gateway/devices/enrolment_tokens.h"
+#include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal_text.h"
 #include "forwarder/bundle/key_files.h"
@@ -24,28 +25,6 @@ struct EnrolmentArguments {
   std::vector<std::string> names, subjects;
   bool all = false, another_key = false;
 };
-
-using TableLine = std::vector<std::string>;
-
-std::string aligned_table(const std::vector<TableLine>& lines) {
-  std::vector<std::size_t> widths(lines.front().size());
-  for (const TableLine& cells : lines) {
-    for (std::size_t column = 0; column < cells.size(); ++column)
-      widths[column] = std::max(widths[column], cells[column].size());
-  }
-  std::string text;
-  for (const TableLine& cells : lines) {
-    for (std::size_t column = 0; column < cells.size(); ++column)
-      text += fmt::format("{:<{}}", escape_line(cells[column]), widths[column] + 2);
-    text.erase(text.find_last_not_of(' ') + 1);
-    text += '\n';
-  }
-  return text;
-}
-
-std::string count_of(std::size_t count, std::string_view noun) {
-  return fmt::format("{} {}{}", count_text(count), noun, count == 1 ? "" : "s");
-}
 
 Json key_and_site_json(const PublicKey& key, const std::string& site) {
   return Json::Fields{{"site", site}, {"fingerprint", key.fingerprint()}, {"public_key", key.text()}};
@@ -256,7 +235,7 @@ class EnrolmentCommand {
     std::string text;
     for (const PendingClaim& claim : result.accepted)
       text += fmt::format("Enrolled {} with fingerprint {}.\n", claim.site, claim.key.fingerprint());
-    text += fmt::format("Added {} to {}.\n", count_of(result.accepted.size(), "device"), escape_line(config_.devices));
+    text += fmt::format("Added {} to {}.\n", counted(result.accepted.size(), "device"), escape_line(config_.devices));
     const auto accepted_json = [](const PendingClaim& claim) { return key_and_site_json(claim.key, claim.site); };
     const auto skipped_json = [&](const SkippedClaim& skipped) {
       Json json = accepted_json(skipped.claim);
@@ -271,7 +250,7 @@ class EnrolmentCommand {
       say(fmt::format("Skipped {} with fingerprint {}: {}.", claim.site, claim.key.fingerprint(), why));
     if (arguments_.all && without_token > 0)
       say(fmt::format("Left {} without a valid token; see `holdfast gateway pending`.",
-                      count_of(without_token, "claim")));
+                      counted(without_token, "claim")));
   }
 
   const GatewayConfig& config_;
@@ -302,8 +281,8 @@ void add_enrolment_commands(CommandTree& tree, CLI::App& gateway) {
     CLI::App* command = tree.add_configured(parent, name, what, examples);
     default_to_gateway_config(*command);
     tree.add_json(command);
-    tree.on_run(command, [&tree, command, arguments, action] {
-      return run_enrolment_command(gateway_options(tree, *command), *arguments, action);
+    tree.on_run(command, [&tree, arguments, action] {
+      return run_enrolment_command(gateway_options(tree), *arguments, action);
     });
     return command;
   };

@@ -4,7 +4,6 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <array>
 #include <map>
 #include <memory>
 
@@ -23,18 +22,16 @@
 namespace holdfast {
 namespace {
 
-using FleetCells = std::array<std::string, 11>;
 constexpr std::size_t kGatewayKeyColumn = 8;
 using GatewayKeyFiles = std::map<std::string, std::string>;  // by key id
 
-FleetCells fleet_cells(const FleetRow& row, Nanoseconds now) {
-  FleetCells cells;
-  cells.fill("-");
-  cells[0] = escape_line(row.site);
+TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
+  TableLine cells(11, "-");
+  cells[0] = row.site;
   cells[1] = fleet_state_text(row, now);
   if (row.last_contact) cells[2] = duration_text(now - *row.last_contact) + " ago";
   if (!row.gateway_key.empty()) cells[kGatewayKeyColumn] = row.gateway_key;
-  cells[10] = escape_line(fmt::format("{}", fmt::join(row.codes(), ", ")));
+  cells[10] = fmt::format("{}", fmt::join(row.codes(), ", "));
   if (!row.health) return cells;
   const DeviceHealth& health = *row.health;
   const std::uint64_t queued = health.backlog_records - row.unloaded;
@@ -44,7 +41,7 @@ FleetCells fleet_cells(const FleetRow& row, Nanoseconds now) {
   cells[5] = quarantine_text(health);
   cells[6] = bytes_text(health.disk_free_bytes);
   if (health.budget_left) cells[7] = billed_bytes_text(*health.budget_left);
-  cells[9] = escape_line(health.version);
+  cells[9] = health.version;
   return cells;
 }
 
@@ -79,24 +76,13 @@ std::string gateway_keys_text(const FleetTotals& totals, const std::vector<std::
 
 std::string fleet_table(const FleetView& view, bool shows_keys) {
   if (view.rows.empty()) return "";
-  std::vector<FleetCells> lines{{"site", "state", "last contact", "queued", "oldest", "quarantine", "disk free",
-                                 "budget left", "gateway key", "version", "alerts"}};
+  std::vector<TableLine> lines{{"site", "state", "last contact", "queued", "oldest", "quarantine", "disk free",
+                                "budget left", "gateway key", "version", "alerts"}};
   for (const FleetRow& row : view.rows) lines.push_back(fleet_cells(row, view.now));
-  std::array<std::size_t, std::tuple_size_v<FleetCells>> widths{};
-  for (const FleetCells& cells : lines) {
-    for (std::size_t column = 0; column < cells.size(); ++column)
-      widths[column] = std::max(widths[column], cells[column].size());
+  for (TableLine& cells : lines) {
+    if (!shows_keys) cells.erase(cells.begin() + kGatewayKeyColumn);
   }
-  std::string text = "\n";
-  for (const FleetCells& cells : lines) {
-    for (std::size_t column = 0; column < cells.size(); ++column) {
-      if (shows_keys || column != kGatewayKeyColumn)
-        text.append(cells[column]).append(widths[column] + 2 - cells[column].size(), ' ');
-    }
-    text.erase(text.find_last_not_of(' ') + 1);
-    text += '\n';
-  }
-  return text;
+  return '\n' + aligned_table(lines);
 }
 
 Result<std::vector<FleetMember>> read_fleet_members(const GatewayConfig& config) {
@@ -146,7 +132,7 @@ void add_fleet_command(CommandTree& tree) {
   const auto only_late = std::make_shared<bool>(false);
   command->add_flag("--late", *only_late, "List only devices that missed a contact");
   tree.add_json(command);
-  tree.on_run(command, [&tree, command, only_late] { return show_fleet(gateway_options(tree, *command), *only_late); });
+  tree.on_run(command, [&tree, only_late] { return show_fleet(gateway_options(tree), *only_late); });
 }
 
 }  // namespace holdfast

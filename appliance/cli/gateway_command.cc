@@ -19,9 +19,8 @@ void add_gateway_command(CommandTree& tree) {
                           "Key files and the devices file are read again when they change, or on SIGHUP.");
   default_to_gateway_config(*command);
   command->require_subcommand(0, 1);
-  tree.on_run(command, [&tree, command] {
-    return guard_secrets() ? run_gateway(gateway_options(tree, *command).config) : kExitTemporary;
-  });
+  tree.on_run(command,
+              [&tree] { return guard_secrets() ? run_gateway(gateway_options(tree).config) : kExitTemporary; });
   add_gateway_init_command(tree, *command);
   add_enrolment_commands(tree, *command);
 }

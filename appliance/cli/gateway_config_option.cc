@@ -43,7 +43,7 @@ void default_to_gateway_config(CLI::App& command) {
   if (!has_config_variable()) command.get_option("--config")->default_str(packaged_gateway_config());
 }
 
-CommonOptions gateway_options(CommandTree& tree, const CLI::App& /*command*/) {
+CommonOptions gateway_options(CommandTree& tree) {
   CommonOptions options = tree.common();
   if (const std::optional<std::string>& named = tree.named_config()) {
     options.config = config_file_at(*named, kGatewayConfigFile, kInitConfigFile);

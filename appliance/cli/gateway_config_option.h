@@ -11,6 +11,6 @@ void default_to_gateway_config(CLI::App& command);
 // The parsed options, with that default applied. If /etc/holdfast/gateway.toml does not exist, the default is the
 // caller's own gateway.toml in the current directory, or the only one in a directory just below it. That is where
 // `holdfast gateway init DIR` puts it.
-CommonOptions gateway_options(CommandTree& tree, const CLI::App& command);
+CommonOptions gateway_options(CommandTree& tree);
 
 }  // namespace holdfast

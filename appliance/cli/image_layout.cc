@@ -7,11 +7,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cstring>
 #include <filesystem>
 #include <set>
 
 #include "appliance/config/installation.h"
+#include "spool/fs/posix_path.h"
 
 namespace holdfast {
 namespace {
@@ -29,14 +29,6 @@ Result<FilePlace> open_file_place(std::filesystem::path path) {
   auto directory = open_posix_file_system(parent);
   if (!directory) return directory.error();
   return FilePlace{std::move(*directory), path.filename(), parent};
-}
-
-Result<void> set_owner_and_mode(const std::string& path, uid_t user, gid_t group, mode_t mode) {
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
-  // fdatasync(), which follows the write, need not store the owner.
-  if (file && ::fchown(file.get(), user, group) == 0 && ::fchmod(file.get(), mode) == 0 && ::fsync(file.get()) == 0)
-    return {};
-  return Error{ErrorKind::invalid, fmt::format("cannot set the owner of {}: {}", path, std::strerror(errno))};
 }
 
 }  // namespace

@@ -1,12 +1,9 @@
 // Commands for the spool's encryption key, and for the key pairs of devices and gateways.
 
-#include <fcntl.h>
 #include <fmt/format.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <memory>
 
@@ -16,7 +13,7 @@
 #include "appliance/config/service_user.h"
 #include "appliance/terminal/console.h"
 #include "spool/fs/path.h"
-#include "spool/fs/posix_file.h"
+#include "spool/fs/posix_path.h"
 #include "spool/fs/transient_path.h"
 
 namespace holdfast {
@@ -49,12 +46,8 @@ std::optional<ServiceUser> service_user_for_key(const std::string& path) {
 }
 
 void share_key_with_group(const std::string& path, mode_t mode, const ServiceUser& user) {
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
-  if (file && ::fchown(file.get(), 0, user.group) == 0 && ::fchmod(file.get(), mode) == 0 && ::fsync(file.get()) == 0)
-    return;
-  const int cause = errno;
-  say(fmt::format("holdfast: cannot give {} to the group {}: {}; the service needs to read it", path, user.group_name,
-                  std::strerror(cause)));
+  if (const auto set = set_owner_and_mode(path, 0, user.group, mode); !set)
+    say(fmt::format("holdfast: {}; the service needs to read it as the group {}", set.error().text, user.group_name));
 }
 
 int keygen_pair(const std::string& path, bool json) {

@@ -1,6 +1,5 @@
 #include "appliance/cli/key_rotate.h"
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <grp.h>
 #include <sys/stat.h>
@@ -15,7 +14,7 @@
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "appliance/terminal/console.h"
-#include "spool/fs/posix_file.h"
+#include "spool/fs/posix_path.h"
 #include "spool/key_rotation.h"
 
 namespace holdfast {
@@ -92,15 +91,6 @@ Result<std::string> installed_key_file(const Config& config, const CommonOptions
   return plain;
 }
 
-Result<void> copy_ownership(const struct stat& original, const std::string& path) {
-  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
-  // fdatasync(), which follows the write, need not store the owner.
-  if (file && (::geteuid() != 0 || ::fchown(file.get(), original.st_uid, original.st_gid) == 0) &&
-      ::fchmod(file.get(), original.st_mode & 0777U) == 0 && ::fsync(file.get()) == 0)
-    return {};
-  return rotation_system_error("set the owner of " + path);
-}
-
 Result<RotatedKey> rotate_installed_key(const SpoolToRotate& spool, const Config& config, const CommonOptions& common,
                                         const SecretKey& next) {
   const auto path = installed_key_file(config, common);
@@ -129,7 +119,9 @@ Result<RotatedKey> rotate_installed_key(const SpoolToRotate& spool, const Config
   const auto install = [&]() -> Result<void> {
     HOLDFAST_TRY(spool.act_as_caller());
     const auto replaced = replace_key_file(**directory, real.filename(), next, [&](const std::string& temporary) {
-      return copy_ownership(original, real.parent_path() / temporary);
+      const bool is_root = ::geteuid() == 0;
+      return set_owner_and_mode(real.parent_path() / temporary, is_root ? original.st_uid : -1U,
+                                is_root ? original.st_gid : -1U, original.st_mode & 0777U);
     });
     if (!replaced)
       return Error{

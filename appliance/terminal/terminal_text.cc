@@ -66,4 +66,20 @@ std::string escape_json(std::string_view json) {
   return with_escapes(json, Escaping::json);
 }
 
+std::string aligned_table(const std::vector<TableLine>& lines) {
+  std::vector<std::size_t> widths(lines.front().size());
+  for (const TableLine& cells : lines) {
+    for (std::size_t column = 0; column < cells.size(); ++column)
+      widths[column] = std::max(widths[column], escape_line(cells[column]).size());
+  }
+  std::string text;
+  for (const TableLine& cells : lines) {
+    for (std::size_t column = 0; column < cells.size(); ++column)
+      text += fmt::format("{:<{}}", escape_line(cells[column]), widths[column] + 2);
+    text.erase(text.find_last_not_of(' ') + 1);
+    text += '\n';
+  }
+  return text;
+}
+
 }  // namespace holdfast

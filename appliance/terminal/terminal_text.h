@@ -4,6 +4,7 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace holdfast {
 
@@ -13,5 +14,9 @@ std::string escape_text(std::string_view text);
 std::string escape_line(std::string_view text);
 // Writes those characters as \u escapes in serialized JSON, which keeps its value.
 std::string escape_json(std::string_view json);
+
+// Escaped cells in left-aligned columns. There is at least one line, and all have the same number of cells.
+using TableLine = std::vector<std::string>;
+std::string aligned_table(const std::vector<TableLine>& lines);
 
 }  // namespace holdfast

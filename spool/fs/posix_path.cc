@@ -1,6 +1,7 @@
 #include "spool/fs/posix_path.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <filesystem>
@@ -30,6 +31,13 @@ bool write_to_descriptor(int file, std::string_view bytes) {
     bytes.remove_prefix(static_cast<std::size_t>(written));
   }
   return true;
+}
+
+Result<void> set_owner_and_mode(const std::string& path, uid_t user, gid_t group, mode_t mode) {
+  const Descriptor file(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (file && ::fchown(file.get(), user, group) == 0 && ::fchmod(file.get(), mode) == 0 && ::fsync(file.get()) == 0)
+    return {};
+  return Error{ErrorKind::invalid, posix_error("set the owner of", path, errno, Effect::makes).text};
 }
 
 }  // namespace holdfast
