@@ -273,8 +273,8 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       // They rename or remove a state file.
       "appliance/carry/carried_lists.cc", "forwarder/delivery/sent_records.cc", "forwarder/uplink/uplink_store.cc",
       // Directories, keys, owners and installed files.
-      "appliance/base/locked_file.cc", "appliance/cli/image_layout.cc", "appliance/cli/image_prepare.cc",
-      "appliance/cli/key_commands.cc", "appliance/cli/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
+      "appliance/base/locked_file.cc", "appliance/cli/image_prepare.cc",
+      "appliance/cli/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
       "appliance/config/key_file.cc", "appliance/install/install.cc", "appliance/service/custody.cc",
       "appliance/setup/device_identity.cc", "appliance/setup/new_files.cc",
   };

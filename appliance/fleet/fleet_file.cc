@@ -1,14 +1,11 @@
 #include "appliance/fleet/fleet_file.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <filesystem>
 #include <system_error>
-#include <thread>
 
 #include "appliance/base/locked_file.h"
 #include "spool/fs/path.h"
@@ -22,9 +19,6 @@ constexpr std::string_view kFleetFileHeader = "holdfast-fleet 1\n";
 constexpr std::size_t kFleetFileChunk = std::size_t{64} << 10;  // far more than any valid line
 // A device has up to three keys, so at least half of the lines are obsolete beyond this.
 constexpr std::uint64_t kLinesPerDevice = 6, kSpareLines = 1000;
-// Another writer holds the lock for milliseconds, unless it was suspended.
-constexpr int kLockAttempts = 100;
-constexpr std::chrono::milliseconds kLockPause{10};
 
 Error fleet_file_errno() {
   const int code = errno;
@@ -43,25 +37,9 @@ std::string fleet_line(const std::string& key, const FleetContact& value) {
   return key + ' ' + fleet_value(value) + '\n';
 }
 
-// `unload` often runs under sudo, and the gateway must be able to use what it has created.
-Result<void> make_fleet_directory(const std::filesystem::path& directory) {
-  std::filesystem::path made;
-  for (const std::filesystem::path& part : directory) {
-    made /= part;
-    if (::access(made.c_str(), F_OK) == 0) continue;
-    if (::mkdir(made.c_str(), 0700) == 0) {
-      const Descriptor created(::open(made.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-      (void)give_to_owner_of_parent(created, made);
-    } else if (errno != EEXIST) {
-      return fleet_file_errno();
-    }
-  }
-  return {};
-}
-
 // No link is followed, because root may open a file in a directory that the gateway's user controls.
-Descriptor open_fleet_file(const std::string& path, int flags) {
-  return Descriptor(::open(path.c_str(), flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600));
+Descriptor open_fleet_file(const std::string& path) {
+  return Descriptor(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
 }
 
 }  // namespace
@@ -77,7 +55,7 @@ std::size_t apply_fleet_lines(FleetEntries& entries, std::string_view text) {
 }
 
 Result<void> FleetFile::read() {
-  const Descriptor file = open_fleet_file(path_, O_RDONLY);
+  const Descriptor file = open_fleet_file(path_);
   return file ? read_from(file.get()) : fleet_file_errno();
 }
 
@@ -89,7 +67,7 @@ Result<void> FleetFile::read_from(int file) {
   const auto size = static_cast<std::uint64_t>(current.st_size);
   if (::fstat(followed_.get(), &followed) != 0 || !is_same_file(current, followed) || size < offset_) {
     // Not a duplicate of `file`, which would keep its lock.
-    followed_ = open_fleet_file(path_, O_RDONLY);
+    followed_ = open_fleet_file(path_);
     offset_ = lines_ = 0;
   }
   for (std::string chunk; offset_ < size;) {
@@ -114,32 +92,6 @@ Result<void> FleetFile::read_from(int file) {
   return {};
 }
 
-Result<Descriptor> FleetFile::open_locked() const {
-  const std::filesystem::path directory = std::filesystem::path(path_).parent_path();
-  for (int attempt = 0; attempt < kLockAttempts; ++attempt) {
-    Descriptor file = open_fleet_file(path_, O_RDWR | O_APPEND);
-    if (!file && errno == ENOENT) {
-      HOLDFAST_TRY(make_fleet_directory(directory));
-      const Descriptor created = open_fleet_file(path_, O_WRONLY | O_CREAT | O_EXCL);
-      if (!created && errno != EEXIST) return fleet_file_errno();
-      if (created) (void)give_to_owner_of_parent(created, path_);
-      continue;
-    }
-    if (!file) return fleet_file_errno();
-    if (::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
-      if (errno != EWOULDBLOCK) return fleet_file_errno();
-      std::this_thread::sleep_for(kLockPause);
-      continue;
-    }
-    struct stat locked{};
-    struct stat named{};
-    // The writer that had the lock may have replaced the file.
-    if (::fstat(file.get(), &locked) == 0 && ::lstat(path_.c_str(), &named) == 0 && is_same_file(locked, named))
-      return file;
-  }
-  return Error{ErrorKind::unavailable, "another process keeps it locked"};
-}
-
 Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
   std::string text;
   for (const BucketWrite& write : writes) text += fleet_line(write.key, write.contact);
@@ -152,9 +104,9 @@ Result<void> FleetFile::append(std::span<const BucketWrite> writes) {
 }
 
 Result<void> FleetFile::append_text(std::string text) {
-  const auto locked = open_locked();
-  if (!locked) return locked.error();
-  const int file = locked->get();
+  const auto locked = LockedFile::open(path_, FileKind::log);
+  if (!locked) return Error{ErrorKind::unavailable, locked.error().text};
+  const int file = locked->descriptor();
   HOLDFAST_TRY(read_from(file));
   // What follows the last complete line is left from a writer that crashed.
   if (::ftruncate(file, static_cast<off_t>(offset_)) != 0) return fleet_file_errno();

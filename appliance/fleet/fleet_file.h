@@ -4,7 +4,7 @@
 // last readable line counts. Writers append under flock(), and replace the file by a rename once most lines are
 // obsolete. Readers need no lock. Appends are not synced, so a power cut can lose the latest values, but no record.
 //
-// Errors do not name the file. Threads: one may call read() and append(); any may call the others.
+// Errors need not name the file. Threads: one may call read() and append(); any may call the others.
 #pragma once
 
 #include <cstdint>
@@ -39,7 +39,6 @@ class FleetFile {
   FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
 
  private:
-  Result<Descriptor> open_locked() const;
   Result<void> read_from(int file);
   Result<void> append_text(std::string text);
   Result<void> compact(int old_file);
