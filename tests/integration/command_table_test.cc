@@ -43,7 +43,7 @@ class CommandTable : public testing::Test {
   }
 
   void route_only(const std::string& subject) {
-    const std::string link = "uplink = \"satellite\"\n";
+    const std::string link = "uplinks = [\"satellite\"]\n";
     const std::string nobody = fmt::format("nats://127.0.0.1:{}", free_port());
     box_.configure(truck_.setup(url_, "truck",
                                 link + nats_target("hub", nobody, link) + nats_target("old-hub", nobody, link) +
