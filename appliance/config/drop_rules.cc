@@ -1,16 +1,32 @@
 #include "appliance/config/drop_rules.h"
 
 #include <fmt/format.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <filesystem>
 #include <utility>
 
+#include "appliance/config/source_files.h"
 #include "appliance/intake/drop_directory.h"
 #include "spool/fs/transient_path.h"
 
 namespace holdfast {
 namespace {
+
+// Something that must not be in a drop directory.
+struct ProtectedPath {
+  enum class Kind : std::uint8_t {
+    path,
+    possible_file,  // a topic or a URL's path can look like a path too
+    tree,           // the drop directory must not be in it either
+    drop,           // likewise; another source's, which may hang
+  };
+  Kind kind;
+  std::string path, problem;
+
+  bool is_tree() const { return kind == Kind::tree || kind == Kind::drop; }
+};
 
 // Each link on the way counts, because its file may not exist yet, and files beside a named one can be read too.
 bool leads_into(std::filesystem::path path, const std::string& drop) {
@@ -25,61 +41,117 @@ bool leads_into(std::filesystem::path path, const std::string& drop) {
   return false;
 }
 
+// No cache answers statvfs().
+bool drop_directory_responds(const std::string& drop) {
+  return run_file_call(drop, [drop] {
+    struct statvfs ignored{};
+    (void)::statvfs(drop.c_str(), &ignored);
+  });
+}
+
+bool overlaps_as_written(const ProtectedPath& other, const std::string& drop) {
+  const auto is_within = [](const std::string& path, const std::string& directory) {
+    return (path + '/').starts_with(directory.ends_with('/') ? directory : directory + '/');
+  };
+  if (other.kind == ProtectedPath::Kind::possible_file) return false;
+  return is_within(other.path, drop) || (other.is_tree() && is_within(drop, other.path));
+}
+
+bool overlaps_on_disk(const ProtectedPath& other, const std::string& drop) {
+  std::error_code ignored;
+  if (other.kind == ProtectedPath::Kind::possible_file && !std::filesystem::is_regular_file(other.path, ignored))
+    return false;
+  // That source makes this check itself before it takes a file.
+  if (other.kind == ProtectedPath::Kind::drop && !drop_directory_responds(other.path)) return false;
+  return leads_into(other.path, drop) || (other.is_tree() && resolves_into(drop, other.path));
+}
+
+std::string first_overlap(const std::vector<ProtectedPath>& paths, const std::string& drop,
+                          bool (*overlaps)(const ProtectedPath&, const std::string&)) {
+  const auto found = std::ranges::find_if(paths, [&](const ProtectedPath& other) { return overlaps(other, drop); });
+  return found == paths.end() ? "" : found->problem;
+}
+
 bool is_drop_directory_key(const Config& config, const ConfiguredPath& named) {
   return named.key == "source.directory" && std::ranges::any_of(config.sources, [&](const SourceConfig& source) {
            return std::any_cast<DropDirectory>(&source.origin) != nullptr && source.lines.of("directory") == named.line;
          });
 }
 
-// A topic or a URL's path can look like a path too.
-bool names_file(const ConfiguredPath& named) {
-  std::error_code ignored;
-  return named.certain || std::filesystem::is_regular_file(named.path, ignored);
+std::vector<ProtectedPath> protected_paths(const Config& config, const ConfigPlaces& places) {
+  using enum ProtectedPath::Kind;
+  std::vector<ProtectedPath> paths;
+  const auto add = [&](ProtectedPath::Kind kind, const std::string& where, const std::string& what) {
+    paths.push_back(
+        {kind, where,
+         fmt::format("overlaps {}, whose files would be sent and deleted; use a directory of its own", what)});
+  };
+  add(path, config.appliance.state_dir, "appliance.state_dir");
+  add(tree, spool_directory(config), "appliance.state_dir");
+  add(tree, config.appliance.state_dir + "/carry", "appliance.state_dir");
+  add(path, places.directory, "the directory of the configuration file");
+  add(path, places.file, "the directory of the configuration file");
+  for (const TargetConfig& target : config.targets)
+    add(tree, target.factory->local_directory(), fmt::format("the directory of target \"{}\"", target.name));
+  for (const ConfiguredPath& named : places.named) {
+    if (is_drop_directory_key(config, named)) continue;
+    paths.push_back(
+        {named.certain ? path : possible_file, named.path,
+         fmt::format("contains {} (line {}), which would be sent and deleted; move that out of the directory",
+                     named.key, named.line)});
+  }
+  std::erase_if(paths, [](const ProtectedPath& one) { return one.path.empty(); });
+  return paths;
 }
 
-void check_drop_directory(const Config& config, const SourceConfig& source, const std::string& drop,
-                          const ConfigPlaces& places, Findings& findings) {
-  bool found = false;  // one error says it all
-  const auto refuse_if = [&](bool overlaps, const std::string& what) {
-    if (overlaps && !std::exchange(found, true))
-      findings.error(
-          source.lines, "directory",
-          fmt::format("overlaps {}, whose files would be sent and deleted; use a directory of its own", what));
-  };
-  const auto holds = [&](const std::string& path) { return !path.empty() && leads_into(path, drop); };
-  const auto overlaps = [&](const std::string& path) { return holds(path) || resolves_into(drop, path); };
-
-  refuse_if(holds(config.appliance.state_dir) || overlaps(spool_directory(config)) ||
-                overlaps(config.appliance.state_dir + "/carry"),
-            "appliance.state_dir");
-  refuse_if(holds(places.directory) || holds(places.file), "the directory of the configuration file");
-  for (const TargetConfig& target : config.targets) {
-    const std::string out = target.factory->local_directory();
-    refuse_if(!out.empty() && overlaps(out), fmt::format("the directory of target \"{}\"", target.name));
-  }
-  for (const ConfiguredPath& named : places.named) {
-    if (!found && !is_drop_directory_key(config, named) && names_file(named) && holds(named.path))
-      findings.error(
-          source.lines, "directory",
-          fmt::format("contains {} (line {}), which would be sent and deleted; move that out of the directory",
-                      named.key, named.line));
-  }
-  for (const SourceConfig& earlier : std::span(config.sources.data(), &source)) {
-    const auto* other = std::any_cast<DropDirectory>(&earlier.origin);
-    if (other != nullptr && overlaps(other->path))
-      findings.error(source.lines, "directory",
-                     fmt::format("overlaps the directory of source \"{}\"; give each source its own{}", earlier.name,
-                                 earlier.lines.elsewhere("directory")));
+void protect_drop_directories(std::span<const SourceConfig> sources, std::vector<ProtectedPath>& paths) {
+  for (const SourceConfig& source : sources) {
+    if (const auto* drop = std::any_cast<DropDirectory>(&source.origin))
+      paths.push_back({ProtectedPath::Kind::drop, drop->path,
+                       fmt::format("overlaps the directory of source \"{}\"; give each source its own{}", source.name,
+                                   source.lines.elsewhere("directory"))});
   }
 }
 
 }  // namespace
 
-void check_drop_directories(const Config& config, const ConfigPlaces& places, Findings& findings) {
-  for (const SourceConfig& source : config.sources) {
-    if (const auto* drop = std::any_cast<DropDirectory>(&source.origin))
-      check_drop_directory(config, source, drop->path, places, findings);
+void check_drop_directories(Config& config, const ConfigPlaces& places, Findings& findings) {
+  const std::span sources(config.sources);
+  for (std::size_t index = 0; index < sources.size(); ++index) {
+    SourceConfig& source = sources[index];
+    const auto* drop = std::any_cast<DropDirectory>(&source.origin);
+    if (drop == nullptr) continue;
+    std::vector<ProtectedPath> paths = protected_paths(config, places);
+    protect_drop_directories(sources.first(index), paths);
+    if (const std::string problem = first_overlap(paths, drop->path, overlaps_as_written); !problem.empty())
+      findings.error(source.lines, "directory", problem);
+    protect_drop_directories(sources.subspan(index + 1), paths);
+    source.find_overlap = [paths = std::move(paths), path = drop->path] {
+      return first_overlap(paths, path, overlaps_on_disk);
+    };
   }
+}
+
+void check_drop_links(std::span<SourceConfig> sources, Findings& findings) {
+  // First, so that a directory that hangs does not use up the time of another one's check.
+  for (const SourceConfig& source : sources) {
+    if (source.find_overlap) drop_directory_responds(source.factory->address());
+  }
+  // Of two sources that overlap, the later one is reported.
+  for (auto source = sources.rbegin(); source != sources.rend(); ++source) {
+    if (!source->find_overlap) continue;
+    const auto problem = file_call_result(source->factory->address(), source->find_overlap);
+    if (!problem) continue;
+    if (!problem->empty()) return findings.error(source->lines, "directory", *problem);
+    source->find_overlap = nullptr;
+  }
+}
+
+void check_drop_links(LoadedConfig& loaded) {
+  if (!loaded.ok()) return;
+  Findings findings;
+  check_drop_links(loaded.config.sources, findings);
+  loaded.errors = findings.errors();
 }
 
 }  // namespace holdfast

@@ -4,7 +4,7 @@
 #include <span>
 #include <string>
 
-#include "appliance/config/config.h"
+#include "appliance/config/config_file.h"
 #include "forwarder/settings/config_paths.h"
 
 namespace holdfast {
@@ -15,7 +15,13 @@ struct ConfigPlaces {
   std::span<const ConfiguredPath> named;
 };
 
-// Resolves symbolic links, and changes nothing.
-void check_drop_directories(const Config& config, const ConfigPlaces& places, Findings& findings);
+// Compares the paths as they are written, and touches no directory, because a network share can hang. Sets
+// SourceConfig::find_overlap to the full check.
+void check_drop_directories(Config& config, const ConfigPlaces& places, Findings& findings);
+
+// Runs the full checks, as source_files.h describes, and clears those that pass. A source whose directory does not
+// respond runs its check itself.
+void check_drop_links(std::span<SourceConfig> sources, Findings& findings);
+void check_drop_links(LoadedConfig& loaded);
 
 }  // namespace holdfast

@@ -34,13 +34,27 @@ std::string key_of_refused(const IntakeRules& rules, const Router& router, const
   return identity == nullptr ? "" : wire_key(identity->key);
 }
 
+// It leaves the envelope as it was.
+std::variant<Identity, Reason> identify_as(std::string source_id, const IdentityRule& rule, std::string_view site,
+                                           Envelope& envelope) {
+  if (source_id.empty()) return identify(rule, site, envelope);
+  envelope.source.swap(source_id);
+  auto identified = identify(rule, site, envelope);
+  envelope.source.swap(source_id);
+  return identified;
+}
+
 }  // namespace
 
-Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable) {
+Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
+                     std::string routed_as) {
   Arrival arrival;
   arrival.refused = unreadable;
   const IdentityRule* rule = &rules.identity;
+  const bool has_other_subject = !routed_as.empty();
+  if (has_other_subject) envelope.subject.swap(routed_as);
   const auto routed = router.route(envelope);
+  if (has_other_subject) envelope.subject.swap(routed_as);
   if (const Routed* way = std::get_if<Routed>(&routed)) {
     arrival.route = way->route;
     arrival.priority = way->priority;
@@ -49,7 +63,7 @@ Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope en
     arrival.refused = std::get<Reason>(routed);
   }
   if (arrival.refused == Reason::none) {
-    auto identified = identify(*rule, rules.site, envelope);
+    auto identified = identify_as(rules.source_id, *rule, rules.site, envelope);
     if (Identity* identity = std::get_if<Identity>(&identified)) {
       arrival.identity = std::move(*identity);
     } else {
@@ -67,38 +81,82 @@ Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope en
 
 Intake::Intake(Source& source, Spool& spool, const Router& router, DeadLetters& dead_letters, IntakeRules rules,
                Progress& progress)
-    : source_(source),
-      spool_(spool),
-      router_(router),
-      dead_letters_(dead_letters),
-      rules_(std::move(rules)),
-      progress_(progress) {}
+    : source_(source), dead_letters_(dead_letters), progress_(progress) {
+  gate_.open({&spool, &router, std::make_shared<const IntakeRules>(std::move(rules))});
+}
+
+Intake::Intake(Source& source, SpoolGate& gate, DeadLetters& dead_letters, Progress& progress)
+    : source_(source), gate_(gate), dead_letters_(dead_letters), progress_(progress) {}
+
+SpoolGate::Lease Intake::enter() {
+  progress_.end();  // a reload has its own limit
+  SpoolGate::Lease lease = gate_.enter();
+  if (!lease) return lease;
+  progress_.begin(kSyncBound);
+  holds_spool_ = true;
+  if (lease->rules != access_.rules) adopt(*lease);
+  return lease;
+}
+
+void Intake::leave(SpoolGate::Lease& lease) {
+  holds_spool_ = false;
+  lease.reset();
+}
+
+// A batch that the previous spool did not accept is routed again.
+void Intake::adopt(const SpoolGate::Access& access) {
+  access_ = access;
+  rules_ = *access.rules;
+  for (std::size_t i = 0; i < arrivals_.size(); ++i) incoming_[i].envelope = std::move(arrivals_[i].envelope);
+  arrivals_.clear();
+  if (!incoming_.empty()) receive(std::exchange(incoming_, {}));
+  const std::lock_guard lock(tallies_mutex_);
+  loop_remedy_ = rules_.own_output == nullptr ? std::string_view() : rules_.own_output->remedy();
+}
 
 Result<IntakeRound> Intake::step(Nanoseconds now, Nanoseconds wait) {
-  const bool paused = spool_.pressure().paused();
+  SpoolGate::Lease lease = enter();
+  if (!lease) return IntakeRound::paused;
+  const bool paused = spool().pressure().paused();
+  leave(lease);
   progress_.begin(wait + kSourceBound);
   source_.pause(paused || held());
   if (paused) return IntakeRound::paused;
-  if (arrivals_.empty() && !shut_out_.empty() && now >= offer_again_at_) {
-    receive(std::exchange(shut_out_, {}));
-  } else if (arrivals_.empty()) {
+  Result<std::vector<Incoming>> pulled = std::vector<Incoming>();
+  if (arrivals_.empty() && (shut_out_.empty() || now < offer_again_at_)) {
     if (held()) return IntakeRound::paused;
-    auto pulled = source_.pull(rules_.batch, wait);
+    pulled = source_.pull(rules_.batch, wait);
     if (!pulled) return IntakeRound::paused;
     if (pulled->empty()) return IntakeRound::idle;
-    receive(std::move(*pulled));
+  }
+  lease = enter();
+  if (!lease) {
+    source_.decline(*pulled, "holdfast is stopping or reloading");
+    return IntakeRound::paused;
+  }
+  auto round = store(std::move(*pulled), now, lease);
+  leave(lease);
+  return round;
+}
+
+// Without new messages, it tries the kept ones again.
+Result<IntakeRound> Intake::store(std::vector<Incoming> pulled, Nanoseconds now, SpoolGate::Lease& lease) {
+  if (!pulled.empty()) {
+    receive(std::move(pulled));
     HOLDFAST_TRY(skip_own_output(now));
+  } else if (arrivals_.empty()) {
+    receive(std::exchange(shut_out_, {}));
   }
   // Also of a batch that had no room before.
   HOLDFAST_TRY(publish_dead_letters());
-  return arrivals_.empty() ? Result<IntakeRound>(IntakeRound::took) : commit(now);
+  return arrivals_.empty() ? Result<IntakeRound>(IntakeRound::took) : commit(now, lease);
 }
 
 void Intake::receive(std::vector<Incoming> pulled) {
   incoming_ = std::move(pulled);
   arrivals_.reserve(incoming_.size());
   for (Incoming& one : incoming_)
-    arrivals_.push_back(make_arrival(rules_, router_, std::move(one.envelope), one.unreadable));
+    arrivals_.push_back(make_arrival(rules_, *access_.router, std::move(one.envelope), one.unreadable, one.routed_as));
   count_hand();
   if (rules_.activity != nullptr) rules_.activity->note();
 }
@@ -108,13 +166,13 @@ bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {
   const auto claim = own.claim(message);
   if (!claim) return false;
   if (claim->passes >= kLoopPasses) loop_alert_until_ = now + kLoopAlertLasts;
-  if (!own.would_loop(*claim, message, router_)) return false;
+  if (!own.would_loop(*claim, message, *access_.router)) return false;
   if (own.remembers(*claim, message)) return true;
   // Published by an earlier run, or long ago: compare it with the original, if that was committed and is still stored.
   if (message.origin.stream.empty()) return false;
   if (claim->stream != message.origin.stream || claim->stream_sequence >= message.origin.sequence) return false;
   progress_.begin(kSyncBound);
-  const auto committed = spool_.last_committed(message.origin.stream, claim->stream_sequence);
+  const auto committed = spool().last_committed(message.origin.stream, claim->stream_sequence);
   if (!committed || committed->empty() || committed->front().sequence != claim->stream_sequence) return false;
   const auto in_key = [&](const StreamPosition& one) { return claim->key.ends_with(std::to_string(one.timestamp_ns)); };
   if (claim->key.starts_with("seq:") && std::ranges::none_of(*committed, in_key)) return false;  // saves a request
@@ -122,9 +180,9 @@ bool Intake::is_own_output(const Envelope& message, Nanoseconds now) {
   auto original = source_.stored(claim->stream_sequence);
   if (!original || original->subject != claim->subject || original->payload != message.payload) return false;
   if (std::ranges::count(*committed, original->origin.timestamp_ns, &StreamPosition::timestamp_ns) == 0) return false;
-  const std::string key = make_arrival(rules_, router_, *std::move(original), Reason::none).identity.key;
+  const std::string key = make_arrival(rules_, *access_.router, *std::move(original), Reason::none).identity.key;
   const auto has_key_at = [&](const std::string& site) { return wire_key(key_with_site(key, site)) == claim->key; };
-  return wire_key(key) == claim->key || std::ranges::any_of(spool_.former_sites(), has_key_at);
+  return wire_key(key) == claim->key || std::ranges::any_of(spool().former_sites(), has_key_at);
 }
 
 Result<void> Intake::skip_own_output(Nanoseconds now) {
@@ -137,7 +195,7 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
   // Without their positions, the next bind would take them for messages that the consumer had missed.
   if (!own.front()->envelope.origin.stream.empty()) {
     progress_.begin(kSyncBound);
-    if (auto remembered = spool_.remember_places(own); !remembered && remembered.error().kind == ErrorKind::io)
+    if (auto remembered = spool().remember_places(own); !remembered && remembered.error().kind == ErrorKind::io)
       return remembered;
   }
   std::vector<Incoming> skipped, incoming;
@@ -165,11 +223,12 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
 
 void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
   status.own_output = own_output_;
-  if (now >= loop_alert_until_.load()) return;
+  const std::lock_guard lock(tallies_mutex_);
+  if (now >= loop_alert_until_.load() || loop_remedy_.empty()) return;
   status.alerts.push_back(
       {"source_loop", "",
        fmt::format("holdfast's own output loops back into the source ({} skipped so far)", status.own_output),
-       std::string(rules_.own_output->remedy())});
+       loop_remedy_});
 }
 
 // What is stored there is acknowledged at once, and has no part in the fate of its batch.
@@ -179,11 +238,11 @@ Result<void> Intake::publish_dead_letters() {
   for (std::size_t place = 0; place < arrivals_.size(); ++place) {
     if (!dead_letters_.takes(arrivals_[place])) continue;
     // One that was published before is for the spool to recognise: the server forgets its id in minutes.
-    const auto known = spool_.knows_place(arrivals_[place]);
+    const auto known = spool().knows_place(arrivals_[place]);
     if (!known && known.error().kind == ErrorKind::io) return known.error();
     if (known && *known) continue;
     places.push_back(place);
-    letters.push_back({&arrivals_[place], key_of_refused(rules_, router_, arrivals_[place])});
+    letters.push_back({&arrivals_[place], key_of_refused(rules_, *access_.router, arrivals_[place])});
   }
   if (places.empty()) return {};
   progress_.begin(kSourceBound);
@@ -195,7 +254,7 @@ Result<void> Intake::publish_dead_letters() {
   if (gone.empty()) return {};
   // They answer for the stream, as everything that was taken. Without room they do not: no reason to keep them.
   progress_.begin(kSyncBound);
-  if (auto remembered = spool_.remember_places(gone); !remembered && remembered.error().kind == ErrorKind::io)
+  if (auto remembered = spool().remember_places(gone); !remembered && remembered.error().kind == ErrorKind::io)
     return remembered;
   tally_published(gone);
   std::vector<Incoming> published;
@@ -211,9 +270,9 @@ Result<void> Intake::publish_dead_letters() {
   return {};
 }
 
-Result<IntakeRound> Intake::commit(Nanoseconds now) {
+Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   progress_.begin(kSyncBound);
-  const auto verdicts = spool_.put_batch(arrivals_);
+  const auto verdicts = spool().put_batch(arrivals_);
   if (!verdicts) {
     if (verdicts.error().kind == ErrorKind::io) return verdicts.error();
     if (source_.decline(incoming_, "the spool cannot accept messages now")) {
@@ -225,7 +284,7 @@ Result<IntakeRound> Intake::commit(Nanoseconds now) {
   }
   CHECK(verdicts->size() == arrivals_.size());
   tally(*verdicts);
-  const std::size_t taken = acknowledge(*verdicts, now);
+  const std::size_t taken = acknowledge(*verdicts, now, lease);
   if (!shut_out_.empty() && now >= offer_again_at_) offer_again_at_ = now + kOfferAgain;
   return taken > 0 ? IntakeRound::took : IntakeRound::idle;
 }
@@ -265,7 +324,7 @@ VerdictTallies Intake::tallies() const {
 }
 
 // What was taken; how many. A failure is none of ours: what was not acknowledged comes again and is recognised.
-std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds now) {
+std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds now, SpoolGate::Lease& lease) {
   std::size_t taken = 0;
   for (std::size_t place = 0; place < incoming_.size(); ++place) {
     Incoming& one = incoming_[place];
@@ -284,6 +343,7 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds n
     }
   }
   incoming_.resize(taken);
+  leave(lease);
   progress_.begin(kSourceBound);
   if (taken > 0) (void)source_.acknowledge(incoming_);
   incoming_.clear();

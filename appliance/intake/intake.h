@@ -24,6 +24,7 @@
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/router.h"
 #include "appliance/intake/source.h"
+#include "appliance/intake/spool_gate.h"
 #include "crypto/frame.h"
 #include "spool/spool.h"
 
@@ -38,6 +39,7 @@ struct IntakeRules {
   std::uint64_t max_record_bytes = kMaxFrameBody;
   const OwnOutput* own_output = nullptr;  // none: no target can send to this source
   Activity* activity = nullptr;           // told when messages have been pulled
+  std::string source_id{};                // in keys, in place of the source's name; empty: the name
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody
@@ -52,7 +54,8 @@ using VerdictTallies = std::array<VerdictTally, kStrategies>;  // by strategy
 
 // How a message arrives under these rules: its identity and route, or why it is set aside. Its identity's strategy is
 // the one that named it, or that was to.
-Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable);
+Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
+                     std::string routed_as = {});
 
 enum class IntakeRound : std::uint8_t {
   took,    // a batch was committed
@@ -63,6 +66,8 @@ enum class IntakeRound : std::uint8_t {
 class Intake {
  public:
   // All must outlive it. `progress` is told of every call that could hang.
+  Intake(Source& source, SpoolGate& gate, DeadLetters& dead_letters, Progress& progress);
+  // For a spool that stays open.
   Intake(Source& source, Spool& spool, const Router& router, DeadLetters& dead_letters, IntakeRules rules,
          Progress& progress);
 
@@ -70,6 +75,8 @@ class Intake {
   // round without messages.
   Result<IntakeRound> step(Nanoseconds now, Nanoseconds wait);
 
+  // False while it pauses the source, pulls or acknowledges a batch.
+  bool holds_spool() const { return holds_spool_; }
   // Messages pulled that the spool has not taken yet.
   std::size_t in_hand() const { return in_hand_.load(std::memory_order_relaxed); }
   // Of those: that a full quarantine has no room for.
@@ -83,23 +90,30 @@ class Intake {
   void report_loop(SourceStatus& status, Nanoseconds now) const;
 
  private:
+  Spool& spool() const { return *access_.spool; }
+  SpoolGate::Lease enter();
+  void leave(SpoolGate::Lease& lease);
+  void adopt(const SpoolGate::Access& access);
+  Result<IntakeRound> store(std::vector<Incoming> pulled, Nanoseconds now, SpoolGate::Lease& lease);
   void receive(std::vector<Incoming> pulled);
   Result<void> skip_own_output(Nanoseconds now);
   bool is_own_output(const Envelope& message, Nanoseconds now);
   Result<void> publish_dead_letters();
-  Result<IntakeRound> commit(Nanoseconds now);
+  Result<IntakeRound> commit(Nanoseconds now, SpoolGate::Lease& lease);
   void tally(std::span<const Verdict> verdicts);
   void tally_published(std::span<const Arrival* const> published);
-  std::size_t acknowledge(std::span<const Verdict> verdicts, Nanoseconds now);
+  std::size_t acknowledge(std::span<const Verdict> verdicts, Nanoseconds now, SpoolGate::Lease& lease);
   void keep(Incoming message);
   void count_hand();
 
   Source& source_;
-  Spool& spool_;
-  const Router& router_;
+  SpoolGate own_gate_;
+  SpoolGate& gate_ = own_gate_;
   DeadLetters& dead_letters_;
-  const IntakeRules rules_;
   Progress& progress_;
+  SpoolGate::Access access_;  // of the latest lease; its spool and router may be used only during one
+  IntakeRules rules_;         // likewise, for own_output
+  std::atomic<bool> holds_spool_{false};
   std::vector<Incoming> incoming_;  // their envelopes are in arrivals_ until these are committed
   std::vector<Arrival> arrivals_;
   std::vector<Incoming> shut_out_;
@@ -110,6 +124,7 @@ class Intake {
   std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()}, declined_alert_until_{Nanoseconds::min()};
   mutable std::mutex tallies_mutex_;
   VerdictTallies tallies_;
+  std::string loop_remedy_;  // also under tallies_mutex_; empty: no target can send to this source
 };
 
 }  // namespace holdfast

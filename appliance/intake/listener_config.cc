@@ -50,4 +50,12 @@ void check_listener_environment(const ServerOptions& server, const std::string& 
   }
 }
 
+SourceInput listener_input(const char* kind, const ServerOptions& server) {
+  return {kind, std::to_string(server.listen.port), server.listen.host};
+}
+
+SourceFactory::Dependencies listener_dependencies(const ServerOptions& server, const std::string& token_file) {
+  return {token_file + '\n' + server.tls_cert + '\n' + server.tls_key};
+}
+
 }  // namespace holdfast

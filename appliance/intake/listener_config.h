@@ -21,4 +21,8 @@ void validate_listener(const ServerOptions& server, const SourceConfig& source, 
 void check_listener_environment(const ServerOptions& server, const std::string& token_file, const KeyLines& lines,
                                 Findings& findings);
 
+SourceInput listener_input(const char* kind, const ServerOptions& server);
+// Only the names of its files, because a listener reads each again when it changes.
+SourceFactory::Dependencies listener_dependencies(const ServerOptions& server, const std::string& token_file);
+
 }  // namespace holdfast

@@ -5,29 +5,29 @@
 namespace holdfast {
 
 void ListenerGate::refresh(std::string listen_error) {
+  token_version();
   const std::lock_guard lock(mutex_);
   listen_error_ = std::move(listen_error);
-  refresh_tokens();
 }
 
-void ListenerGate::refresh_tokens() {
-  if (!needs_token_) return;
-  const auto refreshed = tokens_.refresh();
+Result<void> ListenerGate::refresh_tokens() {
+  Result<void> refreshed = tokens_.refresh();
+  const std::lock_guard lock(mutex_);
   token_error_ = refreshed ? "" : refreshed.error().text;
+  return refreshed;
 }
 
 Result<std::optional<std::string>> ListenerGate::authenticate(const std::vector<OfferedToken>& offered) {
   if (!needs_token_) return std::optional<std::string>("");
-  const std::lock_guard lock(mutex_);
-  refresh_tokens();
-  if (!token_error_.empty()) return Error{ErrorKind::unavailable, token_error_};
+  const std::lock_guard lock(tokens_mutex_);
+  if (const auto refreshed = refresh_tokens(); !refreshed) return Error{ErrorKind::unavailable, refreshed.error().text};
   return tokens_.name_of(offered);
 }
 
 std::uint64_t ListenerGate::token_version() {
   if (!needs_token_) return 0;
-  const std::lock_guard lock(mutex_);
-  refresh_tokens();
+  const std::lock_guard lock(tokens_mutex_);
+  (void)refresh_tokens();
   return tokens_.version();
 }
 

@@ -37,15 +37,17 @@ class ListenerGate {
   void report(SourceStatus& status) const;
 
  private:
-  // Needs mutex_.
-  void refresh_tokens();
+  // Needs tokens_mutex_.
+  Result<void> refresh_tokens();
 
   const std::string address_;
   const bool needs_token_;
 
+  std::mutex tokens_mutex_;  // taken first; report() does not need it, because reading the file can hang
+  TokenFile tokens_;
+
   mutable std::mutex mutex_;
   // Guarded by mutex_.
-  TokenFile tokens_;
   RefusalTally refused_;
   std::string listen_error_, token_error_;
 };

@@ -5,6 +5,7 @@
 // asked of the server beyond what pull() will hand out soon, so not calling it is back-pressure.
 //
 // Threads: one thread calls pull, acknowledge, decline and pause; the others may come from any, unless they say so.
+// status, interrupt and the calls of a catch-up must return even while another call hangs.
 #pragma once
 
 #include <cstdint>
@@ -33,6 +34,7 @@ struct Incoming {
   // Set by Intake for acknowledge(), if the message went to the spool.
   Verdict verdict{};
   std::string key{};
+  std::string routed_as{};  // if set, this subject chooses the route instead of the message's own
 };
 
 enum class SourceState : std::uint8_t {

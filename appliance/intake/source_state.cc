@@ -33,11 +33,20 @@ std::string source_state_name(std::string_view source) {
 }
 
 Result<std::vector<std::string>> SourceStateFile::load() const {
+  auto entries = read();
+  if (!entries && entries.error().kind == ErrorKind::not_found) return std::vector<std::string>();
+  return entries;
+}
+
+bool SourceStateFile::exists() const {
+  return read().ok();
+}
+
+Result<std::vector<std::string>> SourceStateFile::read() const {
   std::unique_ptr<FileSystem> opened;
   const auto files = state_directory(files_, state_dir_, opened);
   const Result<Bytes> bytes = files ? read_file(**files, name_, kMaxSourceStateBytes) : files.error();
   std::vector<std::string> entries;
-  if (!bytes && bytes.error().kind == ErrorKind::not_found) return entries;
   if (!bytes) return bytes.error();
 
   const Error damaged{ErrorKind::corrupt, name_ + " is damaged"};
@@ -45,7 +54,7 @@ Result<std::vector<std::string>> SourceStateFile::load() const {
   const std::uint32_t crc = in.u32();
   if (!in.good() || crc != crc32c(ByteView(*bytes).subspan(kSourceStateCrcBytes))) return damaged;
   if (as_text(in.raw(kSourceStateMagic.size())) != kSourceStateMagic) return damaged;
-  if (as_text(in.prefixed()) != kind_) return entries;
+  if (as_text(in.prefixed()) != kind_) return Error{ErrorKind::not_found, name_ + " is of another kind"};
   while (in.remaining() > 0) entries.emplace_back(as_text(in.prefixed()));
   if (!in.done()) return damaged;
   return entries;

@@ -1,6 +1,6 @@
 // What a source remembers across restarts, apart from its records: a short list of texts.
 //
-// The file, <state_dir>/source-<name>.state, is replaced by a rename, so a power loss leaves the old or the new list.
+// The file, <state_dir>/source-<id>.state, is replaced by a rename, so a power loss leaves the old or the new list.
 // Little-endian: the CRC-32C of the rest, "HFM1", the kind, then the entries. Each text follows its length as a u32.
 //
 // Threads: one at a time. The spool's lock keeps other processes away.
@@ -37,10 +37,15 @@ class SourceStateFile {
 
   // Empty if there is no file, or if it is of another kind. `corrupt`: it is damaged.
   Result<std::vector<std::string>> load() const;
+  // Whether there is a file of this kind, even if its list is empty.
+  bool exists() const;
   // Durable when it returns. After an error, the file has the old or the new list, and the call may be repeated.
   Result<void> save(const std::vector<std::string>& entries) const;
 
  private:
+  // `not_found` also for a file of another kind.
+  Result<std::vector<std::string>> read() const;
+
   FileSystem* files_ = nullptr;
   std::string state_dir_, name_, kind_;
 };
@@ -49,12 +54,23 @@ struct SourceContext {
   std::string site;  // as configured
   std::string state_dir;
   std::uint64_t max_record_bytes = 0;
+  std::string id{};             // as in SourceConfig
+  bool may_be_renamed = false;  // as in KnownSource
 };
 
 // A factory that needs settings from outside its table. They are set right after parsing, before validate().
 class StatefulSourceFactory : public SourceFactory {
  public:
   void set_context(SourceContext context) { context_ = std::move(context); }
+  void set_id(std::string id, bool may_be_renamed) {
+    context_.id = std::move(id);
+    context_.may_be_renamed = may_be_renamed;
+  }
+  // What the state file of that id tells about its source. Nothing if it is of another kind than this source's.
+  virtual std::optional<SourceInput> saved_input(const std::string& id) const {
+    const std::string kind = input().kind;
+    return SourceStateFile(context_.state_dir, id, kind).exists() ? std::optional(SourceInput{kind}) : std::nullopt;
+  }
 
  protected:
   const SourceContext& context() const { return context_; }

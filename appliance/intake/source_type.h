@@ -2,6 +2,7 @@
 // this interface. docs/extending.md shows how to add a type.
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <span>
 #include <stop_token>
@@ -13,6 +14,7 @@
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
+#include "appliance/intake/spool_gate.h"
 #include "forwarder/target_type.h"
 
 namespace holdfast {
@@ -28,6 +30,16 @@ struct SourceConfig : SourceTraits {
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::size_t batch = 256;
   std::shared_ptr<const SourceFactory> factory;
+  std::string id{};  // stays the same when the source is renamed (source_ids.h)
+  // If set, it must return an empty text before the source is created. It may hang (appliance/config/drop_rules.h).
+  std::function<std::string()> find_overlap{};
+};
+
+// What a source reads, by which it is recognised after a rename (rule S4).
+struct SourceInput {
+  std::string kind;      // that of its state file, if it has one
+  std::string place{};   // such as a directory, a port or a broker
+  std::string detail{};  // tells the sources of one place apart
 };
 
 // An identity rule that applies to some of a source's messages, and the [[source]] or [[route]] that sets it.
@@ -52,8 +64,15 @@ class SourceFactory {
                         std::span<const SourceConfig> earlier, Findings& findings) const = 0;
   // Checks the local files that the keys name. Changes nothing and does not connect.
   virtual void check_environment(const KeyLines& lines, Findings& findings) const = 0;
-  // Does not wait for a peer; the source reports problems in its status. `spool` outlives it.
-  virtual std::unique_ptr<Source> create(const SourceConfig& source, Spool& spool) const = 0;
+  // Does not wait for a peer; the source reports problems in its status. `gate` outlives it.
+  virtual std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& gate) const = 0;
+  virtual SourceInput input() const = 0;
+  // What a running source depends on, apart from its table. A reload restarts it if either has changed (rule S5).
+  struct Dependencies {
+    std::string settings{};
+    std::vector<std::string> files{};  // that an open connection does not read again; a name may be empty
+  };
+  virtual Dependencies dependencies(const std::string& /*site*/) const { return {}; }
   // Where rejected messages go; by default, to the quarantine. `site` is the configured one.
   virtual std::unique_ptr<DeadLetters> create_dead_letters(const std::string& /*site*/) const {
     return std::make_unique<DeadLetters>(nullptr, "");

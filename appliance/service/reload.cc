@@ -8,8 +8,12 @@
 #include <algorithm>
 #include <filesystem>
 
+#include "appliance/config/drop_rules.h"
 #include "appliance/config/key_file.h"
+#include "appliance/config/source_files.h"
 #include "appliance/config/surroundings.h"
+#include "forwarder/net/file_stamp.h"
+#include "forwarder/settings/config_values.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -57,7 +61,7 @@ void check_new_listeners(const Config& running, const Config& next, Findings& fi
 void check_listener_files(const Config& next, Findings& findings) {
   Findings files;
   for (const SourceConfig& source : next.sources) {
-    if (source.factory->listen_address()) source.factory->check_environment(source.lines, files);
+    if (source.factory->listen_address()) check_source_files(source, files);
   }
   for (const Finding& finding : files.warnings()) findings.error(finding.line, finding.key, finding.text);
 }
@@ -94,6 +98,29 @@ void check_same_spool(const Config& running, const Config& next, Findings& findi
     findings.error(next.appliance.lines, "state_dir", usable.error().text);
 }
 
+std::string stamps_text(const std::vector<std::string>& files) {
+  std::string text;
+  for (const std::string& file : files) {
+    const FileStamp stamp = file_stamp(file);
+    text += fmt::format("{} {} {} {} {}\n", stamp.device, stamp.inode, stamp.size, stamp.changed_ns, stamp.touched_ns);
+  }
+  return text;
+}
+
+void note_source_settings(ServiceConfig& service) {
+  const Config& config = service.config();
+  ConfigValues tables = config_values(service.text);
+  for (std::size_t index = 0; index < config.sources.size(); ++index) {
+    const SourceConfig& source = config.sources[index];
+    const std::string address = source.factory->address();
+    const auto needs = source.factory->dependencies(config.appliance.site);
+    const auto stamps = file_call_result(address, [files = needs.files] { return stamps_text(files); });
+    if (!stamps || source.find_overlap) continue;
+    service.source_settings[source.id] =
+        fmt::format("{}\n{}\n{}\n{}", tables[fmt::format("source.{}", index)], address, needs.settings, *stamps);
+  }
+}
+
 }  // namespace
 
 bool is_same_path(const std::string& first, const std::string& second) {
@@ -107,12 +134,19 @@ bool ServiceConfig::file_has_changed() const {
   return config_file_text(file) != text;
 }
 
+std::optional<std::string> ServiceConfig::settings_of(const std::string& source_id) const {
+  const auto found = source_settings.find(source_id);
+  return found == source_settings.end() ? std::nullopt : std::optional(found->second);
+}
+
 ServiceConfig load_service_config(const std::string& file, const std::string& key_file) {
   std::error_code failed;
   const std::string absolute = std::filesystem::absolute(file, failed);
   // The text is read first: an edit in between then raises an alert instead of going unnoticed.
   ServiceConfig service{failed ? file : absolute, key_file, config_file_text(file), load_config(file)};
   if (!key_file.empty()) service.loaded.config.key = {key_file, ""};
+  check_drop_links(service.loaded);
+  if (service.loaded.ok()) note_source_settings(service);
   return service;
 }
 

@@ -1,6 +1,8 @@
 // The configuration that the service runs with, and the check that a new one can take its place.
 #pragma once
 
+#include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -14,9 +16,12 @@ struct ServiceConfig {
   std::string key_file;  // from --key-file; if set, loaded.config.key names it
   std::string text;      // of the file, when it was loaded
   LoadedConfig loaded;
+  std::map<std::string, std::string> source_settings{};  // by id
 
   const Config& config() const { return loaded.config; }
   bool file_has_changed() const;
+  // All that a running source depends on, only for comparisons. Nothing if it is absent, or its files did not respond.
+  std::optional<std::string> settings_of(const std::string& source_id) const;
 };
 
 ServiceConfig load_service_config(const std::string& file, const std::string& key_file);

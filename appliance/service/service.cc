@@ -8,7 +8,6 @@
 #include "appliance/base/exit_code.h"
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
-#include "appliance/service/listener_scheduling.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -45,6 +44,8 @@ Fixed hang_text(LoopKind kind) {
       return "spool maintenance is hung";
     case LoopKind::watch:
       return "the status monitor is hung";
+    case LoopKind::commit:
+      return "a commit is hung";
     case LoopKind::source:
       return "a source is hung";
     case LoopKind::target:
@@ -67,19 +68,20 @@ void exit_for_restart(Log& log, Fixed why, LogFields fields) {
 }
 
 Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused,
-                 Log& log)
+                 RunningSources& sources, Log& log)
     : service_config_(std::move(config)),
       config_(service_config_->config()),
       custody_(std::move(custody)),
       spool_(*custody_.spool),
       log_(log),
+      activity_(sources.activity()),
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
-  start_loops(paused);
+  start_loops(paused, sources);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
   web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_}, log_);
 }
 
-void Service::start_loops(const std::set<std::string>& paused) {
+void Service::start_loops(const std::set<std::string>& paused, RunningSources& sources) {
   const EndOfLife end = [this](const Error& error) { end_of_life(error); };
   DeliveriesOptions options;
   for (const TargetConfig& target : config_.targets) {
@@ -89,10 +91,16 @@ void Service::start_loops(const std::set<std::string>& paused) {
   options.activity = &activity_;
   options.on_read_for_loop = [this](const DueRecord& record) { source_starter_.note_output(record); };
   deliveries_ = std::make_unique<Deliveries>(config_, custody_, options, end);
+  if (const Result<void>& saved = source_starter_.save_ids(); !saved)
+    log_.warning("cannot save the list of sources, so a renamed one may lose its state", {{"error", saved.error()}});
+  for (RunningSources::Attached& source : sources.attach(*service_config_, source_starter_)) {
+    sources_.push_back(source.loop);
+    sources_told_.push_back(std::move(source.before));
+  }
   for (const SourceConfig& source : config_.sources) {
-    std::optional<ListenerScheduling> scheduling;
-    if (source.factory->listen_address()) scheduling.emplace();
-    sources_.push_back(source_starter_.start(source, &activity_, end));
+    if (source.id != source.name)
+      log_.info("source keeps its state and keys under its id",
+                {{"source", ConfigName{source.name}}, {"id", ConfigName{source.id}}});
   }
   // Alerts are logged only after some seconds, but an operator who sees "ready" would start sending at once.
   for (const auto& source : sources_) {
@@ -143,8 +151,9 @@ std::vector<LoopSeen> Service::loops_seen(Nanoseconds now) const {
                                  {LoopKind::watch, "", watch_progress_.overdue(now)}};
   for (std::size_t place = 0; place < sources_.size(); ++place) {
     const SourceLoop& source = *sources_[place];
-    loops.push_back(
-        {LoopKind::source, config_.sources[place].name, source.overdue(now), !source.idle_for(kIntakeIdle, now)});
+    const LoopKind kind = source.hangs_in_spool(now) ? LoopKind::commit : LoopKind::source;
+    const bool hangs = source.overdue(now);
+    loops.push_back({kind, config_.sources[place].name, hangs, !hangs && !source.idle_for(kIntakeIdle, now)});
   }
   for (const auto& target : deliveries_->targets())
     loops.push_back({LoopKind::target, target->name(), target->hung(now)});
@@ -166,7 +175,6 @@ void Service::watch() {
   if (custody_.rejections) custody_.rejections->maintain(now);
   uplink_log_.note(status);
   refused_request_log_.note(status);
-  sources_told_.resize(status.sources.size());
   for (std::size_t place = 0; place < status.sources.size(); ++place)
     tell_changes(sources_told_[place], status.sources[place]);
   sources_told_ = status.sources;
@@ -285,31 +293,14 @@ std::set<std::string> Service::paused_targets() const {
   return paused_;
 }
 
-bool Service::stop_all_but_listeners(Nanoseconds began, const StopLimits& limits) {
-  std::vector<SourceLoop*> pulling;
-  for (std::size_t place = 0; place < sources_.size(); ++place) {
-    if (!config_.sources[place].factory->listen_address()) pulling.push_back(sources_[place].get());
-  }
-  for (SourceLoop* source : pulling) source->stop();
+bool Service::stop_deliveries(Nanoseconds began, const StopLimits& limits) {
   deliveries_->stop();
-  if (!deliveries_->ended_by(began + limits.flights, began + limits.loops) ||
-      !std::ranges::all_of(pulling, [&](SourceLoop* source) { return source->ended_by(began + limits.loops); }))
-    return false;
-  // A source closes its connection when it is destroyed, which waits for its server. These two read the sources.
-  web_.reset();
-  watcher_->stop();
-  if (watcher_->ended_by(began + limits.upkeep))
-    std::erase_if(sources_, [&](const auto& source) { return std::ranges::count(pulling, source.get()) > 0; });
-  return true;
+  return deliveries_->ended_by(began + limits.flights, began + limits.loops);
 }
 
 bool Service::stop_loops(Nanoseconds began, const StopLimits& limits) {
   stopping_ = true;
-  for (const auto& source : sources_) source->stop();
-  deliveries_->stop();
-  bool ended = true;
-  for (const auto& source : sources_) ended = source->ended_by(began + limits.loops) && ended;
-  return deliveries_->ended_by(began + limits.flights, began + limits.loops) && ended;
+  return stop_deliveries(began, limits);
 }
 
 Service::Closed Service::close(Nanoseconds began, const StopLimits& limits) {

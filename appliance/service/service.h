@@ -1,5 +1,6 @@
-// One configuration at work: a thread per source and per target, one for the spool's maintenance, one that monitors
-// the status, and the web service. The Supervisor (supervisor.h) replaces it at a reload.
+// One configuration at work: a thread per target, one for the spool's maintenance, one that monitors
+// the status, and the web service. The Supervisor (supervisor.h) replaces it at a reload. It lends its spool to the
+// sources, which the Supervisor stops or detaches before close().
 //
 // Threads: answer() and exit_if_hung() from any; the rest from one thread at a time.
 #pragma once
@@ -19,7 +20,7 @@
 #include "appliance/service/drop_log.h"
 #include "appliance/service/refused_request_log.h"
 #include "appliance/service/reload.h"
-#include "appliance/service/source_loop.h"
+#include "appliance/service/running_sources.h"
 #include "appliance/service/source_starter.h"
 #include "appliance/service/target_loop.h"
 #include "appliance/service/uplink_log.h"
@@ -44,7 +45,8 @@ struct StopLimits {
 class Service {
  public:
   // Starts the threads. The targets named in `paused` start paused.
-  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused, Log& log);
+  Service(std::shared_ptr<const ServiceConfig> config, Custody custody, const std::set<std::string>& paused,
+          RunningSources& sources, Log& log);
 
   // Runs a command of commands.h. The caller has checked the peer's rights.
   Result<Json> answer(const CommandCall& call, const Peer& peer);
@@ -52,10 +54,8 @@ class Service {
   void exit_if_hung();
   std::set<std::string> paused_targets() const;
 
-  // Before a reload's stop_loops(): stops the targets and the sources that pull, which can take seconds. Sources that
-  // listen go on, because their clients may have no buffer. Neither answer() nor exit_if_hung() may run meanwhile or
-  // afterwards. False: as for stop_loops().
-  bool stop_all_but_listeners(Nanoseconds began, const StopLimits& limits);
+  // For a reload, in place of stop_loops(): the sources go on meanwhile, so a spool error still ends the process.
+  bool stop_deliveries(Nanoseconds began, const StopLimits& limits);
   // A stop has two steps, and commands may run until the second. If either reports a thread that has not ended, the
   // Service must not be destroyed.
   bool stop_loops(Nanoseconds began, const StopLimits& limits);
@@ -67,7 +67,7 @@ class Service {
 
  private:
   // Starting.
-  void start_loops(const std::set<std::string>& paused);
+  void start_loops(const std::set<std::string>& paused, RunningSources& sources);
   void start_upkeep();
   void start_watching();
 
@@ -89,14 +89,14 @@ class Service {
   Log& log_;
   const Nanoseconds began_ = Progress::now();
   std::atomic<bool> stopping_ = false;
-  Activity activity_;
+  Activity& activity_;
 
   mutable std::mutex mutex_;  // guards the next two members
   std::set<std::string> paused_;
   Forecast forecast_;
 
   const SourceStarter source_starter_{config_, custody_};
-  std::vector<std::unique_ptr<SourceLoop>> sources_;
+  std::vector<SourceLoop*> sources_;
   std::unique_ptr<Deliveries> deliveries_;
   Progress upkeep_progress_, watch_progress_;
   std::unique_ptr<Worker> upkeep_;

@@ -1,5 +1,6 @@
 #include "appliance/service/source_loop.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace holdfast {
@@ -14,36 +15,91 @@ constexpr Nanoseconds kKeepAlive = 1s;
 constexpr Nanoseconds kIdleKeepAlive = 10s;  // while no message is unacknowledged
 constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of some seconds
 constexpr Nanoseconds kOnlyBlockedLeft = 2s;   // without a commit, while a full quarantine blocks messages
+constexpr Nanoseconds kOpenBound = 10s;        // opening only reads a few files
+constexpr Nanoseconds kOpenRetry = 5s;
 
 }  // namespace
 
-SourceLoop::SourceLoop(std::unique_ptr<Source> source, std::unique_ptr<DeadLetters> dead_letters, Spool& spool,
-                       const Router& router, IntakeRules rules, EndOfLife end)
-    : activity_(rules.activity),
-      source_(std::move(source)),
-      dead_letters_(std::move(dead_letters)),
-      intake_(*source_, spool, router, *dead_letters_, std::move(rules), progress_),
+SourceLoop::SourceLoop(const std::string& name, Open open, SpoolGate::Access access, EndOfLife end,
+                       Predecessors predecessors)
+    : activity_(access.rules->activity),
+      open_(std::move(open)),
+      predecessors_(std::move(predecessors)),
       end_(std::move(end)),
-      took_at_(Progress::now().count()),
-      keeper_("keep-alive", [this] { return keep_alive(); }, activity_),
-      worker_("intake", [this] { return step(); }) {}
+      took_at_(Progress::now().count()) {
+  closed_view_.status.name = name;
+  gate_.open(std::move(access));
+  const auto hangs = [](const auto& loop) { return loop->overdue(Progress::now()); };
+  progress_.begin(std::ranges::any_of(predecessors_, hangs) ? 0s : kOpenBound);
+  const std::lock_guard lock(mutex_);
+  worker_ = std::make_unique<Worker>("intake", [this] { return step(); });
+}
+
+std::optional<Nanoseconds> SourceLoop::step() {
+  if (!stopping_) return source_ ? take() : try_open();
+  predecessors_.clear();
+  if (source_) close();
+  progress_.end();
+  return std::nullopt;
+}
+
+Nanoseconds SourceLoop::try_open() {
+  std::erase_if(predecessors_, [](const auto& loop) { return loop->ended_by(Progress::now()); });
+  if (!predecessors_.empty()) return progress_.overdue(Progress::now()) ? kPullWait : kPausedRest;
+  progress_.begin(kOpenBound);
+  Result<Parts> parts = open_(gate_);
+  progress_.end();
+  const std::lock_guard lock(mutex_);
+  was_tried_ = true;
+  opened_.notify_all();
+  if (!parts) {
+    closed_view_.status.state = SourceState::held;
+    closed_view_.status.why = parts.error().text;
+    return kOpenRetry;
+  }
+  source_ = std::move(parts->source);
+  dead_letters_ = std::move(parts->dead_letters);
+  intake_ = std::make_unique<Intake>(*source_, gate_, *dead_letters_, progress_);
+  has_intake_ = true;
+  if (catch_up_began_) source_->begin_catch_up();
+  if (!stopping_) keeper_ = std::make_unique<Worker>("keep-alive", [this] { return keep_alive(); }, activity_);
+  return 0s;
+}
+
+void SourceLoop::await_open(Nanoseconds deadline) {
+  std::unique_lock lock(mutex_);
+  opened_.wait_for(lock, deadline - Progress::now(), [this] { return was_tried_; });
+}
+
+void SourceLoop::close() {
+  progress_.begin(kKeepAliveBound);
+  if (keeper_) {
+    keeper_->stop();
+    for (bool ended = false; !ended;) ended = keeper_->ended_by(Progress::now() + 1h);
+  }
+  Parts parts;  // destroyed without the lock
+  const std::lock_guard lock(mutex_);
+  closed_view_ = open_view();
+  parts = {std::move(source_), std::move(dead_letters_)};
+}
 
 // A listener on hold tries its address again here.
 StepPause SourceLoop::keep_alive() {
   keeper_progress_.begin(kKeepAliveBound);
   source_->keep_alive();
-  const bool has_work = intake_.in_hand() > 0 || source_->status().state == SourceState::held;
+  const bool has_work = intake_->in_hand() > 0 || source_->status().state == SourceState::held;
   keeper_progress_.end();
   return {kKeepAlive, has_work ? kKeepAlive : kIdleKeepAlive};
 }
 
-std::optional<Nanoseconds> SourceLoop::step() {
+Nanoseconds SourceLoop::take() {
   const Nanoseconds began = Progress::now();
-  const auto round = intake_.step(began, intake_.in_hand() > 0 ? kPullWait : kIdlePause);
+  const auto round = intake_->step(began, intake_->in_hand() > 0 ? kPullWait : kIdlePause);
   progress_.end();
   if (!round) {
     end_(round.error());
-    return std::nullopt;
+    stop();
+    return 0s;
   }
   paused_.store(*round == IntakeRound::paused, std::memory_order_relaxed);
   if (*round == IntakeRound::paused) {
@@ -58,57 +114,78 @@ std::optional<Nanoseconds> SourceLoop::step() {
 }
 
 void SourceLoop::stop() {
-  worker_.stop();
+  const std::lock_guard lock(mutex_);
+  stopping_ = true;
+  worker_->wake();
+  if (!source_) return;
   source_->interrupt();
   dead_letters_->interrupt();
 }
 
 bool SourceLoop::ended_by(Nanoseconds deadline) {
-  if (!worker_.ended_by(deadline)) return false;
-  keeper_.stop();
-  return keeper_.ended_by(deadline);
+  return worker_->ended_by(deadline);
+}
+
+bool SourceLoop::hangs_in_spool(Nanoseconds now) const {
+  return has_intake_ && intake_->holds_spool() && progress_.overdue(now);
 }
 
 bool SourceLoop::idle_for(Nanoseconds time, Nanoseconds now) const {
-  const bool at_rest = intake_.in_hand() == intake_.shut_out() || paused_.load(std::memory_order_relaxed);
+  if (!has_intake_) return true;
+  const bool at_rest = intake_->in_hand() == intake_->shut_out() || paused_.load(std::memory_order_relaxed);
   return at_rest && now.count() - took_at_.load(std::memory_order_relaxed) >= time.count();
 }
 
 void SourceLoop::look(Nanoseconds now) {
-  per_second_.store(meter_.note(now, source_->status().acknowledged), std::memory_order_relaxed);
+  const std::lock_guard lock(mutex_);
+  if (source_) per_second_.store(meter_.note(now, source_->status().acknowledged), std::memory_order_relaxed);
 }
 
 void SourceLoop::begin_catch_up() {
-  source_->begin_catch_up();
+  const std::lock_guard lock(mutex_);
+  if (source_) source_->begin_catch_up();
   catch_up_began_ = true;
 }
 
 std::optional<CatchUp> SourceLoop::catch_up() {
   using enum CatchUp::State;
+  const std::lock_guard lock(mutex_);
   if (!catch_up_began_) return std::nullopt;
+  if (const SourceStatus& status = closed_view_.status; !source_)
+    return CatchUp{status.state == SourceState::held ? blocked : unreachable, status.why};
   CatchUp answer = source_->catch_up();
-  if (answer.state == unreachable && intake_.in_hand() > intake_.shut_out()) answer = {reading};
+  if (answer.state == unreachable && intake_->in_hand() > intake_->shut_out()) answer = {reading};
   const bool has_ended =
       answer.state == done || (answer.state == reading && idle_for(kOnlyBlockedLeft, Progress::now()));
-  if (intake_.held() || (intake_.shut_out() > 0 && has_ended))
+  if (intake_->held() || (intake_->shut_out() > 0 && has_ended))
     return CatchUp{blocked, "the quarantine is full; requeue or drop quarantined records"};
+  if ((answer.state == reading || answer.state == not_ready) && overdue(Progress::now()))
+    return CatchUp{blocked, "it has stopped responding; check its network share, disk or server"};
   if (answer.state == reading && paused_) return CatchUp{spool_full};
   return answer;
 }
 
 SourceView SourceLoop::view() const {
+  const std::lock_guard lock(mutex_);
+  if (source_) return open_view();
+  SourceView closed = closed_view_;
+  closed.hung = overdue(Progress::now());
+  return closed;
+}
+
+SourceView SourceLoop::open_view() const {
   SourceStatus status = source_->status();
-  intake_.report_loop(status, Progress::now());
+  intake_->report_loop(status, Progress::now());
   const Nanoseconds received_at = received_at_.load(std::memory_order_relaxed);
   return {.status = std::move(status),
-          .in_hand = intake_.in_hand(),
-          .shut_out = intake_.shut_out(),
-          .held_by_quarantine = intake_.held(),
+          .in_hand = intake_->in_hand(),
+          .shut_out = intake_->shut_out(),
+          .held_by_quarantine = intake_->held(),
           .per_second = per_second_.load(std::memory_order_relaxed),
           .hung = overdue(Progress::now()),
-          .verdicts = intake_.tallies(),
+          .verdicts = intake_->tallies(),
           .dead_letters = dead_letters_->counts(),
-          .declined_recently = intake_.declined_recently(Progress::now()),
+          .declined_recently = intake_->declined_recently(Progress::now()),
           .last_received = received_at == Nanoseconds::min() ? std::nullopt : std::optional(received_at)};
 }
 

@@ -1,5 +1,9 @@
 #include "appliance/service/source_starter.h"
 
+#include <utility>
+
+#include "appliance/intake/source_ids.h"
+
 namespace holdfast {
 
 SourceStarter::SourceStarter(const Config& config, const Custody& custody) : config_(config), custody_(custody) {
@@ -11,15 +15,31 @@ SourceStarter::SourceStarter(const Config& config, const Custody& custody) : con
   }
 }
 
-std::unique_ptr<SourceLoop> SourceStarter::start(const SourceConfig& source, Activity* activity,
-                                                 const EndOfLife& end) const {
+std::unique_ptr<SourceLoop> SourceStarter::start(const SourceConfig& source, Activity* activity, const EndOfLife& end,
+                                                 SourceLoop::Predecessors predecessors) const {
+  (void)save_ids();
+  auto open = [source, site = config_.appliance.site](SpoolGate& gate) -> Result<SourceLoop::Parts> {
+    if (const std::string overlap = source.find_overlap ? source.find_overlap() : ""; !overlap.empty())
+      return Error{ErrorKind::invalid, source.factory->address() + ' ' + overlap};
+    return SourceLoop::Parts{source.factory->create(source, gate), source.factory->create_dead_letters(site)};
+  };
+  return std::make_unique<SourceLoop>(source.name, std::move(open), access(source, activity), end,
+                                      std::move(predecessors));
+}
+
+SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* activity) const {
   Spool& spool = *custody_.spool;
-  return std::make_unique<SourceLoop>(
-      source.factory->create(source, spool), source.factory->create_dead_letters(config_.appliance.site), spool,
-      custody_.router,
+  auto rules = std::make_shared<IntakeRules>(
       IntakeRules{spool.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
-                  config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), activity},
-      end);
+                  config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), activity});
+  if (source.id != source.name) rules->source_id = source.id;
+  return {&spool, &custody_.router, std::move(rules)};
+}
+
+const Result<void>& SourceStarter::save_ids() const {
+  std::call_once(save_ids_once_,
+                 [this] { saved_ids_ = save_source_ids(config_.appliance.state_dir, config_.sources); });
+  return saved_ids_;
 }
 
 void SourceStarter::note_output(const DueRecord& record) const {

@@ -31,7 +31,7 @@ constexpr std::string_view kReloadCommand = "reload";
 // TimeoutStopSec of the unit is 30 s.
 constexpr StopLimits kStopLimits{.flights = 6s, .loops = 9s, .upkeep = 12s, .flush = 18s};
 constexpr Nanoseconds kExitLimit = 20s;
-// A reload cannot abandon a thread, so it waits longer. It flushes little, because nothing is accepted meanwhile.
+// A reload cannot abandon a target, so it waits longer. It flushes little, because nothing is accepted meanwhile.
 constexpr StopLimits kReloadLimits{.flights = 6s, .loops = 1min, .upkeep = kSyncBound, .flush = 0s};
 constexpr Nanoseconds kReloadBound = 15min;  // like TimeoutStartSec of the unit
 constexpr Nanoseconds kCommandWait = 10s;    // for commands that are running when a reload begins
@@ -91,6 +91,9 @@ class Supervisor {
   std::vector<std::promise<Result<Json>>> reload_requests_;
   std::condition_variable changed_;
 
+  RunningSources sources_{[this](const Error& error) {
+    if (!stopping_) exit_for_restart(log_, "fatal spool error", {{"error", error}});
+  }};
   std::unique_ptr<Service> service_;  // belongs to the reload thread while commands are suspended
   Progress reload_progress_;
   std::unique_ptr<Worker> reloader_;
@@ -106,7 +109,7 @@ int Supervisor::run(Custody custody) {
     log_.error("cannot open the control socket", {{"error", listening.error()}});
   }
   const Spool& spool = *custody.spool;
-  service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), log_);
+  service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), sources_, log_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
   loop_.on_signal([this](int signal) { on_signal(signal); });
   mask_reload_signal(SIG_UNBLOCK);
@@ -158,7 +161,9 @@ int Supervisor::stop() {
     for (auto& request : std::exchange(reload_requests_, {})) request.set_value(stopping_error());
   }
   const Nanoseconds began = Progress::now();
+  sources_.stop();
   bool ended = !service_ || service_->stop_loops(began, kStopLimits);
+  ended = sources_.ended_by(began + kStopLimits.loops) && ended;
   if (control_) ended = control_->stop(began + kStopLimits.loops) && ended;
   if (!socket_.empty()) ::unlink(socket_.c_str());
   remove_socket_note(config_->config().appliance.state_dir);
@@ -284,10 +289,11 @@ Result<void> Supervisor::replace_service(const std::shared_ptr<const ServiceConf
   reload_progress_.begin(kReloadBound);
 
   const std::set<std::string> paused = service_->paused_targets();
-  const bool others_stopped = service_->stop_all_but_listeners(Progress::now(), kReloadLimits);
+  sources_.begin_reload(*next);
+  if (!service_->stop_deliveries(Progress::now(), kReloadLimits) ||
+      !sources_.detach(*next, Progress::now() + kReloadLimits.loops))
+    exit_for_restart(log_, "a commit or a target did not stop for the reload");
   const Nanoseconds began = Progress::now();
-  if (!others_stopped || !service_->stop_loops(began, kReloadLimits))
-    exit_for_restart(log_, "a source or target did not stop for the reload");
   const Service::Closed closed = service_->close(began, kReloadLimits);
   if (!closed.upkeep_ended || closed.spool_failed) exit_for_restart(log_, "cannot close the spool for the reload");
   service_.reset();
@@ -312,7 +318,7 @@ Result<void> Supervisor::start_service(const std::shared_ptr<const ServiceConfig
     if (custody) {
       config_ = config;
       log_.configure(config->config().appliance.log_level, config->config().appliance.log_format);
-      service_ = std::make_unique<Service>(config, std::move(*custody), paused, log_);
+      service_ = std::make_unique<Service>(config, std::move(*custody), paused, sources_, log_);
       return {};
     }
     const Error& error = custody.error();

@@ -3,6 +3,8 @@
 // after it.
 #include "appliance/intake/source_state.h"
 
+#include "appliance/intake/source_ids.h"
+#include "appliance/sources/directory/claim_subjects.h"
 #include "appliance/sources/directory/unstored_claims.h"
 #include "appliance/sources/mqtt/listener_sessions.h"
 #include "appliance/sources/mqtt/subscriber_session.h"
@@ -55,6 +57,24 @@ void start_directory(const Bytes& bytes) {
   CHECK(after.alerts.size() == 1 && after.alerts.front().code == "source_file_lost" && after.finds == 0);
 }
 
+// The lines of the input are the entries of both lists.
+void start_renamed(std::string_view text) {
+  std::vector<std::string> entries(1);
+  for (const char c : text) {
+    if (c == '\n') entries.emplace_back();
+    if (c != '\n') entries.back().push_back(c);
+  }
+  SimulatedFileSystem files;
+  const SourceStateFile file(files, "a", "any");
+  if (!file.save(entries)) return;
+  const auto known = match_sources(load_known_sources(file), {{"a", {"k", "1"}}, {"b", {"k", "2"}}});
+  CHECK(!known[0].id.empty() && known[0].id != known[1].id);
+  ClaimSubjects subjects(file, "new", "old");
+  subjects.note_recovered("a");
+  subjects.begin_claim();
+  CHECK(!subjects.of("a").empty() && subjects.of("b") == "new");
+}
+
 }  // namespace
 }  // namespace holdfast
 
@@ -75,5 +95,6 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     (is_subscriber ? start_subscriber : start_listener)(file);
   }
   start_directory(bytes);
+  start_renamed(as_text(ByteView(data, size)));
   return 0;
 }

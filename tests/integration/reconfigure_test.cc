@@ -308,6 +308,7 @@ TEST(Reload, WhileAnotherSourcesServerHangs_TheHttpSourceKeepsAccepting) {
   box.start();
   ASSERT_TRUE(delivered(box, 1));
   edge.freeze();
+  edit(box, "stream = ", "batch = 7\nstream = ");  // or the reload would not wait for this source
   const std::uint64_t accepted = post_while_reloading(box, port);
   edge.thaw();
   ASSERT_TRUE(eventually([&] { return box.log_has("reloaded"); }, kPatience));

@@ -1,6 +1,7 @@
 #include "appliance/sources/directory/claim_tracker.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crypto/text.h"
 
@@ -39,6 +40,8 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
   for (std::uint64_t sum = 0; batch.size() < max && sum < bytes;) {
     if (reading_) {
       batch.push_back({.envelope = reading_->messages.next(), .receipt = std::to_string(reading_->receipt)});
+      if (Incoming& message = batch.back(); reading_->subject != message.envelope.subject)
+        message.routed_as = std::exchange(message.envelope.subject, reading_->subject);
       sum += batch.back().envelope.payload.size();
       if (reading_->messages.left() > 0) continue;
       saw_carriage_return_ = saw_carriage_return_ || reading_->messages.saw_carriage_return();
@@ -92,7 +95,7 @@ void ClaimTracker::start_reading(std::uint64_t receipt) {
   set_state(tracked, State::committing);
   tracked.unacknowledged = messages->left();
   if (tracked.unacknowledged == 0) return committed(receipt, tracked);
-  reading_.emplace(Reading{receipt, *std::move(messages)});
+  reading_.emplace(Reading{receipt, *std::move(messages), subjects_.of(file.claim->id)});
 }
 
 void ClaimTracker::acknowledge(const Incoming& message) {

@@ -20,6 +20,7 @@
 #include "appliance/intake/source.h"
 #include "appliance/sources/directory/blocked_files.h"
 #include "appliance/sources/directory/claim_store.h"
+#include "appliance/sources/directory/claim_subjects.h"
 #include "appliance/sources/directory/file_messages.h"
 #include "appliance/sources/directory/marked_files.h"
 #include "appliance/sources/directory/unstored_claims.h"
@@ -32,9 +33,14 @@ inline constexpr Nanoseconds kClaimLingers = std::chrono::minutes(10);
 class ClaimTracker {
  public:
   // The store's file system offers FileTimes. The references outlive it. Receipts start at `first_receipt`.
-  ClaimTracker(std::unique_ptr<ClaimStore> store, UnstoredClaims& unstored, const DirectoryOptions& options,
-               const Clock& clock, std::uint64_t first_receipt)
-      : store_(std::move(store)), unstored_(unstored), options_(options), clock_(clock), next_receipt_(first_receipt) {}
+  ClaimTracker(std::unique_ptr<ClaimStore> store, UnstoredClaims& unstored, const ClaimSubjects& subjects,
+               const DirectoryOptions& options, const Clock& clock, std::uint64_t first_receipt)
+      : store_(std::move(store)),
+        unstored_(unstored),
+        subjects_(subjects),
+        options_(options),
+        clock_(clock),
+        next_receipt_(first_receipt) {}
 
   ClaimStore& store() { return *store_; }
   void add(std::vector<ClaimedFile> files);
@@ -83,6 +89,7 @@ class ClaimTracker {
   struct Reading {
     std::uint64_t receipt;
     FileMessages messages;
+    std::string subject;
   };
 
   void start_reading(std::uint64_t receipt);
@@ -102,6 +109,7 @@ class ClaimTracker {
 
   const std::unique_ptr<ClaimStore> store_;
   UnstoredClaims& unstored_;
+  const ClaimSubjects& subjects_;
   const DirectoryOptions& options_;
   const Clock& clock_;
   std::uint64_t next_receipt_;

@@ -16,6 +16,8 @@ enum class Ready : std::uint8_t {
   marker,   // NAME.done exists
 };
 
+inline constexpr const char* kDefaultSubjectPrefix = "files.";  // before the source's name
+
 struct DirectoryOptions {
   std::string name;
   std::string directory;
@@ -27,6 +29,10 @@ struct DirectoryOptions {
   Nanoseconds quiet = std::chrono::seconds(30);
   bool split_lines = false;
   std::uint64_t max_record_bytes = std::uint64_t{64} << 20;
+  bool has_default_subject = false;
+  std::string id{};  // as in SourceConfig
+
+  const std::string& id_or_name() const { return id.empty() ? name : id; }
 };
 
 }  // namespace holdfast

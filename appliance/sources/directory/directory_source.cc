@@ -29,7 +29,11 @@ void append_files(std::string& text, std::uint64_t count, const char* what) {
 DirectorySource::DirectorySource(const DirectoryOptions& options)
     : DirectorySource(
           options, [directory = options.directory] { return open_posix_file_system(directory); },
-          UnstoredClaims(options.state_dir, options.name), system_clock()) {}
+          UnstoredClaims(options.state_dir, options.id_or_name()), system_clock()) {
+  const std::string& id = options.id_or_name();
+  subjects_ = ClaimSubjects({options.state_dir, id + kClaimSubjectsSuffix, kClaimSubjectsKind}, options.subject,
+                            options.has_default_subject ? kDefaultSubjectPrefix + id : options.subject);
+}
 
 DirectorySource::DirectorySource(DirectoryOptions options, Open open, UnstoredClaims unstored, const Clock& clock)
     : options_(std::move(options)), open_(std::move(open)), clock_(clock), unstored_(std::move(unstored)) {
@@ -41,6 +45,8 @@ Result<std::vector<Incoming>> DirectorySource::pull(std::size_t max, Nanoseconds
   const Nanoseconds deadline = Progress::now() + wait;
   for (;;) {
     maintain();
+    // If that hung, a reload may have replaced this source, and the directory may have another use now.
+    if (const std::lock_guard lock(mutex_); interrupted_) return std::vector<Incoming>();
     if (may_claim()) note_claim_result(claim_ready(max));
     std::vector<Incoming> batch;
     if (claims_) {
@@ -110,7 +116,7 @@ void DirectorySource::mark_if_asked() {
 
 CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_files) {
   using enum CatchUp::State;
-  if (!scan_error_.empty()) return {unreachable, scan_error_};
+  if (!scan_error_.empty()) return {is_scan_refused_ ? blocked : unreachable, scan_error_};
   if (!claim_error_.empty()) return {blocked, claim_error_};
   const MarkedFiles dropped = scanner_.marked_files();
   const bool has_untracked = claims_ ? !claims_->store().is_recovered() : found_claims_ || acknowledged_ < pulled_;
@@ -142,6 +148,7 @@ void DirectorySource::maintain() {
   if (scanner_.is_scanning() || clock_.monotonic() >= scanner_.next_scan()) {
     const Result<void> scanned = scan();
     scan_error_ = scanned ? "" : hold_text(scanned.error());
+    is_scan_refused_ = !scanned && scanned.error().kind == ErrorKind::invalid;
     if (!scanned) {
       scanner_.reset();
       close_claims();
@@ -184,7 +191,7 @@ Result<void> DirectorySource::open_claims() {
   if (!root) return root.error();
   auto store = ClaimStore::open(*std::move(opened));
   if (!store) return store.error();
-  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, options_, clock_, next_receipt_);
+  claims_ = std::make_unique<ClaimTracker>(*std::move(store), unstored_, subjects_, options_, clock_, next_receipt_);
   claims_root_ = *root;
   found_claims_ = false;
   return {};
@@ -208,6 +215,7 @@ Result<void> DirectorySource::recover_claims() {
   while (!claims_->store().is_recovered() && clock_.monotonic() < until) {
     auto files = claims_->store().recover();
     if (!files) return files.error();
+    for (const ClaimedFile& file : *files) subjects_.note_recovered(file.claim->id);
     claims_->add(*std::move(files));
   }
   return {};
@@ -226,6 +234,7 @@ Result<void> DirectorySource::claim_ready(std::size_t max) {
   // Only what one batch holds, because the spool may be full after it.
   const auto paths = scanner_.take_ready(store.fs(), std::min(max, kMostFilesInClaim), max, kDirectoryBatchBytes);
   if (paths.empty()) return {};
+  subjects_.begin_claim();
   auto claimed = store.claim(paths, options_.ready == Ready::marker);
   if (!claimed) return claimed.error();
   for (const ClaimedFile& file : claimed->files) scanner_.forget(file.path);

@@ -60,10 +60,12 @@ class DirectorySource final : public Source {
   DropScanner scanner_{options_, clock_};
   std::unique_ptr<FileSystem> scanned_;  // during a scan
   UnstoredClaims unstored_;
+  ClaimSubjects subjects_{options_.subject};
   std::unique_ptr<ClaimTracker> claims_;
   RootIdentity claims_root_;
   bool found_claims_ = false;  // on the disk, and claims_ does not have them
   std::string scan_error_, claim_error_;
+  bool is_scan_refused_ = false;  // the directory responds, but its permissions or its type are wrong
   Nanoseconds retry_claims_at_ = Nanoseconds::min(), line_alert_until_ = Nanoseconds::min();
   std::uint64_t next_receipt_ = 0, pulled_ = 0, acknowledged_ = 0;
   bool catches_up_ = false;

@@ -21,7 +21,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     options_.name = traits.name;
     in.required_text("directory", options_.directory, path_rule);
     while (options_.directory.size() > 1 && options_.directory.ends_with('/')) options_.directory.pop_back();
-    options_.subject = "files." + traits.name;
+    options_.subject = kDefaultSubjectPrefix + traits.name;
+    options_.has_default_subject = !in.has("subject");
     if (!in.text("subject", options_.subject, subject_rule) && !traits.name.empty() && !valid_subject(options_.subject))
       in.complain("subject", "is missing, and the source's name does not make a valid one; set it", "name");
     in.texts("include", options_.include, include_rule,
@@ -60,7 +61,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       findings.warning(lines, "directory", "this user " + *why);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& /*source*/, Spool& /*spool*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& /*gate*/) const override {
     return std::make_unique<DirectorySource>(options());
   }
 
@@ -69,19 +70,25 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     DropScanner scanner(complete, system_clock());
     const auto files = open_posix_file_system(complete.directory);
     const Result<void> scanned = files ? scanner.scan(**files) : files.error();
+    // Only the running source reports wrong permissions as `blocked`.
+    if (!scanned && scanned.error().kind == ErrorKind::invalid) return SourceBacklog{.noun = "file"};
     if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
     // Without the source's state, nothing says which claims are stored.
-    const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.name)).c_str(), F_OK) == 0;
+    const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.id)).c_str(), F_OK) == 0;
     const auto has_claims = ClaimStore::has_claims(**files);
     const bool knows_claims = has_state || (has_claims.ok() && !*has_claims);
     if (scanner.is_scanning() || scanner.blocked_directories().size() > 0 || !knows_claims)
       return SourceBacklog{.noun = "file"};
     const UntrackedNames& untracked = scanner.untracked();
-    const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.name).size();
+    const std::uint64_t claimed = UnstoredClaims(complete.state_dir, complete.id).size();
     return SourceBacklog{scanner.tracked() + untracked.beyond_limit + untracked.without_marker + claimed, false,
                          "file"};
   }
 
+  SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
+  Dependencies dependencies(const std::string& site) const override {
+    return {site + ' ' + std::to_string(context().max_record_bytes)};
+  }
   Result<std::string> discover_subject() const override { return options_.subject; }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_directory_sender(options()); }
   std::string address() const override { return options_.directory; }
@@ -89,6 +96,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
  private:
   DirectoryOptions options() const {
     DirectoryOptions options = options_;
+    options.id = context().id;
     options.site = context().site;
     options.state_dir = context().state_dir;
     options.max_record_bytes = context().max_record_bytes;

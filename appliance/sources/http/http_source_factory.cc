@@ -50,13 +50,17 @@ class HttpSourceFactory final : public SourceFactory {
     check_listener_environment(options_.server, options_.token_file, lines, findings);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& source, Spool& /*spool*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
     HttpSourceOptions options = options_;
     options.on_conflict = source.on_conflict;
     options.identity_field = source.identity.field;
     return std::make_unique<HttpSource>(std::move(options));
   }
 
+  SourceInput input() const override { return listener_input("http", options_.server); }
+  Dependencies dependencies(const std::string& /*site*/) const override {
+    return listener_dependencies(options_.server, options_.token_file);
+  }
   Result<std::string> discover_subject() const override { return options_.subject.pattern(); }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_http_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }

@@ -33,13 +33,18 @@ class ListenerFactory final : public StatefulSourceFactory {
     check_listener_environment(options_.server, options_.token_file, lines, findings);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& source, Spool& /*spool*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
     MqttListenerOptions options = options_;
     options.state_dir = context().state_dir;
+    options.id = context().id;
     options.on_conflict = source.on_conflict;
     return std::make_unique<MqttListener>(options);
   }
 
+  SourceInput input() const override { return listener_input(kListenerStateKind, options_.server); }
+  Dependencies dependencies(const std::string& /*site*/) const override {
+    return listener_dependencies(options_.server, options_.token_file);
+  }
   Result<std::string> discover_subject() const override { return std::string(">"); }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_listener_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }

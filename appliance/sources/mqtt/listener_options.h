@@ -11,6 +11,8 @@
 
 namespace holdfast {
 
+inline constexpr const char* kListenerStateKind = "mqtt listener";
+
 // Messages of one connection that may wait for their commit: one batch that is being synced, and the next.
 inline constexpr std::uint16_t kListenerReceiveMaximum = 512;
 
@@ -26,6 +28,9 @@ struct MqttListenerOptions {
   std::string token_file{};  // empty: clients need no login
   std::string state_dir{};
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`
+  std::string id{};                                 // as in SourceConfig
+
+  const std::string& id_or_name() const { return id.empty() ? name : id; }
 };
 
 }  // namespace holdfast

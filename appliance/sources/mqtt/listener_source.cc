@@ -7,7 +7,7 @@
 namespace holdfast {
 
 MqttListener::MqttListener(const MqttListenerOptions& options)
-    : context_(options, SourceStateFile(options.state_dir, options.name, "mqtt listener"), Progress::now()) {
+    : context_(options, SourceStateFile(options.state_dir, options.id_or_name(), kListenerStateKind), Progress::now()) {
   keep_alive();
 }
 

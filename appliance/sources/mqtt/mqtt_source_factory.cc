@@ -58,10 +58,25 @@ class SubscriberFactory final : public StatefulSourceFactory {
     check_mqtt_files(options_.client, lines, findings);
   }
 
-  std::unique_ptr<Source> create(const SourceConfig& source, Spool& /*spool*/) const override {
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& /*gate*/) const override {
     SubscriberOptions complete = options();
     complete.batch = source.batch;
     return std::make_unique<MqttSubscriber>(std::move(complete));
+  }
+
+  SourceInput input() const override {
+    return SubscriberSession::input_of(
+        {options_.client.url.text(), options_.client.client_id, options_.is_default_id, options_.filters});
+  }
+
+  std::optional<SourceInput> saved_input(const std::string& id) const override {
+    return SubscriberSession({context().state_dir, id, kSubscriberStateKind}, {}).saved_input();
+  }
+
+  Dependencies dependencies(const std::string& /*site*/) const override {
+    const MqttClientOptions& client = options_.client;
+    return {std::to_string(context().max_record_bytes),
+            {client.password_file, client.tls_ca, client.tls_cert, client.tls_key, client.proxy_login_file}};
   }
 
   Result<std::string> discover_subject() const override { return subjects_of_filters(options_.filters).front(); }
@@ -85,9 +100,11 @@ class SubscriberFactory final : public StatefulSourceFactory {
 
   SubscriberOptions options() const {
     SubscriberOptions options = options_;
-    if (options.is_default_id) options.client.client_id = default_mqtt_client_id(context().site, options.name);
+    if (options.is_default_id) options.client.client_id = default_mqtt_client_id(context().site, context().id);
     options.max_payload_bytes = static_cast<std::size_t>(context().max_record_bytes);
     options.state_dir = context().state_dir;
+    options.id = context().id;
+    options.may_be_renamed = context().may_be_renamed;
     return options;
   }
 

@@ -3,6 +3,9 @@
 // A ping's response shows how many messages the broker had in flight: those received before the response, less those
 // acknowledged before the ping. While it has a queue, it keeps that number at its limit. If the number is zero or has
 // fallen, the broker could have sent more. Several such samples are needed, because some brokers refill with a delay.
+// A number that stays the same counts against them, so that scattered ones do not add up during a long backlog.
+//
+// A broker that limits its rate looks like one that passes on new messages. Only silence rules that out.
 //
 // Pure; one for each connection. The counts are of messages above QoS 0.
 #pragma once
@@ -16,6 +19,7 @@ namespace holdfast {
 class QueueProbe {
  public:
   bool is_drained() const { return evidence_ >= kEnoughEvidence; }
+  bool is_silent() const { return is_silent_; }
   bool may_ping(Nanoseconds now) const { return !is_drained() && !awaits_response_ && now >= next_ping_; }
 
   void note_ping(std::uint64_t acknowledged, Nanoseconds now) {
@@ -28,13 +32,16 @@ class QueueProbe {
     if (!awaits_response_) return;
     awaits_response_ = false;
     const std::uint64_t in_flight = received - acknowledged_;
-    if (in_flight == 0 && received == received_) {
+    is_silent_ = in_flight == 0 && received == received_;
+    if (is_silent_) {
       evidence_ += kEvidenceOfSilence;
     } else if (in_flight == 0 || in_flight < in_flight_) {
-      ++evidence_;
+      evidence_ += kEvidenceOfFall;
     } else if (in_flight >= likely_limit_) {
       likely_limit_ = in_flight;
       evidence_ = 0;
+    } else if (in_flight == in_flight_ && evidence_ > 0) {
+      --evidence_;
     }
     in_flight_ = in_flight;
     received_ = received;
@@ -42,10 +49,10 @@ class QueueProbe {
 
  private:
   static constexpr Nanoseconds kPingEvery = std::chrono::milliseconds(150);
-  static constexpr int kEnoughEvidence = 12, kEvidenceOfSilence = 3;
+  static constexpr int kEnoughEvidence = 36, kEvidenceOfSilence = 9, kEvidenceOfFall = 3;
   static constexpr std::uint64_t kLeastUsualLimit = 10;
 
-  bool awaits_response_ = false;
+  bool awaits_response_ = false, is_silent_ = false;
   Nanoseconds next_ping_ = Nanoseconds::min();
   std::uint64_t acknowledged_ = 0;              // before the last ping
   std::uint64_t received_ = 0, in_flight_ = 0;  // at the last response

@@ -12,7 +12,8 @@ constexpr const char* kAbandonedDetail = "abandoned";
 
 const char* session_loss_text(SubscriberSession::Loss loss) {
   if (loss == SubscriberSession::Loss::abandoned)
-    return "url or client_id has changed, so the previous session's messages are not received";
+    return "url or client_id has changed, or the source was replaced, so the previous session's messages are not "
+           "received";
   return "the broker has forgotten the session, so messages that it had queued or received since are lost";
 }
 

@@ -58,6 +58,7 @@ MqttSubscriber::MqttSubscriber(SubscriberOptions options)
   if (!session_.load_error().empty()) health_.note_unreadable_state(session_.load_error());
   if (const std::uint64_t count = session_.discarded_by_last_stop(); count > 0)
     health_.note_discarded_by_last_stop(count, subscriber_now());
+  if (options_.may_be_renamed && !session_.saved_input()) session_losses_.note(SubscriberSession::Loss::abandoned);
   thread_ = std::thread([this] { run(); });
 }
 
@@ -91,6 +92,7 @@ void MqttSubscriber::run() {
       connected_ = false;
       changed_.notify_all();
     }
+    handshake_.note_failure();
     const Nanoseconds rest = backoff.next(kSubscriberBackoff, load_le<std::uint64_t>(fresh_nonce().data()));
     std::unique_lock lock(mutex_);
     changed_.wait_for(lock, rest, [this] { return closing_ || goal_.wants_connection; });
@@ -101,10 +103,11 @@ void MqttSubscriber::run() {
 
 bool MqttSubscriber::connect() {
   // No Maximum Packet Size is announced: the broker would silently drop larger messages.
-  const auto connack = connection_.connect(
-      {.lasting = true,
-       .receive_maximum = static_cast<std::uint16_t>(std::min<std::size_t>(2 * options_.batch, UINT16_MAX)),
-       .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}});
+  const MqttSessionOptions session{
+      .lasting = true,
+      .receive_maximum = static_cast<std::uint16_t>(std::min<std::size_t>(2 * options_.batch, UINT16_MAX)),
+      .limits = {.payload_bytes = options_.max_payload_bytes, .property_bytes = kSubscriberPropertyBytes}};
+  const auto connack = handshake_.during([&] { return connection_.connect(session); });
   if (!connack) {
     const std::lock_guard lock(mutex_);
     health_.note_connect_failure(options_.client.url.address() + ": " + std::string(detail_of(connack.error())));
@@ -353,6 +356,7 @@ void MqttSubscriber::interrupt() {
 
 void MqttSubscriber::begin_catch_up() {
   const std::lock_guard lock(mutex_);
+  handshake_.begin_catch_up();
   goal_ = {.arrived_before = arrived(), .wants_connection = !connected_};
   changed_.notify_all();
 }
@@ -363,14 +367,24 @@ CatchUp MqttSubscriber::catch_up() {
   if (goal_.messages && acknowledged_ < *goal_.messages) return {reading};
   SourceStatus status;
   health_.report(status, subscriber_now());
-  if (goal_.messages) return status.state == SourceState::held ? CatchUp{blocked, status.why} : CatchUp{done};
+  if (goal_.messages) return final_answer(status);
   if (connected_) {
     goal_.wants_ping = true;
     connection_.wake();
   }
   const bool responds = connected_ && (goal_.has_response || arrived() > goal_.arrived_before);
   if (responds || acknowledged_ < arrived()) return {reading};
+  if (handshake_.is_connecting()) return {connecting};
   return {unreachable, connected_ ? "" : status.why};
+}
+
+CatchUp MqttSubscriber::final_answer(const SourceStatus& status) const {
+  using enum CatchUp::State;
+  if (status.state == SourceState::held) return {blocked, status.why};
+  for (const Alert& alert : status.alerts) {
+    if (alert.code == "mqtt_subscription_refused") return {blocked, alert.text()};
+  }
+  return {done, goal_.was_silent ? "" : "messages were still arriving; a broker that limits their rate may hold more"};
 }
 
 // Not before the SUBACK, which retained messages follow.
@@ -385,7 +399,9 @@ void MqttSubscriber::note_ping_response() {
   const std::lock_guard lock(mutex_);
   goal_.has_response = true;
   goal_.probe.note_response(inbox_.received());
-  if (goal_.probe.is_drained() && !goal_.messages) goal_.messages = arrived();
+  if (!goal_.probe.is_drained() || goal_.messages) return;
+  goal_.messages = arrived();
+  goal_.was_silent = goal_.probe.is_silent();
 }
 
 SourceStatus MqttSubscriber::status() const {

@@ -11,6 +11,7 @@
 #include <thread>
 #include <vector>
 
+#include "appliance/intake/handshake_watch.h"
 #include "appliance/intake/origin_counter.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/mqtt/queue_probe.h"
@@ -55,6 +56,7 @@ class MqttSubscriber final : public Source {
     QueueProbe probe{};
     std::uint64_t arrived_before = 0;
     std::optional<std::uint64_t> messages{};  // that must be committed; known once the broker's queue is drained
+    bool was_silent = false;                  // at that moment
     bool has_response = false, wants_ping = false, wants_connection = false;
   };
 
@@ -77,10 +79,12 @@ class MqttSubscriber final : public Source {
   bool is_intake_stalled() const;
   bool has_space() const;
   bool take_ping();
+  CatchUp final_answer(const SourceStatus& status) const;
   std::uint64_t arrived() const { return pulled_ + inbox_.size(); }
 
   const SubscriberOptions options_;
-  SessionLosses session_losses_{options_.state_dir, options_.name};
+  SessionLosses session_losses_{options_.state_dir, options_.id};
+  HandshakeWatch handshake_;
   // Only for the connection thread, apart from the connection's wake() and interrupt().
   SubscriberSession session_;
   MqttConnection connection_;

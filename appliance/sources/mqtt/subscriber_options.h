@@ -18,9 +18,11 @@ struct SubscriberOptions {
   std::size_t batch = 256;
   std::size_t max_payload_bytes = 0;
   std::string state_dir;
+  std::string id;  // these two as in SourceContext
+  bool may_be_renamed = false;
 
   SubscriberSession load_session() const {
-    return {SourceStateFile(state_dir, name, kSubscriberStateKind),
+    return {SourceStateFile(state_dir, id, kSubscriberStateKind),
             {client.url.text(), client.client_id, is_default_id, filters}};
   }
 };

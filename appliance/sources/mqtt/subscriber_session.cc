@@ -32,6 +32,20 @@ SubscriberSession::SubscriberSession(SourceStateFile file, Settings settings)
   }
 }
 
+SourceInput SubscriberSession::input_of(Settings settings) {
+  SourceInput input{kSubscriberStateKind, settings.broker + ' ' + (settings.is_default_id ? "" : settings.client_id)};
+  std::ranges::sort(settings.filters);
+  for (const std::string& filter : settings.filters) input.detail.append(filter).push_back('\0');
+  return input;
+}
+
+std::optional<SourceInput> SubscriberSession::saved_input() const {
+  if (saved_.empty()) return std::nullopt;
+  Settings saved{known_broker_, known_client_id_, saved_[2] == kDefaultIdMark, {}};
+  for (const auto& [filter, mark] : filters_) saved.filters.push_back(filter);
+  return input_of(std::move(saved));
+}
+
 bool SubscriberSession::has_granted_filter() const {
   return std::ranges::any_of(filters_, [](const auto& filter) { return filter.second != Mark::requested; });
 }

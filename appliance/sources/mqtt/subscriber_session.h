@@ -36,6 +36,10 @@ class SubscriberSession {
   // Reads the file. If that fails, it starts as if there were none, and load_error() says why.
   SubscriberSession(SourceStateFile file, Settings settings);
 
+  static SourceInput input_of(Settings settings);
+  // That of the source which wrote the file. Nothing without a file.
+  std::optional<SourceInput> saved_input() const;
+
   // A default id stays as it was first used, so that renaming the site leaves no messages behind.
   const std::string& client_id() const { return settings_.client_id; }
   const std::string& load_error() const { return load_error_; }

@@ -165,7 +165,7 @@ void NatsSource::run(const std::stop_token& stop) {
       const std::lock_guard lock(mutex_);
       health_.note_denial(std::move(subject));
     };
-    auto made = NatsConnection::connect(options_.nats, std::move(events), stop);
+    auto made = handshake_.during([&] { return NatsConnection::connect(options_.nats, std::move(events), stop); });
     if (!made.ok()) {
       fail(made.error().text);
     } else {
@@ -215,6 +215,7 @@ void NatsSource::refuse(SourceState state, std::string why) {
 }
 
 void NatsSource::fail(std::string why) {
+  handshake_.note_failure();
   const std::lock_guard lock(mutex_);
   const std::string denied = health_.take_denied_request();
   status_.state = SourceState::connecting;
@@ -407,6 +408,7 @@ bool NatsSource::still_good(const Connection& connection, bool check_stream_too)
 
 void NatsSource::begin_catch_up() {
   const std::lock_guard lock(mutex_);
+  handshake_.begin_catch_up();
   goal_ = {.began = steady_clock::now(), .wants_check = true, .wants_connection = !connection_};
   attention_.notify_all();
 }
@@ -419,7 +421,8 @@ CatchUp NatsSource::catch_up() {
   attention_.notify_all();
   if (status_.state == SourceState::held) return {blocked, status_.why};
   // Binding takes many round trips.
-  if (status_.state == SourceState::connecting && live_ && status_.why.empty()) return {connecting};
+  if (status_.state == SourceState::connecting && (handshake_.is_connecting() || (live_ && status_.why.empty())))
+    return {connecting};
   if (status_.state != SourceState::flowing) return {unreachable, status_.why};
   if (!goal_.last_sequence && active_at_ < goal_.began) return {unreachable};
   for (const Alert& alert : health_.alerts(consumer_, known_, false)) {

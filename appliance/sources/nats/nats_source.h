@@ -20,6 +20,7 @@
 #include <mutex>
 #include <thread>
 
+#include "appliance/intake/handshake_watch.h"
 #include "appliance/intake/source.h"
 #include "appliance/sources/nats/acknowledged_mark.h"
 #include "appliance/sources/nats/consumer_binding.h"
@@ -109,6 +110,7 @@ class NatsSource final : public Source, private ConsumerBinding::Owner {
   const NatsSourceOptions options_;
   const StreamMemory memory_;
   ConsumerBinding consumer_binding_{options_, memory_, *this};
+  HandshakeWatch handshake_;
   AcknowledgedMark acknowledged_;  // used by the thread only
 
   mutable std::mutex mutex_;               // guards what follows

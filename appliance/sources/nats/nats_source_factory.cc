@@ -126,6 +126,35 @@ void note_beginning(Spool& spool, const std::string& kept_as, const Beginning& b
   (void)spool.remember_places(std::vector<const Arrival*>{&place});
 }
 
+// Waits while a reload reopens the spool.
+template <typename Ask>
+std::invoke_result_t<Ask, Spool&> ask_spool(SpoolGate& gate, const Ask& ask) {
+  const SpoolGate::Lease lease = gate.enter();
+  if (!lease) return Error{ErrorKind::unavailable, "the source is stopping"};
+  return ask(*lease->spool);
+}
+
+StreamMemory stream_memory_of(const NatsSourceOptions& options, SpoolGate& gate) {
+  StreamMemory memory;
+  memory.last_committed = [&gate, stream = options.stream](std::uint64_t at_or_below) {
+    return ask_spool(gate, [&](Spool& spool) { return spool.last_committed(stream, at_or_below); });
+  };
+  memory.first_committed = [&gate, stream = options.stream] {
+    return ask_spool(gate, [&](Spool& spool) { return spool.first_committed(stream); });
+  };
+  // The source holds its lock, so this must not wait. A reopened spool assumes the worst until the next call (R57).
+  memory.note = [&gate, name = options.name](const StreamFloor& floor) {
+    if (const SpoolGate::Lease lease = gate.try_enter()) lease->spool->note_stream(name, floor);
+  };
+  memory.beginnings = [&gate, kept_as = beginnings_of(options)] {
+    return ask_spool(gate, [&](Spool& spool) { return beginnings(spool, kept_as); });
+  };
+  memory.note_beginning = [&gate, kept_as = beginnings_of(options)](const Beginning& beginning) {
+    if (const SpoolGate::Lease lease = gate.enter()) note_beginning(*lease->spool, kept_as, beginning);
+  };
+  return memory;
+}
+
 std::unique_ptr<OwnOutput> make_own_output(std::vector<std::string> sites, std::span<const TargetConfig> targets) {
   std::vector<NatsDestination> destinations;
   for (const TargetConfig& target : targets) {
@@ -185,21 +214,27 @@ std::string NatsSourceFactory::address() const {
   return nats_servers_text(options_.nats.url);
 }
 
-std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, Spool& spool) const {
+SourceInput NatsSourceFactory::input() const {
+  return {"nats", beginnings_of(options_)};
+}
+
+SourceFactory::Dependencies NatsSourceFactory::dependencies(const std::string& site) const {
+  const NatsOptions& nats = options_.nats;
+  return {
+      site,
+      {nats.creds_file, nats.nkey_file, nats.password_file, nats.token_file, nats.tls_ca, nats.tls_cert, nats.tls_key}};
+}
+
+std::unique_ptr<Source> NatsSourceFactory::create(const SourceConfig& source, SpoolGate& gate) const {
   NatsSourceOptions options = options_;
-  if (!consumer_named_ && !options.bind_only) options.site = spool.site();
-  options.former_sites = spool.former_sites();
+  if (const SpoolGate::Lease lease = gate.enter()) {
+    if (!consumer_named_ && !options.bind_only) options.site = lease->spool->site();
+    options.former_sites = lease->spool->former_sites();
+  } else {
+    options.bind_only = true;  // it was stopped already, and must not create a consumer without knowing its site
+  }
   options.batch = source.batch;
-  StreamMemory memory;
-  memory.last_committed = [&spool, stream = options.stream](std::uint64_t at_or_below) {
-    return spool.last_committed(stream, at_or_below);
-  };
-  memory.first_committed = [&spool, stream = options.stream] { return spool.first_committed(stream); };
-  memory.note = [&spool, name = options.name](const StreamFloor& floor) { spool.note_stream(name, floor); };
-  memory.beginnings = [&spool, kept_as = beginnings_of(options)] { return beginnings(spool, kept_as); };
-  memory.note_beginning = [&spool, kept_as = beginnings_of(options)](const Beginning& beginning) {
-    note_beginning(spool, kept_as, beginning);
-  };
+  StreamMemory memory = stream_memory_of(options, gate);
   return std::make_unique<NatsSource>(std::move(options), std::move(memory));
 }
 

@@ -13,7 +13,9 @@ class NatsSourceFactory final : public SourceFactory {
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
                 std::span<const SourceConfig> earlier, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
-  std::unique_ptr<Source> create(const SourceConfig& source, Spool& spool) const override;
+  std::unique_ptr<Source> create(const SourceConfig& source, SpoolGate& gate) const override;
+  SourceInput input() const override;
+  Dependencies dependencies(const std::string& site) const override;
   std::unique_ptr<DeadLetters> create_dead_letters(const std::string& site) const override;
   Result<SourceBacklog> count_waiting(const std::string& site, const std::stop_token& stop) const override;
   Result<std::string> discover_subject() const override;

@@ -37,12 +37,18 @@ class ScriptedSource : public Source {
 class SourceLoopTest : public ::testing::Test {
  protected:
   void begin(std::function<std::vector<Incoming>()> pulled, bool hangs = false) {
-    auto source = std::make_unique<ScriptedSource>(std::move(pulled));
-    source->hangs = hangs;
-    router_.emplace(std::vector<RouteRule>{{{"telemetry.>"}, world_.route, kNormalPriority}});
-    loop_.emplace(std::move(source), std::make_unique<DeadLetters>(nullptr, ""), *world_.spool, *router_,
-                  IntakeRules{.site = "truck-07", .identity = {}},
-                  [](const Error& error) { ADD_FAILURE() << error.text; });
+    const auto open = [pulled, hangs](SpoolGate&) -> Result<SourceLoop::Parts> {
+      auto source = std::make_unique<ScriptedSource>(pulled);
+      source->hangs = hangs;
+      return SourceLoop::Parts{std::move(source), std::make_unique<DeadLetters>(nullptr, "")};
+    };
+    loop_.emplace("edge", open, access(), [](const Error& error) { ADD_FAILURE() << error.text; });
+    loop_->await_open(Progress::now() + kPatience);
+  }
+
+  SpoolGate::Access access(const std::string& subjects = "telemetry.>") {
+    router_.emplace(std::vector<RouteRule>{{{subjects}, world_.route, kNormalPriority}});
+    return {&*world_.spool, &*router_, std::make_shared<IntakeRules>(IntakeRules{.site = "truck-07", .identity = {}})};
   }
 
   void TearDown() override {
@@ -69,6 +75,28 @@ TEST_F(SourceLoopTest, ABatchThatCameTooLateForAFullSpool_IsNoWork) {
   EXPECT_TRUE(eventually([&] { return loop_->view().in_hand == 1; }));
   EXPECT_TRUE(eventually([&] { return loop_->idle_for(kIdle, Progress::now() + kIdle); }));
   EXPECT_FALSE(loop_->idle_for(kIdle, Progress::now())) << "not yet for so long";
+}
+
+TEST_F(SourceLoopTest, PullThatHangs_HoldsNoSpool_AndItsMessageGetsTheNextRoutes) {
+  ASSERT_TRUE(world_.open()) << world_.last_error;
+  const auto stage = std::make_shared<std::atomic<int>>(0);
+  Incoming message;
+  message.envelope = world_.message(1).envelope;
+  begin([stage, message]() -> std::vector<Incoming> {
+    if (*stage > 0) return {};
+    *stage = 1;
+    EXPECT_TRUE(eventually([&] { return *stage == 2; }));
+    return {message};
+  });
+  ASSERT_TRUE(eventually([&] { return *stage == 1; }));
+  EXPECT_TRUE(loop_->overdue(Progress::now() + 2min));
+  EXPECT_FALSE(loop_->hangs_in_spool(Progress::now() + 1h));
+  EXPECT_TRUE(loop_->gate().suspend(Progress::now()));
+  *stage = 2;
+  EXPECT_TRUE(stays([&] { return world_.spool->status().in_custody == 0; }, 50ms));
+  loop_->gate().open(access("other.>"));
+  const auto strategy = static_cast<std::size_t>(Strategy::stream_sequence);
+  EXPECT_TRUE(eventually([&] { return loop_->view().verdicts[strategy].last_reason == Reason::no_route; }));
 }
 
 TEST_F(SourceLoopTest, AKeepAliveThatHangs_IsOverdue) {

@@ -36,20 +36,23 @@ TEST(Watchdog, LeavesForWhatHangs_ForATargetOnlyWhenThatDisturbsNobody) {
       {"nothing is configured", {kUpkeep, kWatch}, 1h, "none"},
       {"the upkeep hangs", {hung(kUpkeep), kWatch, kBusy, kHub}, 1s, "upkeep"},
       {"the watch hangs", {kUpkeep, hung(kWatch), kBusy, kHub}, 1s, "watch"},
-      {"a source hangs", {kUpkeep, kWatch, kBusy, hung(kQuiet), kHub}, 1s, "quiet"},
-      {"a source hangs while it takes", {kUpkeep, kWatch, hung(kBusy), kHub}, 1s, "busy"},
+      {"a source hangs", {kUpkeep, kWatch, kBusy, hung(kQuiet), kHub}, 1s, "none"},
+      {"a source hangs while it takes", {kUpkeep, kWatch, hung(kBusy), kHub}, 1s, "none"},
+      {"the only source hangs", {kUpkeep, kWatch, hung(kQuiet), kHub}, 24h, "none"},
+      {"a commit hangs", {kUpkeep, kWatch, kBusy, hung({LoopKind::commit, "quiet"}), kHub}, 1s, "quiet"},
       {"a target hangs, nothing comes in", {kUpkeep, kWatch, kQuiet, hung(kHub)}, 15min, "hub"},
       {"likewise, too soon after the last time", {kUpkeep, kWatch, kQuiet, hung(kHub)}, 15min - 1ns, "none"},
       {"a target hangs, something comes in", {kUpkeep, kWatch, kQuiet, kBusy, hung(kHub)}, 24h, "none"},
-      {"a target hangs, and a source", {kUpkeep, kWatch, kBusy, hung(kQuiet), hung(kHub)}, 1s, "quiet"},
+      {"a target hangs, and a source", {kUpkeep, kWatch, kBusy, hung(kQuiet), hung(kHub)}, 1s, "none"},
   };
   for (const Case& one : cases) EXPECT_EQ(text(leave_for(one.loops, one.uptime)), one.leaves_for) << one.what;
 }
 
-TEST(Liveness, FailsForEveryHungLoopExceptATarget) {
-  for (const LoopKind kind : {LoopKind::upkeep, LoopKind::watch, LoopKind::source, LoopKind::target}) {
+TEST(Liveness, FailsForEveryHungLoopExceptASourceOrATarget) {
+  for (const LoopKind kind : {LoopKind::upkeep, LoopKind::watch, LoopKind::commit, LoopKind::source,
+                              LoopKind::target}) {
     EXPECT_TRUE(loops_run(std::vector<LoopSeen>{{kind, "", false}}));
-    EXPECT_EQ(loops_run(std::vector<LoopSeen>{{kind, "", true}}), kind == LoopKind::target);
+    EXPECT_EQ(loops_run(std::vector<LoopSeen>{{kind, "", true}}), kind == LoopKind::source || kind == LoopKind::target);
   }
 }
 

@@ -11,6 +11,7 @@
 #include <set>
 
 #include "appliance/config/config_file.h"
+#include "appliance/config/drop_rules.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/packaged_unit.h"
 #include "appliance/intake/drop_directory.h"
@@ -711,6 +712,29 @@ TEST(DirectorySource, UnreadableFileOrDirectory_StaysAndRaisesAnAlert_WhileOther
   }
 }
 
+TEST(DirectorySource, DirectoryWithWrongPermissions_BlocksACatchUp) {
+  Drop drop(Ready::renamed);
+  drop.refuse("list", "");
+  drop.start();
+  drop.source->begin_catch_up();
+  drop.step();
+  EXPECT_EQ(drop.source->catch_up().state, CatchUp::State::blocked);
+}
+
+TEST(DirectorySource, EachClaim_KeepsItsFirstSubject_AlsoAfterAPowerLoss) {
+  SimulatedFileSystem state;
+  const SourceStateFile file(state, "camera", kClaimSubjectsKind);
+  Texts claims{"a"};  // each is named after its subject; this one is of a release without the file
+  for (const char* subject : {"b", "c", "a", "d"}) {
+    ClaimSubjects subjects(file, subject, "a");
+    for (const std::string& claim : claims) subjects.note_recovered(claim);
+    subjects.begin_claim();
+    claims.emplace_back(subject);
+    for (const std::string& claim : claims) EXPECT_EQ(subjects.of(claim), claim);
+    state.lose_power(1);
+  }
+}
+
 TEST(DirectorySource, FileWithABadBlock_IsNeitherSentNorDeleted) {
   Drop drop(Ready::renamed);
   drop.put("a", std::string(9000, 'x'));
@@ -1352,7 +1376,9 @@ TEST(DirectoryConfig, LinksToOrFromTheDirectory_AreRefused_AlsoForTheConfigurati
 
   write_file(drop + "/holdfast.toml", config_with(drop));
   stdfs::create_symlink(drop + "/holdfast.toml", directory / "etc/holdfast.toml");
-  EXPECT_TRUE(has(text_of(load_config(directory / "etc/holdfast.toml").errors), "configuration file"));
+  LoadedConfig linked = load_config(directory / "etc/holdfast.toml");
+  check_drop_links(linked);
+  EXPECT_TRUE(has(text_of(linked.errors), "configuration file"));
 }
 
 TEST(DirectoryConfig, TextThatOnlyLooksLikeAPath_IsRefusedIfThatFileExists) {

@@ -63,7 +63,7 @@ class HttpSourceTest : public ::testing::Test {
     const LoadedConfig loaded = with_source("listen = \"127.0.0.1:" + std::to_string(port_) + "\"\n" + keys);
     ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
     const SourceConfig& config = loaded.config.sources.front();
-    source_ = config.factory->create(config, *world_.spool);
+    source_ = config.factory->create(config, gate_);
     router_ = Router({{{"pump.>", "fixed"}, world_.route, kNormalPriority}});
     intake_ = std::make_unique<Intake>(*source_, *world_.spool, router_, dead_letters_,
                                        IntakeRules{"s", config.identity, config.batch, config.on_conflict}, progress_);
@@ -102,6 +102,7 @@ class HttpSourceTest : public ::testing::Test {
   Router router_{{}};
   DeadLetters dead_letters_{nullptr, ""};
   Progress progress_;
+  SpoolGate gate_;
   std::unique_ptr<Source> source_;
   std::unique_ptr<Intake> intake_;
 };

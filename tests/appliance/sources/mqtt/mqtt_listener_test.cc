@@ -66,7 +66,7 @@ class MqttListenerTest : public ::testing::Test {
         with_listener(fmt::format("listen = \"127.0.0.1:{}\"\n{}", port_, keys), directory_.path());
     ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
     const SourceConfig& config = loaded.config.sources.front();
-    source_ = config.factory->create(config, *world_.spool);
+    source_ = config.factory->create(config, gate_);
     router_ = Router({{{routed}, world_.route, kNormalPriority}});
     IntakeRules rules{"s", config.identity, config.batch, config.on_conflict};
     rules.own_output = &own_output_;
@@ -159,6 +159,7 @@ class MqttListenerTest : public ::testing::Test {
   DeadLetters dead_letters_{nullptr, ""};
   Progress progress_;
   MqttOwnOutput own_output_;
+  SpoolGate gate_;
   std::unique_ptr<Source> source_;
   std::unique_ptr<Intake> intake_;
   std::jthread stepper_;

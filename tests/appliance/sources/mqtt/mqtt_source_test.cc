@@ -90,7 +90,7 @@ class Subscriber : public testing::Test {
     const LoadedConfig loaded = load(keys);
     ASSERT_TRUE(loaded.ok()) << loaded.errors.front().text;
     const SourceConfig& config = loaded.config.sources.front();
-    source_ = config.factory->create(config, *world_.spool);
+    source_ = config.factory->create(config, gate_);
   }
   void start(const std::string& keys = kSensors) {
     launch(keys);
@@ -170,6 +170,7 @@ class Subscriber : public testing::Test {
   std::unique_ptr<NatsServer> nats_;
   int port_ = 0;
   std::string site_ = "s", url_ = "mqtt://127.0.0.1:1883";
+  SpoolGate gate_;
   std::unique_ptr<Source> source_;
 };
 
@@ -722,6 +723,9 @@ TEST_F(Subscriber, RefusedFilter_RaisesAnAlert_AndTheOthersWork) {
   start(std::string("topics = [\"a b\", \"sensors/#\"]\n") + kOldProtocol);
   EXPECT_NE(alert("mqtt_subscription_refused").find("\"a b\""), std::string::npos);
   EXPECT_EQ(drain(), Texts{});
+  source_->begin_catch_up();
+  EXPECT_TRUE(eventually([&] { return source_->catch_up().state == CatchUp::State::blocked; }));
+  EXPECT_NE(source_->catch_up().text.find("\"a b\""), std::string::npos);
 }
 
 TEST_F(Subscriber, ResendOnTheSameConnection_IsStoredOnce) {
