@@ -1,7 +1,7 @@
 // A thread that takes one step after another, and rests between them for as long as the step says, or until it is
 // woken.
 //
-// Threads: wake and stop from any; the rest from the one that made it.
+// Threads: wake, stop and ended_by from any; the rest from the one that made it.
 #pragma once
 
 #include <condition_variable>

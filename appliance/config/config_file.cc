@@ -15,7 +15,7 @@
 #include "appliance/config/drop_rules.h"
 #include "appliance/config/installation.h"
 #include "appliance/config/target_state_file.h"
-#include "appliance/intake/source_state.h"
+#include "appliance/intake/source_ids.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
@@ -144,13 +144,15 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
   SourceConfig source;
   source.lines = in.lines();
   in.required_text("name", source.name, name_rule);
+  source.id = source.name;
   const SourceType* const named = read_type(in, source_types());
   const SourceType& type = named != nullptr ? *named : source_types().front();
   source.type = &type;
   read_type_keys(in, named != nullptr, [&](ConfigTable& keys) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
-      stateful->set_context({config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes});
+      stateful->set_context(
+          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id});
     source.factory = std::move(factory);
   });
   source.identity = read_identity(in, type.default_identity);
@@ -319,7 +321,9 @@ Result<ConfigText> read_config_text(const std::string& path) {
 }
 
 LoadedConfig parse_config(std::string_view text, const std::string& directory) {
-  return parse_device_config(text, directory, "");
+  LoadedConfig loaded = parse_device_config(text, directory, "");
+  check_drop_links(loaded);
+  return loaded;
 }
 
 LoadedConfig load_config(const std::string& path) {
@@ -328,6 +332,7 @@ LoadedConfig load_config(const std::string& path) {
   const std::filesystem::path absolute = file->directory / std::filesystem::path(path).filename();
   LoadedConfig loaded = parse_device_config(file->text, file->directory, absolute.string());
   if (loaded.ok()) fit_limits_to_disk(loaded.config);
+  if (loaded.ok()) assign_source_ids(loaded.config.appliance.state_dir, loaded.config.sources);
   return loaded;
 }
 

@@ -26,7 +26,8 @@ struct LoadedConfig {
 LoadedConfig parse_config(std::string_view text, const std::string& directory = {});
 
 // Reads `path`; a file that cannot be read, is no regular file, or is above kMaxConfigBytes is one error about the
-// whole file. Unlike parse_config(), it fits the spool's default limits to the disk.
+// whole file. Unlike parse_config(), it fits the spool's default limits to the disk, looks up the sources' ids, and
+// leaves check_drop_links() to the caller.
 LoadedConfig load_config(const std::string& path);
 
 }  // namespace holdfast

@@ -8,6 +8,7 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/installation.h"
+#include "appliance/config/source_files.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/sources/registry.h"
 #include "forwarder/settings/config_table.h"
@@ -178,7 +179,7 @@ std::optional<std::string> why_sandbox_refuses(const ServiceUnit& unit, const Co
 }
 
 void check_against_packaged_unit(const std::string& config_file, Findings& findings) {
-  if (!seems_meant_for_a_unit(config_file)) return;
+  if (has_late_file_call() || !seems_meant_for_a_unit(config_file)) return;
   const ServiceUnit unit = packaged_unit_for(config_file);
   for (const ConfiguredPath& path : configured_paths(config_file)) {
     if (why_transient(path.path)) continue;  // inside the unit it is already an error

@@ -14,6 +14,7 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/packaged_unit.h"
 #include "appliance/config/service_user.h"
+#include "appliance/config/source_files.h"
 #include "appliance/config/surroundings.h"
 #include "appliance/intake/drop_directory.h"
 #include "spool/fs/transient_path.h"
@@ -240,7 +241,7 @@ std::string check_as_service(const ServiceUnit& unit, const std::string& config_
     user = nullptr;
   }
   check_files();
-  check_unit_paths(unit, user, in_unit, paths, findings);
+  if (!has_late_file_call()) check_unit_paths(unit, user, in_unit, paths, findings);
   return user == nullptr ? "" : user->name;
 }
 

@@ -2,6 +2,7 @@
 
 #include <grp.h>
 #include <pwd.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -14,6 +15,13 @@ namespace holdfast {
 namespace {
 
 constexpr int kMostServiceGroups = 1024;  // far more than a service has
+
+// The C library's functions apply to every thread, and so wait for one that hangs in a network share.
+#ifdef SYS_setresuid32
+constexpr long kSetGroups = SYS_setgroups32, kSetGroupIds = SYS_setregid32, kSetUserIds = SYS_setresuid32;
+#else
+constexpr long kSetGroups = SYS_setgroups, kSetGroupIds = SYS_setregid, kSetUserIds = SYS_setresuid;
+#endif
 
 const group* find_unit_group(const std::string& name) {
   const auto number = parse_decimal<gid_t>(name);
@@ -51,8 +59,9 @@ ActingAsUser::ActingAsUser(const ServiceUser& user)
   const int count = std::max(::getgroups(0, nullptr), 0);
   groups_.resize(static_cast<std::size_t>(count));
   if (::getgroups(count, groups_.data()) != count) return;
-  changed_ = ::setgroups(user.groups.size(), user.groups.data()) == 0;
-  succeeded_ = changed_ && ::setregid(user.group, user.group) == 0 && ::setresuid(user.id, user.id, 0) == 0;
+  changed_ = ::syscall(kSetGroups, user.groups.size(), user.groups.data()) == 0;
+  succeeded_ = changed_ && ::syscall(kSetGroupIds, user.group, user.group) == 0 &&
+               ::syscall(kSetUserIds, user.id, user.id, 0) == 0;
   if (!succeeded_) restore();
 }
 
@@ -62,8 +71,9 @@ ActingAsUser::~ActingAsUser() {
 
 void ActingAsUser::restore() {
   if (!std::exchange(changed_, false)) return;
-  const bool restored = ::setresuid(real_user_, 0, 0) == 0 && ::setregid(real_group_, effective_group_) == 0 &&
-                        ::setgroups(groups_.size(), groups_.data()) == 0;
+  const bool restored = ::syscall(kSetUserIds, real_user_, 0, 0) == 0 &&
+                        ::syscall(kSetGroupIds, real_group_, effective_group_) == 0 &&
+                        ::syscall(kSetGroups, groups_.size(), groups_.data()) == 0;
   CHECK(restored);
 }
 

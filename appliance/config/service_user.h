@@ -22,6 +22,7 @@ struct ServiceUser {
 std::optional<ServiceUser> user_of_unit(const ServiceUnit& unit);
 
 // While it lives, the kernel decides on access to files as it would for that user, also in access(2).
+// It applies to the calling thread, and to the threads that this starts meanwhile.
 class ActingAsUser {
  public:
   explicit ActingAsUser(const ServiceUser& user);

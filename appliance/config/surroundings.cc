@@ -8,7 +8,9 @@
 #include <optional>
 
 #include "appliance/config/disk_limits.h"
+#include "appliance/config/drop_rules.h"
 #include "appliance/config/key_file.h"
+#include "appliance/config/source_files.h"
 #include "appliance/config/uplink_rules.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
@@ -70,7 +72,14 @@ void check_surroundings(const Config& config, Findings& findings) {
   check_directories(config, findings);
   check_disk_limits(config, findings);
   check_uplink_environment(config, findings);
-  for (const SourceConfig& source : config.sources) source.factory->check_environment(source.lines, findings);
+  std::vector<SourceConfig> sources = config.sources;
+  check_drop_links(sources, findings);
+  for (const SourceConfig& source : sources) {
+    if (!check_source_files(source, findings))
+      findings.warning(source.lines.line, "source",
+                       "the files of source \"" + source.name +
+                           "\" do not respond, so some checks were skipped; check their disk or network share");
+  }
   for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
 }
 
