@@ -9,7 +9,7 @@
 #include "appliance/cli/respondent.h"
 #include "appliance/config/target_state_file.h"
 #include "appliance/control/rejections.h"
-#include "appliance/intake/loss_notice.h"
+#include "appliance/intake/source_ids.h"
 #include "appliance/intake/source_state.h"
 #include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
@@ -63,10 +63,9 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
     places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
     places.push_back({state, target_state_name(target.name), config.appliance.state_dir});
   }
-  for (const SourceConfig& source : config.sources) {
-    places.push_back({state, source_state_name(source.name), config.appliance.state_dir});
-    places.push_back({state, loss_notice_name(source.name), config.appliance.state_dir});
-  }
+  // Also those of removed sources, whose client ids every copy could otherwise take over.
+  for (const std::string& name : source_state_owners(config.appliance.state_dir))
+    places.push_back({state, source_state_name(name), config.appliance.state_dir});
   std::erase_if(places, [](const FilePlace& place) { return !place_is_taken(place); });
   return places;
 }

@@ -7,6 +7,7 @@
 #include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
 #include "appliance/control/uplink_commands.h"
+#include "appliance/intake/source_ids.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/delivery/sent_records.h"
 #include "spool/base/ascii.h"
@@ -156,7 +157,11 @@ Result<Json> spool_discard(const Premises& premises, const Json& arguments) {
 std::optional<Identity> identity_now(const Premises& premises, const Envelope& envelope) {
   const IdentityRule* rule = identity_rule_for(premises, envelope);
   if (rule == nullptr) return std::nullopt;
-  auto identified = identify(*rule, premises.spool.site(), envelope);
+  std::optional<Envelope> under_id;
+  if (const SourceConfig* source = find_source_of(premises.sources, envelope);
+      source != nullptr && !source->id.empty() && source->id != envelope.source)
+    under_id.emplace(envelope).source = source->id;
+  auto identified = identify(*rule, premises.spool.site(), under_id ? *under_id : envelope);
   Identity* identity = std::get_if<Identity>(&identified);
   return identity == nullptr ? std::nullopt : std::optional(std::move(*identity));
 }
@@ -302,8 +307,8 @@ const IdentityRule* identity_rule_for(const Premises& premises, const Envelope& 
   const auto routed = premises.router.route(envelope);
   if (const Routed* way = std::get_if<Routed>(&routed); way != nullptr && way->identity != nullptr)
     return way->identity;
-  const auto source = std::ranges::find(premises.sources, envelope.source, &SourceConfig::name);
-  return source == premises.sources.end() ? nullptr : &source->identity;
+  const SourceConfig* source = find_source_of(premises.sources, envelope);
+  return source == nullptr ? nullptr : &source->identity;
 }
 
 }  // namespace holdfast
