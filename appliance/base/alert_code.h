@@ -82,7 +82,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "
      "applies to the whole file, also with `split`. Raise it, or remove the file."},
-    {AlertGroup::source, "source_hung", "a source hangs", "A call into the source's client library has not returned."},
+    {AlertGroup::source, "source_hung", "a source hangs",
+     "A call of the source has not returned, usually because a network share hangs. Other sources keep working, and "
+     "this one continues when the call returns. If the cause is gone and the alert stays, restart holdfast."},
     {AlertGroup::source, "source_line_endings", "it receives unusual line endings",
      "Warning: in the last 10 minutes, a source that splits lines received CR without LF, which does not end a line."},
     {AlertGroup::source, "source_loop", "its own output returns to a source",

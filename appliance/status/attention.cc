@@ -37,7 +37,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   };
   const std::string why = status.why.empty() ? "" : ": " + status.why;
   if (source.hung)
-    add(blocking({"source_hung", "", " hangs in its client library", "restart holdfast if this persists"}));
+    add(blocking({"source_hung", "", " does not respond", "check its network share, disk or server"}));
   if (status.state == SourceState::held) add(blocking({"source_on_hold", "", " is on hold" + why}));
   if (status.state == SourceState::no_stream) add(blocking({"source_no_stream", "", " has no stream" + why}));
   if (status.state == SourceState::connecting && why.empty())
