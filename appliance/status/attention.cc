@@ -38,7 +38,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   const std::string why = status.why.empty() ? "" : ": " + status.why;
   const char* resumes = "correct the cause, and the source resumes by itself";
   if (source.hung)
-    add(blocking_alert("source_hung", " hangs in its client library", kNoIntake, "restart holdfast if this persists"));
+    add(blocking_alert("source_hung", " does not respond", kNoIntake, "check its network share, disk or server"));
   if (status.state == SourceState::held) add(blocking_alert("source_on_hold", " is on hold" + why, kNoIntake, resumes));
   if (status.state == SourceState::no_stream)
     add(blocking_alert("source_no_stream", " has no stream" + why, kNoIntake, resumes));
