@@ -10,6 +10,7 @@
 #include "spool/record/priority.h"
 #include "spool/record/reason.h"
 #include "spool/record/types.h"
+#include "spool/record_time.h"
 
 namespace holdfast {
 
@@ -33,6 +34,7 @@ struct DueRecord {
   std::size_t bytes = 0;       // what it costs in a window
   // The site that accepted it, if the device has been renamed since. The spool owns the string.
   const std::string* former_site = nullptr;
+  RunTime accepted_in{};  // the times above are as the frame has them, until a Timekeeper corrects them
 };
 
 enum class Fate : std::uint8_t { delivered, duplicate, duplicate_unexpected, rejected };

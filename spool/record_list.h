@@ -37,6 +37,7 @@ struct OpenedRecord {
   Reason reason = Reason::none;  // quarantine only
   std::string words;
   bool readable = true;  // false: a quarantined record cannot be decrypted, and `body` is empty
+  bool clock_trusted = false;
 };
 
 // Why a record from a list could not be read.

@@ -61,6 +61,18 @@ class Spool {
   // The names under which a repeated message is still recognised, newest first.
   const std::vector<std::string>& former_sites() const;
 
+  struct Run {
+    std::uint64_t spool = 0;   // differs between spools
+    std::uint32_t number = 0;  // how often this one has been opened
+  };
+  Run run() const;
+  // Before other threads use the spool. status() and opened records then have corrected times, and maintain() and
+  // close() let the source observe the clock. due() never corrects, because that depends on the target.
+  void set_time_source(std::shared_ptr<TimeSource> times);
+  // Corrects the time of a listed record. It reads the record's header.
+  RecordSummary with_true_time(RecordSummary record) const;
+  QuarantinedRecord with_true_time(QuarantinedRecord record) const;
+
   // One verdict an arrival, in their order, once all of them are durable together; or one error, and nothing of these
   // arrivals may be acknowledged: some may be there, and are then found to be duplicates when they come again (I1, I5).
   // A full quarantine is no error: what belongs there is `not_taken`, and the rest of the batch goes its way (R74).

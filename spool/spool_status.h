@@ -38,6 +38,7 @@ struct TargetStatus {
   std::uint64_t rejected = 0;
   std::optional<std::int64_t> oldest_accepted_wall_ns;
   std::uint64_t dropped = 0;  // in this run: waited for it, and expired or were evicted or discarded
+  std::optional<Nanoseconds> oldest_age_in_this_boot{};  // see record_age()
 };
 
 // Verdicts since this life began. What was committed of a batch in the middle of which the disk was full got none: it

@@ -24,6 +24,8 @@ struct ApplianceConfig {
   std::string state_dir = "/var/lib/holdfast";
   LogLevel log_level = LogLevel::info;
   LogFormat log_format = LogFormat::automatic;
+  bool trust_clock = false;
+  Nanoseconds clock_wait = std::chrono::minutes(1);
   KeyLines lines;
 };
 

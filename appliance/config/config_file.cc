@@ -67,6 +67,8 @@ void read_appliance(ConfigTable& in, Config& config) {
   appliance.lines = in.lines();
   read_installation(in, appliance, site_rule);
   read_logging(in, appliance);
+  in.flag("trust_clock", appliance.trust_clock);
+  in.duration("clock_wait", appliance.clock_wait, Nanoseconds(0), std::chrono::hours(24));
   config.spool.site = appliance.site;
 }
 

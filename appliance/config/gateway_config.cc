@@ -137,6 +137,7 @@ void read_gateway_appliance(ConfigTable& in, GatewayConfig& config) {
   appliance.lines = in.lines();
   in.text("site", appliance.site, site_rule);
   read_logging(in, appliance);
+  in.flag("trust_clock", appliance.trust_clock);
   in.text("state_dir", config.state_dir, path_rule);
 }
 

@@ -91,7 +91,8 @@ void check_uplink_environment(const Config& config, Findings& findings) {
   warn_of_estimated_budgets(config, findings);
   warn_of_unlimited_targets(config, findings);
   for (const UplinkConfig& uplink : config.uplinks) {
-    if (uplink.hours.always_open() || uplink.trust_clock || system_clock().wall().trusted) continue;
+    if (uplink.hours.always_open() || uplink.trust_clock || system_clock(config.appliance.trust_clock).wall().trusted)
+      continue;
     findings.warning(
         uplink.lines, "hours",
         "this machine's clock is not synchronized now; without a trusted clock the uplink ignores its "

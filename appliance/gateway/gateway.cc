@@ -10,6 +10,7 @@
 #include "appliance/fleet/alert_phrases.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/time_answer.h"
 
 namespace holdfast {
 namespace {
@@ -36,12 +37,22 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
   }
 }
 
+// Empty unless the bundle asks for the time, and the gateway knows it.
+std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& clock, bool is_busy) {
+  const std::optional<DeviceHealth>& health = bundle.content.origin.health;
+  if (!bundle.content.records.empty() || !health || !health->asks_time) return std::nullopt;
+  const WallTime now = clock.wall();
+  if (!now.trusted) return std::nullopt;
+  return seal_time_answer(bundle.channel, {bundle.digest, now.since_1970, is_busy});
+}
+
 }  // namespace
 
 Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
                  const Relay::MakeTarget& make)
     : authenticator_(authenticator),
       fleet_config_(config.fleet),
+      clock_(system_clock(config.appliance.trust_clock)),
       refusals_(log),
       claims_(config.state_dir, authenticator, log),
       fleet_(fleet_options(config), log),
@@ -119,7 +130,8 @@ void Gateway::open(ReceivedBundle received) {
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
                             bundle->device.site});
   if (bundle->content.records.empty() && probes_.refuses(received.device, relay_.outage()))
-    return requests_.reply(request, bundle->refusal(Refusal::gateway_busy));
+    return requests_.reply(request,
+                           time_answer_to(*bundle, clock_, true).value_or(bundle->refusal(Refusal::gateway_busy)));
   ++bundles_;
   bundle_bytes_ += received.message.size();
   records_ += bundle->content.records.size();
@@ -149,6 +161,7 @@ void Gateway::complete(std::uint64_t request, const AuthenticBundle& bundle, std
   for (const auto& [reason, records] : rejected)
     refusals_.note_rejected(reason, bundle.channel.device(), bundle.device.site, records);
   note_concluded(fleet_, bundle, outcomes);
+  if (auto time = time_answer_to(bundle, clock_, false)) return requests_.reply(request, *std::move(time));
   requests_.reply(request, bundle.receipt(std::move(outcomes)));
 }
 

@@ -82,6 +82,7 @@ class Gateway {
 
   const Authenticator& authenticator_;
   const FleetConfig fleet_config_;
+  const Clock& clock_;
   const Nanoseconds started_at_ = Progress::now();
   std::atomic<bool> stopping_{false};
   std::atomic<std::uint64_t> bundles_{0}, bundle_bytes_{0}, records_{0};

@@ -1,25 +1,30 @@
-// The age of a record by the wall clock, which may have been set since the record arrived. Pure.
+// The ages of the oldest records, for `status`, the page, the metrics and the health report. Pure.
 #pragma once
 
 #include <algorithm>
-#include <cstdint>
 #include <optional>
 
-#include "spool/base/clock.h"
+#include "appliance/status/appliance_status.h"
+#include "spool/record_time.h"
 
 namespace holdfast {
 
-// Zero without a record. Empty if the clock cannot tell.
-inline std::optional<Nanoseconds> record_age(std::optional<std::int64_t> accepted_ns, const WallTime& now) {
-  // 2020-01-01. An earlier time comes from a clock that had not been set.
-  constexpr Nanoseconds kClockWasSet = std::chrono::seconds(1'577'836'800);
-  // The status reads the clock before the spool, which may accept a record in between.
-  constexpr Nanoseconds kClockSlack = std::chrono::minutes(1);
-  if (!accepted_ns) return Nanoseconds(0);
-  const Nanoseconds accepted(*accepted_ns);
-  if (accepted > now.since_1970 + kClockSlack) return std::nullopt;
-  if (accepted < kClockWasSet && now.since_1970 >= kClockWasSet) return std::nullopt;
-  return std::max(now.since_1970 - accepted, Nanoseconds(0));
+// Zero without a record. Empty if the clocks cannot tell.
+inline std::optional<Nanoseconds> oldest_age(const ApplianceStatus& status, const TargetStatus& queue) {
+  if (!queue.oldest_accepted_wall_ns) return Nanoseconds(0);
+  return record_age(Nanoseconds(*queue.oldest_accepted_wall_ns), queue.oldest_age_in_this_boot,
+                    status.clock.true_time.value_or(status.wall.since_1970));
+}
+
+// Of all targets.
+inline std::optional<Nanoseconds> oldest_age(const ApplianceStatus& status) {
+  Nanoseconds oldest{0};
+  for (const TargetStatus& queue : status.spool.targets) {
+    const auto age = oldest_age(status, queue);
+    if (!age) return std::nullopt;
+    oldest = std::max(oldest, *age);
+  }
+  return oldest;
 }
 
 }  // namespace holdfast

@@ -88,12 +88,13 @@ Bytes encode_health(const DeviceHealth& health) {
   const std::size_t holds = std::min(health.holds.size(), kMostHolds);
   out.number(holds);
   for (std::size_t i = 0; i < holds; ++i) out.text(std::string_view(health.holds[i]).substr(0, kLongestHealthText));
-  const bool has_more = health.stamp || !health.quarantine_reasons.empty();
+  const bool has_more = health.stamp || !health.quarantine_reasons.empty() || health.asks_time;
   if (health.waiting || has_more) out.number(health.waiting ? 1 : 0);
   if (has_more) {
     write_stamp(out, health.stamp);
     write_reasons(out, health.quarantine_reasons);
   }
+  if (health.asks_time) out.number(1);
   return out.bytes();
 }
 
@@ -115,6 +116,7 @@ std::optional<DeviceHealth> decode_health(ByteView bytes) {
   health.waiting = in.number() == 1;  // 0 if the field is absent
   health.stamp = read_stamp(in);
   health.quarantine_reasons = read_reasons(in);
+  health.asks_time = in.number() == 1;
   return health;
 }
 

@@ -16,7 +16,14 @@ inline constexpr std::size_t kMessageHeaderBytes = 50;
 inline constexpr std::size_t kMaxBundleBytes = std::size_t{32} << 20;
 inline constexpr std::size_t kMaxMessageBytes = kMaxBundleBytes + 4096;
 
-enum class MessageKind : std::uint8_t { bundle = 1, receipt = 2, offer = 3, part = 4, part_answer = 5 };
+enum class MessageKind : std::uint8_t {
+  bundle = 1,
+  receipt = 2,
+  offer = 3,
+  part = 4,
+  part_answer = 5,
+  time_answer = 6
+};
 
 // Not authentic until open_message() has succeeded.
 struct MessageHeader {

@@ -19,10 +19,11 @@ void unload(TrackedRecord& pending) {
 
 }  // namespace
 
-Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, BacklogOptions options)
+Backlog::Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const ClockGate& times, BacklogOptions options)
     : spool_(spool),
       clock_(clock),
       link_(link),
+      times_(times),
       options_(std::move(options)),
       first_of_run_(spool.next_sequence()),
       ordinary_limit_(window().records) {

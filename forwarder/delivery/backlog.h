@@ -18,6 +18,7 @@
 #include <string_view>
 #include <vector>
 
+#include "forwarder/delivery/clock_gate.h"
 #include "forwarder/delivery/fresh_share.h"
 #include "forwarder/delivery/lanes.h"
 #include "forwarder/delivery/link_gate.h"
@@ -51,10 +52,12 @@ class Backlog {
     std::size_t smallest = 0, largest = 0;
   };
 
-  Backlog(Spool& spool, const Clock& clock, const LinkGate& link, BacklogOptions options);
+  Backlog(Spool& spool, const Clock& clock, const LinkGate& link, const ClockGate& times, BacklogOptions options);
 
   const WindowOptions& window() const { return options_.window; }
   Place place_of(Mark mark) const { return {window().drain == Drain::priority ? mark.priority : 0, mark.sequence}; }
+  const ClockGate& times() const { return times_; }
+  bool waits_for_time() const;  // whether times() holds any record
   Records& ready() { return ready_; }
   Records& parked() { return parked_; }
   Lanes& lanes() { return lanes_; }
@@ -106,6 +109,8 @@ class Backlog {
   // which it then blocks.
   bool skip_if_over_budget(TrackedRecord& pending);
 
+  // Gives a loaded record its times for this target, directly before send().
+  Result<void> stamp(TrackedRecord& pending);
   // The record stays at its address until release() or end_batch().
   void send(TrackedRecord& pending);
   // Ends its flight, and drops its payload. It is forgotten unless a copy is put back or parked.
@@ -179,6 +184,7 @@ class Backlog {
   Spool& spool_;
   const Clock& clock_;
   const LinkGate& link_;
+  const ClockGate& times_;
   const BacklogOptions options_;
   const Sequence first_of_run_;
 

@@ -49,15 +49,16 @@ Result<std::optional<DueRecord>> Backlog::first_due(DueCursor cursor) {
   }
 }
 
-// A record has only its wall time. If that lies in the future, the clock was set back, and it may have waited long.
+// A record of unknown age may have waited long.
 TrackedRecord Backlog::describe(DueRecord record) const {
   const WallTime wall = clock_.wall();
-  const Nanoseconds age = wall.since_1970 - Nanoseconds(record.accepted_wall_ns);
+  const Nanoseconds age = times_.age_of(record).value_or(kLongAgo);
   TrackedRecord pending{std::move(record)};
-  pending.accepted_at = clock_.monotonic() - (age < Nanoseconds(0) ? kLongAgo : std::min(age, kLongAgo));
+  pending.accepted_at = clock_.monotonic() - std::min(age, kLongAgo);
   pending.round = round_;
   const Nanoseconds expiry = options_.expire_after ? options_.expire_after(pending.record) : Nanoseconds(0);
-  const bool age_is_known = pending.record.sequence >= first_of_run_ || (wall.trusted && pending.record.clock_trusted);
+  const bool age_is_known = pending.record.sequence >= first_of_run_ || times_.is_of_this_boot(pending.record) ||
+                            (wall.trusted && pending.record.clock_trusted);
   // The second half of its time is for the transfer and for retries.
   if (expiry > Nanoseconds(0)) pending.send_by = pending.accepted_at + (age_is_known ? expiry / 2 : Nanoseconds(0));
   return pending;
@@ -290,12 +291,28 @@ Result<bool> Backlog::load(TrackedRecord& pending) {
     }
     record.envelope.payload = std::move(found->front().envelope.payload);
     record.envelope.headers = std::move(found->front().envelope.headers);
+    // An earlier attempt may have corrected these.
+    record.envelope.origin.timestamp_ns = found->front().envelope.origin.timestamp_ns;
+    record.accepted_wall_ns = found->front().accepted_wall_ns;
+    record.clock_trusted = found->front().clock_trusted;
     pending.loaded = true;
   }
   if (window().keep_order || !link_.leaves_to_stick(record)) return true;
   skip(on_stick_, record.sequence);
   forget(pending);
   return false;
+}
+
+Result<void> Backlog::stamp(TrackedRecord& pending) {
+  const std::int64_t as_read = pending.record.accepted_wall_ns;
+  HOLDFAST_TRY(times_.stamp(pending.record));
+  if (options_.on_read && pending.record.accepted_wall_ns != as_read) options_.on_read(pending.record);
+  return {};
+}
+
+bool Backlog::waits_for_time() const {
+  const auto is_held = [&](const auto& entry) { return times_.holds(entry.second); };
+  return times_.is_holding() && (std::ranges::any_of(ready_, is_held) || std::ranges::any_of(parked_, is_held));
 }
 
 Result<void> Backlog::forget_removed() {

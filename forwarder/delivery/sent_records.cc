@@ -24,14 +24,20 @@ RangeSet::Range range_from(Mark record, Sequence count = 1) {
 
 void write_ranges(RangeSet set, const RangeSet& reserved, ByteWriter& out) {
   for (const RangeSet::Range& range : reserved.ranges()) set.insert(range);
-  out.u32(static_cast<std::uint32_t>(set.ranges().size()));
-  for (const RangeSet::Range& range : set.ranges()) {
+  set.write(out);
+}
+
+}  // namespace
+
+void RangeSet::write(ByteWriter& out) const {
+  out.u32(static_cast<std::uint32_t>(ranges_.size()));
+  for (const Range& range : ranges_) {
     out.u64(range.first);
     out.u64(range.end);
   }
 }
 
-RangeSet read_ranges(ByteReader& in) {
+RangeSet RangeSet::read(ByteReader& in) {
   RangeSet set;
   for (std::uint32_t left = in.u32(); left > 0 && in.good(); --left) {
     const std::uint64_t first = in.u64();
@@ -39,8 +45,6 @@ RangeSet read_ranges(ByteReader& in) {
   }
   return set;
 }
-
-}  // namespace
 
 void RangeSet::insert(Range range) {
   if (range.first >= range.end) return;
@@ -108,8 +112,8 @@ bool SentRecords::read() {
   ByteReader in(*bytes);
   if (in.u32() != crc32c(ByteView(*bytes).subspan(kSentChecksumBytes))) return false;
   if (as_text(in.raw(kSentMagic.size())) != kSentMagic) return false;
-  once_ = read_ranges(in);
-  twice_ = read_ranges(in);
+  once_ = RangeSet::read(in);
+  twice_ = RangeSet::read(in);
   return in.good();
 }
 

@@ -40,6 +40,10 @@ class RangeSet {
   const std::vector<Range>& ranges() const { return ranges_; }
   bool operator==(const RangeSet&) const = default;
 
+  // A u32 count of ranges, then the u64 first and the u64 end of each.
+  void write(ByteWriter& out) const;
+  static RangeSet read(ByteReader& in);
+
  private:
   void limit();
 

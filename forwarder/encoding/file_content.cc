@@ -16,7 +16,8 @@ void append_text(std::string& out, std::string_view name, std::string_view text)
   out.push_back('"');
 }
 
-void append_rest(std::string& out, const Envelope& envelope, std::string_view site) {
+void append_rest(std::string& out, const DueRecord& record, std::string_view site, JsonForm form) {
+  const Envelope& envelope = record.envelope;
   out.append("\"headers\":[");
   for (const Header& header : envelope.headers) {
     if (out.back() != '[') out.push_back(',');
@@ -33,7 +34,8 @@ void append_rest(std::string& out, const Envelope& envelope, std::string_view si
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
-  if (!site.empty()) append_text(out.append(","), "site", site);
+  if (form == JsonForm::current) append_text(out.append(","), "clock", record.clock_trusted ? "trusted" : "untrusted");
+  if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
   out.append("}\n");
 }
 
@@ -43,7 +45,8 @@ const char* file_suffix(FileFormat format) {
   return format == FileFormat::json ? ".json" : "";
 }
 
-FileContent::FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site) {
+FileContent::FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site,
+                         JsonForm form) {
   const Envelope& envelope = record.envelope;
   if (format == FileFormat::raw) {
     bytes_ = envelope.payload;
@@ -56,7 +59,7 @@ FileContent::FileContent(const DueRecord& record, std::string_view wire_key, Fil
   append_text(json, "subject", envelope.subject);
   json.append(",\"payload\":\"");
   std::string rest;
-  append_rest(rest, envelope, site);
+  append_rest(rest, record, site, site.empty() ? JsonForm::without_site : form);
   // In pieces, so that a large payload is in memory only once as base64.
   constexpr std::size_t kPieceBytes = std::size_t{3} << 14;  // a multiple of 3 needs no padding
   constexpr std::string_view kPayloadEnd = "\",";

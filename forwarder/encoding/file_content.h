@@ -15,10 +15,14 @@ enum class FileFormat : std::uint8_t { raw, json };
 
 const char* file_suffix(FileFormat format);
 
+// The JSON object as this release writes it, and as earlier ones did, newest first.
+enum class JsonForm : std::uint8_t { current, without_clock, without_site };
+
 class FileContent {
  public:
-  // Without a `site`, the JSON has no such field, and is what earlier releases wrote.
-  FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site = {});
+  // Without a `site`, the JSON has the form `without_site`, which also lacks `clock`.
+  FileContent(const DueRecord& record, std::string_view wire_key, FileFormat format, std::string_view site = {},
+              JsonForm form = JsonForm::current);
 
   const Bytes& bytes() const { return bytes_; }
   Bytes take_bytes() && { return std::move(bytes_); }

@@ -2,8 +2,8 @@
 
 #include <sys/timex.h>
 
-#include <atomic>
 #include <ctime>
+#include <fstream>
 
 #include "spool/base/check.h"
 
@@ -17,38 +17,57 @@ Nanoseconds read_clock(clockid_t id) {
   return std::chrono::seconds(now.tv_sec) + Nanoseconds(now.tv_nsec);
 }
 
+// chrony without `rtcsync` leaves STA_UNSYNC set, but keeps the error estimate below the kernel's limit.
 bool kernel_trusts_wall_clock() {
+  constexpr long kUnsynchronisedErrorUs = 16'000'000;
   timex question{};
   const int state = ::adjtimex(&question);
-  return state != -1 && state != TIME_ERROR && (question.status & STA_UNSYNC) == 0;
+  if (state == -1) return false;
+  const bool has_estimate = question.maxerror > 0 && question.maxerror < kUnsynchronisedErrorUs;
+  return has_estimate || (state != TIME_ERROR && (question.status & STA_UNSYNC) == 0);
+}
+
+// A step of the clock ends the validity of the kernel's answer, as the passing of time does.
+WallTime read_wall_clock() {
+  constexpr Nanoseconds kAskAgain = std::chrono::seconds(1);
+  thread_local WallTime asked{-kAskAgain};
+  const Nanoseconds now = read_clock(CLOCK_REALTIME);
+  if (now >= asked.since_1970 && now - asked.since_1970 < kAskAgain) return {now, asked.trusted};
+  // In this order, because the clock is set before it is reported as synchronised.
+  asked.trusted = kernel_trusts_wall_clock();
+  asked.since_1970 = read_clock(CLOCK_REALTIME);
+  return asked;
 }
 
 class SystemClock : public Clock {
  public:
-  WallTime wall() const override { return {read_clock(CLOCK_REALTIME), trusted()}; }
+  explicit SystemClock(bool trust_clock) : trust_clock_(trust_clock) {}
+
+  WallTime wall() const override {
+    const WallTime now = read_wall_clock();
+    return {now.since_1970, (now.trusted || trust_clock_) && now.since_1970 >= kEarliestTrueTime};
+  }
   Nanoseconds monotonic() const override { return read_clock(CLOCK_BOOTTIME); }
 
  private:
-  // The answer and when it was asked for are one word, so that no thread sees an answer with another's time.
-  bool trusted() const {
-    const std::int64_t now = monotonic().count();
-    const std::int64_t known = known_.load(std::memory_order_relaxed);
-    if (known != kNever && now - (known >> 1) < kAskAgain.count()) return (known & 1) != 0;
-    const bool answer = kernel_trusts_wall_clock();
-    known_.store(now * 2 + (answer ? 1 : 0), std::memory_order_relaxed);
-    return answer;
-  }
-
-  static constexpr std::int64_t kNever = -1;
-  static constexpr Nanoseconds kAskAgain = std::chrono::seconds(1);
-  mutable std::atomic<std::int64_t> known_{kNever};  // time asked * 2 + answer
+  const bool trust_clock_;
 };
 
 }  // namespace
 
 const Clock& system_clock() {
-  static const SystemClock clock;
-  return clock;
+  return system_clock(false);
+}
+
+const Clock& system_clock(bool trust_clock) {
+  static const SystemClock by_kernel(false), trusting(true);
+  return trust_clock ? trusting : by_kernel;
+}
+
+std::string system_boot_id() {
+  std::string id;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
+  return id;
 }
 
 }  // namespace holdfast

@@ -4,14 +4,18 @@
 
 #include <chrono>
 #include <cstdint>
+#include <string>
 
 namespace holdfast {
 
 using Nanoseconds = std::chrono::nanoseconds;
 
+// 2020-01-01. An earlier time comes from a clock that has not been set.
+inline constexpr Nanoseconds kEarliestTrueTime = std::chrono::seconds(1'577'836'800);
+
 struct WallTime {
   Nanoseconds since_1970{0};
-  bool trusted = false;  // the kernel says that the clock is synchronised (adjtimex(2), STA_UNSYNC clear)
+  bool trusted = false;  // the kernel says that the clock is synchronised (adjtimex(2)), and the date is plausible
 };
 
 // Threads: any.
@@ -23,7 +27,12 @@ class Clock {
   virtual Nanoseconds monotonic() const = 0;
 };
 
-// The machine's clocks. Whether the wall clock is trusted is asked at most once a second.
+// The machine's clocks. Whether the wall clock is trusted is asked once a second, and after a step.
 const Clock& system_clock();
+// With `trust_clock`, any date since 2020 is trusted.
+const Clock& system_clock(bool trust_clock);
+
+// Differs after each boot. Empty if it cannot be read.
+std::string system_boot_id();
 
 }  // namespace holdfast

@@ -38,7 +38,8 @@ struct MemoryState {
   std::map<std::tuple<DropCause, RouteNumber, Priority>, DroppedRecords> dropped;  // since Spool::take_dropped()
   std::optional<LastDrop> last_eviction, last_expiry;
   std::uint64_t ignored_names = 0, bad_done_frames = 0, journal_disk_bytes = 0;
-  std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;  // when, how long; of the last minute
+  std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;         // when, how long; of the last minute
+  std::map<TargetNumber, std::optional<FrameHeader>> oldest_headers;  // so that status() rarely reads the disk
   ToldFloors told_floors{options.source_streams};
   std::function<void()> wake;
   std::uint64_t reroute_disk_bytes = 0;

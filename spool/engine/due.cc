@@ -4,6 +4,7 @@
 #include <functional>
 
 #include "spool/engine/parts.h"
+#include "spool/engine/true_times.h"
 
 namespace holdfast {
 namespace {
@@ -246,6 +247,14 @@ Result<std::optional<Sequence>> Spool::oldest_due(TargetNumber target) {
   return places->empty() ? std::nullopt : std::optional(places->front().sequence);
 }
 
+std::optional<std::pair<Sequence, RecordId>> find_oldest_due(const Storage& storage, Catalog& catalog,
+                                                             TargetNumber target) {
+  if (storage.life.over()) return std::nullopt;
+  const auto places = due_places(storage, catalog, target, Drain::fifo, DueCursor{}, 1);
+  if (!places || places->empty()) return std::nullopt;
+  return std::pair(places->front().sequence, places->front().id);
+}
+
 Sequence Spool::next_sequence() const {
   return parts_->storage.next_sequence();
 }
@@ -281,7 +290,8 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
     auto& [header, body] = std::get<OpenedBody>(opened);
     const std::string* former_site = parts.storage.run.sites.former_site_of(place.sequence, body.key);
     due.push_back({place.sequence, place.id, place.priority, std::move(body.key), std::move(body.envelope),
-                   header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site});
+                   header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site,
+                   run_time_of(header)});
   }
   const auto state = parts.catalog.lock_state();
   for (const DueRecord& record : due) {

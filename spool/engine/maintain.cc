@@ -48,6 +48,7 @@ Result<Nanoseconds> one_round(Spool::Parts& parts) {
     HOLDFAST_TRY(step(write_done_frames(parts.storage, parts.catalog)));
   HOLDFAST_TRY(step(apply_settled(parts.catalog, upkeep->changes.leaving)));
   if (!names_may_wait(parts.storage, parts.catalog, upkeep)) HOLDFAST_TRY(step(upkeep->changes.unlink_some()));
+  if (parts.storage.times) HOLDFAST_TRY(step(parts.storage.times->observe()));
   HOLDFAST_TRY(step(upkeep->quarantine.set_aside_rejected()));
   HOLDFAST_TRY(step(upkeep->expiry.step()));
   HOLDFAST_TRY(step(upkeep->flusher.flush_lingering()));
@@ -92,6 +93,7 @@ Result<bool> evict_some(Storage& storage, Catalog& catalog, const UpkeepLock& up
 
 Result<Nanoseconds> Spool::maintain() {
   if (const auto error = parts_->storage.life.over()) return *error;
+  if (const auto& times = parts_->storage.times) HOLDFAST_TRY(parts_->storage.life.checked(times->observe()));
   auto rest = one_round(*parts_);
   parts_->catalog.call_sent_back();
   return rest;

@@ -7,6 +7,7 @@
 #include "spool/engine/parts.h"
 #include "spool/engine/queued_frame.h"
 #include "spool/engine/rerouting.h"
+#include "spool/engine/true_times.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -222,7 +223,9 @@ Result<OpenedRecord> Spool::show(const std::string& id_prefix) {
     return Error{ErrorKind::corrupt,
                  fmt::format("cannot read record {}: {}", found->id.short_hex(), reason_text(*bad))};
   }
-  return OpenedRecord{*found, std::move(std::get<OpenedBody>(opened).body), Reason::none, {}};
+  OpenedRecord shown{*found, {}, Reason::none, {}};
+  show_opened(parts_->storage, std::get<OpenedBody>(std::move(opened)), shown);
+  return shown;
 }
 
 Result<ReadRecord> Spool::read(const RecordSummary& record) {
@@ -231,7 +234,9 @@ Result<ReadRecord> Spool::read(const RecordSummary& record) {
     return explain_failed_read(parts_->storage, frame.error(), record, [&] { return list(record.sequence - 1, 1); });
   auto opened = open_record(*frame, parts_->storage.keyring);
   if (const Reason* bad = std::get_if<Reason>(&opened)) return ReadRecord(failure_of(*bad));
-  return ReadRecord(OpenedRecord{record, std::move(std::get<OpenedBody>(opened).body), Reason::none, {}});
+  OpenedRecord shown{record, {}, Reason::none, {}};
+  show_opened(parts_->storage, std::get<OpenedBody>(std::move(opened)), shown);
+  return ReadRecord(std::move(shown));
 }
 
 Result<ReadRecord> Spool::read(const QuarantinedRecord& record) {

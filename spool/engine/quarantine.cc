@@ -6,6 +6,7 @@
 
 #include "spool/engine/search.h"
 #include "spool/engine/settle.h"
+#include "spool/engine/true_times.h"
 #include "spool/files/unread_file.h"
 #include "spool/format/note.h"
 #include "spool/fs/reserve.h"
@@ -416,8 +417,14 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
   if (taken && !*taken && renamed) taken = is_taken_at_other_site(commit_lock, identity, body.key);
   if (!taken) return taken.error();
   if (*taken) return stays(RequeueFailure::duplicate_identity);
-  FrameHeader header = storage_.sealer.header(storage_.sealer.now(), storage_.take_sequence(commit_lock), identity.id,
-                                              way->route, record.priority);
+  const FrameHeader& first = opened.record->header;
+  const RunTime accepted = run_time_of(first);
+  FrameHeader header =
+      storage_.sealer.header({{Nanoseconds(first.accepted_wall_ns), first.clock_trusted}, accepted.boot_clock},
+                             storage_.take_sequence(commit_lock), identity.id, way->route, record.priority);
+  header.boot = accepted.run;
+  if (storage_.times)
+    HOLDFAST_TRY(storage_.times->note_requeue(accepted, record.priority, record.sequence, header.sequence));
   header.content = identity.content;
   identity.record = header.sequence;
   Bytes plain, frame;
@@ -488,7 +495,7 @@ Result<OpenedRecord> read_quarantined(Storage& storage, const QuarantinedRecord&
   Opened opened = open_quarantined(*bytes, storage.keyring);
   OpenedRecord shown;
   shown.summary = {row.sequence, row.id, row.route, row.priority, row.size, row.accepted_wall_ns, {}, true};
-  if (opened.record) shown.body = std::move(opened.record->body);
+  if (opened.record) show_opened(storage, std::move(*opened.record), shown);
   shown.readable = opened.record.has_value();
   shown.reason = row.reason;
   shown.words = std::move(opened.note.words);

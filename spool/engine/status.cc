@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "spool/engine/parts.h"
+#include "spool/engine/true_times.h"
 
 namespace holdfast {
 namespace {
@@ -81,10 +82,7 @@ bool holds_records_of_former_site(const IndexLock& index, const StateLock& state
   return false;
 }
 
-}  // namespace
-
-SpoolStatus Spool::status() const {
-  Parts& parts = *parts_;
+SpoolStatus status_as_stored(Spool::Parts& parts) {
   SpoolStatus status;
   status.notices = parts.storage.life.notices();
   Counts in_files;
@@ -128,6 +126,14 @@ SpoolStatus Spool::status() const {
     status.slowest_sync = std::max(status.slowest_sync, took);
   }
   tell_of_targets(index, state, status, in_files, oldest);
+  return status;
+}
+
+}  // namespace
+
+SpoolStatus Spool::status() const {
+  SpoolStatus status = status_as_stored(*parts_);
+  for (TargetStatus& target : status.targets) correct_oldest(parts_->storage, parts_->catalog, target);
   return status;
 }
 

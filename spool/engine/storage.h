@@ -14,6 +14,7 @@
 #include "spool/format/sealer.h"
 #include "spool/format/site_history.h"
 #include "spool/journal/journal.h"
+#include "spool/record_time.h"
 
 namespace holdfast {
 
@@ -66,6 +67,7 @@ class Storage {
   const StreamPlaces places{keyring, run.sites.first()};
   RecordFiles files;
   const std::unique_ptr<Journal> journal;
+  std::shared_ptr<TimeSource> times;  // may be null
 
  private:
   Guarded<CommitBuffers> commit_{std::make_unique<CommitBuffers>(files, run.whole_sync)};

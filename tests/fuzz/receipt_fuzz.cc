@@ -1,8 +1,9 @@
-// Any bytes as the body of an authentic receipt, as a reply, and as a message of a roll call. No reply without the key
-// settles a record.
+// Any bytes as the body of an authentic receipt or time answer, as a reply, and as a message of a roll call. No reply
+// without the key settles a record.
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/roll_call.h"
+#include "forwarder/bundle/time_answer.h"
 #include "spool/base/check.h"
 #include "tests/fuzz/fuzz_case.h"
 
@@ -14,6 +15,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   static const Channel channel(ChannelSide::device, keys, keys.public_key());
   const ByteView bytes(data, size);
   CHECK(std::holds_alternative<Refusal>(outcomes_of_reply(channel, bytes, {}, 1)));
+  CHECK(!open_time_answer(channel, bytes, {}));
+  if (const auto time = decode_time_answer(bytes))
+    CHECK(time->since_1970 >= Nanoseconds(0) && decode_time_answer(encode_time_answer(*time)) == time);
   if (const auto call = read_roll_call(bytes)) CHECK(std::ranges::equal(encode_roll_call(*call), bytes));
   if (const auto answer = read_roll_answer(bytes)) CHECK(std::ranges::equal(encode_roll_answer(*answer), bytes));
   if (const auto addressed = read_addressed(bytes))

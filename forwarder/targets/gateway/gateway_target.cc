@@ -9,6 +9,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/receipt.h"
+#include "forwarder/bundle/time_answer.h"
 #include "forwarder/former_site.h"
 #include "forwarder/route_hold.h"
 #include "forwarder/send_queue.h"
@@ -66,6 +67,18 @@ class GatewayTarget::Exchange {
       if (end.unsent && end.ratio == 0) target_.note_unsent(end.place);
     }
     return result.ok() && report_is_inexact_ ? send_final_report() : result;
+  }
+
+  // The question for the time is a field of the health report, which earlier gateways ignore.
+  Result<void> probe() {
+    const TimeListener* listener = target_.device_.health ? target_.time_listener_ : nullptr;
+    if (listener == nullptr || !listener->wants_time()) return send_empty_bundle();
+    asks_time_ = true;
+    while (listener->wants_time()) {
+      make_health_due();
+      HOLDFAST_TRY(send_empty_bundle());
+    }
+    return {};
   }
 
   Result<void> send_empty_bundle() {
@@ -289,6 +302,7 @@ class GatewayTarget::Exchange {
     Sealed sealed;
     if (const Moment now = std::chrono::steady_clock::now(); may_add_health && is_health_due(now)) {
       origin.health = sealed.health = device.health();
+      origin.health->asks_time = asks_time_;
       sealed.health_at = now;
     }
     std::vector<Delivery> records;
@@ -325,6 +339,7 @@ class GatewayTarget::Exchange {
   }
 
   Result<void> send(BundlePlanner::Plan plan, const Sealed& sealed) {
+    if (asks_time_) asked_at_ = system_clock().monotonic();
     const auto request = link_.send(sealed.message, std::ranges::any_of(plan, &BundlePlanner::Entry::urgent));
     if (!request.ok()) return request.error();
     if (sealed.health_at) report_is_inexact_ = first_sent_at_.has_value();
@@ -335,6 +350,21 @@ class GatewayTarget::Exchange {
                             sealed.health};
     load_ = {load_.sealed + load.sealed, load_.bundled + load.bundled};
     return {};
+  }
+
+  OrRefusal<std::vector<Outcome>> read_reply(ByteView reply, const SentBundle& bundle) const {
+    auto outcomes = outcomes_of_reply(channel_, reply, bundle.digest, bundle.records.size());
+    if (!asks_time_) return outcomes;
+    const Nanoseconds round_trip = system_clock().monotonic() - asked_at_;
+    if (const auto answer = open_time_answer(channel_, reply, bundle.digest)) {
+      target_.time_listener_->note_time(answer->since_1970, round_trip);
+      if (answer->is_busy) return Refusal::gateway_busy;
+      return std::vector<Outcome>();
+    }
+    const auto* refusal = std::get_if<Refusal>(&outcomes);
+    if (refusal == nullptr || (*refusal == Refusal::gateway_busy && !read_clear_refusal(reply)))
+      target_.time_listener_->note_time(std::nullopt, round_trip);
+    return outcomes;
   }
 
   Conclusion conclude(const GatewayLink::Response& response) {
@@ -350,7 +380,7 @@ class GatewayTarget::Exchange {
       return {std::move(bundle.records), nullptr, std::move(retries)};
     }
     if (response.failure != nullptr) return {std::move(bundle.records), response.failure, {}};
-    auto outcomes = outcomes_of_reply(channel_, response.reply, bundle.digest, bundle.records.size());
+    auto outcomes = read_reply(response.reply, bundle);
     if (const auto* refusal = std::get_if<Refusal>(&outcomes)) return refused(std::move(bundle.records), *refusal);
     note_receipt();
     if (bundle.health && bundle.health_at >= target_.health_received_) {
@@ -483,6 +513,8 @@ class GatewayTarget::Exchange {
   PartSender parts_;
   std::map<std::size_t, Outcome> without_parts_;  // by place: the outcome if no bundle can carry it either
   bool was_cut_ = false, delivered_in_parts_ = false, report_is_inexact_ = false;
+  bool asks_time_ = false;
+  Nanoseconds asked_at_{0};
   std::optional<Moment> first_sent_at_;  // of the bundles
   std::optional<Moment> report_transfer_at_;
   Moment parts_turn_ends_{};
@@ -528,7 +560,7 @@ bool GatewayTarget::has_news(bool waits_for_budget) {
 }
 
 Result<void> GatewayTarget::probe() {
-  return exchange([](Exchange& bundles) { return bundles.send_empty_bundle(); });
+  return exchange([](Exchange& bundles) { return bundles.probe(); });
 }
 
 // A call ends when all its requests have, or with a dead link. So the next call sees no response of an earlier one.

@@ -44,7 +44,10 @@ struct GatewayTargetOptions {
   Nanoseconds report_transfer_after = std::chrono::seconds(2);  // if the last report lacks its record
 };
 
-class GatewayTarget final : public ResumableTarget, public ReportingTarget, public ReportsTransfers {
+class GatewayTarget final : public ResumableTarget,
+                            public ReportingTarget,
+                            public TimeTellingTarget,
+                            public ReportsTransfers {
  public:
   explicit GatewayTarget(GatewayTargetOptions options);
 
@@ -59,6 +62,7 @@ class GatewayTarget final : public ResumableTarget, public ReportingTarget, publ
   std::size_t transfer_window() const override { return 4 * pacing_.part_bytes(); }
   void set_device(const DeviceContext& device) override { device_ = device; }
   bool has_news(bool waits_for_budget) override;
+  void set_time_listener(TimeListener* listener) override { time_listener_ = listener; }
 
  private:
   class Exchange;  // the bundles and parts of one call
@@ -68,6 +72,7 @@ class GatewayTarget final : public ResumableTarget, public ReportingTarget, publ
 
   const GatewayTargetOptions options_;
   DeviceContext device_;
+  TimeListener* time_listener_ = nullptr;
   ChannelFiles keys_;
   ClaimSender claims_;
   BundlePlanner planner_;

@@ -42,7 +42,8 @@ TEST(SystemClock, Wall_IsTheKernels) {
 TEST(SystemClock, TheWallClock_IsTrustedWhenTheKernelSaysSo) {
   timex question{};
   const int state = ::adjtimex(&question);
-  const bool trusted = state != -1 && state != TIME_ERROR && (question.status & STA_UNSYNC) == 0;
+  const bool has_estimate = question.maxerror > 0 && question.maxerror < 16'000'000;
+  const bool trusted = state != -1 && (has_estimate || (state != TIME_ERROR && (question.status & STA_UNSYNC) == 0));
   EXPECT_EQ(system_clock().wall().trusted, trusted);
   EXPECT_EQ(system_clock().wall().trusted, trusted);
 }

@@ -1,0 +1,242 @@
+#include "forwarder/delivery/timekeeper.h"
+
+#include <algorithm>
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kFixTolerance = std::chrono::seconds(2);
+constexpr Nanoseconds kLongestClockReading = std::chrono::milliseconds(100);  // else the thread was suspended
+constexpr Nanoseconds kRetryClockFileEvery = std::chrono::seconds(5);
+constexpr Nanoseconds kMisdatedWarningLasts = std::chrono::minutes(10);  // once the time is known
+// An outage causes so many releases, and then one per interval.
+constexpr int kReleaseBurst = 16;
+constexpr Nanoseconds kReleaseEvery = std::chrono::hours(1);
+
+auto* boot_of_run(auto& boots, std::uint32_t run) {
+  const auto found = std::ranges::lower_bound(boots, run, {}, &BootTimes::last_run);
+  return found != boots.end() && found->first_run <= run ? &*found : nullptr;
+}
+
+bool lists_record(const RecordsByTarget& lists, TargetNumber target, std::uint64_t position) {
+  const auto found = lists.find(target);
+  return found != lists.end() && found->second.contains(position);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<Timekeeper>> Timekeeper::open(FileSystem& files, const Clock& clock, Spool::Run run,
+                                                     const std::string& boot_id) {
+  std::shared_ptr<Timekeeper> keeper(new Timekeeper(files, clock));
+  const auto saved = keeper->file_.load();
+  if (!saved) return saved.error();
+  keeper->state_ = saved->value_or(ClockState());
+  keeper->begin_run(run, boot_id);
+  keeper->retry_at_ = Nanoseconds(0);  // the run is saved together with a fix, if there is one
+  HOLDFAST_TRY(keeper->observe());
+  return keeper;
+}
+
+void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
+  std::vector<BootTimes>& boots = state_.boots;
+  if (std::exchange(state_.spool, run.spool) != run.spool) boots.clear();
+  // A container or a restored snapshot can start again under the same boot id.
+  const bool clocks_went_back =
+      clock_.monotonic() < state_.saved_at || (state_.clock_was_set && clock_.wall().since_1970 < kEarliestTrueTime);
+  // A run that is missing here, such as one of an earlier release, may have sent anything.
+  const bool follows = !boots.empty() && boots.back().last_run + 1 == run.number;
+  if (follows && !boot_id.empty() && boot_id == state_.boot_id && !clocks_went_back) {
+    boots.back().last_run = run.number;
+  } else {
+    // A spool from a backup uses its run numbers again.
+    std::erase_if(boots, [&](const BootTimes& boot) { return boot.fixes.empty() || boot.first_run >= run.number; });
+    if (!boots.empty()) boots.back().last_run = std::min(boots.back().last_run, run.number - 1);
+    boots.push_back({run.number, run.number});
+    state_.boot_id = boot_id;
+    state_.waiting_since.clear();
+  }
+  first_run_of_boot_ = boots.back().first_run;
+}
+
+void Timekeeper::add_in_flight(BootTimes& boot) const {
+  for (const auto& [record, attempts] : in_flight_)
+    boot.uncorrected[record.first].insert({record.second, record.second + 1});
+}
+
+Bytes Timekeeper::encode() const {
+  ClockState stored = state_;
+  BootTimes& boot = stored.boots.back();
+  if (boot.fixes.empty()) {
+    for (const auto& [target, records] : reserved_) {
+      for (const RangeSet::Range& range : records.ranges()) boot.uncorrected[target].insert(range);
+    }
+    add_in_flight(boot);
+  }
+  return encode_clock_state(stored);
+}
+
+bool Timekeeper::save() {
+  if (!health_) return false;
+  state_.saved_at = clock_.monotonic();
+  state_.clock_was_set = clock_.wall().since_1970 >= kEarliestTrueTime;
+  std::vector<BootTimes>& boots = state_.boots;
+  Bytes copy = encode();
+  for (; copy.size() > kClockCopyBytes && (boots.size() > 1 || boots.front().fixes.size() > 1); copy = encode()) {
+    std::vector<ClockFix>& oldest = boots.front().fixes;
+    if (oldest.size() > 1) {
+      oldest.erase(oldest.begin());
+    } else {
+      boots.erase(boots.begin());
+    }
+  }
+  const Result<bool> saved = file_.save(std::move(copy));
+  if (!saved) health_ = saved.error();
+  has_unsaved_refusal_ = false;
+  retry_at_ = saved && *saved ? std::nullopt : std::optional(clock_.monotonic() + kRetryClockFileEvery);
+  return !retry_at_;
+}
+
+// A later fix applies only from now on, and the mutex is held until it is durable. So it changes no time that was used.
+void Timekeeper::add_fix(Nanoseconds booted_at) {
+  std::vector<ClockFix>& fixes = state_.boots.back().fixes;
+  if (booted_at < Nanoseconds(0) || booted_at >= kLatestClockValue) return;
+  if (!fixes.empty() && std::chrono::abs(booted_at - fixes.back().booted_at) < kFixTolerance) return;
+  if (fixes.empty()) add_in_flight(state_.boots.back());
+  fixes.push_back({fixes.empty() ? ClockFix::kWholeBoot : std::max(clock_.monotonic(), fixes.back().after), booted_at});
+  if (save()) return reserved_.clear();
+  state_.boots.back().fixes.pop_back();
+}
+
+Result<void> Timekeeper::observe() {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = clock_.monotonic();
+  if (retry_at_ && now < *retry_at_) return health_;
+  const WallTime wall = clock_.wall();
+  if (wall.trusted && clock_.monotonic() - now < kLongestClockReading) add_fix(wall.since_1970 - now);
+  if (retry_at_ && now >= *retry_at_) save();
+  return health_;
+}
+
+void Timekeeper::learn(Nanoseconds time, Nanoseconds at) {
+  const std::lock_guard lock(mutex_);
+  if (time >= kEarliestTrueTime && !clock_.wall().trusted) add_fix(time - at);
+}
+
+std::optional<Nanoseconds> Timekeeper::true_time(RunTime at) const {
+  const std::lock_guard lock(mutex_);
+  const BootTimes* boot = boot_of_run(state_.boots, at.run);
+  return boot == nullptr ? std::nullopt : boot->true_time(at.boot_clock);
+}
+
+std::optional<Nanoseconds> Timekeeper::time_since(RunTime at) const {
+  if (!is_of_this_boot(at)) return std::nullopt;
+  return std::max(clock_.monotonic() - at.boot_clock, Nanoseconds(0));
+}
+
+std::optional<Nanoseconds> Timekeeper::age_of(const DueRecord& record) const {
+  const Nanoseconds written(record.accepted_wall_ns);
+  const Nanoseconds accepted = record.clock_trusted ? written : true_time(record.accepted_in).value_or(written);
+  return record_age(accepted, time_since(record.accepted_in), status().true_time.value_or(clock_.wall().since_1970));
+}
+
+bool Timekeeper::lacks_expected_fix() const {
+  return state_.boots.back().fixes.empty() && !retry_at_ &&
+         (state_.boots.size() > 1 || clock_.wall().since_1970 < kEarliestTrueTime);
+}
+
+bool Timekeeper::expects_fix() const {
+  const std::lock_guard lock(mutex_);
+  return lacks_expected_fix();
+}
+
+std::optional<Nanoseconds> Timekeeper::waiting_since(TargetNumber target) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = state_.waiting_since.find(target);
+  return found == state_.waiting_since.end() ? std::nullopt : std::optional(found->second);
+}
+
+Result<void> Timekeeper::begin_wait(TargetNumber target) {
+  const std::lock_guard lock(mutex_);
+  if (lacks_expected_fix() && state_.waiting_since.emplace(target, clock_.monotonic()).second) save();
+  return health_;
+}
+
+Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
+  WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
+  if (!has_doubtful_times(accepted, record.envelope)) return {};
+  const std::lock_guard lock(mutex_);
+  if (has_unsaved_refusal_) save();
+  BootTimes* boot = boot_of_run(state_.boots, record.accepted_in.run);
+  if (boot == nullptr) return health_;
+  const std::uint64_t position = Mark{record.sequence, record.priority}.position();
+  const bool may_have_it = lists_record(boot->uncorrected, target, position);
+  if (may_have_it) in_flight_.erase({target, position});
+  if (boot->fixes.empty()) {
+    if (!may_have_it) ++in_flight_[{target, position}];
+    if (lists_record(reserved_, target, position)) return health_;
+    reserved_[target].insert({position, position + SentRecords::kReservedAhead});
+    save();
+  } else if (const auto time = boot->true_time(record.accepted_in.boot_clock); time && !may_have_it) {
+    correct_times(*time, accepted, record.envelope);
+    record.accepted_wall_ns = accepted.since_1970.count();
+    record.clock_trusted = accepted.trusted;
+  }
+  return health_;
+}
+
+void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt attempt) {
+  const std::lock_guard lock(mutex_);
+  if (attempt == Attempt::delivered && Nanoseconds(record.accepted_wall_ns) < kEarliestTrueTime) {
+    ++misdated_;
+    misdated_at_ = clock_.monotonic();
+  }
+  const std::uint64_t position = Mark{record.sequence, record.priority}.position();
+  const auto open = in_flight_.find({target, position});
+  if (open == in_flight_.end() || (attempt == Attempt::not_stored && --open->second > 0)) return;
+  in_flight_.erase(open);
+  BootTimes& boot = state_.boots.back();
+  if (attempt != Attempt::not_stored) return boot.uncorrected[target].insert({position, position + 1});
+  // The first fix came during this attempt. One range too many would close a gap of records that were sent corrected.
+  if (boot.fixes.empty() || boot.uncorrected[target].ranges().size() == RangeSet::kMostRanges) return;
+  boot.uncorrected[target].erase({position, position + 1});
+  has_unsaved_refusal_ = true;
+}
+
+void Timekeeper::release(TargetNumber target, Occasion occasion) {
+  const std::lock_guard lock(mutex_);
+  if (!reserved_.contains(target) && !has_unsaved_refusal_) return;
+  if (occasion == Occasion::stall && !lacks_expected_fix()) {
+    const Nanoseconds now = clock_.monotonic();
+    if (released_until_ - now >= kReleaseBurst * kReleaseEvery) return;
+    released_until_ = std::max(released_until_, now) + kReleaseEvery;
+  }
+  reserved_.erase(target);
+  save();
+}
+
+Result<void> Timekeeper::note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) {
+  const std::lock_guard lock(mutex_);
+  BootTimes* boot = boot_of_run(state_.boots, accepted.run);
+  if (boot == nullptr) return health_;
+  const std::uint64_t position = Mark{to, priority}.position();
+  bool changed = false;
+  for (auto& [target, records] : boot->uncorrected) {
+    if (!records.contains(Mark{from, priority}.position())) continue;
+    records.insert({position, position + 1});
+    changed = true;
+  }
+  if (changed) save();
+  return health_;
+}
+
+ClockStatus Timekeeper::status() const {
+  const std::lock_guard lock(mutex_);
+  const Nanoseconds now = clock_.monotonic();
+  const WallTime wall = clock_.wall();
+  ClockStatus status{wall.trusted ? wall.since_1970 : state_.boots.back().true_time(now)};
+  const bool is_unset = status.true_time.value_or(wall.since_1970) < kEarliestTrueTime;
+  if (is_unset || now - misdated_at_ < kMisdatedWarningLasts) status.misdated = misdated_;
+  return status;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,78 @@
+// The index has only a record's wall time, so a correction reads its frame's header. If that fails, the time stays.
+#include "spool/engine/true_times.h"
+
+#include "spool/engine/parts.h"
+
+namespace holdfast {
+namespace {
+
+WallTime corrected_acceptance(const Storage& storage, const FrameHeader& header, Envelope& envelope) {
+  WallTime accepted{Nanoseconds(header.accepted_wall_ns), header.clock_trusted};
+  const auto true_time = storage.times ? storage.times->true_time(run_time_of(header)) : std::nullopt;
+  if (true_time) correct_times(*true_time, accepted, envelope);
+  return accepted;
+}
+
+std::int64_t corrected_acceptance_ns(const Storage& storage, const FrameHeader& header) {
+  Envelope none;
+  return corrected_acceptance(storage, header, none).since_1970.count();
+}
+
+std::optional<FrameHeader> read_queued_header(Storage& storage, Catalog& catalog, Sequence sequence,
+                                              const RecordId& id) {
+  const auto spot = catalog.lock_state()->custody.records().spot_of(sequence);
+  if (Bytes bytes; spot && storage.journal->read({spot->segment, spot->offset, kFrameHeaderSize}, bytes)) {
+    const auto header = read_header(bytes, storage.keyring.namer());
+    if (header && header->sequence == sequence) return *header;
+  }
+  const auto header = storage.files.peek(id, sequence);
+  return header && header->sequence == sequence ? std::optional(*header) : std::nullopt;
+}
+
+}  // namespace
+
+void show_opened(const Storage& storage, OpenedBody opened, OpenedRecord& shown) {
+  shown.body = std::move(opened.body);
+  const WallTime accepted = corrected_acceptance(storage, opened.header, shown.body.envelope);
+  shown.summary.accepted_wall_ns = accepted.since_1970.count();
+  shown.clock_trusted = accepted.trusted;
+}
+
+void correct_oldest(Storage& storage, Catalog& catalog, TargetStatus& target) {
+  if (!storage.times || !target.oldest_accepted_wall_ns) return;
+  const auto oldest = find_oldest_due(storage, catalog, target.number);
+  // The records that still count have all been settled a moment ago.
+  if (!oldest) return;
+  std::optional<FrameHeader> header = catalog.lock_state()->oldest_headers[target.number];
+  if (!header || header->sequence != oldest->first)
+    header = read_queued_header(storage, catalog, oldest->first, oldest->second);
+  if (!header) return;
+  catalog.lock_state()->oldest_headers[target.number] = header;
+  target.oldest_accepted_wall_ns = corrected_acceptance_ns(storage, *header);
+  target.oldest_age_in_this_boot = storage.times->time_since(run_time_of(*header));
+}
+
+Spool::Run Spool::run() const {
+  return {load_le<std::uint64_t>(parts_->catalog.lock_state()->manifest.uuid.data()), parts_->storage.run.boot};
+}
+
+void Spool::set_time_source(std::shared_ptr<TimeSource> times) {
+  parts_->storage.times = std::move(times);
+}
+
+RecordSummary Spool::with_true_time(RecordSummary record) const {
+  if (const auto header = read_queued_header(parts_->storage, parts_->catalog, record.sequence, record.id))
+    record.accepted_wall_ns = corrected_acceptance_ns(parts_->storage, *header);
+  return record;
+}
+
+QuarantinedRecord Spool::with_true_time(QuarantinedRecord record) const {
+  const Storage& storage = parts_->storage;
+  Bytes bytes;
+  if (!read_range(storage.fs, quarantine_path(record.id, record.sequence), 0, kFrameHeaderSize, bytes)) return record;
+  if (const auto header = read_header(bytes, storage.keyring.namer()))
+    record.accepted_wall_ns = corrected_acceptance_ns(storage, *header);
+  return record;
+}
+
+}  // namespace holdfast

@@ -1,0 +1,30 @@
+# The clock simulator; docs/testing.md says how to run it.
+add_library(clock_sim_main OBJECT main.cc)
+target_link_libraries(clock_sim_main PRIVATE holdfast_test_support)
+compile_quickly(clock_sim_main)
+
+function(add_clock_simulator name)
+  add_executable(${name} $<TARGET_OBJECTS:clock_sim_main> ${ARGN})
+  target_link_libraries(${name} PRIVATE holdfast_test_support holdfast_forwarder)
+  link_as_crash_test(${name})
+  add_test(NAME ${name} COMMAND ${name} 1 200)
+endfunction()
+
+add_clock_simulator(clock_sim)
+add_dependencies(default_tests clock_sim)
+set_tests_properties(clock_sim PROPERTIES LABELS "integration;slow" TIMEOUT 900)
+
+# A mutant changes one file, whose functions then replace those of the product's library.
+find_program(PATCH patch REQUIRED)
+file(GLOB mutants CONFIGURE_DEPENDS mutants/*.patch)
+foreach(patch ${mutants})
+  get_filename_component(name ${patch} NAME_WE)
+  file(STRINGS ${patch} target REGEX "^--- a/")
+  string(REPLACE "--- a/" "${CMAKE_SOURCE_DIR}/" source ${target})
+  add_custom_command(OUTPUT ${name}.cc DEPENDS ${patch} ${source}
+                     COMMAND ${PATCH} --quiet --fuzz=0 -o ${name}.cc ${source} ${patch})
+  add_clock_simulator(clock_mutant_${name} ${CMAKE_CURRENT_BINARY_DIR}/${name}.cc)
+  target_link_options(clock_mutant_${name} PRIVATE LINKER:--allow-multiple-definition)
+  set_tests_properties(clock_mutant_${name} PROPERTIES LABELS "mutants;repeat" TIMEOUT 900
+                       PASS_REGULAR_EXPRESSION "D10 is broken by")
+endforeach()

@@ -1,0 +1,181 @@
+// The cases that tests/clock_sim does not reach: a damaged, full or foreign file, odd boots, and single rules.
+#include "forwarder/delivery/timekeeper.h"
+
+#include <gtest/gtest.h>
+
+#include "forwarder/bundle/time_answer.h"
+#include "forwarder/encoding/dropped_file.h"
+#include "tests/support/sim/simulated_clock.h"
+#include "tests/support/sim/simulated_file_system.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::chrono_literals;
+
+class TimekeeperTest : public testing::Test {
+ protected:
+  static constexpr Nanoseconds kTruth = 1'800'000'000s;
+  static constexpr TargetNumber kTarget{1};
+
+  TimekeeperTest() { clock.set_wall(10s, false); }
+
+  void start(const std::string& boot_id = "boot") {
+    ++run.number;
+    keeper = *Timekeeper::open(disk, clock, run, boot_id);
+  }
+  void learn() { keeper->learn(kTruth, clock.monotonic()); }
+  DueRecord accept() {
+    DueRecord record;
+    record.sequence = sequence += 2;
+    record.accepted_wall_ns = record.envelope.origin.timestamp_ns = clock.wall().since_1970.count();
+    record.accepted_in = {run.number, clock.monotonic()};
+    return record;
+  }
+  DueRecord send(DueRecord record, Timekeeper::Attempt attempt = Timekeeper::Attempt::delivered) {
+    EXPECT_TRUE(keeper->stamp(kTarget, record).ok());
+    keeper->conclude(kTarget, record, attempt);
+    return record;
+  }
+
+  SimulatedFileSystem disk;
+  SimulatedClock clock;
+  Spool::Run run{7, 0};
+  Sequence sequence = 0;
+  std::shared_ptr<Timekeeper> keeper;
+};
+
+TEST_F(TimekeeperTest, DamagedFile_LosesItsFixesOnlyWithBothCopies) {
+  start();
+  const DueRecord record = accept();
+  learn();
+  for (const std::size_t copy : {std::size_t{0}, kClockCopyBytes}) {
+    disk.flip(kClockFile, copy + 20);
+    start();
+    EXPECT_EQ(send(record).accepted_wall_ns, kTruth.count());
+  }
+  for (const std::size_t copy : {std::size_t{0}, kClockCopyBytes}) disk.flip(kClockFile, copy + 20);
+  start();
+  learn();
+  EXPECT_EQ(send(record).accepted_wall_ns, record.accepted_wall_ns);
+  EXPECT_FALSE(send(record).clock_trusted);
+}
+
+TEST_F(TimekeeperTest, NoSpaceForTheFile_DelaysNothing_AndNoUnsavedFixIsUsed) {
+  disk.set_capacity(0, 100);
+  start();
+  const DueRecord sent = accept(), unsent = accept();
+  learn();
+  EXPECT_FALSE(keeper->expects_fix());
+  EXPECT_FALSE(send(sent).clock_trusted);
+  disk.set_capacity(1U << 20U, 100);
+  learn();
+  start();
+  EXPECT_FALSE(send(sent).clock_trusted);
+  EXPECT_TRUE(send(unsent).clock_trusted);
+}
+
+TEST_F(TimekeeperTest, FailedSync_IsFatal_AndIsNotRepeated) {
+  start();
+  disk.observe([&](std::uint64_t step, std::string_view verb, std::string_view) {
+    if (verb.starts_with("sync")) disk.fail_at(step, {FaultKind::io});
+  });
+  DueRecord record = accept();
+  EXPECT_FALSE(keeper->stamp(kTarget, record).ok());
+  learn();
+  EXPECT_FALSE(keeper->observe().ok());
+  EXPECT_EQ(disk.counts().syncs_after_failure, 0U);
+}
+
+TEST_F(TimekeeperTest, SameBootId_IsNoProofOfTheSameBoot) {
+  const std::vector<std::function<void()>> breaks{[&] { clock.reboot(); }, [&] { clock.set_wall(10s, false); },
+                                                  [&] { ++run.number; }, [&] { --run.number; }, [&] { ++run.spool; }};
+  for (const auto& happen : breaks) {
+    clock.set_wall(kTruth, false);
+    start();
+    learn();
+    start();
+    EXPECT_TRUE(send(accept()).clock_trusted);
+    happen();
+    start();
+    EXPECT_FALSE(send(accept()).clock_trusted);
+  }
+}
+
+TEST_F(TimekeeperTest, FullFile_ForgetsTheOldestBoots) {
+  std::vector<DueRecord> records;
+  for (int boot = 0; boot < 1050; ++boot) {
+    start(std::to_string(boot));
+    records.push_back(accept());
+    learn();
+  }
+  start();
+  EXPECT_FALSE(send(records.front()).clock_trusted);
+  EXPECT_TRUE(send(records.at(50)).clock_trusted);
+  EXPECT_EQ(disk.bytes(kClockFile).size(), 2 * kClockCopyBytes);
+}
+
+TEST_F(TimekeeperTest, LargeRefusedBatch_IsCorrectedAfterAKill) {
+  start();
+  std::vector<DueRecord> records(1000);
+  for (DueRecord& record : records) ASSERT_TRUE(keeper->stamp(kTarget, record = accept()).ok());
+  for (const DueRecord& record : records) keeper->conclude(kTarget, record, Timekeeper::Attempt::not_stored);
+  keeper->release(kTarget, Timekeeper::Occasion::stall);
+  start();
+  learn();
+  for (const DueRecord& record : records) ASSERT_TRUE(send(record).clock_trusted);
+}
+
+TEST_F(TimekeeperTest, RightButUnsynchronisedClock_NeverWaits_AndRarelyWrites) {
+  clock.set_wall(kTruth, false);
+  start();
+  EXPECT_FALSE(keeper->expects_fix());
+  const std::uint64_t before = disk.counts().file_syncs;
+  for (int record = 0; record < 10'000; ++record) send(accept());
+  EXPECT_EQ(disk.counts().file_syncs - before, 2U);
+  for (int attempt = 0; attempt < 1000; ++attempt) {
+    send(accept(), Timekeeper::Attempt::not_stored);
+    keeper->release(kTarget, Timekeeper::Occasion::stall);
+  }
+  EXPECT_LE(disk.counts().file_syncs - before, 70U);
+}
+
+TEST_F(TimekeeperTest, Timestamp_OfAFileStays_AndOneFromJustBeforeTheStepIsCorrected) {
+  start();
+  DueRecord file = accept(), straddling = accept();
+  file.envelope.headers = dropped_file_headers("a.jpg", file.envelope.origin.timestamp_ns);
+  straddling.accepted_wall_ns = kTruth.count();
+  straddling.clock_trusted = true;
+  learn();
+  EXPECT_EQ(send(file).envelope, file.envelope);
+  EXPECT_EQ(send(file).accepted_wall_ns, kTruth.count());
+  EXPECT_EQ(send(straddling).envelope.origin.timestamp_ns, kTruth.count());
+}
+
+TEST_F(TimekeeperTest, Warning_LastsUntilTheTimeIsKnown) {
+  start();
+  send(accept());
+  clock.advance(1h);
+  EXPECT_EQ(keeper->status().misdated, 1U);
+  learn();
+  EXPECT_EQ(keeper->status().misdated, 0U);
+}
+
+TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
+  ASSERT_TRUE(init_crypto());
+  const KeyPair device = KeyPair::random(), gateway = KeyPair::random();
+  const Channel asking(ChannelSide::device, device, gateway.public_key());
+  const TimeAnswer answer{{1, 2, 3}, 1'800'000'000s, true};
+  Bytes reply = seal_time_answer({ChannelSide::gateway, gateway, device.public_key()}, answer);
+  EXPECT_EQ(reply.size(), 92U);
+  EXPECT_EQ(open_time_answer(asking, reply, answer.question), answer);
+  EXPECT_FALSE(open_time_answer(asking, reply, {4}));
+  for (std::uint8_t& byte : reply) {
+    byte ^= 1U;
+    EXPECT_FALSE(open_time_answer(asking, reply, answer.question));
+    byte ^= 1U;
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
