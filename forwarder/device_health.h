@@ -38,6 +38,7 @@ struct DeviceHealth {
   // Reports of earlier releases have neither of these.
   std::optional<ReportStamp> stamp{};
   std::map<Reason, std::uint64_t> quarantine_reasons{};
+  bool asks_time = false;  // only in an empty bundle
 
   bool operator==(const DeviceHealth&) const = default;
 };

@@ -32,6 +32,8 @@ struct Outcome {
   // holdfast's own wording. Never a server's message, which may quote the record (I7).
   std::string detail = {};
   bool harmless = false;  // duplicate: see harmless_duplicate()
+  // Retry and holds: this attempt has certainly not stored the record, so its times may still be corrected (D10).
+  bool not_stored = false;
 };
 
 inline Outcome accepted(OutcomeKind kind = OutcomeKind::delivered) {

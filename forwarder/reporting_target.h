@@ -1,7 +1,12 @@
 // A target that tells its upstream about the device's health. The forwarder contacts it when there is news.
+// Also a target whose upstream tells the time.
 //
 // Threads: as for Target.
 #pragma once
+
+#include <optional>
+
+#include "spool/base/clock.h"
 
 namespace holdfast {
 
@@ -11,6 +16,22 @@ class ReportingTarget {
   // Whether what the upstream knows of the device is no longer true. The next call then carries a report.
   // Called between calls. It reads the device's status, so it is not cheap.
   virtual bool has_news(bool waits_for_budget) = 0;
+};
+
+class TimeListener {
+ public:
+  virtual ~TimeListener() = default;
+  virtual bool wants_time() const = 0;
+  // The upstream has just responded to the question. `time` is since 1970, or empty if the response had none.
+  virtual void note_time(std::optional<Nanoseconds> time, Nanoseconds round_trip) = 0;
+};
+
+// Its probes and contacts ask for the time while the listener wants it.
+class TimeTellingTarget {
+ public:
+  virtual ~TimeTellingTarget() = default;
+  // Between calls. It may be null.
+  virtual void set_time_listener(TimeListener* listener) = 0;
 };
 
 }  // namespace holdfast

@@ -71,6 +71,7 @@ Result<void> Batch::fill(Nanoseconds now) {
     if (!loaded.ok()) return loaded.error();
     if (!*loaded) continue;
     if (!admit(*pending, in_parts, now)) break;
+    HOLDFAST_TRY(backlog_.stamp(*pending));
     add(*pending, *slot, now);
   }
   return {};
@@ -157,6 +158,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   Entry& entry = entries_.at(place);
   if (std::exchange(entry.is_reported, true)) return;
   TrackedRecord& pending = *entry.attempt.pending;
+  backlog_.times().note_outcome(pending.record, outcome, entry.is_unsent && !pending.in_parts);
   // With keep_order, later records must not reach the failing target first.
   const bool is_partial = is_partly_delivered(outcome) && !backlog_.window().keep_order;
   const bool holds_target = outcome.kind == OutcomeKind::hold_target && !is_partial;

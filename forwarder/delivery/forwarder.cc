@@ -48,7 +48,8 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
       clock_(clock),
       options_(std::move(options)),
       link_(options_.by_stick_only ? nullptr : options_.link, target, clock, options_.carried),
-      backlog_(spool, clock, link_,
+      times_(options_.times, options_.clock_wait, options_.number, target, clock),
+      backlog_(spool, clock, link_, times_,
                {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
                 options_.window.keep_order && target.keep_subjects_in_order()}),
       blame_(backlog_, link_, seed),
@@ -149,6 +150,7 @@ Result<Nanoseconds> Forwarder::advance() {
   }
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
+  if (plan_.first != nullptr && times_.needs_contact(*plan_.first)) HOLDFAST_TRY(contact_for_time());
   if (plan_.first != nullptr || plan_.probes) {
     // New records alone can keep it busy, and then the fault of earlier ones must stay visible.
     if (plan_.probes || plan_.first->parked || blame_.holds_new_records()) withdraw_fault();
@@ -190,6 +192,7 @@ Result<void> Forwarder::read(int turns) {
 
 // The first record is read before the target is contacted, because it may have been removed or put on a stick.
 Result<void> Forwarder::make_plan() {
+  HOLDFAST_TRY(times_.refresh(ClockGate::Purpose::plan));
   for (;;) {
     // Only an accepted record would end a doubt, and there may never be another. A probe ends an outage.
     if (backlog_.is_empty() && !backlog_.has_unread() && !blame_.is_down()) blame_.forget_failures();
@@ -242,10 +245,33 @@ bool Forwarder::probe() {
   return false;
 }
 
+// Asks a gateway for the time, or finds out whether the wait for it can begin (D10). It stands for the plan's probe.
+Result<void> Forwarder::contact_for_time() {
+  const WorkingScope working(options_.on_working);
+  publish();
+  const Nanoseconds began = clock_.monotonic();
+  const Result<void> result = target_.contact();
+  link_.note_activity();
+  const Result<bool> is_reached = times_.note_contact(result);
+  if (!is_reached.ok()) return is_reached.error();
+  if (result.ok()) heartbeat_.heard(clock_.monotonic());
+  if (!*is_reached) {
+    note_target_error(result.error());
+    blame_.probe_failed(code_of(result.error()), began, clock_.monotonic());
+  }
+  HOLDFAST_TRY(forget_removed());
+  HOLDFAST_TRY(read(1));
+  HOLDFAST_TRY(make_plan());
+  if (!*is_reached && plan_.first != nullptr) plan_ = {.until = began};
+  if (result.ok()) plan_.probes = false;
+  return {};
+}
+
 Result<void> Forwarder::deliver() {
   // Again, because a probe can take long.
   HOLDFAST_TRY(forget_removed());
   if (plan_.probes) HOLDFAST_TRY(read(1));
+  HOLDFAST_TRY(times_.refresh(ClockGate::Purpose::batch));
   spool_result_ = batch_.fill(clock_.monotonic());
   if (batch_.deliveries().empty()) return spool_result_;
   sent_ = none_accepted_ = true;
@@ -300,6 +326,7 @@ bool Forwarder::should_pause() {
 Result<void> Forwarder::catch_up() {
   HOLDFAST_TRY(settle());
   HOLDFAST_TRY(forget_removed());
+  HOLDFAST_TRY(times_.refresh(ClockGate::Purpose::batch));
   HOLDFAST_TRY(read(kReadsInBatch));
   publish();
   return {};
@@ -325,10 +352,12 @@ void Forwarder::note_sent(std::size_t first_place) {
 
 // The records that now pile up should be known to be unsent after a power cut.
 Result<void> Forwarder::note_stall() {
-  if (!options_.sent || options_.by_stick_only) return {};
+  if (options_.by_stick_only) return {};
   const ForwarderState state = status_.state;  // only this thread changes it
   stalled_ = none_accepted_ && state == ForwarderState::holding;
   const bool pauses = state == ForwarderState::waiting || state == ForwarderState::held_by_operator;
+  if (none_accepted_ || pauses) times_.note_stall();
+  if (!options_.sent) return {};
   if (stalled_ || pauses) options_.sent->narrow();
   return options_.sent->open();
 }

@@ -3,7 +3,7 @@
 //
 //   Backlog    what is pending          Scheduler  what goes next, or why nothing does
 //   Blame      what failures mean       Batch      what is in flight, and its outcomes
-//   LinkGate   what the uplinks allow
+//   LinkGate   what the uplinks allow   ClockGate  what waits for the true time
 //
 // A step reads, asks the scheduler for a plan and carries it out. Exactly what the target reports is settled, while the
 // delivery still runs. Everything else is sent again under the same key, so a crash costs only duplicates.
@@ -40,6 +40,8 @@ struct ForwarderOptions {
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
   std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
   std::function<void(const DueRecord&, const Outcome&)> on_rejected{};  // final or not; must not wait
+  std::shared_ptr<Timekeeper> times{};  // null: records keep the times of their frames
+  Nanoseconds clock_wait{0};
 };
 
 class Forwarder : private TransferControl {
@@ -83,6 +85,7 @@ class Forwarder : private TransferControl {
   Nanoseconds look_for_news();
   void contact();
   bool probe();
+  Result<void> contact_for_time();
   Result<void> deliver();
   std::span<const Delivery> grow();
   void report(std::size_t place, const Outcome& outcome);
@@ -111,6 +114,7 @@ class Forwarder : private TransferControl {
   const Clock& clock_;
   const ForwarderOptions options_;
   LinkGate link_;
+  ClockGate times_;
   Backlog backlog_;
   Blame blame_;
   Scheduler scheduler_;

@@ -68,13 +68,19 @@ struct WindowStatus {
   FateCounts fates;
 };
 
+// Of the whole device.
+struct ClockStatus {
+  std::optional<Nanoseconds> true_time;  // since 1970; empty until this boot has learned it
+  std::uint64_t misdated = 0;  // deliveries of this run with a time of receipt before 2020; 0 once that is long over
+};
+
 enum class ForwarderState : std::uint8_t {
   idle,              // nothing waits
   flowing,           // what is due goes; a lane or a record may still be held: see `window`
   retrying,          // the target answers, and wants what it was given later
   holding,           // it does not answer, or refuses what does not depend on the record, or all that is left is held
   held_by_operator,  // until resume()
-  waiting,           // records wait for an uplink or a stick: see `link`
+  waiting,           // records wait for an uplink, a stick or the true time: see `link`
 };
 const char* forwarder_state_text(ForwarderState state);
 

@@ -42,6 +42,8 @@ Plan Scheduler::plan(Nanoseconds now) {
       return {.probes = now >= due, .until = due};
     }
     const Nanoseconds until = std::min(choice.until, backlog_.next_fetch());
+    if (backlog_.waits_for_time())
+      return {.until = std::min(until, now + ClockGate::kPollEvery), .reason = LinkWait::clock};
     return {.until = until, .reason = until == kNever ? reason_for_silence() : LinkWait::none};
   }
   if (const Nanoseconds gathered = gathered_at(now); gathered > now && !choice.has_retry)
@@ -130,7 +132,7 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
     }
     const std::string& subject = pending.record.envelope.subject;
     if (waiting.contains(subject) || (backlog_.is_in_flight(subject) && !backlog_.may_join(pending)) ||
-        backlog_.waits_for_transfers(pending.record)) {
+        backlog_.waits_for_transfers(pending.record) || backlog_.times().holds(pending)) {
       if (backlog_.window().keep_order) waiting.insert(subject);
       continue;
     }
@@ -197,7 +199,7 @@ Nanoseconds Scheduler::allowed_at(const TrackedRecord& pending, const Lane* lane
   const bool urgent = is_urgent(record), is_new_urgent = urgent && pending.is_untried();
   if (link_.fit(record.bytes, urgent) != BudgetFit::fits || !fits_retry_share(pending, share)) return kNever;
   if (backlog_.is_in_flight(record.envelope.subject) || (lane != nullptr && lane->in_test)) return kNever;
-  if (backlog_.waits_for_transfers(record)) return kNever;
+  if (backlog_.waits_for_transfers(record) || backlog_.times().holds(pending)) return kNever;
   if (pending.failures.awaits_cost && pending.failures.attempts >= kQuickAttempts && !urgent) return kNever;
   // A smaller test may be about to be read.
   if (link_.is_metered() && pending.is_large() && !urgent && backlog_.seeks_small()) return kNever;

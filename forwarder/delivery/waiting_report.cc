@@ -70,6 +70,10 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
 
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now) {
   LinkStatus status = link.status();
+  if (plan.reason == LinkWait::clock) {
+    status.wait = plan.reason;
+    status.waits_for = std::max(backlog.times().waits_until().value_or(now) - now, Nanoseconds(0));
+  }
   if (!link.is_metered()) return status;
   std::size_t largest = 0;
   const auto note = [&](std::size_t bytes, bool urgent) {

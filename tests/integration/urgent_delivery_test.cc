@@ -97,7 +97,10 @@ TEST(Alarm, UnderAnUntrustedClock_PassesThePhotoThatOverdrewTheAllowance) {
                                          holdfast_binary());
   std::filesystem::permissions(launcher, std::filesystem::perms::owner_all);
   RelayedHub hub;
-  FieldDevice device({.target = hub.target(), .uplink = "hours = \"22:00-06:00\"", .program = launcher});
+  FieldDevice device({.target = hub.target(),
+                      .uplink = "hours = \"22:00-06:00\"",
+                      .program = launcher,
+                      .appliance = "clock_wait = \"0s\""});
   device.post(kPhoto, 5'000'000);
   ASSERT_TRUE(arrive(device, hub, kPhoto, 1));
   ASSERT_TRUE(
