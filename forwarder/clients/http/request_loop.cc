@@ -19,6 +19,11 @@ constexpr std::size_t kHalvingCost = 3;
 // A batch passes at most so many times `batch` other records, which bounds the search if every key differs.
 constexpr std::size_t kLookAhead = 8;
 
+// 409 may mean that the request is being processed, and other server errors may follow its success.
+bool is_refusal_status(int status) {
+  return (status >= 400 && status < 500 && status != 409) || status == 503;
+}
+
 }  // namespace
 
 Result<void> RequestTarget::hold_all(std::span<const Delivery> window, const Report& report,
@@ -62,7 +67,10 @@ void RequestLoop::ended(std::size_t tag, const HttpResponse& response) {
   const Request& open = open_.at(tag);
   const bool answered = is_answer(response);
   if (answered ? can_store(tag) : response.may_have_arrived) {
-    for (const std::size_t place : open.places) entries_[place].sent = true;
+    for (const std::size_t place : open.places) {
+      entries_[place].sent = true;
+      if (!answered || !is_refusal_status(response.status)) entries_[place].may_be_stored = true;
+    }
   }
   if (answered) {
     ++answers_;
@@ -257,9 +265,11 @@ void RequestLoop::settle(std::size_t place, const Outcome& outcome) {
 
 void RequestLoop::report(std::size_t place, const Outcome& outcome) {
   if (settings_.keep_order && !is_accepted(outcome)) failed_subjects_.emplace(subject_at(place), outcome);
+  Outcome reported = outcome;
+  reported.not_stored = !is_accepted(outcome) && !entries_[place].may_be_stored;
   entries_[place] = {};  // what was kept may refer to the record
   ++reported_;
-  report_(place, outcome);
+  report_(place, std::move(reported));
 }
 
 void RequestLoop::send_again(Places places) {

@@ -115,6 +115,7 @@ class RequestLoop {
   using Time = std::chrono::steady_clock::time_point;
   struct Entry {
     bool sent = false;  // a request with the record may have arrived
+    bool may_be_stored = false;
     std::optional<std::string> batch_key;
     std::any kept;
     std::shared_ptr<std::size_t> allowance;  // the bytes that the parts of its rejected batch may still waste

@@ -432,8 +432,9 @@ void note_lost_times(RetentionCheck& retention) {
 
 // Gives every record the outcome that a disk error stands for, if there is one.
 Result<void> fail_window(const char* verb, const Error& error, std::size_t records, const Report& report) {
-  const std::optional<Outcome> all = outcome_of_disk(error);
+  std::optional<Outcome> all = outcome_of_disk(error);
   if (!all) return disk_failed(verb, error);
+  all->not_stored = true;
   for (std::size_t place = 0; place < records; ++place) report(place, *all);
   return {};
 }

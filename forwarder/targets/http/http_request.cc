@@ -15,7 +15,7 @@ std::vector<Header> http_record_headers(const Delivery& delivery, const std::str
   return headers;
 }
 
-Bytes http_envelopes(std::span<const Delivery> records, const std::string* site) {
+Bytes http_envelopes(std::span<const Delivery> records, const std::string& site, JsonForm form) {
   // A frame is about as large as its JSON. A buffer that doubles would leave as much memory again unused.
   std::size_t expected = 0;
   for (const Delivery& delivery : records)
@@ -23,8 +23,7 @@ Bytes http_envelopes(std::span<const Delivery> records, const std::string* site)
   Bytes lines;
   if (records.size() > 1) lines.reserve(expected);
   for (const Delivery& delivery : records) {
-    FileContent line(*delivery.record, delivery.wire_key, FileFormat::json,
-                     site == nullptr ? std::string_view() : delivery.site_or(*site));
+    FileContent line(*delivery.record, delivery.wire_key, FileFormat::json, delivery.site_or(site), form);
     if (records.size() == 1) return std::move(line).take_bytes();
     lines.insert(lines.end(), line.bytes().begin(), line.bytes().end());
   }

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "forwarder/encoding/file_content.h"
 #include "forwarder/target.h"
 
 namespace holdfast {
@@ -16,7 +17,7 @@ enum class HttpBody : std::uint8_t { raw, envelope, lines };
 std::vector<Header> http_record_headers(const Delivery& delivery, const std::string& site, HttpBody body,
                                         std::span<const Header> kept = {});
 
-// A line of JSON as file_content.h has it, for each. `site` is the target's own; without it, no line has a site.
-Bytes http_envelopes(std::span<const Delivery> records, const std::string* site);
+// A line of JSON as file_content.h has it, for each. `site` is the target's own.
+Bytes http_envelopes(std::span<const Delivery> records, const std::string& site, JsonForm form);
 
 }  // namespace holdfast

@@ -1,7 +1,6 @@
 #include "forwarder/targets/http/http_target.h"
 
 #include <map>
-#include <set>
 
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/producer_request.h"
@@ -41,20 +40,23 @@ class HttpTarget::Round : public RequestLoop {
   void judge(const Places& places, const HttpResponse& response) override;
   void hear_verdicts(const Places& places, HttpVerdicts said);
   bool may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const;
+  JsonForm form_at(std::size_t place) const {
+    return earlier_forms_.contains(place) ? earlier_forms_.at(place) : JsonForm::current;
+  }
 
   const HttpTargetOptions& options_;
   const RequestBuilder& builder_;
   RetentionCheck& retention_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
-  std::set<std::size_t> without_site_;  // places
+  std::map<std::size_t, JsonForm> earlier_forms_;  // by place
 };
 
 HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
   std::vector<Delivery> records;
   records.reserve(places.size());
   for (const std::size_t place : places) records.push_back(delivery(place));
-  std::optional<BuiltRequest> built = builder_.build(records, !without_site_.contains(places.front()));
+  std::optional<BuiltRequest> built = builder_.build(records, form_at(places.front()));
   if (!built)
     return rejected(Reason::unencodable,
                     "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
@@ -90,18 +92,20 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
   if (outcome.kind == OutcomeKind::rejected && may_conflict_with_earlier_body(places, response)) {
-    without_site_.insert(places.front());
+    const bool is_first = form_at(places.front()) == JsonForm::current;
+    earlier_forms_[places.front()] = is_first ? JsonForm::without_clock : JsonForm::without_site;
     return send_again(places);
   }
   conclude(places, builder_.narrow_hold(outcome, response.status, delivery(places.front()).record->envelope));
 }
 
-// An endpoint may refuse a known key with another body, and earlier releases sent envelopes without a site. A gateway
+// An endpoint may refuse a known key with another body, and earlier releases sent fewer fields. A gateway
 // marks every record as unsent, because only the device knows.
 bool HttpTarget::Round::may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const {
   const Delivery& first = delivery(places.front());
   return options_.body == HttpBody::envelope && (response.status == 409 || response.status == 422) &&
-         (!first.record->surely_unsent || first.from_other_device()) && !without_site_.contains(places.front());
+         (!first.record->surely_unsent || first.from_other_device()) &&
+         form_at(places.front()) != JsonForm::without_site;
 }
 
 // By their keys, in any order. A key that is not in the request says nothing, nor does the second verdict for one.

@@ -119,7 +119,7 @@ std::vector<Header> RequestBuilder::record_headers(std::span<const Delivery> rec
   return own;
 }
 
-std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> records, bool site_in_envelope) const {
+std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> records, JsonForm json) const {
   const Envelope& envelope = records.front().record->envelope;
   const Form form = form_of(envelope);
   auto url = url_.expand(records.front(), options_.site);
@@ -129,7 +129,7 @@ std::optional<BuiltRequest> RequestBuilder::build(std::span<const Delivery> reco
   BuiltRequest request{options_.method, *std::move(url), record_headers(records, form), std::nullopt};
   if (form == Form::no_body) request.body.emplace();
   if (form == Form::line) request.body = payload_lines(records);
-  if (form == Form::envelope) request.body = http_envelopes(records, site_in_envelope ? &options_.site : nullptr);
+  if (form == Form::envelope) request.body = http_envelopes(records, options_.site, json);
   const ByteView body = request.body ? *request.body : envelope.payload;
   if (request.method == "GET" && !body.empty()) request.method = "POST";
   if (encoding.empty() && !body.empty() && options_.compression != Compression::none) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "forwarder/clients/http/url_template.h"
+#include "forwarder/encoding/file_content.h"
 #include "forwarder/targets/http/http_options.h"
 
 namespace holdfast {
@@ -28,7 +29,7 @@ class RequestBuilder {
   // Records can share a request if they have the same batch key. Nothing: the record goes alone.
   std::optional<std::string> batch_key(const Delivery& delivery) const;
   // For one record, or several with the same batch key. Nothing if no request can carry the one record.
-  std::optional<BuiltRequest> build(std::span<const Delivery> records, bool site_in_envelope = true) const;
+  std::optional<BuiltRequest> build(std::span<const Delivery> records, JsonForm json = JsonForm::current) const;
 
   // Whether neither the URL nor an envelope carries the record's query.
   bool omits_query(const Envelope& envelope) const;

@@ -96,6 +96,12 @@ bool agree(const S3Object& object, const HttpResponse& found, std::string_view n
   return theirs && *theirs == ours->value;
 }
 
+bool any_content_of(const S3Object& object, const std::function<bool(const Bytes&)>& matches) {
+  const auto& earlier = object.earlier_content;
+  return matches(object.content) ||
+         (earlier && (matches(earlier(JsonForm::without_clock)) || matches(earlier(JsonForm::without_site))));
+}
+
 }  // namespace
 
 std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix) {
@@ -124,8 +130,9 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
     object.key = s3_object_key(naming.prefix, delivery.wire_key, naming.suffix);
   }
   if (naming.format == FileFormat::json) {
-    object.earlier_content = [record = delivery.record, key = delivery.wire_key, compression = naming.compression] {
-      return compress(FileContent(*record, key, FileFormat::json).bytes(), compression);
+    object.earlier_content = [record = delivery.record, key = delivery.wire_key, site,
+                              compression = naming.compression](JsonForm form) {
+      return compress(FileContent(*record, key, FileFormat::json, site, form).bytes(), compression);
     };
   }
   return object;
@@ -134,8 +141,7 @@ S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
 S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found) {
   if (!found.header(std::string(kS3Metadata) + "digest")) {
     const auto size = parse_decimal<std::uint64_t>(found.header("Content-Length").value_or(""));
-    const bool fits =
-        size == object.content.size() || (object.earlier_content && size == object.earlier_content().size());
+    const bool fits = any_content_of(object, [&](const Bytes& content) { return size == content.size(); });
     return fits ? S3Likeness::unsaid : S3Likeness::other;
   }
   for (const char* name : {"key", "digest", "subject", "payload-omitted"}) {
@@ -146,7 +152,7 @@ S3Likeness s3_likeness(const S3Object& object, const HttpResponse& found) {
 }
 
 bool s3_has_content(const S3Object& object, std::string_view found) {
-  return as_text(object.content) == found || (object.earlier_content && as_text(object.earlier_content()) == found);
+  return any_content_of(object, [&](const Bytes& content) { return as_text(content) == found; });
 }
 
 }  // namespace holdfast

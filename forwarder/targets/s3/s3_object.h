@@ -21,8 +21,8 @@ struct S3Object {
   std::string sha256;  // of the content, in hexadecimal
   std::string crc32c;  // of the content, in base64 as x-amz-checksum-crc32c has it
   std::vector<Header> metadata;
-  // The content as earlier releases wrote it, without the site. Only for JSON, and only while the record exists.
-  std::function<Bytes()> earlier_content{};
+  // The content as earlier releases wrote it. Only for JSON, and only while the record exists.
+  std::function<Bytes(JsonForm)> earlier_content{};
   std::string second_key{};  // for when `key` holds another record; empty: it has none
 };
 

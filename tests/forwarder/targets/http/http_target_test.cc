@@ -103,18 +103,22 @@ TEST(HttpTarget, AnEnvelope_IsALineOfJson) {
   EXPECT_EQ(seen.header("idempotency-key"), "msg:1");
   EXPECT_EQ(seen.body,
             "{\"key\":\"msg:1\",\"subject\":\"telemetry.a\",\"payload\":\"aGk=\",\"headers\":[],"
-            "\"stream\":\"TELEMETRY\",\"sequence\":1,\"timestamp_ns\":1,\"site\":\"truck-07\"}\n");
+            "\"stream\":\"TELEMETRY\",\"sequence\":1,\"timestamp_ns\":1,\"clock\":\"untrusted\","
+            "\"site\":\"truck-07\"}\n");
 }
 
 TEST(HttpTarget, EnvelopeThatAnEarlierReleaseSent_IsADuplicate_AtAnEndpointThatComparesBodies) {
   HttpStub stub([](const StubRequest& request) {
-    const bool is_same = request.body.ends_with("\"sequence\":1,\"timestamp_ns\":1}\n");
+    const bool is_same = request.body.ends_with("\"sequence\":1,\"timestamp_ns\":1}\n") ||
+                         request.body.ends_with("\"timestamp_ns\":3,\"site\":\"truck-07\"}\n");
     return is_same ? said(200, {{"Idempotent-Replayed", "true"}}) : said(422);
   });
   HttpTarget target(http_options(stub.url(), Takes::envelope));
   EXPECT_EQ(deliver(target, {made_record(1, "hi")}).kinds(), Kinds{OutcomeKind::duplicate});
   EXPECT_EQ(deliver(target, {made_record(2, "hi")}).kinds(), Kinds{OutcomeKind::rejected});
-  EXPECT_EQ(stub.requests(), 4);
+  EXPECT_EQ(stub.requests(), 6);
+  EXPECT_EQ(deliver(target, {made_record(3, "hi")}).kinds(), Kinds{OutcomeKind::duplicate});
+  EXPECT_EQ(stub.requests(), 8);
 
   // As a gateway passes it on.
   DueRecord relayed = made_record(1, "hi");

@@ -166,7 +166,7 @@ TEST(MqttWire, Under311_TheEnvelopeCarriesTheKey) {
   EXPECT_EQ(results(deliver(target, {made_record(7, "hi")})), Lines{"delivered"});
   EXPECT_EQ(at.subscriber.wait_for(1),
             Lines{R"(telemetry/a {"key":"msg:7","subject":"telemetry.a","payload":"aGk=","headers":[],)"
-                  R"("stream":"TELEMETRY","sequence":7,"timestamp_ns":7,"site":"truck-07"})"});
+                  R"("stream":"TELEMETRY","sequence":7,"timestamp_ns":7,"clock":"untrusted","site":"truck-07"})"});
 }
 
 // --- Responses

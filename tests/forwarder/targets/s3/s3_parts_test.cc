@@ -256,6 +256,9 @@ TEST(S3Object, JsonHasTheSite_AndWhatAnEarlierReleaseWroteIsTheSameContent) {
   without_metadata.headers = {{"Content-Length", std::to_string(earlier.content.size())}};
   EXPECT_EQ(s3_likeness(object, without_metadata), S3Likeness::unsaid);
   EXPECT_TRUE(s3_has_content(object, as_text(earlier.content)));
+  std::string without_clock(as_text(object.content));
+  const std::string_view field = R"(,"clock":"untrusted")";
+  EXPECT_TRUE(s3_has_content(object, without_clock.erase(without_clock.find(field), field.size())));
   EXPECT_FALSE(s3_has_content(object, "{}\n"));
 }
 
