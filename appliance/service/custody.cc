@@ -93,6 +93,11 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
     if (!files) return config.uplinks.empty() && !carries ? Result<void>() : files.error();
     custody.state_files = std::move(*files);
   }
+  const Clock& clock = system_clock(config.appliance.trust_clock);
+  auto times = Timekeeper::open(*custody.state_files, clock, custody.spool->run(), system_boot_id());
+  if (!times) return within(config.appliance.state_dir, times.error());
+  custody.times = std::move(*times);
+  custody.spool->set_time_source(custody.times);
   custody.rejections = std::make_unique<Rejections>(*custody.spool, *custody.state_files, key);
   const auto next_sequence = [&spool = *custody.spool] { return spool.next_sequence(); };
   for (const TargetConfig& target : config.targets) {
@@ -101,12 +106,12 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
   }
   if (carries)
     custody.carry = std::make_shared<CarryService>(config, custody.targets, custody.sent, *custody.spool,
-                                                   *custody.state_files, system_clock(), key);
+                                                   *custody.state_files, clock, key, custody.times);
   if (config.uplinks.empty()) {
     find_renamed_uplinks({}, *custody.state_files);  // marks the last one as removed
     return {};
   }
-  const UplinkEnvironment environment{*custody.state_files, system_clock(), system_network(),
+  const UplinkEnvironment environment{*custody.state_files, clock, system_network(),
                                       stagger_of(config.appliance.site)};
   custody.uplinks = std::make_unique<Uplinks>(config.uplinks, config.targets, environment);
   return {};
@@ -148,7 +153,7 @@ Result<void> load_spool(const Config& config, const SecretKey& key, FileSystem& 
   for (const SourceConfig& source : config.sources) {
     if (!source.stream.empty()) options.source_streams.push_back(source.stream);
   }
-  auto spool = Spool::open(files, system_clock(), options, key);
+  auto spool = Spool::open(files, system_clock(config.appliance.trust_clock), options, key);
   if (!spool) return within(spool_directory(config), spool.error());
   custody.spool = std::move(*spool);
   return {};
@@ -219,6 +224,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   status.configured_site = config.appliance.site;
   status.wall = system_clock().wall();
   status.monotonic = system_clock().monotonic();
+  if (custody.times && custody.times->observe()) status.clock = custody.times->status();
   status.max_bytes = config.spool.limits.max_bytes;
   status.max_records = config.spool.limits.max_records;
   status.min_free_bytes = config.spool.limits.min_free_bytes;

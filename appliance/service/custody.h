@@ -12,6 +12,7 @@
 #include "appliance/status/appliance_status.h"
 #include "crypto/secret.h"
 #include "forwarder/delivery/sent_records.h"
+#include "forwarder/delivery/timekeeper.h"
 #include "forwarder/uplink/uplinks.h"
 #include "spool/fs/posix_file.h"
 #include "spool/spool.h"
@@ -26,6 +27,7 @@ struct Custody {
   Router router{{}};
   std::unique_ptr<FileSystem> state_files;  // null if it cannot be opened, and no uplink or stick needs it
   std::vector<std::shared_ptr<SentRecords>> sent;  // as config.targets; empty without state_files
+  std::shared_ptr<Timekeeper> times;               // null without state_files
   std::unique_ptr<Uplinks> uplinks = std::make_unique<Uplinks>();  // after the spool, whose lock protects their files
   std::unique_ptr<Rejections> rejections;  // null without state_files
   std::shared_ptr<CarryService> carry;  // null without gateway targets

@@ -47,6 +47,8 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   if (custody.rejections)
     forwarder.on_rejected = std::bind_front(&Rejections::note, custody.rejections.get(), forwarder.number);
   forwarder.expire_after = expiry_of_records(config, custody);
+  forwarder.times = custody.times;
+  forwarder.clock_wait = config.appliance.clock_wait;
   return forwarder;
 }
 
