@@ -20,6 +20,7 @@ Alert link_wait(const ApplianceStatus& status, const ForwarderStatus& target) {
              "add `--bytes SIZE` if its budget is spent",
              Health::ok};
   if (link.wait == LinkWait::gathering) wait.action = "no action is needed. `holdfast sync` sends them now";
+  if (link.wait == LinkWait::clock) wait.action = "no action is needed. appliance.clock_wait limits this wait";
   if (link.wait == LinkWait::stick)
     wait.action = "no action is needed. `holdfast carry load` puts records on a stick and applies its receipts";
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/clock_alert.h"
 #include "appliance/status/loss_alerts.h"
 #include "appliance/status/spool_use.h"
 #include "appliance/status/status_text.h"
@@ -179,6 +180,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
   look_at_records(status.spool, out);
+  if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
   return out;
 }

@@ -116,7 +116,7 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   if (queue != status.spool.targets.end()) {
     health.backlog_records = queue->waiting_records;
     health.backlog_bytes = queue->waiting_bytes;
-    const auto age = record_age(queue->oldest_accepted_wall_ns, status.wall);
+    const auto age = oldest_age(status, *queue);
     if (age && queue->waiting_records > 0) health.oldest_age = std::chrono::floor<std::chrono::seconds>(*age);
   }
   health.quarantined = status.spool.quarantined;

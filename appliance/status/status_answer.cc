@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "appliance/status/assessment.h"
+#include "appliance/status/record_age.h"
 #include "appliance/status/spool_use.h"
 #include "appliance/status/target_alerts.h"
 #include "appliance/status/uplink_answer.h"
@@ -23,12 +24,10 @@ double rate(double per_second) {
   return std::round(per_second * 10) / 10;
 }
 
-// An age is only told while the clock is believed: a record of 1970 is not 56 years old.
-void add_age(Json& json, const char* prefix, std::optional<std::int64_t> accepted_ns, const WallTime& now) {
+void add_oldest(Json& json, std::optional<std::int64_t> accepted_ns, std::optional<Nanoseconds> age) {
   if (!accepted_ns) return;
-  json.set(std::string(prefix) + "_accepted", wall_text(*accepted_ns));
-  const Nanoseconds age = now.since_1970 - Nanoseconds(*accepted_ns);
-  if (now.trusted && age.count() >= 0) json.set(std::string(prefix) + "_age_s", seconds(age));
+  json.set("oldest_accepted", wall_text(*accepted_ns));
+  if (age) json.set("oldest_age_s", seconds(*age));
 }
 
 Json attention_fields(const Alert& one) {
@@ -191,7 +190,7 @@ void add_forwarder(Json& json, const TargetView& view, Nanoseconds now) {
   if (!status.last_error.empty()) json.set("last_error_s", seconds(now - status.last_error_at));
   // The link's status dates from before the step, which may be sending the gathered records.
   if (status.link.wait == LinkWait::gathering && status.step_entered) json.set("may_be_sending", true);
-  if (!status.link.uplinks.empty() || status.link.wait == LinkWait::stick) json.set("link", link_answer(status.link));
+  if (!status.link.uplinks.empty() || status.link.wait != LinkWait::none) json.set("link", link_answer(status.link));
 }
 
 Json target_fields(const TargetStatus& target, const ApplianceStatus& status) {
@@ -200,7 +199,7 @@ Json target_fields(const TargetStatus& target, const ApplianceStatus& status) {
   json.set("configured", target.active);
   json.set("waiting_records", target.waiting_records);
   json.set("waiting_bytes", target.waiting_bytes);
-  add_age(json, "oldest", target.oldest_accepted_wall_ns, status.wall);
+  add_oldest(json, target.oldest_accepted_wall_ns, oldest_age(status, target));
   json.set("delivered", target.delivered);
   json.set("duplicates", target.duplicates);
   json.set("duplicates_unexpected", target.duplicates_unexpected);
@@ -246,7 +245,7 @@ Json backlog_fields(const ApplianceStatus& status) {
   json.set("in_journal", status.spool.in_journal);
   json.set("in_files", status.spool.in_files);
   json.set("bytes", bytes);
-  add_age(json, "oldest", oldest, status.wall);
+  add_oldest(json, oldest, oldest_age(status));
   if (status.drained_in) json.set("drained_in_s", seconds(*status.drained_in));
   if (status.full_in) json.set("full_in_s", seconds(*status.full_in));
   return json;
@@ -293,8 +292,10 @@ Json accounting_fields(const SpoolStatus& spool) {
   return json;
 }
 
-Json clock_fields(const WallTime& wall) {
-  return Json::Fields{{"now", wall_text(wall.since_1970.count())}, {"trusted", wall.trusted}};
+Json clock_fields(const WallTime& wall, const ClockStatus& clock) {
+  Json json = Json::Fields{{"now", wall_text(wall.since_1970.count())}, {"trusted", wall.trusted}};
+  if (clock.true_time) json.set("true_time", wall_text(clock.true_time->count()));
+  return json;
 }
 
 // JSON strings cannot hold invalid UTF-8, so such text also gets a field with its exact bytes.
@@ -342,7 +343,7 @@ Json status_answer(const ApplianceStatus& status) {
   json.set("configured_site", status.configured_site);
   json.set("life", std::uint64_t{status.spool.boot});
   json.set("uptime_s", seconds(status.uptime));
-  json.set("clock", clock_fields(status.wall));
+  json.set("clock", clock_fields(status.wall, status.clock));
   json.set("backlog", backlog_fields(status));
   const bool paused = status.spool.pressure.paused();
   json.set("sources", with_conditions(status.sources, assessment.sources,
@@ -420,6 +421,7 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
   json.set("stream_sequence", envelope.origin.stream.empty() ? std::uint64_t{0} : envelope.origin.sequence);
   json.set("stream_time", wall_text(envelope.origin.timestamp_ns));
   json.set("stream_time_ns", envelope.origin.timestamp_ns);
+  json.set("clock", record.clock_trusted ? "trusted" : "untrusted");
   add_exact_text(json, "subject", envelope.subject);
   json.set("headers", json_list(envelope.headers, header_fields));
   add_payload(json, envelope, form);

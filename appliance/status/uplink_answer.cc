@@ -48,6 +48,8 @@ const char* link_wait_code(LinkWait wait) {
       return "budget";
     case LinkWait::stick:
       return "stick";
+    case LinkWait::clock:
+      return "clock";
   }
   return "unknown";
 }

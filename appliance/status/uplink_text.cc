@@ -126,6 +126,7 @@ std::string link_wait_text(const Json& link) {
       need = "; a large record sends its next part when " + needed_bytes_text(needed) + " is left besides the reserve";
     return fmt::format("waits for more budget on uplink {}{}{}", names, limit, need);
   }
+  if (wait == "clock") return "waits for the clock to be synchronised" + limit;
   if (wait == "stick") return names.empty() ? "delivers only by stick" : "waits for the receipts from a stick";
   if (wait != "no_route") return "";
   const std::string& interface = link["route_interface"].text();

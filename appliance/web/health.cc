@@ -29,7 +29,6 @@ VerdictCounts sum_of_verdicts(const VerdictTallies& tallies) {
 }
 
 void add_target_entries(const ApplianceStatus& status, const Assessment& assessment, HealthReport& report) {
-  std::optional<std::int64_t> oldest;
   for (std::size_t index = 0; index < status.spool.targets.size(); ++index) {
     const TargetStatus& queue = status.spool.targets[index];
     if (!queue.active && queue.waiting_records == 0) continue;
@@ -41,11 +40,10 @@ void add_target_entries(const ApplianceStatus& status, const Assessment& assessm
       target.view = view;
       target.waits_for_uplink = waits_for_uplink(view.status);
     }
-    target.oldest_age = record_age(queue.oldest_accepted_wall_ns, status.wall);
+    target.oldest_age = oldest_age(status, queue);
     report.backlog_bytes = std::max(report.backlog_bytes, queue.waiting_bytes);
-    if (const auto accepted = queue.oldest_accepted_wall_ns) oldest = std::min(oldest.value_or(*accepted), *accepted);
   }
-  report.oldest_age = record_age(oldest, status.wall);
+  report.oldest_age = oldest_age(status);
 }
 
 }  // namespace
