@@ -102,6 +102,7 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
     return {wait == "budget" ? "uplink_budget" : "uplink_closed", text.empty() ? "it " + link_wait_text(link) : text,
             lasting};
   }
+  if (wait == "clock") return {"clock", "it " + link_wait_text(link) + "; raise --timeout, or lower clock_wait"};
   if (wait == "no_route") return {"no_route", "it " + link_wait_text(link) + "; check the modem or the network"};
   if (target["hung"].flag()) return {"hung", "it hangs in its client library; restart holdfast if this persists"};
   if (state == "retrying" || state == "holding" || target["lanes_on_hold"].count() + target["set_apart"].count() > 0)
@@ -212,7 +213,8 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     // New records that pass a stuck backlog are not progress for ever.
     const bool counted = settled < target.to_deliver && target.delivered.sum + target.rejected.sum > settled;
     const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
-    if (restarted || counted || advanced || !target.pending) target.progress_at = now;
+    if (restarted || counted || advanced || !target.pending || target.obstacle.code == "clock")
+      target.progress_at = now;
     if (restarted || advanced) target.fault_since.reset();
     target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
     const bool has_backlog = target.pending || (grows && !added);
