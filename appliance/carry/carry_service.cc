@@ -7,6 +7,7 @@
 #include <tuple>
 #include <utility>
 
+#include "appliance/carry/stick_times.h"
 #include "appliance/status/device_report.h"
 #include "crypto/text.h"
 #include "forwarder/bundle/bundle.h"
@@ -113,7 +114,7 @@ struct CarryService::Matches {
 
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                            const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
-                           const Clock& clock, const SecretKey& spool_key)
+                           const Clock& clock, const SecretKey& spool_key, std::shared_ptr<Timekeeper> times)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       gateways_([&] {
@@ -126,6 +127,7 @@ CarryService::CarryService(const Config& config, const std::vector<TargetNumber>
       }()),
       spool_(spool),
       clock_(clock),
+      times_(std::move(times)),
       namer_(spool_key.derive("holdfast/1 carry")),
       run_(spool.status().boot),
       lists_(state_files, clock, run_, resend_times(config)),
@@ -375,6 +377,12 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   if (!chosen) return chosen.error();
   BundleOrigin origin{site_, chosen->records.empty() ? site_ : site_of(chosen->records.front())};
   if (arguments["health"].flag()) origin.health = device_report(premises.status(), target, uplinks_, ReportPath::stick);
+  StickTimes times(times_.get(), (*gateway)->number);
+  std::map<Sequence, ContentDigest> digests;  // of the records as the spool has them
+  for (DueRecord& record : chosen->records) {
+    digests[record.sequence] = digest_of(record);
+    HOLDFAST_TRY(times.stamp(record));
+  }
   std::span<const DueRecord> records = chosen->records;
   const std::uint64_t max_bytes = arguments["max_bytes"].count();
   Bytes message;
@@ -408,11 +416,12 @@ Result<Json> CarryService::next_bundle(const Premises& premises, const Json& arg
   marks.reserve(records.size());
   for (const DueRecord& record : records) {
     marks.push_back({record.sequence, record.priority});
-    list.records.push_back({record.priority, record.sequence, record.id, digest_of(record)});
+    list.records.push_back({record.priority, record.sequence, record.id, digests.at(record.sequence)});
     highest_loaded_ = std::max(highest_loaded_.load(), record.sequence);
   }
   HOLDFAST_TRY(lists_.add(short_digest(message), list));
   (*gateway)->sent->add(marks, SentRecords::Reserve::none);
+  for (const Mark& mark : marks) times.note_loaded(mark.sequence);
   answer.set("records", std::uint64_t{records.size()});
   answer.set("data", to_base64(message));
   return answer;

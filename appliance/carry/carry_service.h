@@ -31,6 +31,7 @@
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/delivery/carried_records.h"
 #include "forwarder/delivery/sent_records.h"
+#include "forwarder/delivery/timekeeper.h"
 
 namespace holdfast {
 
@@ -45,7 +46,7 @@ class CarryService {
   // outlive it. The lists' content digests are keyed with `spool_key`, so they confirm no guess about a payload.
   CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
-               const Clock& clock, const SecretKey& spool_key);
+               const Clock& clock, const SecretKey& spool_key, std::shared_ptr<Timekeeper> times = nullptr);
 
   Result<Json> run(const Premises& premises, std::string_view command, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
@@ -112,6 +113,7 @@ class CarryService {
   const std::vector<Gateway> gateways_;
   Spool& spool_;
   const Clock& clock_;
+  const std::shared_ptr<Timekeeper> times_;  // may be null
   const Namer namer_;
   const std::uint32_t run_;
   CarriedLists lists_;

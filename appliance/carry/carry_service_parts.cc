@@ -8,6 +8,7 @@
 
 #include "appliance/carry/carry_report.h"
 #include "appliance/carry/carry_service.h"
+#include "appliance/carry/stick_times.h"
 #include "crypto/text.h"
 
 namespace holdfast {
@@ -93,6 +94,8 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
   const BundleOrigin origin{site_, site_of(due->front())};
   BundleList list{load_of(gateway, *channel, arguments),
                   {{mark.priority, sequence, due->front().id, digest_of(due->front())}}};
+  StickTimes times(times_.get(), gateway.number);
+  HOLDFAST_TRY(times.stamp(due->front()));
   auto file = std::make_unique<PartFile>(*channel, origin, std::move(due->front()),
                                          gateway.config.factory->bundle_settings()->compress);
   if (arguments["again"].flag()) HOLDFAST_TRY(parts_.release(target, sequence));
@@ -104,6 +107,7 @@ Result<Json> CarryService::offer_record(const Json& arguments) {
   highest_loaded_ = std::max(highest_loaded_.load(), sequence);
   list.parts = ListedParts{file->transfer(), file->size(), plan.number};
   HOLDFAST_TRY(parts_.lists().add(short_digest(file->offer()), list));
+  times.note_loaded(sequence);
   part_file_ = std::move(file);
   return Json(Json::Fields{{"state", "offered"}, {"data", to_base64(part_file_->offer())}});
 }

@@ -55,7 +55,8 @@ Result<Custody> open_if_empty(Config& config, const ImageLayout& layout) {
 std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state, const Config& config) {
   std::vector<FilePlace> places;
   if (!state) return places;
-  for (const char* name : {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile})
+  for (const char* name :
+       {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile, kClockFile})
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});

@@ -156,6 +156,7 @@ std::string age_text(const Json& of, const Json& clock) {
   if (of["oldest_accepted"].is_null()) return "";
   if (!of["oldest_age_s"].is_null()) return fmt::format("; the oldest is {} old", seconds_text(of["oldest_age_s"]));
   const char* why = clock["trusted"].flag() ? "which is in the future" : "but the clock is not synchronised";
+  if (of["oldest_accepted"].text() < "2020") why = "before the clock was set";
   return fmt::format("; the oldest arrived {}, {}", of["oldest_accepted"].text(), why);
 }
 
@@ -298,6 +299,8 @@ std::string dropped_block(const Json& accounting) {
 }
 
 std::string clock_line(const Json& clock) {
+  if (!clock["trusted"].flag() && !clock["true_time"].is_null())
+    return clock["now"].text() + ", not synchronised; records are dated " + clock["true_time"].text();
   return clock["now"].text() +
          (clock["trusted"].flag() ? ", synchronised" : ", not synchronised: ages and dates may be wrong");
 }
@@ -428,8 +431,8 @@ std::string opened_report(const Json& record) {
     out += fmt::format("{:<16}{}\n", label, escape_line(text));
   };
   const bool has_stream = !record["stream"].text().empty();
-  for (const char* name : {"id", "accepted", "priority", "in", "reason", "explanation", "target", "rejected_by",
-                           "target_said", "key", "source", "stream", "stream_time", "subject"}) {
+  for (const char* name : {"id", "accepted", "clock", "priority", "in", "reason", "explanation", "target",
+                           "rejected_by", "target_said", "key", "source", "stream", "stream_time", "subject"}) {
     if (!has_stream && std::string_view(name) == "stream_time") continue;
     if (!record[name].text().empty()) add(name, record[name].text());
   }

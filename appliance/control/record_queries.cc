@@ -39,11 +39,11 @@ Result<RecordFilter> optional_filter(const Json& arguments, const Spool& spool, 
 }
 
 Json row_answer(const RecordSummary& record, const Spool& spool) {
-  return summary_answer(record, names_of(spool));
+  return summary_answer(spool.with_true_time(record), names_of(spool));
 }
 
 Json row_answer(const QuarantinedRecord& record, const Spool& spool) {
-  return quarantined_answer(record, names_of(spool));
+  return quarantined_answer(spool.with_true_time(record), names_of(spool));
 }
 
 // `with_text`: the caller may decrypt records. If several targets have rejected it, each text follows its name.

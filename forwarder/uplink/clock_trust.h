@@ -15,11 +15,10 @@ struct ClockTrust {
   // `assume`: trust_clock is set.
   bool update(WallTime wall, Nanoseconds monotonic, bool assume) {
     constexpr Nanoseconds kSmallestStep = std::chrono::minutes(1);
-    constexpr Nanoseconds kYear2020 = std::chrono::seconds(1'577'836'800);  // an earlier date means a dead battery
     const Nanoseconds now = wall.since_1970 - monotonic;
     if (offset && std::chrono::abs(now - *offset) >= kSmallestStep) offset.reset();
     if (wall.trusted) offset = now;
-    return (offset || assume) && wall.since_1970 >= kYear2020;
+    return (offset || assume) && wall.since_1970 >= kEarliestTrueTime;
   }
 };
 

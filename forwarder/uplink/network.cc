@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "forwarder/net/socket_set.h"
+#include "spool/base/clock.h"
 #include "spool/fs/posix_file.h"
 
 namespace holdfast {
@@ -102,11 +103,7 @@ class SystemNetwork : public Network {
     return route;
   }
 
-  std::string boot_id() const override {
-    std::string id;
-    std::ifstream("/proc/sys/kernel/random/boot_id") >> id;
-    return id;
-  }
+  std::string boot_id() const override { return system_boot_id(); }
 
   bool counts_socket_traffic() const override { return has_socket_counters(); }
 };
