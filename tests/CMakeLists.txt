@@ -129,6 +129,7 @@ add_test(NAME test_runner COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_runner.sh ${
 set_tests_properties(allowed_includes test_rules PROPERTIES LABELS house)
 set_tests_properties(test_runner PROPERTIES LABELS "house;slow")
 
+add_subdirectory(clock_sim)
 add_subdirectory(delivery_sim)
 add_subdirectory(odbc)
 add_subdirectory(fuzz)

@@ -84,11 +84,11 @@ void Appliance::configure(ApplianceSetup setup) {
   state_ = setup.state_dir.empty() ? directory_ + "/state" : setup.state_dir;
   fs::create_directories(state_);
   std::ofstream(config_file()) << fmt::format(
-      "[appliance]\nsite = \"{}\"\nstate_dir = \"{}\"\nlog_format = \"text\"\n\n"
+      "[appliance]\nsite = \"{}\"\nstate_dir = \"{}\"\nlog_format = \"text\"\n{}\n"
       "[spool]\nkey_file = \"{}\"\nallow_unsafe_fs = {}\n{}\n{}\n\n"
       "{}[control]\nsocket = \"{}\"\n",
-      setup.site, state_, key_file(), is_safe(state_) ? "false" : "true", setup.room, setup.spool, setup.tables,
-      socket());
+      setup.site, state_, setup.appliance, key_file(), is_safe(state_) ? "false" : "true", setup.room, setup.spool,
+      setup.tables, socket());
 }
 
 void Appliance::launch(const std::vector<std::string>& environment) {

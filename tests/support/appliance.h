@@ -30,6 +30,7 @@ struct ApplianceSetup {
   std::string state_dir = {};  // empty: in its own directory
   std::string room = "min_free_bytes = \"1MiB\"\nmin_free_inodes = \"0%\"";
   std::string site = "test";
+  std::string appliance = {};  // further lines of [appliance]
 };
 
 class Appliance {

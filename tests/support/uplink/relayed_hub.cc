@@ -177,7 +177,7 @@ ApplianceSetup FieldDevice::configuration(const FieldSetup& setup) const {
   if (!setup.uplink.empty())
     tables += fmt::format("uplinks = [\"link\"]\n\n[[uplink]]\nname = \"link\"\n{}\n\n", setup.uplink);
   tables += route({kAlarm}, {"hub"}) + "priority = \"urgent\"\n\n" + route({">"}, {"hub"}) + setup.route + "\n\n";
-  return {tables, setup.spool};
+  return {.tables = tables, .spool = setup.spool, .appliance = setup.appliance};
 }
 
 void FieldDevice::post(const std::string& subject, std::size_t bytes) {

@@ -99,7 +99,8 @@ struct FieldSetup {
   std::string route = {};                          // further keys of the route of ordinary records
   std::string spool = "journal_bytes = \"4MiB\"";  // a small journal starts faster
   std::vector<std::string> environment = {};
-  std::string program = {};  // empty: holdfast itself
+  std::string program = {};    // empty: holdfast itself
+  std::string appliance = {};  // further keys of [appliance]
 };
 
 // Runs holdfast with HTTP sources. Posting returns when the records are stored, and aborts the test if they are not.
