@@ -46,6 +46,8 @@ struct Outcome {
   // text, so it ends in a remedy. It is only displayed.
   std::string detail = {};
   bool harmless = false;  // duplicate: see harmless_duplicate()
+  // Retry and holds: this attempt has certainly not stored the record, so its times may still be corrected (D10).
+  bool not_stored = false;
 
   FailureScope scope = FailureScope::unknown;  // unknown: that of the code
   bool relayed = false;  // a receipt reports it for one of the gateway's targets

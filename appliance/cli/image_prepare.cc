@@ -56,7 +56,7 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
   std::vector<FilePlace> places;
   if (!state) return places;
   for (const char* name :
-       {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile, kLossFile})
+       {"spool", kRetiredSpool, "carry", "backlog.history", "control.path", kRejectionsFile, kLossFile, kClockFile})
     places.push_back({state, name, config.appliance.state_dir});
   for (const UplinkConfig& uplink : config.uplinks)
     places.push_back({state, "uplink-" + uplink.name + ".state", config.appliance.state_dir});

@@ -75,6 +75,7 @@ struct ApplianceStatus {
   std::vector<Alert> earlier_alerts{};         // Watch::present()
   std::vector<TransfersView> transfers{};
   std::vector<RejectionView> rejections{};
+  ClockStatus clock{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

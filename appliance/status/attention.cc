@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "appliance/status/appliance_status.h"
+#include "appliance/status/clock_alert.h"
 #include "appliance/status/loss_alerts.h"
 #include "appliance/status/spool_use.h"
 #include "appliance/status/status_text.h"
@@ -172,6 +173,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   std::erase_if(out, [](const Alert& alert) { return alert.is_loss(); });
   for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);
   look_at_records(status.spool, out);
+  if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
   add_starts(out, status.earlier_alerts, status.monotonic);
   return out;

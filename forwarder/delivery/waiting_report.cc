@@ -155,6 +155,10 @@ void continue_causes(WindowStatus& window, const WindowStatus& before, const Win
 
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now) {
   LinkStatus status = link.status();
+  if (plan.reason == LinkWait::clock) {
+    status.wait = plan.reason;
+    status.waits_for = std::max(backlog.times().waits_until().value_or(now) - now, Nanoseconds(0));
+  }
   if (!link.is_metered()) return status;
   std::size_t largest = 0;
   const auto note = [&](std::size_t bytes, bool urgent) {
