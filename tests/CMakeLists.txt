@@ -60,6 +60,12 @@ add_library(slow_sync MODULE support/slow_sync.c)
 target_compile_options(slow_sync PRIVATE -Wno-pedantic)
 target_link_libraries(slow_sync PRIVATE ${CMAKE_DL_LIBS})
 
+# Preloaded into the program where a test stages a device's clock and boots.
+add_library(staged_clock MODULE support/staged_clock.c)
+target_compile_definitions(staged_clock PRIVATE _GNU_SOURCE)
+target_compile_options(staged_clock PRIVATE -Wno-pedantic)
+target_link_libraries(staged_clock PRIVATE ${CMAKE_DL_LIBS})
+
 # Between a server and the kernel where a test wants the server's clock to be wrong.
 add_executable(with_clock support/with_clock.c)
 add_dependencies(holdfast_test_support with_clock)
@@ -94,7 +100,7 @@ foreach(group ${test_groups})
   target_link_libraries(${group} PRIVATE test_main holdfast_test_support ${sees} PkgConfig::test_sodium)
   add_dependencies(default_tests ${group})
   if(room MATCHES "^(integration|identity)$")
-    add_dependencies(${group} holdfast slow_sync)
+    add_dependencies(${group} holdfast slow_sync staged_clock)
   elseif(NOT room STREQUAL house)
     add_dependencies(room_tests ${group})
   endif()
