@@ -21,7 +21,9 @@ struct SurveyCall {
 };
 
 Json survey_entry(const SourceConfig& source, const Result<SourceBacklog>& result) {
-  Json entry = Json::Fields{{"name", source.name}, {"reachable", result.ok()}};
+  // A directory that may not be read is there, and files may wait in it.
+  const bool is_reachable = result.ok() || result.error().kind == ErrorKind::invalid;
+  Json entry = Json::Fields{{"name", source.name}, {"reachable", is_reachable}};
   if (!result) {
     entry.set("text", result.error().text);
   } else if (const std::optional<std::uint64_t> count = result->count) {

@@ -4,6 +4,8 @@
 
 #include <future>
 
+#include "appliance/cli/source_survey.h"
+#include "appliance/config/config_file.h"
 #include "appliance/config/key_file.h"
 #include "tests/integration/sync_device.h"
 
@@ -50,6 +52,14 @@ TEST_P(PeriodicSync, QuietIsWaitedOut_AndTheFilesDoNotGather) {
   EXPECT_TRUE(exits_saying(sync(), 0, GetParam() ? "" : "sent 3 records to api"));
   EXPECT_EQ(endpoint.count(), 3);
   EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::seconds(3));
+}
+
+TEST_P(PeriodicSync, QuietBeyondTheTimeout_EndsItEarly) {
+  put("photo");
+  wake("quiet = \"1h\"");
+  const Json result = sync_result(75);
+  EXPECT_EQ(result["outcome"].text(), "blocked");
+  EXPECT_EQ(result["sources"].list().at(0)["reason"].text(), "not_ready");
 }
 
 TEST_P(PeriodicSync, FileThatKeepsChanging_IsReportedAndStays) {
@@ -185,6 +195,23 @@ TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {
     ASSERT_EQ(::stat(path.c_str(), &facts), 0) << path;
     EXPECT_EQ(facts.st_uid, kOwner) << path;
   }
+}
+
+TEST(SourceSurvey, UnreadableDirectory_MayHaveFilesWaiting_ButAMissingOneIsUnreachable) {
+  constexpr uid_t kNobody = 65534;
+  SyncDevice device;
+  const TemporaryDirectory parent;
+  device.configure(fmt::format("type = \"directory\"\ndirectory = \"{}\"", parent / "drop"));
+  const Config config = load_config(device.box.config_file()).config;
+  EXPECT_FALSE(survey_sources(config, kPatience).list().at(0)["reachable"].flag());
+  ASSERT_EQ(::mkdir((parent / "drop").c_str(), 0), 0);
+  const uid_t user = ::geteuid();
+  ASSERT_EQ(::seteuid(user == 0 ? kNobody : user), 0);
+  const Json survey = survey_sources(config, kPatience);
+  ASSERT_EQ(::seteuid(user), 0);
+  std::filesystem::remove(parent / "drop");
+  EXPECT_TRUE(survey.list().at(0)["reachable"].flag());
+  EXPECT_NE(left_at_sources_text(survey).find("Permission denied"), std::string::npos);
 }
 
 TEST(CarryLoad, WithoutTheService_SaysWhatItLeftAtTheSources) {

@@ -11,6 +11,8 @@ namespace {
 // A source that is lost during a sync probably has messages left, so it gets longer, and then fails the sync.
 constexpr Nanoseconds kSourceReturnLimit = std::chrono::seconds(30);
 constexpr Nanoseconds kBlockedSourceLimit = std::chrono::seconds(2);  // for the attempt that the catch-up causes
+// A file that changes in this time is incomplete, which is no failure.
+constexpr Nanoseconds kLateSourceLimit = std::chrono::seconds(5);
 
 const char* usual_source_text(const std::string& state) {
   if (state == "done") return "";
@@ -35,10 +37,10 @@ Json sources_of_backlog(const Json& backlog) {
 }  // namespace
 
 bool SyncSources::TrackedSource::is_excused(Nanoseconds now) const {
-  return state == "unreachable" && !was_reached && (!text.empty() || now - since >= kSourceResponseLimit);
+  return state == "unreachable" && !was_reached && now - since >= kSourceResponseLimit;
 }
 
-bool SyncSources::note(const Json& backlog, Nanoseconds now) {
+bool SyncSources::note(const Json& backlog, Nanoseconds now, Nanoseconds time_left) {
   noted_at_ = now;
   const bool is_current = asked_ || backlog["sources"].is_null();
   auto before = std::exchange(sources_, {});  // a reload may have removed some
@@ -49,15 +51,23 @@ bool SyncSources::note(const Json& backlog, Nanoseconds now) {
     if (source.state == "done") continue;
     const std::string state = is_current ? fields["state"].text() : "not_asked";
     const bool is_active = state == "reading" || state == "not_ready" || state == "spool_full";
-    may_have_committed = may_have_committed || is_active || state != source.state;
-    if (std::exchange(source.state, state) != state) source.since = now;
+    const bool is_too_late =
+        state == "not_ready" && std::chrono::duration<double>(fields["ready_in_s"].number()) > time_left;
+    if (state != source.state || is_too_late != source.is_too_late) source.since = now;
+    const bool is_given_up = is_too_late && now - source.since >= kLateSourceLimit;
+    may_have_committed = may_have_committed || (is_active && !is_given_up) || state != source.state;
+    source.state = state;
+    source.is_too_late = is_too_late;
     source.text = is_current ? fields["text"].text() : "";
-    source.was_reached = source.was_reached || is_active;
+    source.was_reached = source.was_reached || is_active || state == "connecting" || state == "blocked";
+    if (is_active) source.lost_at.reset();
+    if (state == "unreachable" && source.was_reached && !source.lost_at) source.lost_at = now;
   }
   return may_have_committed;
 }
 
 void SyncSources::note_survey(const Json& survey) {
+  noted_at_ = kSourceResponseLimit;  // a survey has made its own attempt
   for (const Json& fields : survey.list()) {
     sources_[fields["name"].text()] =
         fields["reachable"].flag() ? TrackedSource{"done", ""} : TrackedSource{"unreachable", fields["text"].text()};
@@ -72,7 +82,9 @@ bool SyncSources::worth_waiting_for(Nanoseconds now, bool spool_drains) const {
   return std::ranges::any_of(sources_, [&](const auto& entry) {
     const TrackedSource& source = entry.second;
     const Nanoseconds lasted = now - source.since;
-    if (source.state == "unreachable") return lasted < (source.was_reached ? kSourceReturnLimit : kSourceResponseLimit);
+    if (source.state == "unreachable")
+      return source.lost_at ? now - *source.lost_at < kSourceReturnLimit : lasted < kSourceResponseLimit;
+    if (source.is_too_late) return lasted < kLateSourceLimit;
     if (source.state == "blocked") return lasted < kBlockedSourceLimit;
     return source.state == "spool_full" ? spool_drains : source.state != "done";
   });

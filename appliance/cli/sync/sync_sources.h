@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 
 #include "appliance/base/json.h"
@@ -16,7 +17,7 @@ inline constexpr Nanoseconds kSourceResponseLimit = std::chrono::seconds(5);
 class SyncSources {
  public:
   // Returns whether a source may have committed records of this sync's backlog since the previous response.
-  bool note(const Json& backlog, Nanoseconds now);
+  bool note(const Json& backlog, Nanoseconds now, Nanoseconds time_left);
   // Instead of note(), if no source is started (source_survey.h).
   void note_survey(const Json& survey);
 
@@ -36,8 +37,10 @@ class SyncSources {
     std::string state, text;
     Nanoseconds since{0};  // in this state
     bool was_reached = false;
+    std::optional<Nanoseconds> lost_at{};  // a new connection that reads nothing does not end the loss
+    bool is_too_late = false;              // the rest will be ready only after the timeout
 
-    // An error proves at once that it cannot be reached. Silence must last.
+    // Even an error must last, because it may be from before the link came up.
     bool is_excused(Nanoseconds now) const;
   };
 

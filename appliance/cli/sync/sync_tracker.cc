@@ -228,7 +228,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
 }
 
 std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
-  note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now));
+  note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now));
   const Json& status = backlog["status"];
   std::vector<std::string> kicks;
   finished_ = true;

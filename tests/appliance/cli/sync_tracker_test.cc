@@ -137,6 +137,32 @@ TEST_F(Sync, UnreachableSource_FailsItOnlyIfItWasLostMeanwhile) {
   EXPECT_EQ(text(), "backlog not delivered\n  source in cannot be reached: it does not respond\n");
 }
 
+TEST_F(Sync, ErrorFromBeforeTheSync_DoesNotExcuseASourceAtOnce) {
+  deliver(0, 100);
+  tracker->sources().note_asked();
+  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "connection refused"}}};
+  note(0s);
+  note(4s);
+  EXPECT_EQ(tracker->result(now, true, "")["outcome"].text(), "interrupted");
+  EXPECT_EQ(tracker->result(now, false, "")["outcome"].text(), "timeout");
+  note(5s);
+  EXPECT_TRUE(delivered());
+}
+
+TEST_F(Sync, SourceThatRespondsButIsNeverRead_FailsItAfterHalfAMinute) {
+  deliver(0, 100);
+  for (const char* state : {"connecting", "blocked"}) {
+    tracker.emplace("", 10min).sources().note_asked();
+    for (const auto at : {0s, 10s, 20s, 30s}) {
+      note_source(state, at);
+      note_source("unreachable", at + 1s);
+      note_source("unreachable", at + 9s);
+      EXPECT_EQ(tracker->finished(), at == 30s) << state;
+      EXPECT_FALSE(delivered()) << state;
+    }
+  }
+}
+
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
   hub().link.uplinks = {"cell"};
   hub().link.wait = LinkWait::gathering;
