@@ -73,6 +73,7 @@ struct CatchUp {
   };
   State state = State::done;
   std::string text{};  // the cause; for `done`, what was left because it is incomplete
+  Nanoseconds ready_at{0};  // for `not_ready`: the monotonic time at which the next part can be read
 };
 
 class Source {

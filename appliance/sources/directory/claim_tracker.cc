@@ -142,6 +142,7 @@ MarkedFiles ClaimTracker::marked_files(std::uint64_t end) const {
       ++files.blocked;
     } else {
       ++(tracked.changed_since_mark ? files.changing : files.not_quiet);
+      if (!tracked.changed_since_mark) files.first_quiet_at = std::min(files.first_quiet_at, tracked.read_at);
     }
   }
   return files;

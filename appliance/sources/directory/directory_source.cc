@@ -126,7 +126,8 @@ CatchUp DirectorySource::assess_catch_up(const std::vector<Alert>& of_blocked_fi
   std::string text;
   append_files(text, dropped.not_quiet + claimed.not_quiet, "not yet quiet");
   if (!text.empty())
-    return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet))};
+    return {not_ready, fmt::format("{}; allow more time than quiet, which is {}", text, duration_text(options_.quiet)),
+            std::min(dropped.first_quiet_at, claimed.first_quiet_at)};
   catches_up_ = false;
   if (dropped.blocked + claimed.blocked > 0) {
     for (const Alert& alert : of_blocked_files) text.append(text.empty() ? "" : ". Also, ").append(alert.text());

@@ -68,6 +68,7 @@ MarkedFiles DropScanner::marked_files() const {
       ++files.changing;
     } else if (entry.state == State::waiting && options_.ready == Ready::quiet) {
       ++files.not_quiet;
+      files.first_quiet_at = std::min(files.first_quiet_at, entry.ready_at);
     } else {
       return {.has_unread = true};
     }
