@@ -36,6 +36,11 @@ class SyncEndpoint {
     const std::lock_guard lock(mutex_);
     return static_cast<int>(std::ranges::count_if(accepted_, [&](const auto& one) { return one.starts_with(prefix); }));
   }
+  // How many different payloads it has rejected.
+  std::size_t rejected() {
+    const std::lock_guard lock(mutex_);
+    return rejected_.size();
+  }
   int requests() const { return stub_.requests(); }
 
   std::atomic<int> refuses_all_with = 0;
@@ -48,6 +53,7 @@ class SyncEndpoint {
     if (const int status = refuses_all_with; status != 0) {
       answer.status = status;
     } else if (request.body.starts_with("bad") && !accepts_bad) {
+      rejected_.insert(request.body);
       answer.status = 400;
       answer.body = "unit must be celsius";
     } else if (!request.body.empty()) {
@@ -57,7 +63,7 @@ class SyncEndpoint {
   }
 
   std::mutex mutex_;
-  std::set<std::string> accepted_;
+  std::set<std::string> accepted_, rejected_;
   HttpStub stub_{[this](const StubRequest& request) { return respond(request); }};
 };
 

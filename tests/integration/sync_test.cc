@@ -137,12 +137,54 @@ TEST_P(PeriodicSync, LargeRejectedRecord_GetsOneAttemptBeyondTheQuickOnes) {
   EXPECT_LE(endpoint.requests(), 3);
 }
 
+TEST_P(PeriodicSync, ManySyncs_SpendATenthOfTheBudgetOnRetries_UntilTheOperatorAsksForMore) {
+  put("bad", 200'000);
+  wake(kRenamedFiles, kDailyBudget);
+  for (int number = 0; number < 4; ++number) EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+  if (GetParam()) {
+    box.kill9();
+    box.start();
+  }
+  EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
+  EXPECT_EQ(endpoint.requests(), 4) << "two quick attempts, and two within 500 kB";
+  put("good");
+  EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
+  EXPECT_EQ(endpoint.count("good"), 1);
+  endpoint.accepts_bad = true;
+  EXPECT_TRUE(exits_saying(sync({"--retry-rejected"}), 0, "sent 1 record to api"));
+}
+
+TEST_P(PeriodicSync, ManyLargeRejectedRecords_EndItEarly_AndTheNextSyncTriesOthers) {
+  for (int number = 0; number < 20; ++number) put(fmt::format("bad{:02}", number), 200'000);
+  wake(kRenamedFiles, std::string("window = 1\n") + kDailyBudget);
+  const auto sync_and_count_rejected = [this] {
+    EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+    return endpoint.rejected();
+  };
+  const std::size_t first = sync_and_count_rejected();
+  EXPECT_GT(sync_and_count_rejected(), first);
+}
+
+TEST_P(PeriodicSync, FileThatBecomesQuietAfterManyRejections_IsDelivered) {
+  put_many("bad", 10);
+  endpoint.refuses_all_with = 401;
+  wake(kRenamedFiles, kDailyBudget);
+  sync_result(75);
+  box.kill9();
+  endpoint.refuses_all_with = 0;
+  put("good");
+  wake("quiet = \"10s\"", std::string("window = 1\n") + kDailyBudget);
+  const ProgramAnswer answer = sync();
+  EXPECT_EQ(endpoint.count("good"), 1) << answer.out;
+}
+
 TEST_P(PeriodicSync, GoodRecordsBehindRejectedOnes_AreDelivered) {
   put_many("bad", 4);
   put_many("good", 5);
   wake(kRenamedFiles, std::string("in_flight = 1\nwindow = 1\n") + kDailyBudget);
-  const Json result = parse_json(sync({"--json"}).out).value_or(Json());
-  EXPECT_NE(result["outcome"].text(), "timeout");
+  const Json result = sync_result(0);
+  EXPECT_EQ(result["outcome"].text(), "delivered");
+  EXPECT_EQ(result["quarantined_records"].count(), 4U);
   EXPECT_EQ(endpoint.count("good"), 5) << json_text(result);
 }
 
@@ -150,7 +192,7 @@ TEST_P(PeriodicSync, FaultOfAllRecords_EndsItEarly_ButAnOutageDoesNot) {
   endpoint.refuses_all_with = 401;
   put_many("photo", 30);
   wake(kRenamedFiles);
-  for (const int status : {401, 403, 400}) {
+  for (const int status : {401, 403, 404, 400}) {
     endpoint.refuses_all_with = status;
     const Json result = sync_result(75);
     EXPECT_EQ(result["outcome"].text(), "blocked") << status;

@@ -39,6 +39,7 @@ struct SyncOptions {
   std::optional<std::string> target;
   std::string timeout = "10m";
   bool spool_only = false;
+  bool retry_rejected = false;
 };
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
@@ -87,7 +88,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
     for (const std::string& target : tracker.note(*backlog, elapsed())) {
       // The next response shows if the target has just been paused or removed, or the service has restarted.
-      const Json kick = Json::Fields{{"target", target}, {"keep_record_waits", tracker.is_repeated_kick(target)}};
+      const Json kick = Json::Fields{{"target", target},
+                                     {"keep_record_waits", tracker.is_repeated_kick(target)},
+                                     {"keep_retry_share", !options.retry_rejected}};
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
     }
@@ -184,6 +187,7 @@ void add_sync_command(CommandTree& tree) {
       ->type_name(kTargetType);
   command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
   command->add_flag("--spool-only", options->spool_only, "Start no source, and wait for none");
+  command->add_flag("--retry-rejected", options->retry_rejected, "Retry even beyond a tenth of the budget");
   tree.add_json(command);
   tree.add_key_file(command);
   tree.on_run(command, [&tree, options]() -> int {

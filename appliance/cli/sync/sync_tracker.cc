@@ -26,6 +26,7 @@ constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
 constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 // A fault gets the forwarder's quick retries, in case the link has only just come up.
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
+constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
   return !seconds.is_null() && seconds.number() < std::chrono::duration<double>(limit).count();
@@ -120,10 +121,14 @@ void SyncTracker::note_fault(TrackedTarget& target, const Json& fields, const Js
   const Nanoseconds since = target.fault_since.value_or(now);
   target.fault_since = since;
   target.obstacle = {"failing", target_failure_text(fields, fault["code"].text())};
-  if (fault["needs_tests"].flag()) {
-    const std::uint64_t tests = fault["failed_tests"].count();
-    if (std::exchange(target.hurried_test, tests) != tests) target.awaits_test = true;
-  } else if (now - since >= kFaultLimit && now - grown_at_ >= kStatusLag) {
+  if (fields["link"]["wait"].text() == "budget" && fields["link"]["needed_bytes"].count() == 0)
+    target.obstacle.text += ". Retries have used their share of the budget; after a repair, add --retry-rejected";
+  const std::uint64_t tests = fault["failed_tests"].count();
+  const std::uint64_t earlier = std::min(target.earlier_tests.value_or(tests), tests);
+  target.earlier_tests = earlier;
+  if (fault["needs_tests"].flag() && tests - earlier < kTestsOfAFault) {
+    target.awaits_test = true;
+  } else if (now - since >= kFaultLimit) {
     target.lasting_since = since;
   }
 }
@@ -150,7 +155,8 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
 }
 
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
-  if (!target.pending || (target.lasting_since && now - *target.lasting_since >= kStatusLag)) return false;
+  if (!target.pending) return false;
+  if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= kStatusLag) return false;
   if (target.needed) return true;
   return now - target.progress_at <
          std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
@@ -184,8 +190,8 @@ void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
 void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows) {
   const bool first = !backlog_end_;
   const std::uint64_t next = backlog["next_sequence"].count(), end = grows ? next : backlog_end_.value_or(next);
-  backlog_end_ = end;
-  if (grows) grown_at_ = now;
+  const bool has_grown = std::exchange(backlog_end_, end).value_or(end) != end;
+  if (has_grown) grown_at_ = now;
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
   note_totals(backlog, first);
@@ -213,7 +219,8 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
     const bool counted = settled < target.to_deliver && target.delivered.sum + target.rejected.sum > settled;
     const bool advanced = std::exchange(target.oldest, oldest.count()) != oldest.count();
     if (restarted || counted || advanced || !target.pending) target.progress_at = now;
-    if (restarted || advanced) target.fault_since.reset();
+    if (restarted || advanced || has_grown) target.fault_since.reset();
+    if (has_grown) target.earlier_tests.reset();
     target.needed = !only_target_.empty() || fields["required"].flag() || !fields["configured"].flag();
     const bool has_backlog = target.pending || (grows && !added);
     target.dropped.note(dropped, has_backlog || dropped_at_start);

@@ -64,8 +64,8 @@ class SyncTracker {
     std::optional<Nanoseconds> kicked_at;  // in this run of the service
     Nanoseconds kick_interval{0};
     std::uint64_t kicks = 0;
-    std::optional<Nanoseconds> fault_since;     // first seen for the current oldest record
-    std::optional<std::uint64_t> hurried_test;  // the number of failed tests when the next one was brought forward
+    std::optional<Nanoseconds> fault_since;      // first seen for the current oldest record
+    std::optional<std::uint64_t> earlier_tests;  // those that had failed when the backlog last grew
     bool awaits_test = false;
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };

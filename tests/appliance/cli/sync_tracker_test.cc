@@ -51,6 +51,7 @@ class Sync : public testing::Test {
                                       {"dropped_in_this_run", dropped},
                                       {"targets_on_sticks", json_list(on_sticks)},
                                       {"sources", sources},
+                                      {"faults", faults},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -76,6 +77,7 @@ class Sync : public testing::Test {
   std::map<std::string, std::uint64_t> oldest;
   Names on_sticks;
   Json::List sources;
+  Json faults;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
@@ -161,6 +163,27 @@ TEST_F(Sync, SourceThatRespondsButIsNeverRead_FailsItAfterHalfAMinute) {
       EXPECT_FALSE(delivered()) << state;
     }
   }
+}
+
+TEST_F(Sync, RecordThatASourceAddsAfterSixFailedTests_GetsSixMore) {
+  const auto note_tests = [this](std::uint64_t failed, Nanoseconds at) {
+    faults.set("hub", Json::Fields{{"code", kRejectedUnproven},
+                                   {"before_sequence", next_sequence},
+                                   {"needs_tests", true},
+                                   {"failed_tests", failed}});
+    return note(at);
+  };
+  tracker->sources().note_asked();
+  note_source("not_ready", 0s);
+  EXPECT_EQ(note_tests(0, 1s), Names{"hub"});
+  EXPECT_EQ(note_tests(6, 20s), Names{});
+  ++next_sequence;
+  note_source("done", 30s);
+  EXPECT_EQ(note_tests(6, 31s), Names{"hub"});
+  EXPECT_EQ(note_tests(11, 40s), Names{"hub"});
+  EXPECT_FALSE(tracker->finished());
+  note_tests(12, 41s);
+  EXPECT_TRUE(tracker->finished());
 }
 
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
