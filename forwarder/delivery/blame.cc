@@ -169,7 +169,7 @@ TrackedRecord Blame::charge(const SendAttempt& attempt, const Outcome& outcome, 
   failures.back_off(backlog_.window().backoff, link_.is_metered(), random_());
   if (attempt.tests_target || attempt.tests_lane) {
     backlog_.next_round();
-    ++failed_tests_;
+    if (failures.attempts == 1 || pending.blocks) ++failed_tests_;
   }
   pending.round = backlog_.round();
   pending.is_newest = pending.is_returning = false;

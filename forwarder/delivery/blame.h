@@ -53,7 +53,8 @@ class Blame {
   StandingKind standing() const;
   const char* code() const { return streak_.code; }
   std::uint32_t failed_batches() const { return streak_.failed_batches; }
-  std::uint32_t failed_tests() const { return failed_tests_; }  // since the last kick or successful test
+  // Of untried or blocking records, since the last kick or successful test.
+  std::uint32_t failed_tests() const { return failed_tests_; }
 
   // Each begin() is followed by one of the six methods below it, after Backlog::land().
   SendAttempt begin(TrackedRecord& pending, Nanoseconds now);

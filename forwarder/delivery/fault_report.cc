@@ -8,20 +8,27 @@
 namespace holdfast {
 namespace {
 
-constexpr std::uint32_t kTestsOfAFault = 6;  // they include the newest record
+// On a budget, a small record can follow a large failure within this time. A large one may wait for minutes (D4).
+constexpr Nanoseconds kTestedSoon = std::chrono::seconds(15);
 // A rejection that is confirmed so soon ends in the quarantine, without an operator.
 constexpr Nanoseconds kConfirmedSoon = std::chrono::seconds(10);
 // A record that fails among accepted ones is at fault, whatever its code, once it must wait so long.
 constexpr Nanoseconds kWaitOfAFault = std::chrono::minutes(1);
 
-bool has_untried_records(Backlog& backlog, const Blame& blame, const LinkGate& link) {
+bool can_test_untried(Backlog& backlog, const Blame& blame, const LinkGate& link, Nanoseconds now) {
+  const auto can_go_soon = [&](const auto& entry) {
+    const DueRecord& record = entry.second.record;
+    return link.fit(record.bytes, is_urgent(record)) == BudgetFit::fits &&
+           (is_urgent(record) || blame.paid_at(record.bytes) - now <= kTestedSoon);
+  };
   const auto is_or_hides_untried = [&](const auto& entry) {
     const TrackedRecord& pending = entry.second;
-    if (pending.is_untried()) return link.fit(pending.record.bytes, is_urgent(pending.record)) == BudgetFit::fits;
+    if (pending.is_untried()) return can_go_soon(entry);
     const Lane* lane = backlog.lane_of(pending.record);
-    return lane != nullptr && (lane->can_supply_next() || (pending.blocks && lane->last > pending.record.sequence));
+    return lane != nullptr &&
+           (lane->can_supply_next() || (pending.blocks && lane->last > pending.record.sequence && can_go_soon(entry)));
   };
-  return (blame.holds_new_records() && !backlog.ready().empty()) ||
+  return (blame.holds_new_records() && std::ranges::any_of(backlog.ready(), can_go_soon)) ||
          std::ranges::any_of(backlog.parked(), is_or_hides_untried);
 }
 
@@ -61,8 +68,8 @@ FaultStatus describe_fault(Backlog& backlog, const Blame& blame, const Scheduler
     has_rejection = has_rejection || failures.rejections > 0;
   }
   // Unlike a held lane, a rejection says nothing about other records.
-  fault.needs_tests = (has_rejection || is_outage(fault.code)) && fault.failed_tests < kTestsOfAFault &&
-                      plan.until != kNever && has_untried_records(backlog, blame, link);
+  fault.needs_tests =
+      (has_rejection || is_outage(fault.code)) && plan.until != kNever && can_test_untried(backlog, blame, link, now);
   return fault;
 }
 

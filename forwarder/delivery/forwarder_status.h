@@ -46,7 +46,7 @@ struct FaultStatus {
   const char* code = "";  // empty: none
   // Each pending record with a lower sequence has met a fault, or waits behind one.
   std::uint64_t before_sequence = 0;
-  // Untried records wait behind rejected ones, and too few tests have failed to conclude that they would fail too.
+  // Untried records wait behind rejected ones, and one of them can be tested soon.
   bool needs_tests = false;
   std::uint32_t failed_tests = 0;  // since the last kick or successful test
 };
