@@ -6,6 +6,7 @@
 #include "appliance/control/command_progress.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
+#include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/delivery/sent_records.h"
@@ -211,8 +212,10 @@ Result<Json> target_order(const Premises& premises, const Json& arguments) {
 }
 
 Result<Json> target_kick(const Premises& premises, const Json& arguments) {
-  return arguments["keep_record_waits"].flag() ? target_order<TargetOrder::hurry>(premises, arguments)
-                                               : target_order<TargetOrder::kick>(premises, arguments);
+  if (arguments["keep_record_waits"].flag()) return target_order<TargetOrder::hurry>(premises, arguments);
+  if (premises.rejections != nullptr && !arguments["keep_retry_share"].flag())
+    premises.rejections->renew_retry_share(arguments["target"].text());
+  return target_order<TargetOrder::kick>(premises, arguments);
 }
 
 struct Command {

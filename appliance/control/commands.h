@@ -46,7 +46,7 @@ struct Premises {
   // As in SourceLoop, for the source at this index of `sources`. Never called for a listener.
   std::function<void(std::size_t source)> begin_catch_up{};
   std::function<std::optional<CatchUp>(std::size_t source)> catch_up{};
-  const Rejections* rejections = nullptr;
+  Rejections* rejections = nullptr;
 };
 
 inline constexpr std::size_t kMaxPage = 1000;  // records in one answer; the caller asks again with "after"

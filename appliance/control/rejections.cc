@@ -40,24 +40,55 @@ void Rejections::load() {
   for (const TargetStatus& target : spool_.status().targets) {
     for (const Json& one : saved.list()) {
       if (one["target"].text() != target.name) continue;
+      const auto number = [&](const char* key) { return static_cast<std::int64_t>(one[key].number()); };
       const Sequence sequence = one["sequence"].count();
-      entries_[target.number][sequence] = {
-          {target.number, sequence, one["id"].text(), one["error"].text(), one["target_said"].text()}, true};
+      entries_[target.number][sequence] = {{target.number, sequence, one["id"].text(), one["error"].text(),
+                                            one["target_said"].text(), one["count"].count(), number("retried_in")},
+                                           true};
+      charges_[target.number] = {number("period"), number("period_bytes")};
     }
   }
 }
 
-void Rejections::note(TargetNumber target, const DueRecord& record, const Outcome& outcome) {
+void Rejections::note(TargetNumber target, const DueRecord& record, const Outcome& outcome, RetryCharge charge) {
   LastRejection rejection{target, record.sequence, record.id.short_hex(), rejection_error(outcome),
                           outcome.words.substr(0, kMostRejectionTextBytes)};
   const std::lock_guard lock(mutex_);
   auto& entries = entries_[target];
   Entry& entry = entries[record.sequence];
   const LastRejection& last = entry.rejection;
-  if (last.id != rejection.id || last.error != rejection.error || last.target_said != rejection.target_said)
+  const std::uint64_t before = last.id == rejection.id ? last.count : 0;
+  const bool is_charged = before >= kQuickAttempts && charge.period >= 0;
+  rejection.count = std::min<std::uint64_t>(before + 1, kQuickAttempts);
+  rejection.retried_in = is_charged ? charge.period : last.retried_in;
+  if (RetryCharge& sum = charges_[target]; is_charged)
+    sum = {charge.period, charge.bytes + (sum.period == charge.period ? sum.bytes : 0)};
+  if (is_charged || before != rejection.count || last.error != rejection.error ||
+      last.target_said != rejection.target_said)
     entry.is_saved = false;
   entry.rejection = std::move(rejection);
   if (entries.size() > kMostRejections) entries.erase(std::prev(entries.end()));
+}
+
+PastRejections Rejections::past(TargetNumber target, const DueRecord& record) const {
+  const std::lock_guard lock(mutex_);
+  const auto entries = entries_.find(target);
+  if (entries == entries_.end()) return {};
+  const auto entry = entries->second.find(record.sequence);
+  if (entry == entries->second.end() || entry->second.rejection.id != record.id.short_hex()) return {};
+  return {entry->second.rejection.count, entry->second.rejection.retried_in, charges_.at(target)};
+}
+
+void Rejections::renew_retry_share(const std::string& target) {
+  for (const TargetStatus& known : spool_.status().targets) {
+    if (known.name != target) continue;
+    const std::lock_guard lock(mutex_);
+    charges_[known.number] = {};
+    for (auto& [sequence, entry] : entries_[known.number]) {
+      entry.rejection.retried_in = -1;
+      entry.is_saved = false;
+    }
+  }
 }
 
 std::vector<LastRejection> Rejections::of(const RecordSummary& record) const {
@@ -131,13 +162,18 @@ std::size_t Rejections::save(bool also_for_new) {
       all.push_back(entry.rejection);
     }
   }
+  const auto charges = charges_;
   lock.unlock();
-  const auto fields = [this](const LastRejection& one) {
+  const auto fields = [&](const LastRejection& one) {
     return Json::Fields{{"target", spool_.target_name(one.target)},
                         {"sequence", one.sequence},
                         {"id", one.id},
                         {"error", one.error},
-                        {"target_said", one.target_said}};
+                        {"target_said", one.target_said},
+                        {"count", one.count},
+                        {"retried_in", one.retried_in},
+                        {"period", charges.at(one.target).period},
+                        {"period_bytes", charges.at(one.target).bytes}};
   };
   has_file_ = true;
   (void)write(json_text(json_list(all, fields)));

@@ -44,8 +44,10 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
   forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
   if (!custody.sent.empty()) forwarder.sent = custody.sent[place];
-  if (custody.rejections)
+  if (custody.rejections) {
     forwarder.on_rejected = std::bind_front(&Rejections::note, custody.rejections.get(), forwarder.number);
+    forwarder.past_rejections = std::bind_front(&Rejections::past, custody.rejections.get(), forwarder.number);
+  }
   forwarder.expire_after = expiry_of_records(config, custody);
   return forwarder;
 }

@@ -250,6 +250,13 @@ void Backlog::park(TrackedRecord pending) {
   if (parked_.size() > window().held + 2 * lanes_.size() + kReturnTogether) untrack_one();
 }
 
+void Backlog::park_ready(TrackedRecord& pending) {
+  TrackedRecord moved = std::move(pending);
+  erase(ready_.find(place_of(moved.mark())));
+  has_unread_ = true;
+  park(std::move(moved));
+}
+
 // The one with the longest wait goes, but urgent records last, and large ones, whose wait protects the budget.
 void Backlog::untrack_one() {
   const TrackedRecord* chosen = nullptr;

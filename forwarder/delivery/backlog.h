@@ -116,6 +116,7 @@ class Backlog {
   // For a record that was not attempted, or whose failure says nothing about it.
   void put_back(TrackedRecord pending);
   void park(TrackedRecord pending);
+  void park_ready(TrackedRecord& pending);
   // For a record that has failed. If it had joined an earlier one that is still pending, it is put back uncharged.
   bool put_back_if_joined(const TrackedRecord& pending);
 

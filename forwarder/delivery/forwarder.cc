@@ -52,7 +52,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
                {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
                 options_.window.keep_order && target.keep_subjects_in_order()}),
       blame_(backlog_, link_, seed),
-      scheduler_(backlog_, blame_, link_),
+      scheduler_(backlog_, blame_, link_, options_.past_rejections),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
       heartbeat_(options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, clock.monotonic()),
       random_(seed) {
@@ -372,7 +372,7 @@ void Forwarder::note_target_error(const Error& error) {
 
 void Forwarder::note_rejection(const DueRecord& record, const Outcome& outcome) {
   details_[kRejectedUnproven] = rejection_text(record.id.short_hex(), rejection_error(outcome));
-  if (options_.on_rejected) options_.on_rejected(record, outcome);
+  if (options_.on_rejected) options_.on_rejected(record, outcome, scheduler_.retry_charge(record));
 }
 
 void Forwarder::note_outcome(const Outcome& outcome) {

@@ -39,7 +39,8 @@ struct ForwarderOptions {
   // The record expires no sooner than so long after it was accepted; zero if never. Must not use the payload.
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
   std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
-  std::function<void(const DueRecord&, const Outcome&)> on_rejected{};  // final or not; must not wait
+  std::function<void(const DueRecord&, const Outcome&, RetryCharge)> on_rejected{};  // final or not; must not wait
+  FindPastRejections past_rejections{};
 };
 
 class Forwarder : private TransferControl {

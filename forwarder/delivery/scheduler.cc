@@ -30,7 +30,10 @@ Plan Scheduler::plan(Nanoseconds now) {
   if (link_.is_metered()) {
     std::vector<TrackedRecord*> heads;
     for_each_head([&](TrackedRecord& pending) { heads.push_back(&pending); });
-    for (TrackedRecord* pending : heads) backlog_.skip_if_over_budget(*pending);
+    planned_at_ = now;
+    for (TrackedRecord* pending : heads) {
+      if (!park_if_rejected_before(*pending)) backlog_.skip_if_over_budget(*pending);
+    }
   }
   reconsider();
   const Choice choice = choose(now);
@@ -134,7 +137,7 @@ TrackedRecord* Scheduler::first_ready_where(std::optional<bool> fresh) {
       if (backlog_.window().keep_order) waiting.insert(subject);
       continue;
     }
-    if (!backlog_.skip_if_over_budget(pending)) return &pending;
+    if (!park_if_rejected_before(pending) && !backlog_.skip_if_over_budget(pending)) return &pending;
     at = ready.upper_bound(place);
   }
   return nullptr;
@@ -229,12 +232,47 @@ bool Scheduler::uses_retry_share(const TrackedRecord& pending) const {
 
 // The last fifth of the share is kept for small records that may have failed only because the target was down.
 bool Scheduler::fits_retry_share(const TrackedRecord& pending, const std::optional<RetryShare>& share) const {
+  // These attempts let a subject move on, or end cheaply in the quarantine.
+  const bool is_exempt = pending.blocks || (!pending.is_large() && pending.failures.has_proof(blame_.accepted()));
+  if (share && pending.failures.rejections > 0 && !is_exempt && has_spent_retries(pending.record)) return false;
   if (!share || !uses_retry_share(pending)) return true;
   const std::int64_t cost = link_.cost(pending.record.bytes) + kConnectionBytes;
   if (cost > share->bytes) return pending.failures.retried_in != share->period;
   const Failures& failures = pending.failures;
   const bool is_promising = !pending.is_large() && failures.strikes == 0 && failures.others_accepted(blame_.accepted());
   return share->used == 0 || share->used + cost <= (is_promising ? share->bytes : share->bytes / 5 * 4);
+}
+
+// A record that is larger than the share takes nothing from it, and gets one attempt a period.
+RetryCharge Scheduler::retry_charge(const DueRecord& record) const {
+  const std::optional<RetryShare> share = link_.retry_share();
+  if (!share || is_urgent(record)) return {};
+  const std::int64_t cost = link_.whole_cost(record.bytes) + kConnectionBytes;
+  return {share->period, cost > share->bytes ? 0 : cost};
+}
+
+bool Scheduler::has_spent_retries(const DueRecord& record) const {
+  const PastRejections past = past_ ? past_(record) : PastRejections();
+  if (past.count < kQuickAttempts) return false;
+  const RetryCharge charge = retry_charge(record);
+  if (charge.period < 0 || charge.period != past.of_target.period) return false;
+  if (charge.bytes == 0) return past.retried_in == charge.period;
+  return past.of_target.bytes + charge.bytes > link_.retry_share().value_or(RetryShare{}).bytes;
+}
+
+// On a budget, a record that an earlier run saw rejected lets untried ones go first. Otherwise a device that runs only
+// briefly would try the same records each time. With keep_order, it gives up its place only if it may not be sent.
+bool Scheduler::park_if_rejected_before(TrackedRecord& pending) {
+  if (!past_ || !link_.is_metered() || is_urgent(pending.record)) return false;
+  if (backlog_.window().keep_order ? !has_spent_retries(pending.record) : past_(pending.record).count == 0)
+    return false;
+  Failures& failures = pending.failures;
+  failures = {.attempts = kQuickAttempts, .rejections = 1, .code = kRejectedUnproven};
+  failures.first_at = failures.last_at = planned_at_;
+  failures.accepted_at_first = failures.accepted_at_last = failures.accepted_at_rejection = blame_.accepted();
+  backlog_.park_ready(pending);
+  reconsider();
+  return true;
 }
 
 }  // namespace holdfast

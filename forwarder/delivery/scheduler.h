@@ -3,8 +3,10 @@
 #pragma once
 
 #include <optional>
+#include <utility>
 
 #include "forwarder/delivery/blame.h"
+#include "forwarder/delivery/past_rejections.h"
 
 namespace holdfast {
 
@@ -17,7 +19,8 @@ struct Plan {
 
 class Scheduler {
  public:
-  Scheduler(Backlog& backlog, Blame& blame, const LinkGate& link) : backlog_(backlog), blame_(blame), link_(link) {}
+  Scheduler(Backlog& backlog, Blame& blame, const LinkGate& link, FindPastRejections past)
+      : backlog_(backlog), blame_(blame), link_(link), past_(std::move(past)) {}
 
   // Between batches.
   Plan plan(Nanoseconds now);
@@ -35,6 +38,8 @@ class Scheduler {
   bool uses_retry_share(const TrackedRecord& pending) const;
   bool fits_retry_share(const TrackedRecord& pending, const std::optional<RetryShare>& share) const;
   Nanoseconds own_wait(const TrackedRecord& pending) const;
+  // What a third or later rejection of the record would take from that share.
+  RetryCharge retry_charge(const DueRecord& record) const;
 
  private:
   struct Choice {
@@ -53,10 +58,14 @@ class Scheduler {
   std::int64_t test_cost(const TrackedRecord& pending, const Lane* lane) const;
   Nanoseconds gathered_at(Nanoseconds now);
   LinkWait reason_for_silence();
+  bool has_spent_retries(const DueRecord& record) const;
+  bool park_if_rejected_before(TrackedRecord& pending);
 
   Backlog& backlog_;
   Blame& blame_;
   const LinkGate& link_;
+  const FindPastRejections past_;  // may be empty
+  Nanoseconds planned_at_{0};
   bool is_draining_ = false;       // gathering has ended, until nothing is ready
   Nanoseconds retry_at_{0};        // no parked record is due before
   std::int64_t retry_credit_ = 0;  // bytes; retries and first attempts share the link equally
