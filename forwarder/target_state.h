@@ -15,11 +15,11 @@ namespace holdfast {
 inline constexpr const char* kColumnNeverFilled = "column_never_filled";
 
 // Threads and processes: any.
-class TargetState {
+class TargetStateStore {
  public:
   using Change = std::function<std::string(std::string_view stored)>;
 
-  virtual ~TargetState() = default;
+  virtual ~TargetStateStore() = default;
   // Empty if there is none, or if it cannot be read.
   virtual std::string read() const = 0;
   // Replaces the text while other writers wait. Durable when it returns; a power loss leaves the old or the new text.
@@ -29,13 +29,13 @@ class TargetState {
 // A second base class for a TargetFactory. The state is set right after parsing.
 class KeepsTargetState {
  public:
-  void set_state(std::shared_ptr<const TargetState> state) { state_ = std::move(state); }
+  void set_state(std::shared_ptr<const TargetStateStore> state) { state_ = std::move(state); }
 
  protected:
-  const std::shared_ptr<const TargetState>& state() const { return state_; }
+  const std::shared_ptr<const TargetStateStore>& state() const { return state_; }
 
  private:
-  std::shared_ptr<const TargetState> state_;
+  std::shared_ptr<const TargetStateStore> state_;
 };
 
 }  // namespace holdfast

@@ -9,7 +9,7 @@ namespace {
 
 constexpr std::size_t kMaxTargetStateBytes = std::size_t{16} << 20;  // it is read and written whole
 
-class TargetStateFile final : public TargetState {
+class TargetStateFile final : public TargetStateStore {
  public:
   explicit TargetStateFile(std::string path) : path_(std::move(path)) {}
 
@@ -34,7 +34,7 @@ std::string target_state_name(const std::string& target) {
   return "target-" + target + ".state";
 }
 
-std::shared_ptr<const TargetState> target_state_file(const std::string& state_dir, const std::string& target) {
+std::shared_ptr<const TargetStateStore> target_state_file(const std::string& state_dir, const std::string& target) {
   return std::make_shared<TargetStateFile>(state_dir + '/' + target_state_name(target));
 }
 

@@ -12,6 +12,6 @@ namespace holdfast {
 std::string target_state_name(const std::string& target);
 
 // Does not touch the disk.
-std::shared_ptr<const TargetState> target_state_file(const std::string& state_dir, const std::string& target);
+std::shared_ptr<const TargetStateStore> target_state_file(const std::string& state_dir, const std::string& target);
 
 }  // namespace holdfast

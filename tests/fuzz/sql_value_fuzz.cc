@@ -41,7 +41,7 @@ void check_json_array(std::string_view text) {
   CHECK(value.own.starts_with('{') && is_utf8(value.own) && value.own.find('\0') == std::string::npos);
 }
 
-struct FuzzedState : TargetState {
+struct FuzzedState : TargetStateStore {
   std::string text;
   std::string read() const override { return text; }
   Result<void> update(const Change&) const override { return {}; }

@@ -29,7 +29,7 @@ bool is_intact_fill_cause(std::string_view text) {
 
 }  // namespace
 
-SqlFillWatch::SqlFillWatch(const std::vector<SqlTable>& tables, std::shared_ptr<const TargetState> state,
+SqlFillWatch::SqlFillWatch(const std::vector<SqlTable>& tables, std::shared_ptr<const TargetStateStore> state,
                            RetentionCheck& retention)
     : state_(std::move(state)), retention_(retention) {
   for (const SqlTable& table : tables) {

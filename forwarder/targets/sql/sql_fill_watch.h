@@ -23,7 +23,7 @@ class SqlFillWatch {
   static constexpr unsigned kRowsBeforeWarning = 100;
 
   // Reads `state`; without one, the counts are only in memory. `tables` and `retention` outlive the watch.
-  SqlFillWatch(const std::vector<SqlTable>& tables, std::shared_ptr<const TargetState> state,
+  SqlFillWatch(const std::vector<SqlTable>& tables, std::shared_ptr<const TargetStateStore> state,
                RetentionCheck& retention);
 
   // Counts a committed batch of the table with that index, saves the counts and updates the finding. `outcomes` has an
@@ -49,7 +49,7 @@ class SqlFillWatch {
   std::string warning() const;
   void publish();
 
-  const std::shared_ptr<const TargetState> state_;
+  const std::shared_ptr<const TargetStateStore> state_;
   RetentionCheck& retention_;
   std::map<std::string, Count, std::less<>> counts_;  // by the first three parts of their lines
   std::vector<std::vector<Count*>> by_position_;      // by table and column; null if it is not watched

@@ -123,7 +123,7 @@ std::optional<std::size_t> table_for(const std::vector<SqlTable>& tables, std::s
 }
 
 SqlTarget::SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open,
-                     std::shared_ptr<const TargetState> state)
+                     std::shared_ptr<const TargetStateStore> state)
     : dialect_(dialect),
       options_(std::move(options)),
       open_(open ? std::move(open) : dialect.open(options_.server)),

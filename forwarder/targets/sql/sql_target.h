@@ -31,7 +31,7 @@ class SqlTarget : public Target {
  public:
   // `open` replaces the dialect's own client library.
   SqlTarget(const SqlDialect& dialect, SqlTargetOptions options, OpenSql open = {},
-            std::shared_ptr<const TargetState> state = {});
+            std::shared_ptr<const TargetStateStore> state = {});
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> probe() override;

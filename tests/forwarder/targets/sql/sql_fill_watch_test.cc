@@ -8,7 +8,7 @@
 namespace holdfast {
 namespace {
 
-struct StateInMemory : TargetState {
+struct StateInMemory : TargetStateStore {
   mutable std::string text;
   mutable unsigned writes = 0;
   bool fails = false;
