@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "tests/integration/gateway_scene.h"
+#include "tests/integration/sync_device.h"
 #include "tests/support/servers/database_server.h"
 
 namespace holdfast {
@@ -66,6 +67,38 @@ TEST_P(MappedColumns, Device_CountsAcrossAKill_AndWarnsUntilTheColumnIsDeclaredR
   box.configure({nats_source(edge.url(), kEdgeStream) + target("'alarm', 'hum'")});
   ASSERT_EQ(box.command({"reload"}).code, 0);
   EXPECT_FALSE(needs_attention(box, "column_never_filled"));
+}
+
+TEST_P(MappedColumns, DeviceThatOnlySyncs_IsWarnedBySyncAndStatus) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  const Appliance box(holdfast_binary(), {nats_source(edge.url(), kEdgeStream) + target()});
+  create_tables(box.config_file());
+  publish(edge, 100);
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, "column hum of table mapped"));
+  EXPECT_TRUE(exits_saying(box.command({"sync", "--json"}), 0, "column_never_filled"));
+  EXPECT_TRUE(exits_saying(box.command({"status"}), 75, "column hum of table mapped"));
+  publish(edge, 1, "hum");
+  for (const char* command : {"sync", "status"}) EXPECT_FALSE(has(box.command({command}).out, "column hum"));
+}
+
+TEST_P(MappedColumns, MissingTableOrValueThatDoesNotFit_EndsASyncEarlyWithTheCause) {
+  const NatsServer edge;
+  JetStreamClient(edge.url()).make_stream(kEdgeStream, {"telemetry.>"});
+  const std::string tables = nats_source(edge.url(), kEdgeStream) + target() + "types = { a = 'integer' }\n";
+  Appliance box(holdfast_binary(), {tables + "subjects = ['telemetry.other']\n"});
+  create_tables(box.config_file());
+  publish(edge, 1);
+  for (const char* cause : {"no_table_for_subject", "holdfast spool show"}) {
+    const ProgramAnswer answer = box.command({"sync", "--json", "--timeout", "100s"});
+    EXPECT_TRUE(exits_saying(answer, 75, cause));
+    EXPECT_EQ(parse_json(answer.out).value_or(Json())["outcome"].text(), "blocked");
+    box.configure({tables});
+  }
+  EXPECT_TRUE(exits_saying(box.command({"spool", "list"}), 0, "allow_rounding"));
+  box.configure({tables + "allow_rounding = ['a']\n"});
+  EXPECT_TRUE(exits_saying(box.command({"sync"}), 0, "sent 1 record to db"));
+  EXPECT_EQ(query("SELECT a FROM mapped"), "22\n");
 }
 
 TEST_P(MappedColumns, Gateway_CountsAcrossAKill_AndWarnsUntilTheFirstValue) {

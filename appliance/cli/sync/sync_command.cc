@@ -14,6 +14,7 @@
 
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
+#include "appliance/cli/saved_alerts.h"
 #include "appliance/cli/source_survey.h"
 #include "appliance/cli/sync/sync_backend.h"
 #include "appliance/cli/sync/sync_tracker.h"
@@ -160,8 +161,13 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
   ::umask(077);
   (void)std::signal(SIGPIPE, SIG_IGN);
-  const auto result = sync_backlog(*loaded, common, options, *timeout);
+  auto result = sync_backlog(*loaded, common, options, *timeout);
   if (!result) return fail(result.error(), exit_code(result.error()));
+  const auto warning = [](const Alert& alert) {
+    return Json::Fields{{"code", std::string(alert.code)}, {"about", alert.about}, {"text", alert.text()}};
+  };
+  result->set("warnings",
+              json_list(loaded->has_errors ? std::vector<Alert>() : saved_target_alerts(loaded->config), warning));
   // The exit code holds even if nobody reads the output.
   const std::string text =
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));

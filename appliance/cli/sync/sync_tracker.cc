@@ -332,6 +332,8 @@ std::string sync_report_text(const Json& result) {
     left += fmt::format("  {} quarantined meanwhile; see `holdfast quarantine list`\n", records_text(records));
   if (const std::uint64_t records = result["dropped_records"].count(); records > 0)
     left += fmt::format("  {} expired, discarded or lost meanwhile; see `holdfast audit`\n", records_text(records));
+  for (const Json& warning : result["warnings"].list())
+    left += fmt::format("  warning ({}): {}\n", warning["code"].text(), warning["text"].text());
   if (!result["error"].text().empty()) left += "  " + result["error"].text() + '\n';
   return text + '\n' + left;
 }

@@ -506,6 +506,11 @@ std::unique_ptr<Target> SqlTargetFactory::create() const {
   return std::make_unique<SqlTarget>(dialect_, options_, opener_(options_.server), state());
 }
 
+std::string SqlTargetFactory::unfilled_columns() const {
+  RetentionCheck unused;
+  return SqlFillWatch(options_.tables, state(), unused).warning();
+}
+
 std::string SqlTargetFactory::address() const {
   const SqlServer& server = options_.server;
   if (server.host.empty()) {

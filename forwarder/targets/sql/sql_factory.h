@@ -20,6 +20,7 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
   std::string address() const override;
   std::vector<std::string> subjects() const override;
   std::optional<std::string> schema() const override;
+  std::string unfilled_columns() const override;
 
   const SqlTargetOptions& options() const { return options_; }
   const SqlDialect& dialect() const { return dialect_; }

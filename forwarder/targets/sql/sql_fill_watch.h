@@ -30,6 +30,8 @@ class SqlFillWatch {
   // entry for each row. Call it before the records are reported, because it reads their payloads.
   void note(std::size_t table, std::span<const SqlRow> rows, std::span<const Outcome> outcomes,
             std::span<const Delivery> window);
+  // Empty if there is none.
+  std::string warning() const;
 
  private:
   struct Count {
@@ -46,7 +48,6 @@ class SqlFillWatch {
 
   void merge(std::string_view stored);
   void save();
-  std::string warning() const;
   void publish();
 
   const std::shared_ptr<const TargetStateStore> state_;
