@@ -29,6 +29,10 @@ class TargetStateStore {
 // A second base class for a TargetFactory. The state is set right after parsing.
 class KeepsTargetState {
  public:
+  virtual ~KeepsTargetState() = default;
+  // The text of kColumnNeverFilled according to the stored state; empty if there is no such warning.
+  virtual std::string unfilled_columns() const = 0;
+
   void set_state(std::shared_ptr<const TargetStateStore> state) { state_ = std::move(state); }
 
  protected:

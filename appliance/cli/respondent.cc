@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "appliance/carry/carry_user.h"
+#include "appliance/cli/saved_alerts.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/command_progress.h"
 #include "appliance/control/commands.h"
@@ -73,7 +74,11 @@ Result<Json> Respondent::run_offline(const std::string& command, const Json& arg
   const auto updated =
       custody_->spool->update_index(on_records ? Spool::FileScan::always : Spool::FileScan::after_rebuild);
   HOLDFAST_TRY(view_ ? updated : unless_full(updated));
-  const auto status = [this] { return idle_status(config_, *custody_); };
+  const auto status = [this] {
+    ApplianceStatus idle = idle_status(config_, *custody_);
+    idle.saved_alerts = saved_target_alerts(config_);
+    return idle;
+  };
   Premises premises{*custody_->spool, custody_->router, config_.sources, status, no_orders, custody_->uplinks.get(),
                     carry_commands(*custody_), custody_->sent};
   premises.rejections = custody_->rejections.get();

@@ -73,6 +73,7 @@ struct ApplianceStatus {
   std::vector<Alert> carry_alerts{};  // about records that sticks cannot deliver
   std::vector<TransfersView> transfers{};
   std::vector<RejectionView> rejections{};
+  std::vector<Alert> saved_alerts{};  // of the targets, while they do not run
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.
