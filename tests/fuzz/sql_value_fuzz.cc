@@ -1,9 +1,10 @@
-// Any bytes as a time, as a JSON value for an array column, and as the stored counts of filled columns.
+// Any bytes as a time, as a value for an array or range column, and as the stored counts of filled columns.
 #include "crypto/text.h"
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_fill_watch.h"
 #include "forwarder/targets/sql/sql_fit.h"
 #include "forwarder/targets/sql/sql_time.h"
+#include "forwarder/targets/sql/sql_time_parser.h"
 #include "spool/base/check.h"
 #include "spool/record/payload_field.h"
 #include "tests/fuzz/fuzz_case.h"
@@ -20,7 +21,22 @@ void check_time_text(std::string_view text) {
   CHECK(!with_zone || !sql_time_text(time, false, text));
   if (!with_zone || with_zone->starts_with("10000")) return;
   CHECK(sql_time_text(zoned, false, *with_zone) == with_zone);
-  CHECK(sql_time_text(plain, false, *with_zone) == in_utc);
+  const bool needs_zone = parse_written_time(text).value_or(WrittenTime()).offset_may_be_time;
+  CHECK(needs_zone ? !in_utc : sql_time_text(plain, false, *with_zone) == in_utc);
+}
+
+// A converted literal is read the same way again.
+void check_time_literal(std::string_view text) {
+  SqlColumn column;
+  column.zones = {{"PST", "-08:00"}};
+  for (const char* declaration : {"tstzrange", "tstzmultirange[]", "timestamp with time zone[]"}) {
+    const SqlType type = parse_sql_type(declaration);
+    SqlValue value = sql_text(std::string(text));
+    if (fit_to_column(postgres_dialect(), column, type, value) || value.own.find("10000") != std::string::npos)
+      continue;
+    SqlValue again = value;
+    CHECK(!fit_to_column(postgres_dialect(), column, type, again) && again.own == value.own);
+  }
 }
 
 // The parser's index and the scan for elements agree.
@@ -65,6 +81,7 @@ void check_fill_counts(std::string_view text) {
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const std::string_view text = holdfast::as_text(holdfast::ByteView(data, size));
   holdfast::check_time_text(text);
+  holdfast::check_time_literal(text);
   holdfast::check_json_array(text);
   holdfast::check_fill_counts(text);
   return 0;

@@ -19,6 +19,7 @@
 #include "forwarder/targets/sql/sql_schema.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "forwarder/targets/sql/sql_shared_inbox.h"
+#include "forwarder/targets/sql/sql_time_parser.h"
 #include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
@@ -157,6 +158,20 @@ const char* time_unit_rule(std::string_view value) {
                                 : "must be \"seconds\", \"milliseconds\", \"microseconds\" or \"nanoseconds\"";
 }
 
+const char* zone_name_rule(std::string_view value) {
+  const std::string text = "12:00 " + std::string(value);
+  const auto time = parse_written_time(text);
+  return time && !value.empty() && time->zone == value && value.find('/') == value.npos
+             ? nullptr
+             : "must be an abbreviation that has no fixed meaning, like PST";
+}
+
+const char* zone_offset_rule(std::string_view value) {
+  const bool right = value.find_last_not_of("0123456789:") == 0 && value.find_first_of("+-") == 0 &&
+                     parse_written_time("2026-01-02 UTC" + std::string(value)).has_value();
+  return right ? nullptr : "must be an offset from UTC, like \"-08:00\"";
+}
+
 // Of a text that has passed its rule; of another, anything.
 SqlColumn column_from(const std::string& name, std::string_view text) {
   SqlColumn column;
@@ -183,15 +198,17 @@ SqlColumn* find_column(SqlTable& table, std::string_view name) {
 }
 
 void read_columns(ConfigTable& in, SqlTable& table) {
-  ConfigTable::Pairs columns, types, units;
+  ConfigTable::Pairs columns, types, units, zones;
   ConfigTable::Texts required, rounded, rare;
   in.pairs("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
   in.pairs("time_units", units, column_rule, time_unit_rule);
+  in.pairs("zones", zones, zone_name_rule, zone_offset_rule);
   in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
   in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
   in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key");
   for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
+  for (SqlColumn& column : table.columns) column.zones = zones;
   const auto named_by = [&](const char* key, const std::string& name) {
     SqlColumn* column = find_column(table, name);
     if (column == nullptr) in.complain(key, '"' + name + "\" is not listed in columns", "columns");

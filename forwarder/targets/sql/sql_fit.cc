@@ -8,7 +8,9 @@
 #include "forwarder/targets/sql/sql_json.h"
 #include "forwarder/targets/sql/sql_number.h"
 #include "forwarder/targets/sql/sql_time.h"
+#include "forwarder/targets/sql/sql_time_literal.h"
 #include "forwarder/targets/sql/sql_time_parser.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -27,12 +29,23 @@ bool is_sql_number(const SqlValue& value) {
   return parse_sql_number(sql_trimmed(as_text(value.view()))).has_value();
 }
 
+void apply_configured_zone(const SqlColumn& column, SqlValue& value) {
+  std::string text(as_text(value.view()));
+  const std::string_view zone = parse_written_time(text).value_or(WrittenTime()).zone;
+  for (const auto& [name, offset] : column.zones) {
+    if (!equal_ignoring_case(name, zone)) continue;
+    value = sql_text(text.replace(static_cast<std::size_t>(zone.data() - text.data()), zone.size(), "UTC" + offset));
+    return;
+  }
+}
+
 std::string advice_for_date(const SqlColumn& column, const SqlValue& value) {
   if (!takes_unix_times(column)) return R"(needs a time; use the source "timestamp", or change the type)";
   if (const auto time = parse_written_time(as_text(value.view())); time && time->date && !time->zone.empty())
-    return fmt::format("{}; make the producer send an offset like +02:00, or use a text type",
-                       is_server_zone(time->zone) ? "cannot convert from a named time zone"
-                                                  : "cannot store a time whose zone is ambiguous or unknown");
+    return fmt::format(
+        "{}; make the producer send an offset like +02:00, define an abbreviation in `zones`, or use a text type",
+        is_server_zone(time->zone) ? "cannot convert from a named time zone"
+                                   : "cannot store a time whose zone is ambiguous or unknown");
   if (!is_sql_number(value))
     return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; correct the producer, or use a text type";
   if (column.time_unit) return "cannot store a time outside the years 1 to 9999; check the unit in time_units";
@@ -77,10 +90,12 @@ bool takes_unix_times(const SqlColumn& column) {
 
 std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
                                          SqlValue& value) {
-  if (type.is_array()) {
+  if (type.kind == SqlType::Kind::other) {
     const auto fit = [&](const SqlType& of, SqlValue& element) { return fit_to_column(dialect, column, of, element); };
-    return fit_sql_array(dialect, type, fit, value);
+    if (type.is_array()) return fit_sql_array(dialect, type, fit, value);
+    if (auto why = fit_time_literal(type, fit, value)) return why;
   }
+  if (type.holds_time() && !column.zones.empty()) apply_configured_zone(column, value);
   if (holds_dates(type) && takes_unix_times(column)) {
     if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
       value = sql_text(*std::move(converted));

@@ -6,6 +6,7 @@
 
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_time_literal.h"
 
 namespace holdfast {
 namespace {
@@ -69,14 +70,18 @@ struct SqlArrayWriter {
     }
     if (const auto why = fit(element_type, *value)) return "for an element, " + *why;
     if (value->form == SqlValue::Form::bytes) *value = sql_text("\\x" + to_hex(value->view()));
-    literal += '"';
-    for (const char c : as_text(value->view())) literal.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
-    literal += '"';
+    append_quoted_element(literal, *value);
     return std::nullopt;
   }
 };
 
 }  // namespace
+
+void append_quoted_element(std::string& literal, const SqlValue& value) {
+  literal += '"';
+  for (const char c : as_text(value.view())) literal.append(c == '"' || c == '\\' ? "\\" : "").push_back(c);
+  literal += '"';
+}
 
 std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, const SqlType* type, JsonValue value) {
   if (value.type == JsonType::null) return sql_null();
@@ -95,7 +100,7 @@ std::optional<std::string> fit_sql_array(const SqlDialect& dialect, const SqlTyp
                                          SqlValue& value) {
   const auto read = read_json_value(as_text(value.view()));
   const auto* array = std::get_if<JsonValue>(&read);
-  if (array == nullptr || array->type != JsonType::array) return std::nullopt;
+  if (array == nullptr || array->type != JsonType::array) return fit_time_literal(type, fit, value);
   SqlArrayWriter writer{dialect, dialect.parse_type(type.declaration.substr(0, type.declaration.rfind('['))), fit};
   if (auto why = writer.append_array(array->text, writer.shape_of(array->text))) return why;
   value = sql_text(std::move(writer.literal));

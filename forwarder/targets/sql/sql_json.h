@@ -16,11 +16,14 @@ namespace holdfast {
 // `unencodable` for a NUL. `type` is null if it is not known.
 std::variant<SqlValue, Reason> sql_value_of_json(const SqlDialect& dialect, const SqlType* type, JsonValue value);
 
+// For a literal of an array or a range.
+void append_quoted_element(std::string& literal, const SqlValue& value);
+
 // Rewrites an element, or returns why it does not fit.
 using FitSqlElement = std::function<std::optional<std::string>(const SqlType& type, SqlValue& value)>;
 
 // If `value` is a JSON array, rewrites it as a literal of the array type, or returns the cause and the remedy. Other
-// text is left to the server.
+// text goes to fit_time_literal().
 std::optional<std::string> fit_sql_array(const SqlDialect& dialect, const SqlType& type, const FitSqlElement& fit,
                                          SqlValue& value);
 

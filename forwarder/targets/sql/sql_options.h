@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "forwarder/clients/subject_template.h"
@@ -63,6 +64,8 @@ struct SqlColumn {
   SubjectTemplate text_template{};  // from_template
   std::string source_text{};        // as configured
   bool rarely_filled = false;       // it raises no warning if it is always NULL
+  // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".
+  std::vector<std::pair<std::string, std::string>> zones{};
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
   bool needs_payload() const { return is_payload() || source == ColumnSource::field; }

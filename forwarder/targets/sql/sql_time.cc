@@ -47,6 +47,7 @@ std::optional<std::string> timestamp_text(const SqlType& type, bool allow_roundi
   const WrittenTimeOfDay time = written.time.value_or(WrittenTimeOfDay());
   if (!written.date || time.seconds > chrono::days(1)) return std::nullopt;
   const bool only_date = type.kind == SqlType::Kind::date;  // an offset must not move it to another day
+  if (written.offset_may_be_time && !type.zoned) return std::nullopt;
   const bool stays_local = only_date || type.zoned;
   if (!written.zone.empty() && !(stays_local && is_server_zone(written.zone))) return std::nullopt;
   const chrono::seconds offset = written.offset.value_or(chrono::seconds(0));

@@ -28,8 +28,8 @@ class WrittenTimeParser {
     } else if (year_ || month_ || day_) {
       return std::nullopt;
     }
-    // In "2026-06-01+12:00:00", the plus sign could be a form-encoded space.
-    if (has_signed_offset_ && !read_.time) return std::nullopt;
+    if (read_.time) read_.offset_may_be_time = false;
+    if (has_unusual_offset_ && !read_.time) return std::nullopt;
     if (read_.offset) read_.zone = {};
     return read_;
   }
@@ -79,6 +79,7 @@ class WrittenTimeParser {
     }
     if (take_one_of(" \t\n\v\f\r,;@|_()[]\"")) return true;
     if (is_letter(peek())) return take_word();
+    if (peek() == '+') read_.offset_may_be_time = true;
     if (!is_digit(peek())) return take_offset();
     const std::size_t digits = leading(is_digit).size();
     if (has_date() || (digits <= 2 && peek(digits) == ':')) return take_time();
@@ -132,10 +133,12 @@ class WrittenTimeParser {
     const auto hour = take_number(1, leading(is_digit).size() == 3 ? 1 : 2);
     const bool separated = take_one_of(":");
     const auto minute = is_digit(peek()) ? take_number(separated ? 1 : 2, 2) : 0U;
-    const auto second = separated && take_one_of(":") ? take_number(2, 2) : 0U;
+    const bool has_second = separated && take_one_of(":");
+    const auto second = has_second ? take_number(2, 2) : 0U;
     if (!hour || !minute || !second || *hour > 23 || *minute > 59 || *second > 59 || is_digit(peek())) return false;
     const auto offset = std::chrono::hours(*hour) + std::chrono::minutes(*minute) + std::chrono::seconds(*second);
     has_signed_offset_ = true;
+    if (has_second || offset > std::chrono::hours(14) || *minute % 15 != 0) has_unusual_offset_ = true;
     return set_offset(west ? -offset : offset);
   }
 
@@ -190,6 +193,7 @@ class WrittenTimeParser {
   WrittenTime read_;
   std::optional<unsigned> year_, month_, day_;
   bool has_signed_offset_ = false;
+  bool has_unusual_offset_ = false;  // no zone of today is written so, and it is more likely a time
   bool has_half_of_day_ = false;
 };
 

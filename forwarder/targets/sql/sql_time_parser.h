@@ -24,6 +24,7 @@ struct WrittenTime {
   std::optional<WrittenTimeOfDay> time;
   std::optional<std::chrono::seconds> offset;  // east of UTC
   std::string_view zone;                       // without an offset: a name, which may be ambiguous or unknown
+  bool offset_may_be_time = false;  // as in "2026-06-01+02:00", whose plus sign could be a form-encoded space
 };
 
 // Nothing if a part is invalid, incomplete or repeated, or contradicts another.

@@ -28,6 +28,7 @@ struct SqlType {
   std::string largest;  // the maximum of an integer type, if the dialect needs it for SqlLayout::last_serial
 
   bool holds_json() const { return kind == Kind::json || checks_json; }
+  bool holds_time() const { return kind == Kind::timestamp || kind == Kind::date || kind == Kind::time; }
   bool is_array() const { return declaration.ends_with("[]"); }
   bool operator==(const SqlType&) const = default;
 };

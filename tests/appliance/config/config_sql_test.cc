@@ -195,6 +195,17 @@ TEST(ConfigSql, SubjectTokenAndTimeUnit_AreRead) {
   EXPECT_EQ(trace.time_unit, UnixTimeUnit::milliseconds);
 }
 
+TEST(ConfigSql, Zones_DefineOnlyAbbreviationsWithoutAFixedMeaning) {
+  const auto with = [](const std::string& zone) {
+    return parse_config(replaced(kGood, "required = [\"amount\"]", "zones = { " + zone + " }"));
+  };
+  const LoadedConfig loaded = with("PST = '-08:00'");
+  ASSERT_EQ(said(loaded.errors), "");
+  EXPECT_EQ(sql_of(loaded).tables.at(0).columns.at(2).zones.at(0).second, "-08:00");
+  for (const char* wrong : {"UTC = '+01:00'", "PM = '+01:00'", "PST = '08:00'", "PST = '-25'", "PST = ''", "PST = 'Z'"})
+    EXPECT_NE(said(with(wrong).errors).find("target.table.zones"), std::string::npos) << wrong;
+}
+
 TEST(ConfigSql, TokenThatNoSubjectHas_DrawsAWarning) {
   const std::string third = replaced(kGood, "\"header:Trace-Id\"", "\"{3}\"");
   EXPECT_EQ(said(parse_config(third).warnings),
@@ -308,7 +319,7 @@ const BadFile kBadFiles[] = {
      "h.toml:18: target.table.table: is missing; it has no default\n"
      "h.toml:19: target.table.name: unknown key in [target.table]; valid keys: allow_duplicates, allow_rounding, "
      "columns, effect_column, effect_key, inbox, mode, rarely_filled, required, subjects, table, time_units, types, "
-     "update_columns, version_column\n"},
+     "update_columns, version_column, zones\n"},
     {"TableOfAttack", "\"ledger.refunds\"", "\"refunds; DROP TABLE x\"",
      "h.toml:20: target.table.table: must be a name of letters, digits and '_', at most 63, like \"refunds\" or "
      "\"ledger.refunds\"\n"},

@@ -39,6 +39,7 @@ class SqlValues : public SqlTest {
       column.header = "V";
       column.allow_rounding = allow_rounding;
       column.time_unit = unit;
+      column.zones = zones;
       scene->options.tables.push_back(scene->table("v", SqlMode::append, {column}));
       scene->options.tables.back().subjects = {subject(source)};
     }
@@ -88,6 +89,8 @@ class SqlValues : public SqlTest {
   }
 
   static std::string subject(ColumnSource source) { return fmt::format("s.{}", static_cast<int>(source)); }
+
+  decltype(SqlColumn::zones) zones;  // for use()
 
  private:
   std::unique_ptr<SqlConnection> reader_;
@@ -453,13 +456,51 @@ TEST_P(SqlValues, TimeZone_HasOneMeaningInEveryTimestampType) {
     for (const std::string zone : {"CST", "ist", "(CST)", "BST", "PST", "CET+1", "UTC2", "ABC+2", "Europe/Berlin+2"})
       EXPECT_NE(advice_for("Mon Jun 01 12:00:00 " + zone + " 2026").find("ambiguous"), std::string::npos) << zone;
     for (const std::string rest :
-         {" 12:00 IST", " 12:00 +02 EST", " 12:00 GMT+5.5", " 12:00 GMT+24", " 13:00 PM", "-12:00", "+12:00",
+         {" 12:00 IST", " 12:00 +02 EST", " 12:00 GMT+5.5", " 12:00 GMT+24", " 13:00 PM", "-12:00", "+12:07", "+15:00",
           "+12:00:00", " 12:00 Mars/Olympus", " 12:00 CET DST", " epoch", " infinity"})
       EXPECT_EQ(stored(ColumnSource::field, "2026-06-01" + rest), kRefused) << type << rest;
+    EXPECT_EQ(stored(ColumnSource::field, "2026-06-01+02:00"), zoned ? "2026-05-31 22:00:00+00" : kRefused);
   }
   use(scene->postgres() ? "timetz" : "time", {ColumnSource::field});
   EXPECT_EQ(stored(ColumnSource::field, "12:00 GMT+2"), scene->postgres() ? "12:00:00+02" : kRefused);
   EXPECT_EQ(stored(ColumnSource::field, "12:00 CST"), kRefused);
+}
+
+TEST_P(SqlValues, ConfiguredAbbreviation_HasItsOffset) {
+  zones = {{"PST", "-08:00"}, {"BST", "+01:00"}, {"CST", "-06:00"}};
+  for (const std::string type : {scene->postgres() ? "timestamptz" : "datetime", "timestamp null"}) {
+    use(type, {ColumnSource::field});
+    for (const char* text :
+         {"2026-06-01 PST", "Mon Jun 01 09:00:00 bst 2026", "2026-06-01 02:00 (CST)", "2026-06-01 16:00 +0800 CST"})
+      EXPECT_EQ(stored(ColumnSource::field, text).substr(0, 19), "2026-06-01 08:00:00") << type << ' ' << text;
+    EXPECT_NE(advice_for("2026-06-01 12:00 CDT").find("`zones`"), std::string::npos);
+  }
+}
+
+TEST_P(SqlValues, TimesInRangeAndArrayLiterals_FollowTheRulesOfSingleTimes) {
+  if (!scene->postgres()) GTEST_SKIP() << "MySQL has no such types";
+  const std::string cases[][3] = {
+      {"tstzrange", R"(("2026-06-01 12:00 GMT+2", 2026-06-01 12:00 UTC-1])",
+       R"(("2026-06-01 10:00:00+00","2026-06-01 13:00:00+00"])"},
+      {"tstzrange", R"( ["Mon, 01 Jun 2026 12:00 G"MT\+2,) )", "[\"2026-06-01 10:00:00+00\",)"},
+      {"tstzrange", "(,infinity]", "(,infinity]"},
+      {"tstzrange", "Empty", "empty"},
+      {"tstzrange", "[2026-06-01 12:00 CST,)", kRefused},
+      {"tstzrange", "[\"2026-06-01,)", kRefused},
+      {"tstzrange", "[2026-06-01", kRefused},
+      {"tsrange", "[2026-06-01 12:00+02,)", "[\"2026-06-01 10:00:00\",)"},
+      {"daterange", "[2026-06-01,2026-06-03)", "[2026-06-01,2026-06-03)"},
+      {"tstzmultirange", "{(,2026-06-01 12:00 GMT+2), empty}", "{(,\"2026-06-01 10:00:00+00\")}"},
+      {"timestamptz[]", R"({{"2026-06-01 12:00 GMT+2"}, {null}})", R"({{"2026-06-01 10:00:00+00"},{NULL}})"},
+      {"timestamptz(0)[]", "[0:0]={2026-06-01 12:00 UTC+2}", R"([0:0]={"2026-06-01 10:00:00+00"})"},
+      {"timestamptz[]", "{}", "{}"},
+      {"timetz[]", "{12:00 GMT+2}", "{12:00:00+02}"},
+      {"tstzrange[]", R"({"(,\"2026-06-01 12:00 GMT+2\"]"})", R"({"(,\"2026-06-01 10:00:00+00\"]"})"},
+      {"text[]", "{GMT+2}", "{GMT+2}"}};
+  for (const auto& [type, text, expected] : cases) {
+    use(type, {ColumnSource::field});
+    EXPECT_EQ(stored(ColumnSource::field, text), expected) << type << ' ' << text << ' ' << advice();
+  }
 }
 
 TEST_P(SqlValues, PayloadThatIsNotJson_IsRejectedUnlessAColumnKeepsIt) {
