@@ -4,6 +4,7 @@
 // A dialect is immutable, lives as long as the program, and may be used from any thread.
 #pragma once
 
+#include "forwarder/retention.h"
 #include "forwarder/targets/sql/sql_durability.h"
 #include "forwarder/targets/sql/sql_refusal.h"
 #include "forwarder/targets/sql/sql_schema.h"
@@ -97,8 +98,11 @@ class SqlDialect {
   virtual std::string further_grants(const std::string& /*user*/, const std::vector<std::string>& /*tables*/) const {
     return {};
   }
-  // Adds what table_questions() cannot tell to the types of the table's mapped columns.
-  virtual Result<void> complete_types(SqlConnection&, const SqlTable&, std::span<SqlType>) const { return {}; }
+  // Adds what table_questions() cannot tell to the types of the table's mapped columns, and reports what stays unknown.
+  virtual Result<void> complete_types(SqlConnection&, const SqlTable&, std::span<SqlType>,
+                                      std::vector<RetentionFinding>&) const {
+    return {};
+  }
   // These two add the database's own cases to parse_sql_type() and fit_sql_value().
   virtual SqlType parse_type(const std::string& declaration) const { return parse_sql_type(declaration); }
   virtual bool fit_value(const SqlType& type, bool allow_rounding, SqlValue& value) const = 0;

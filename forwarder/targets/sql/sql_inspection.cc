@@ -132,7 +132,7 @@ Result<SqlInspection> inspect_table(const SqlDialect& dialect, SqlConnection& co
   if (!facts.ok()) return facts.error();
   if (table.mode == SqlMode::insert) inspector.check_digest(table.name, *facts);
   if (!result.hold) inspector.describe(table, *facts);
-  HOLDFAST_TRY(dialect.complete_types(connection, table, result.layout.types));
+  HOLDFAST_TRY(dialect.complete_types(connection, table, result.layout.types, result.findings));
   if (!result.layout.count_rows) return result;
   const auto counted = connection.run(dialect.traits().written_rows_query, {});
   if (!counted.ok()) return counted.error();

@@ -310,24 +310,31 @@ class MysqlDialect : public SqlDialect {
   }
 
   // MariaDB's JSON is LONGTEXT with a constraint, which the catalog hides from a user who has only table privileges.
-  Result<void> complete_types(SqlConnection& connection, const SqlTable& table,
-                              std::span<SqlType> types) const override {
-    std::string definition;
+  // A view or column privileges hide it entirely, so the key `types` decides then.
+  Result<void> complete_types(SqlConnection& connection, const SqlTable& table, std::span<SqlType> types,
+                              std::vector<RetentionFinding>& findings) const override {
+    std::optional<std::string> definition;  // empty if it is hidden
     for (std::size_t i = 0; i < types.size(); ++i) {
       if (table.columns[i].source != ColumnSource::field || types[i].name != "longtext") continue;
-      if (definition.empty()) {
+      if (!definition) {
         const auto answer = connection.run("SHOW CREATE TABLE " + quoted(*this, table.name), {});
         if (!answer.ok()) return answer.error();
         const auto* refusal = std::get_if<SqlRefusal>(&*answer);
         if (refusal != nullptr && meaning_of(*this, *refusal, {}).outcome.kind == OutcomeKind::retry)
           return session_error(*this, *refusal);
         const auto* shown = std::get_if<SqlRows>(&*answer);
-        if (shown == nullptr || shown->rows.empty() || shown->rows[0].size() < 2) return {};
-        definition = in_lower_case(shown->rows[0][1].value_or(""));
-        std::erase(definition, '`');
+        const bool is_table = shown != nullptr && !shown->rows.empty() && shown->rows[0].size() == 2;
+        definition = is_table ? in_lower_case(shown->rows[0][1].value_or("")) : "";
+        std::erase(*definition, '`');
       }
-      const std::string check = "check (json_valid(" + in_lower_case(table.columns[i].name) + "))";
-      types[i].checks_json = definition.find(check) != std::string::npos;
+      const SqlColumn& column = table.columns[i];
+      const std::string check = "check (json_valid(" + in_lower_case(column.name) + "))";
+      types[i].checks_json =
+          definition->empty() ? in_lower_case(column.type) == "json" : definition->find(check) != std::string::npos;
+      if (definition->empty() && column.type.empty())
+        findings.push_back({Risk::unverified, "table_definition",
+                            "the server hides whether column " + column.name + " of table " + table.name +
+                                R"( is JSON, so it counts as text; list it in `types` as "json" or "longtext")"});
     }
     return {};
   }

@@ -370,6 +370,23 @@ TEST_P(SqlValues, JsonColumnOfAWideTable_IsRecognisedByAUserWhoMayOnlyInsert) {
   EXPECT_EQ(scene->query("SELECT t, v FROM @wide"), "low|\"low\"\n");
 }
 
+TEST_P(SqlValues, JsonColumnThatPrivilegesHide_IsReportedUntilItsTypeIsDeclared) {
+  if (scene->postgres() || oracle()) GTEST_SKIP() << "the catalog names the type";
+  scene->options.server.user = scene->name("user");
+  scene->query(
+      fmt::format("CREATE TABLE {0} (v json); CREATE USER {1} IDENTIFIED BY '{2}'; GRANT INSERT (v) ON {0} TO {1}",
+                  scene->name("hidden"), scene->name("user"), DatabaseServer::kPassword));
+  scene->options.tables = {scene->table("hidden", SqlMode::append, {field_column("v")})};
+  for (const std::string type : {"", "JSON"}) {
+    scene->options.tables[0].columns[0].type = type;
+    const auto target = scene->target();
+    EXPECT_EQ(deliver(*target, {made_record(1, R"({"v":"21.5"})")}).kinds(), Kinds{delivered});
+    const auto is_advice = [](const RetentionFinding& one) { return one.text.find("`types`") != std::string::npos; };
+    EXPECT_EQ(std::ranges::any_of(target->retention().findings(), is_advice), type.empty());
+  }
+  EXPECT_EQ(scene->query("SELECT v FROM @hidden"), "21.5\n\"21.5\"\n");
+}
+
 TEST_P(SqlValues, ObjectOrArray_FitsJsonAndText_AndIsExplainedElsewhere) {
   for (const char* type : {"text", "json", scene->postgres() ? "jsonb" : "blob"}) {
     use(type, {ColumnSource::field});
