@@ -85,9 +85,17 @@ void read_proxy(ConfigTable& in, std::string& proxy, std::string& proxy_login_fi
   in.text("proxy_login_file", proxy_login_file, path_rule);
 }
 
+void read_response_timeout(ConfigTable& in, Nanoseconds& into) {
+  constexpr Nanoseconds kLongest = 9min;
+  in.duration("timeout", into, 1s, 1h);
+  if (into <= kLongest) return;
+  into = kLongest;
+  in.warn("timeout", "is reduced to 9m, because a client that waits for 10 minutes counts as hung; set at most 9m");
+}
+
 void read_http_client(ConfigTable& in, HttpClientOptions& client, std::string& proxy_login_file) {
   in.count("in_flight", client.window, 1, kMostInFlight);
-  in.duration("timeout", client.deadline, 1s, 1h);
+  read_response_timeout(in, client.deadline);
   in.duration("connect_timeout", client.connect_limit, 100ms, 5min);
   read_tls_files(in, client);
   read_proxy(in, client.proxy, proxy_login_file);

@@ -51,4 +51,7 @@ CertifiedTarget certified_over_http(const Options& options, const std::optional<
   return target;
 }
 
+// The key `timeout`. Released versions accept more than the watchdog allows, so that is reduced with a warning.
+void read_response_timeout(ConfigTable& in, Nanoseconds& into);
+
 }  // namespace holdfast

@@ -95,7 +95,7 @@ void read_mqtt_client(ConfigTable& in, std::string_view site, std::string_view n
   read_tls_files(in, into);
   read_proxy(in, into.proxy, into.proxy_login_file);
   in.duration("connect_timeout", into.connect_timeout, 100ms, 5min);
-  in.duration("timeout", into.timeout, 1s, 1h);
+  read_response_timeout(in, into.timeout);
 }
 
 void check_mqtt_client(const MqttClientOptions& options, const KeyLines& lines, Findings& findings) {
