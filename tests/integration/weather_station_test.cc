@@ -1,0 +1,196 @@
+// Runs packaging/examples/weather-station, and compares the destinations with what the sensors produced.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <future>
+#include <random>
+#include <sstream>
+
+#include "tests/integration/sync_device.h"
+#include "tests/support/device_clock.h"
+#include "tests/support/example_deployment.h"
+#include "tests/support/net/certificates.h"
+#include "tests/support/net/free_port.h"
+#include "tests/support/net/http_connection.h"
+#include "tests/support/net/tcp_relay.h"
+#include "tests/support/seed.h"
+#include "tests/support/servers/database_server.h"
+
+namespace holdfast {
+namespace {
+
+double true_seconds() {
+  return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
+}
+
+struct StationReading {
+  std::string row;
+  double posted_at = 0, confirmed_at = 0;
+  int wake_up = 0;
+};
+
+struct ExampleStation {
+  ExampleStation() {
+    database.query("CREATE USER station PASSWORD 'north wind';\n" + example.text("schema.sql"));
+    example.write("/etc/holdfast/database.password", "north wind\n");
+    example.write("/etc/holdfast/database-ca.pem", file_text(authority.ca()));
+    example.make_directory("/srv/camera");
+    example.make_directory("/mnt/photos");
+  }
+
+  // Cuts the power, boots in 1970 with the link down, and takes readings and photos.
+  void wake() {
+    box.kill9();
+    modem.refuse(true);
+    clock.boot();
+    ++wake_ups;
+    take_photo();
+    box.launch(clock.environment());
+    ASSERT_TRUE(eventually([this] {
+      return !box.running() || HttpConnection(port).exchange("GET /ping HTTP/1.0\r\n\r\n").status == 204;
+    }));
+    for (int number = 0; number < 5; ++number) take_reading();
+    take_photo();
+  }
+
+  void take_photo() {
+    std::string content(150'000, '\0');
+    for (char& byte : content) byte = static_cast<char>(random());
+    const std::string name = fmt::format("{:04}.jpg", photos.size());
+    example.write("/srv/camera/" + name, content);
+    photos["ridge-3/" + name] = content;
+  }
+
+  // The temperature rises, so it orders the rows.
+  void take_reading() {
+    const auto measure = [this] { return fmt::format("{}.{}", random() % 100, random() % 10); };
+    const double temperature = static_cast<double>(readings.size()) - 10.5, began = true_seconds();
+    const std::string humidity = measure(), wind = measure(), rain = readings.size() % 4 == 3 ? measure() : "";
+    post(fmt::format(R"({{"temperature":{},"humidity":{},"wind":{{"speed":{}}}{}}})", temperature, humidity, wind,
+                     rain.empty() ? "" : ",\"rain\":" + rain));
+    readings.push_back({fmt::format("ridge-3|{}|{}|{}|{}\n", temperature, humidity, wind, rain.empty() ? "NULL" : rain),
+                        began, true_seconds(), wake_ups});
+  }
+
+  void post(const std::string& json) const {
+    EXPECT_EQ(HttpConnection(port).exchange(post_request("/weather", json)).status, 201);
+  }
+
+  ProgramAnswer run(std::vector<std::string> words) const {
+    words.insert(words.begin(), box.program());
+    words.insert(words.end(), {"--config", box.config_file()});
+    return run_program(clock.command(words));
+  }
+
+  // The power is cut as soon as it ends, so the destinations show what it has left.
+  Json sync(int code, const std::string& timeout = "2m") {
+    const ProgramAnswer answer = run({"sync", "--json", "--timeout", timeout});
+    box.kill9();
+    EXPECT_TRUE(exits_saying(answer, code, "")) << "wake-up " << wake_ups;
+    return parse_json(answer.out).value_or(Json());
+  }
+
+  Json connect_and_sync(int code) {
+    clock.synchronise();
+    modem.refuse(false);
+    Json result = sync(code);
+    expect_all_delivered();
+    return result;
+  }
+
+  std::string select(const std::string& columns) const {
+    return database.query("SELECT " + columns + " FROM readings ORDER BY temperature_c");
+  }
+
+  void expect_all_delivered() const {
+    SCOPED_TRACE(fmt::format("wake-up {}", wake_ups));
+    std::string rows;
+    for (const StationReading& reading : readings) rows += reading.row;
+    EXPECT_EQ(select("station, temperature_c, humidity_percent, wind_m_s, rain_mm"), rows);
+    EXPECT_TRUE(example.files("/mnt/photos") == photos);
+    EXPECT_TRUE(example.files("/srv/camera").empty());
+  }
+
+  void expect_true_times(const std::set<int>& offline_wake_ups) const {
+    std::istringstream rows(select("clock || ' ' || extract(epoch FROM received_at)"));
+    for (const StationReading& reading : readings) {
+      SCOPED_TRACE(fmt::format("wake-up {}", reading.wake_up));
+      std::string mark;
+      double stored = 0;
+      ASSERT_TRUE(rows >> mark >> stored);
+      ASSERT_EQ(mark, offline_wake_ups.contains(reading.wake_up) ? "untrusted" : "trusted");
+      if (mark == "untrusted") continue;
+      EXPECT_GE(stored, reading.posted_at - 2);
+      EXPECT_LE(stored, reading.confirmed_at + 2);
+    }
+  }
+
+  CertificateAuthority authority;
+  const CertificateAuthority::Pair tls = authority.issue("database", "IP:127.0.0.1");
+  DatabaseServer database{{.tls_cert = tls.certificate, .tls_key = tls.key}};
+  TcpRelay modem{database.port()};
+  DeviceClock clock;
+  const int port = free_port();
+  ExampleDeployment example{"weather-station",
+                            {{":8080", fmt::format(":{}", port)},
+                             {"db.example", "127.0.0.1"},
+                             {"port = 5432", fmt::format("port = {}", modem.port())},
+                             {"database = \"weather\"", fmt::format("database = '{}'", DatabaseServer::kDatabase)}}};
+  Appliance& box = example.box();
+  std::mt19937_64 random{test_seed()};
+  int wake_ups = 0;
+  std::vector<StationReading> readings;
+  std::map<std::string, std::string> photos;
+};
+
+TEST(WeatherStation, SevenWakeUps_DeliverEachGoodValueOnceWithItsTrueTime) {
+  if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
+  ExampleStation station;
+  ASSERT_TRUE(exits_saying(station.run({"check"}), 0, "valid"));
+
+  station.wake();
+  const double usual_seconds = station.connect_and_sync(0)["elapsed_s"].number();
+
+  // The last reading does not fit, so no later one proves that the table works.
+  station.wake();
+  station.post(R"({"temperature":3.0,"humidity":6553.5,"wind":{"speed":1.0}})");
+  const Json blocked = station.connect_and_sync(75);
+  EXPECT_EQ(blocked["outcome"].text(), "blocked");
+  EXPECT_LE(blocked["elapsed_s"].number(), usual_seconds + 15);
+  const std::string report = json_text(blocked);
+  std::smatch id;
+  ASSERT_TRUE(std::regex_search(report, id, std::regex("`holdfast spool show (\\w+)`"))) << report;
+  EXPECT_TRUE(exits_saying(station.run({"spool", "show", id[1]}), 0, "humidity_percent"));
+
+  station.wake();
+  EXPECT_EQ(station.sync(75, "1s")["outcome"].text(), "timeout");
+
+  station.wake();
+  EXPECT_LE(station.connect_and_sync(0)["elapsed_s"].number(), usual_seconds + 15);
+
+  // NTP answers after the sync has begun, and so late that the time of sending would be more than 2 s wrong.
+  station.wake();
+  station.modem.refuse(false);
+  auto syncing = std::async(std::launch::async, [&] { station.sync(0); });
+  EXPECT_EQ(syncing.wait_for(std::chrono::seconds(3)), std::future_status::timeout);
+  station.clock.synchronise();
+  syncing.get();
+  station.expect_all_delivered();
+
+  station.wake();
+  EXPECT_EQ(station.sync(75, "1s")["outcome"].text(), "timeout");
+
+  station.wake();
+  station.connect_and_sync(0);
+
+  station.expect_true_times({3, 6});
+  EXPECT_TRUE(exits_saying(station.run({"quarantine", "list"}), 0, "humidity_percent"));
+  const Json status = parse_json(station.run({"status", "--json"}).out).value_or(Json());
+  EXPECT_EQ(status["accounting"]["quarantined"].count(), 1U);
+  const Json& budget = status["uplinks"].list().at(0)["budget"];
+  EXPECT_EQ(budget["bytes"].count(), 5'000'000U) << json_text(budget);
+  EXPECT_LT(station.modem.bytes(), 500'000U) << "all wake-ups together need less than a tenth of one day's budget";
+}
+
+}  // namespace
+}  // namespace holdfast
