@@ -37,11 +37,10 @@ install(FILES completion/_holdfast DESTINATION share/zsh/vendor-completions COMP
 install(FILES debian/copyright DESTINATION share/doc/holdfast COMPONENT debian EXCLUDE_FROM_ALL)
 # The manual keeps its relative paths, so that its links work.
 file(GLOB pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/*.md ${CMAKE_SOURCE_DIR}/*/*.md)
-file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*)
+file(GLOB_RECURSE more_pages CONFIGURE_DEPENDS RELATIVE ${CMAKE_SOURCE_DIR} ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/images/*
+     ${CMAKE_SOURCE_DIR}/packaging/examples/*)
 list(APPEND pages ${more_pages} forwarder/bundle/FORMAT.md forwarder/delivery/RULES.md packaging/prometheus/holdfast.rules.yml
-     packaging/prometheus/holdfast-gateway.rules.yml packaging/examples/ship.toml packaging/examples/truck.toml
-     packaging/examples/solar-station.toml packaging/examples/aws-iot-core.toml packaging/examples/azure-iot-hub.toml
-     packaging/examples/azure-event-grid.toml packaging/examples/thingsboard.toml appliance/sources/RULES.md)
+     packaging/prometheus/holdfast-gateway.rules.yml appliance/sources/RULES.md)
 list(REMOVE_DUPLICATES pages)
 foreach(page ${pages})
   get_filename_component(folder ${page} DIRECTORY)

@@ -56,7 +56,7 @@ endfunction()
 function(add_entries program)
   # The longest programs are cut into shards, which run in parallel.
   set(shards 1)
-  if(program STREQUAL spool_spool_crash_test)
+  if(program MATCHES "^(spool_spool_crash|integration_sync)_test$")
     set(shards 6)
   elseif(program MATCHES "^integration_(certify_|nats_source|streams_back)|sql_deployment")
     set(shards 3)
