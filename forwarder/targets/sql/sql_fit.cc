@@ -29,6 +29,13 @@ bool is_sql_number(const SqlValue& value) {
   return parse_sql_number(sql_trimmed(as_text(value.view()))).has_value();
 }
 
+// The server would refuse it too, but PostgreSQL does not name the column.
+bool overflows_decimal(const SqlType& type, const SqlValue& value) {
+  if (!type.whole_digits) return false;
+  const auto number = parse_sql_number(sql_trimmed(as_text(value.view())));
+  return number && !number->digits.empty() && whole_digits(*number) > *type.whole_digits;
+}
+
 void apply_configured_zone(const SqlColumn& column, SqlValue& value) {
   std::string text(as_text(value.view()));
   const std::string_view zone = parse_written_time(text).value_or(WrittenTime()).zone;
@@ -103,6 +110,8 @@ std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlCol
       return misfit_text(type, advice_for_date(column, value));
     }
   }
+  if (overflows_decimal(type, value))
+    return misfit_text(type, "is too small for the number; widen the column, or correct the producer");
   if (dialect.fit_value(type, may_round(column), value)) return std::nullopt;
   // Advise allow_rounding only if this value would pass with it.
   if (SqlValue trial = value; !dialect.fit_value(type, true, trial))

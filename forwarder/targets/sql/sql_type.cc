@@ -95,6 +95,7 @@ SqlType parse_sql_type(const std::string& declaration) {
       break;
     case Kind::decimal:
       if (declaration != "numeric") type.scale = parts.is({"money"}) ? 2 : parts.second.value_or(0);
+      if (parts.first && parts.is({"numeric", "decimal"})) type.whole_digits = *parts.first - parts.second.value_or(0);
       break;
     case Kind::timestamp:
     case Kind::time:

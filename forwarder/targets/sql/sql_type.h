@@ -17,6 +17,7 @@ struct SqlType {
   enum class Kind : std::uint8_t { other, text, binary, decimal, floating, timestamp, date, time, json };
   Kind kind = Kind::other;            // decimal includes integers
   std::optional<int> scale;           // digits that a decimal keeps after the point
+  std::optional<int> whole_digits;    // that a numeric(p,s) has before the point
   std::optional<std::size_t> length;  // of text and binary
   bool length_in_bytes = false;       // otherwise in characters
   bool padded = false;                // BINARY(n)

@@ -483,6 +483,15 @@ TEST_P(SqlValues, TimeZone_HasOneMeaningInEveryTimestampType) {
   EXPECT_EQ(stored(ColumnSource::field, "12:00 CST"), kRefused);
 }
 
+TEST_P(SqlValues, NumberTooLargeForADecimal_IsExplainedWithItsColumn) {
+  use("decimal(4,1)", {ColumnSource::field});
+  EXPECT_EQ(stored(ColumnSource::field, "-0999.9"), "-999.9");
+  for (const char* text : {"1000", "-1e3", "6553.55"}) {
+    EXPECT_NE(advice_for(text).find("v: type"), std::string::npos) << advice();
+    EXPECT_NE(advice().find("too small"), std::string::npos) << advice();
+  }
+}
+
 TEST_P(SqlValues, ConfiguredAbbreviation_HasItsOffset) {
   zones = {{"PST", "-08:00"}, {"BST", "+01:00"}, {"CST", "-06:00"}};
   for (const std::string type : {scene->postgres() ? "timestamptz" : "datetime", "timestamp null"}) {
