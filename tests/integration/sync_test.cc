@@ -140,13 +140,13 @@ TEST_P(PeriodicSync, LargeRejectedRecord_GetsOneAttemptBeyondTheQuickOnes) {
 TEST_P(PeriodicSync, ManySyncs_SpendATenthOfTheBudgetOnRetries_UntilTheOperatorAsksForMore) {
   put("bad", 200'000);
   wake(kRenamedFiles, kDailyBudget);
-  for (int number = 0; number < 4; ++number) EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+  for (int number = 0; number < 3; ++number) EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
   if (GetParam()) {
     box.kill9();
     box.start();
   }
   EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
-  EXPECT_EQ(endpoint.requests(), 4) << "two quick attempts, and two within 500 kB";
+  EXPECT_EQ(endpoint.requests(), 3) << "two quick attempts; a retry is estimated at 300 kB, so one fits into 500 kB";
   put("good");
   EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
   EXPECT_EQ(endpoint.count("good"), 1);

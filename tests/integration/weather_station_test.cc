@@ -35,7 +35,7 @@ struct ExampleStation {
     example.write("/etc/holdfast/database.password", "north wind\n");
     example.write("/etc/holdfast/database-ca.pem", file_text(authority.ca()));
     example.make_directory("/srv/camera");
-    example.make_directory("/mnt/photos");
+    example.make_directory("/srv/photos");
   }
 
   // Cuts the power, boots in 1970 with the link down, and takes readings and photos.
@@ -107,7 +107,7 @@ struct ExampleStation {
     std::string rows;
     for (const StationReading& reading : readings) rows += reading.row;
     EXPECT_EQ(select("station, temperature_c, humidity_percent, wind_m_s, rain_mm"), rows);
-    EXPECT_TRUE(example.files("/mnt/photos") == photos);
+    EXPECT_TRUE(example.files("/srv/photos") == photos);
     EXPECT_TRUE(example.files("/srv/camera").empty());
   }
 
