@@ -8,6 +8,7 @@
 
 #include "appliance/cli/report.h"
 #include "appliance/status/uplink_text.h"
+#include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"
 #include "forwarder/delivery/forwarder_status.h"
 #include "forwarder/settings/quantity.h"
@@ -26,6 +27,8 @@ constexpr Nanoseconds kOptionalSilent = std::chrono::seconds(30);
 constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 // A fault gets the forwarder's quick retries, in case the link has only just come up.
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
+// A clock that was never set refuses every certificate until NTP answers.
+constexpr Nanoseconds kUnsetClockLimit = std::chrono::minutes(1);
 constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
@@ -126,9 +129,10 @@ void SyncTracker::note_fault(TrackedTarget& target, const Json& fields, const Js
   const std::uint64_t tests = fault["failed_tests"].count();
   const std::uint64_t earlier = std::min(target.earlier_tests.value_or(tests), tests);
   target.earlier_tests = earlier;
+  const bool awaits_clock = clock_is_unset_ && fault["code"].text() == kCertificateRefused;
   if (fault["needs_tests"].flag() && tests - earlier < kTestsOfAFault) {
     target.awaits_test = true;
-  } else if (now - since >= kFaultLimit) {
+  } else if (now - since >= (awaits_clock ? kUnsetClockLimit : kFaultLimit)) {
     target.lasting_since = since;
   }
 }
@@ -234,9 +238,21 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
   }
 }
 
+// What failed under a wrong clock gets a new attempt.
+void SyncTracker::note_clock(const Json& clock) {
+  const bool was_unset = std::exchange(clock_is_unset_, clock["now"].text() < "2020");
+  const bool was_trusted = std::exchange(clock_is_trusted_, clock["trusted"].flag());
+  if (was_unset == clock_is_unset_ && was_trusted == clock_is_trusted_) return;
+  for (auto& [name, target] : targets_) {
+    target.fault_since.reset();
+    target.awaits_test = true;
+  }
+}
+
 std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now) {
   note_targets(backlog, now, !spool_only_ && sources_.note(backlog, now, timeout_ - now));
   const Json& status = backlog["status"];
+  note_clock(status["clock"]);
   std::vector<std::string> kicks;
   finished_ = true;
   for (const Json& fields : status["targets"].list()) {

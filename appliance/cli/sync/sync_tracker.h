@@ -70,6 +70,7 @@ class SyncTracker {
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
+  void note_clock(const Json& clock);
   void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
@@ -90,6 +91,7 @@ class SyncTracker {
   std::map<std::string, TrackedTarget> targets_;
   Growth quarantined_, dropped_, lost_;
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
+  bool clock_is_unset_ = false, clock_is_trusted_ = false;
   bool finished_ = false;
 };
 

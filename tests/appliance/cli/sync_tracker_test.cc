@@ -186,6 +186,19 @@ TEST_F(Sync, RecordThatASourceAddsAfterSixFailedTests_GetsSixMore) {
   EXPECT_TRUE(tracker->finished());
 }
 
+TEST_F(Sync, CertificateRefusedIn1970_WaitsAMinuteForTheClock_AndIsRetriedOnceItIsSet) {
+  faults.set("hub", Json::Fields{{"code", "certificate_refused"}, {"before_sequence", next_sequence}});
+  for (const auto at : {0s, 1s, 60s}) note(at);
+  EXPECT_FALSE(tracker->finished());
+  note(61s);
+  EXPECT_TRUE(tracker->finished());
+  status.wall.since_1970 = std::chrono::years(56);
+  EXPECT_EQ(note(62s), Names{"hub"});
+  EXPECT_FALSE(tracker->finished());
+  note(67s);
+  EXPECT_TRUE(tracker->finished());
+}
+
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
   hub().link.uplinks = {"cell"};
   hub().link.wait = LinkWait::gathering;
