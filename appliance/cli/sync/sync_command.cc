@@ -111,6 +111,11 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
   }
   const Nanoseconds ended = elapsed();
+  // The power may be cut next. A rejection that is not yet in the quarantine would return at each wake-up.
+  if (tracker.finished()) {
+    const auto written = backend.ask("backlog", Json::Fields{{"write_settled", true}}, kSyncResponseLimit);
+    if (written) tracker.note_counts(*written, ended);
+  }
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
