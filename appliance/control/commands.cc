@@ -71,7 +71,8 @@ Json faults_of_targets(const ApplianceStatus& status) {
 
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
-Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
+Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
+  if (arguments["write_settled"].flag()) HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
