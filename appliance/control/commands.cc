@@ -7,6 +7,7 @@
 #include "appliance/control/command_progress.h"
 #include "appliance/control/control_wire.h"
 #include "appliance/control/record_queries.h"
+#include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/intake/source_ids.h"
 #include "appliance/status/status_answer.h"
@@ -55,6 +56,9 @@ Json catch_up_of_sources(const Premises& premises) {
         Json::Fields{{"name", premises.sources[index].name},
                      {"state", answer ? kStates.at(static_cast<std::size_t>(answer->state)) : "not_asked"},
                      {"text", answer ? answer->text : ""}});
+    if (answer && answer->state == CatchUp::State::not_ready)
+      sources.back().set("ready_in_s",
+                         std::chrono::duration<double>(answer->ready_at - system_clock().monotonic()).count());
   }
   return sources;
 }
@@ -74,7 +78,8 @@ Json faults_of_targets(const ApplianceStatus& status) {
 
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
-Result<Json> backlog_of_targets(const Premises& premises, const Json&) {
+Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
+  if (arguments["write_settled"].flag()) HOLDFAST_TRY(premises.spool.update_index(Spool::FileScan::after_rebuild));
   Json sources = catch_up_of_sources(premises);
   const Sequence next = premises.spool.next_sequence();
   Json oldest{Json::Fields()};
@@ -219,8 +224,10 @@ Result<Json> target_order(const Premises& premises, const Json& arguments) {
 }
 
 Result<Json> target_kick(const Premises& premises, const Json& arguments) {
-  return arguments["keep_record_waits"].flag() ? target_order<TargetOrder::hurry>(premises, arguments)
-                                               : target_order<TargetOrder::kick>(premises, arguments);
+  if (arguments["keep_record_waits"].flag()) return target_order<TargetOrder::hurry>(premises, arguments);
+  if (premises.rejections != nullptr && !arguments["keep_retry_share"].flag())
+    premises.rejections->renew_retry_share(arguments["target"].text());
+  return target_order<TargetOrder::kick>(premises, arguments);
 }
 
 template <CarryStep step>

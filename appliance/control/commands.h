@@ -50,7 +50,7 @@ struct Premises {
   // As in SourceLoop, for the source at this index of `sources`. Never called for a listener.
   std::function<void(std::size_t source)> begin_catch_up{};
   std::function<std::optional<CatchUp>(std::size_t source)> catch_up{};
-  const Rejections* rejections = nullptr;
+  Rejections* rejections = nullptr;
   std::set<std::string> targets_on_sticks{};
   LossStore* losses = nullptr;
 };

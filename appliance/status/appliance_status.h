@@ -76,6 +76,7 @@ struct ApplianceStatus {
   std::vector<TransfersView> transfers{};
   std::vector<RejectionView> rejections{};
   ClockStatus clock{};
+  std::vector<Alert> saved_alerts{};  // of the targets, while they do not run
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

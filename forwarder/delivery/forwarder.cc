@@ -56,7 +56,7 @@ Forwarder::Forwarder(Spool& spool, Target& target, const Clock& clock, Forwarder
                {options_.number, options_.window, options_.fresh_share, options_.on_read, options_.expire_after,
                 options_.window.keep_order && target.keep_subjects_in_order()}),
       blame_(backlog_, link_, seed),
-      scheduler_(backlog_, blame_, link_),
+      scheduler_(backlog_, blame_, link_, options_.past_rejections),
       batch_(backlog_, blame_, scheduler_, link_, target, options_.adapt_to_link),
       heartbeat_(options_.contact_at_start && !options_.by_stick_only, options_.heartbeat, clock.monotonic()),
       random_(seed) {

@@ -40,7 +40,8 @@ struct ForwarderOptions {
   // The record expires no sooner than so long after it was accepted; zero if never. Must not use the payload.
   std::function<Nanoseconds(const DueRecord&)> expire_after{};
   std::function<void(bool)> on_working{};  // called with true before it uses the target, and with false afterwards
-  std::function<void(const DueRecord&, const Outcome&)> on_rejected{};  // final or not; must not wait
+  std::function<void(const DueRecord&, const Outcome&, RetryCharge)> on_rejected{};  // final or not; must not wait
+  FindPastRejections past_rejections{};
   ForwarderStatus before_reload{};  // of the same target, if its settings are unchanged
   std::shared_ptr<Timekeeper> times{};  // null: records keep the times of their frames
   Nanoseconds clock_wait{0};

@@ -4,6 +4,8 @@
 
 #include <future>
 
+#include "appliance/cli/source_survey.h"
+#include "appliance/config/config_file.h"
 #include "appliance/config/key_file.h"
 #include "tests/integration/sync_device.h"
 
@@ -50,6 +52,14 @@ TEST_P(PeriodicSync, QuietIsWaitedOut_AndTheFilesDoNotGather) {
   EXPECT_TRUE(exits_saying(sync(), 0, GetParam() ? "" : "sent 3 records to api"));
   EXPECT_EQ(endpoint.count(), 3);
   EXPECT_GE(std::chrono::steady_clock::now() - began, std::chrono::seconds(3));
+}
+
+TEST_P(PeriodicSync, QuietBeyondTheTimeout_EndsItEarly) {
+  put("photo");
+  wake("quiet = \"1h\"");
+  const Json result = sync_result(75);
+  EXPECT_EQ(result["outcome"].text(), "blocked");
+  EXPECT_EQ(result["sources"].list().at(0)["reason"].text(), "not_ready");
 }
 
 TEST_P(PeriodicSync, FileThatKeepsChanging_IsReportedAndStays) {
@@ -127,12 +137,54 @@ TEST_P(PeriodicSync, LargeRejectedRecord_GetsOneAttemptBeyondTheQuickOnes) {
   EXPECT_LE(endpoint.requests(), 3);
 }
 
+TEST_P(PeriodicSync, ManySyncs_SpendATenthOfTheBudgetOnRetries_UntilTheOperatorAsksForMore) {
+  put("bad", 200'000);
+  wake(kRenamedFiles, kDailyBudget);
+  for (int number = 0; number < 3; ++number) EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+  if (GetParam()) {
+    box.kill9();
+    box.start();
+  }
+  EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
+  EXPECT_EQ(endpoint.requests(), 3) << "two quick attempts; a retry is estimated at 300 kB, so one fits into 500 kB";
+  put("good");
+  EXPECT_TRUE(exits_saying(sync(), 75, "--retry-rejected"));
+  EXPECT_EQ(endpoint.count("good"), 1);
+  endpoint.accepts_bad = true;
+  EXPECT_TRUE(exits_saying(sync({"--retry-rejected"}), 0, "sent 1 record to api"));
+}
+
+TEST_P(PeriodicSync, ManyLargeRejectedRecords_EndItEarly_AndTheNextSyncTriesOthers) {
+  for (int number = 0; number < 20; ++number) put(fmt::format("bad{:02}", number), 200'000);
+  wake(kRenamedFiles, std::string("window = 1\n") + kDailyBudget);
+  const auto sync_and_count_rejected = [this] {
+    EXPECT_EQ(sync_result(75)["outcome"].text(), "blocked");
+    return endpoint.rejected();
+  };
+  const std::size_t first = sync_and_count_rejected();
+  EXPECT_GT(sync_and_count_rejected(), first);
+}
+
+TEST_P(PeriodicSync, FileThatBecomesQuietAfterManyRejections_IsDelivered) {
+  put_many("bad", 10);
+  endpoint.refuses_all_with = 401;
+  wake(kRenamedFiles, kDailyBudget);
+  sync_result(75);
+  box.kill9();
+  endpoint.refuses_all_with = 0;
+  put("good");
+  wake("quiet = \"10s\"", std::string("window = 1\n") + kDailyBudget);
+  const ProgramAnswer answer = sync();
+  EXPECT_EQ(endpoint.count("good"), 1) << answer.out;
+}
+
 TEST_P(PeriodicSync, GoodRecordsBehindRejectedOnes_AreDelivered) {
   put_many("bad", 4);
   put_many("good", 5);
   wake(kRenamedFiles, std::string("in_flight = 1\nwindow = 1\n") + kDailyBudget);
-  const Json result = parse_json(sync({"--json"}).out).value_or(Json());
-  EXPECT_NE(result["outcome"].text(), "timeout");
+  const Json result = sync_result(0);
+  EXPECT_EQ(result["outcome"].text(), "delivered");
+  EXPECT_EQ(result["quarantined_records"].count(), 4U);
   EXPECT_EQ(endpoint.count("good"), 5) << json_text(result);
 }
 
@@ -140,7 +192,7 @@ TEST_P(PeriodicSync, FaultOfAllRecords_EndsItEarly_ButAnOutageDoesNot) {
   endpoint.refuses_all_with = 401;
   put_many("photo", 30);
   wake(kRenamedFiles);
-  for (const int status : {401, 403, 400}) {
+  for (const int status : {401, 403, 404, 400}) {
     endpoint.refuses_all_with = status;
     const Json result = sync_result(75);
     EXPECT_EQ(result["outcome"].text(), "blocked") << status;
@@ -185,6 +237,23 @@ TEST(FirstSync, AsRoot_LeavesNoFileThatTheOwnerCannotUse) {
     ASSERT_EQ(::stat(path.c_str(), &facts), 0) << path;
     EXPECT_EQ(facts.st_uid, kOwner) << path;
   }
+}
+
+TEST(SourceSurvey, UnreadableDirectory_MayHaveFilesWaiting_ButAMissingOneIsUnreachable) {
+  constexpr uid_t kNobody = 65534;
+  SyncDevice device;
+  const TemporaryDirectory parent;
+  device.configure(fmt::format("type = \"directory\"\ndirectory = \"{}\"", parent / "drop"));
+  const Config config = load_config(device.box.config_file()).config;
+  EXPECT_FALSE(survey_sources(config, kPatience).list().at(0)["reachable"].flag());
+  ASSERT_EQ(::mkdir((parent / "drop").c_str(), 0), 0);
+  const uid_t user = ::geteuid();
+  ASSERT_EQ(::seteuid(user == 0 ? kNobody : user), 0);
+  const Json survey = survey_sources(config, kPatience);
+  ASSERT_EQ(::seteuid(user), 0);
+  std::filesystem::remove(parent / "drop");
+  EXPECT_TRUE(survey.list().at(0)["reachable"].flag());
+  EXPECT_NE(left_at_sources_text(survey).find("Permission denied"), std::string::npos);
 }
 
 TEST(CarryLoad, WithoutTheService_SaysWhatItLeftAtTheSources) {

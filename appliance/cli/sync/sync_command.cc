@@ -14,6 +14,7 @@
 
 #include "appliance/cli/command_tree.h"
 #include "appliance/cli/completion.h"
+#include "appliance/cli/saved_alerts.h"
 #include "appliance/cli/source_survey.h"
 #include "appliance/cli/sync/sync_backend.h"
 #include "appliance/cli/sync/sync_tracker.h"
@@ -39,6 +40,7 @@ struct SyncOptions {
   std::optional<std::string> target;
   std::string timeout = "10m";
   bool spool_only = false;
+  bool retry_rejected = false;
 };
 
 Result<Nanoseconds> parse_sync_timeout(const std::string& text) {
@@ -87,7 +89,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     if (!bar) HOLDFAST_TRY(check_sync_target(options, targets_in(*backlog)));
     for (const std::string& target : tracker.note(*backlog, elapsed())) {
       // The next response shows if the target has just been paused or removed, or the service has restarted.
-      const Json kick = Json::Fields{{"target", target}, {"keep_record_waits", tracker.is_repeated_kick(target)}};
+      const Json kick = Json::Fields{{"target", target},
+                                     {"keep_record_waits", tracker.is_repeated_kick(target)},
+                                     {"keep_retry_share", !options.retry_rejected}};
       const auto kicked = backend.ask("target kick", kick, kSyncResponseLimit);
       if (!kicked && kicked.error().kind == ErrorKind::invalid) return kicked.error();
     }
@@ -107,6 +111,11 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
     pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
   }
   const Nanoseconds ended = elapsed();
+  // The power may be cut next. A rejection that is not yet in the quarantine would return at each wake-up.
+  if (tracker.finished()) {
+    const auto written = backend.ask("backlog", Json::Fields{{"write_settled", true}}, kSyncResponseLimit);
+    if (written) tracker.note_counts(*written, ended);
+  }
   const Result<Json> last = backend.finish();
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
@@ -157,8 +166,13 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
   if (!guard_secrets()) return kExitTemporary;
   ::umask(077);
   (void)std::signal(SIGPIPE, SIG_IGN);
-  const auto result = sync_backlog(*loaded, common, options, *timeout);
+  auto result = sync_backlog(*loaded, common, options, *timeout);
   if (!result) return fail(result.error(), exit_code(result.error()));
+  const auto warning = [](const Alert& alert) {
+    return Json::Fields{{"code", std::string(alert.code)}, {"about", alert.about}, {"text", alert.text()}};
+  };
+  result->set("warnings",
+              json_list(loaded->has_errors ? std::vector<Alert>() : saved_target_alerts(loaded->config), warning));
   // The exit code holds even if nobody reads the output.
   const std::string text =
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));
@@ -184,6 +198,7 @@ void add_sync_command(CommandTree& tree) {
       ->type_name(kTargetType);
   command->add_option("--timeout", options->timeout, "Time limit")->type_name("TIME")->capture_default_str();
   command->add_flag("--spool-only", options->spool_only, "Start no source, and wait for none");
+  command->add_flag("--retry-rejected", options->retry_rejected, "Retry even beyond a tenth of the budget");
   tree.add_json(command);
   tree.add_key_file(command);
   tree.on_run(command, [&tree, options]() -> int {

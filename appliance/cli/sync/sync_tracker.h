@@ -64,12 +64,13 @@ class SyncTracker {
     std::optional<Nanoseconds> kicked_at;  // in this run of the service
     Nanoseconds kick_interval{0};
     std::uint64_t kicks = 0;
-    std::optional<Nanoseconds> fault_since;     // first seen for the current oldest record
-    std::optional<std::uint64_t> hurried_test;  // the number of failed tests when the next one was brought forward
+    std::optional<Nanoseconds> fault_since;      // first seen for the current oldest record
+    std::optional<std::uint64_t> earlier_tests;  // those that had failed when the backlog last grew
     bool awaits_test = false;
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
+  void note_clock(const Json& clock);
   void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
@@ -90,6 +91,7 @@ class SyncTracker {
   std::map<std::string, TrackedTarget> targets_;
   Growth quarantined_, dropped_, lost_;
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
+  bool clock_is_unset_ = false, clock_is_trusted_ = false;
   bool finished_ = false;
 };
 

@@ -22,8 +22,6 @@
 
 namespace holdfast {
 
-inline constexpr const char* kListenerStateKind = "mqtt listener";
-
 class ListenerSessions {
  public:
   // Beyond these, the session that has been disconnected for longest is forgotten, and the oldest session's message.

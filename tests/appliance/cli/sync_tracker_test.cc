@@ -51,6 +51,7 @@ class Sync : public testing::Test {
                                       {"dropped_in_this_run", dropped},
                                       {"targets_on_sticks", json_list(on_sticks)},
                                       {"sources", sources},
+                                      {"faults", faults},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -76,6 +77,7 @@ class Sync : public testing::Test {
   std::map<std::string, std::uint64_t> oldest;
   Names on_sticks;
   Json::List sources;
+  Json faults;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
@@ -135,6 +137,66 @@ TEST_F(Sync, UnreachableSource_FailsItOnlyIfItWasLostMeanwhile) {
   note_source("unreachable", 37s);
   EXPECT_TRUE(tracker->finished());
   EXPECT_EQ(text(), "backlog not delivered\n  source in cannot be reached: it does not respond\n");
+}
+
+TEST_F(Sync, ErrorFromBeforeTheSync_DoesNotExcuseASourceAtOnce) {
+  deliver(0, 100);
+  tracker->sources().note_asked();
+  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "connection refused"}}};
+  note(0s);
+  note(4s);
+  EXPECT_EQ(tracker->result(now, true, "")["outcome"].text(), "interrupted");
+  EXPECT_EQ(tracker->result(now, false, "")["outcome"].text(), "timeout");
+  note(5s);
+  EXPECT_TRUE(delivered());
+}
+
+TEST_F(Sync, SourceThatRespondsButIsNeverRead_FailsItAfterHalfAMinute) {
+  deliver(0, 100);
+  for (const char* state : {"connecting", "blocked"}) {
+    tracker.emplace("", 10min).sources().note_asked();
+    for (const auto at : {0s, 10s, 20s, 30s}) {
+      note_source(state, at);
+      note_source("unreachable", at + 1s);
+      note_source("unreachable", at + 9s);
+      EXPECT_EQ(tracker->finished(), at == 30s) << state;
+      EXPECT_FALSE(delivered()) << state;
+    }
+  }
+}
+
+TEST_F(Sync, RecordThatASourceAddsAfterSixFailedTests_GetsSixMore) {
+  const auto note_tests = [this](std::uint64_t failed, Nanoseconds at) {
+    faults.set("hub", Json::Fields{{"code", kRejectedUnproven},
+                                   {"before_sequence", next_sequence},
+                                   {"needs_tests", true},
+                                   {"failed_tests", failed}});
+    return note(at);
+  };
+  tracker->sources().note_asked();
+  note_source("not_ready", 0s);
+  EXPECT_EQ(note_tests(0, 1s), Names{"hub"});
+  EXPECT_EQ(note_tests(6, 20s), Names{});
+  ++next_sequence;
+  note_source("done", 30s);
+  EXPECT_EQ(note_tests(6, 31s), Names{"hub"});
+  EXPECT_EQ(note_tests(11, 40s), Names{"hub"});
+  EXPECT_FALSE(tracker->finished());
+  note_tests(12, 41s);
+  EXPECT_TRUE(tracker->finished());
+}
+
+TEST_F(Sync, CertificateRefusedIn1970_WaitsAMinuteForTheClock_AndIsRetriedOnceItIsSet) {
+  faults.set("hub", Json::Fields{{"code", "certificate_refused"}, {"before_sequence", next_sequence}});
+  for (const auto at : {0s, 1s, 60s}) note(at);
+  EXPECT_FALSE(tracker->finished());
+  note(61s);
+  EXPECT_TRUE(tracker->finished());
+  status.wall.since_1970 = std::chrono::years(56);
+  EXPECT_EQ(note(62s), Names{"hub"});
+  EXPECT_FALSE(tracker->finished());
+  note(67s);
+  EXPECT_TRUE(tracker->finished());
 }
 
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
