@@ -103,6 +103,9 @@ bool CurlHandle::set_up(const HttpClientOptions& options) {
   to.set(CURLOPT_SSL_VERIFYPEER, 1L);
   to.set(CURLOPT_SSL_VERIFYHOST, 2L);
   if (const std::string file = ca_file(options.tls_ca, ""); !file.empty()) to.set(CURLOPT_CAINFO, file.c_str());
+  // libcurl would also trust its built-in directory. Without one, it would keep a replaced file's CAs for a day.
+  if (!options.tls_ca.empty()) to.set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));
+  to.set(CURLOPT_CA_CACHE_TIMEOUT, 0L);
   if (const std::string file = ca_file("", ""); !file.empty()) to.set(CURLOPT_PROXY_CAINFO, file.c_str());
   to.text(CURLOPT_SSLCERT, options.tls_cert);
   to.text(CURLOPT_SSLKEY, options.tls_key);

@@ -20,6 +20,7 @@
 #include "forwarder/clients/nats/nats_greeting.h"
 #include "forwarder/clients/nats/nats_life.h"
 #include "forwarder/clients/nats/nats_limits.h"
+#include "forwarder/clients/nats/nats_trust.h"
 #include "forwarder/clients/nats/nkey_file.h"
 #include "forwarder/encoding/json_string.h"
 #include "forwarder/net/bounded_call.h"
@@ -271,10 +272,20 @@ void set_login(Settings& settings, std::string_view login, bool decode) {
   settings.set("invalid user or password in the URL", natsOptions_SetUserInfo, user.c_str(), password.c_str());
 }
 
+natsStatus expect_host_without_system_cas(natsOptions* options, const char* host) {
+  natsStatus status = NATS_OK;
+  const bool created = create_without_system_cas([&] { status = natsOptions_SetExpectedHostname(options, host); });
+  return created ? status : NATS_SSL_ERROR;
+}
+
+// tls_ca also applies to a nats:// URL, because the library starts TLS by itself if the server requires it.
 void set_tls(Settings& settings, const NatsOptions& options, const NatsEndpoint& endpoint) {
-  if (!endpoint.tls) return;
-  settings.set("cannot enable TLS in libnats", natsOptions_SetSecure, true);
-  settings.set("cannot enable TLS in libnats", natsOptions_SetExpectedHostname, endpoint.host.c_str());
+  if (!endpoint.tls && options.tls_ca.empty()) return;
+  // The first TLS option creates the context.
+  settings.set("cannot enable TLS in libnats",
+               options.tls_ca.empty() ? natsOptions_SetExpectedHostname : expect_host_without_system_cas,
+               endpoint.host.c_str());
+  if (endpoint.tls) settings.set("cannot enable TLS in libnats", natsOptions_SetSecure, true);
   if (!options.tls_ca.empty()) {
     settings.set("cannot load tls_ca; it must contain PEM certificates", natsOptions_LoadCATrustedCertificates,
                  options.tls_ca.c_str());
