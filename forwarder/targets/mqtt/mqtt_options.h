@@ -10,8 +10,7 @@
 
 namespace holdfast {
 
-// For a broker that announces no limit. Under MQTT 3.1.1, one that has a limit may acknowledge and drop a larger
-// packet.
+// For MQTT 3.1.1, where a broker cannot announce its limit, and may acknowledge and drop a larger packet.
 inline constexpr std::size_t kMqttDefaultMessageBytes = std::size_t{256} << 10U;
 
 struct MqttTargetOptions {

@@ -31,6 +31,18 @@ constexpr Nanoseconds kDisconnectWait = std::chrono::milliseconds(100);
 constexpr std::size_t kAllPropertiesBytes = 240;  // about
 constexpr const char* kDiscardsFinding = "discards";
 
+// `announced` is 0 without a Maximum Packet Size, which under MQTT 5 means that there is no limit (3.2.2.3.6).
+MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t announced) {
+  if (options.max_message_bytes == 0 && !options.has_properties())
+    return {kMqttDefaultMessageBytes, "holdfast's default for MQTT 3.1.1; set max_message_bytes to the broker's limit"};
+  MqttPacketLimit lowest{kMqttMaxRemaining, "the MQTT protocol"};
+  for (const MqttPacketLimit& limit : {MqttPacketLimit{announced, "the broker's Maximum Packet Size"},
+                                       MqttPacketLimit{options.max_message_bytes, "max_message_bytes"}}) {
+    if (limit.bytes != 0 && limit.bytes < lowest.bytes) lowest = limit;
+  }
+  return lowest;
+}
+
 }  // namespace
 
 class MqttTarget::Round {
@@ -123,10 +135,9 @@ class MqttTarget::Round {
     MqttPublish& head = message_.head();
     head.packet_id = static_cast<std::uint16_t>(target_.published_ % kPacketIds + 1);
     const std::size_t bytes = mqtt_publish_size(connection_.version(), head, message_.payload().size());
-    if (bytes > target_.max_packet_bytes_) {
-      report_unsent(place, rejected(Reason::oversize,
-                                    fmt::format("{} bytes exceed max_message_bytes or the broker's limit, which is {}",
-                                                bytes, target_.max_packet_bytes_)));
+    if (const MqttPacketLimit& limit = target_.packet_limit_; bytes > limit.bytes) {
+      const std::string why = fmt::format("a packet of {} bytes, above the {} of {}", bytes, limit.bytes, limit.origin);
+      report_unsent(place, with_detail(rejected(Reason::oversize, why), why));
       return false;
     }
     if (!options_.sends_envelope && !(options_.has_properties() && options_.sends_all_properties))
@@ -296,10 +307,7 @@ Result<void> MqttTarget::connect() {
   }
   published_ = 0;
   max_in_flight_ = options_.has_properties() ? connack->receive_maximum : kInFlightWithoutReceiveMaximum;
-  const std::size_t announced = connack->maximum_packet_size.value_or(0);
-  std::size_t limit = options_.max_message_bytes;
-  if (limit == 0 || (announced != 0 && announced < limit)) limit = announced;
-  max_packet_bytes_ = std::min(limit == 0 ? kMqttDefaultMessageBytes : limit, kMqttMaxRemaining);
+  packet_limit_ = mqtt_packet_limit(options_, connack->maximum_packet_size.value_or(0));
   return {};
 }
 

@@ -17,6 +17,11 @@
 
 namespace holdfast {
 
+struct MqttPacketLimit {
+  std::size_t bytes = 0;
+  const char* origin = "";  // who set it, for the error
+};
+
 class MqttTarget final : public Target {
  public:
   explicit MqttTarget(MqttTargetOptions options);
@@ -44,7 +49,7 @@ class MqttTarget final : public Target {
   std::atomic<bool> interrupted_ = false;
   // Of the current connection.
   std::size_t max_in_flight_ = 0;
-  std::size_t max_packet_bytes_ = 0;
+  MqttPacketLimit packet_limit_;
   std::uint64_t published_ = 0;
 
   PublishPace pace_;

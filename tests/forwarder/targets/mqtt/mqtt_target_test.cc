@@ -246,7 +246,7 @@ TEST(MqttResponses, PacketAboveTheLimit_IsRejectedUnsent) {
     std::size_t announced, configured, limit;
   };
   for (const Case& one : {Case{20'000, 0, 20'000}, Case{20'000, 30'000, 20'000}, Case{30'000, 20'000, 20'000},
-                          Case{400'000, 0, 400'000}, Case{0, 400'000, 400'000}, Case{0, 0, 262'144}}) {
+                          Case{400'000, 0, 400'000}, Case{0, 400'000, 400'000}}) {
     // Mosquitto announces this limit, and closes the connection for a larger packet.
     const Mosquitto broker({.extra = one.announced == 0 ? "" : fmt::format("max_packet_size {}", one.announced)});
     MqttTargetOptions options = mqtt_options(broker.port());
@@ -259,9 +259,23 @@ TEST(MqttResponses, PacketAboveTheLimit_IsRejectedUnsent) {
     call.add(ordinary_record(2, std::string(one.limit - kOverhead, 'x')));
     ASSERT_TRUE(call.run(target).ok()) << one.limit;
     EXPECT_EQ(outcome_words(call.outcomes.at(0)), "rejected `oversize`") << one.limit;
+    EXPECT_TRUE(contains(call.outcomes.at(0).words, one.limit == one.announced ? "broker's" : "max_message_bytes"));
     EXPECT_TRUE(call.accepted(1)) << one.limit;
     EXPECT_EQ(call.unsent, std::set<std::size_t>{0});
   }
+}
+
+TEST(MqttResponses, DefaultSizeLimit_AppliesOnlyUnder311_AndIsNamedAsHoldfasts) {
+  const BrokerWithSubscriber at;
+  const std::vector records{made_record(1, std::string(300'000, 'x')), made_record(2, std::string(262'000, 'x'))};
+  MqttTargetOptions options = mqtt_options(at.broker.port());
+  MqttTarget current(options);
+  EXPECT_EQ(results(deliver(current, records)), (Lines{"delivered", "delivered"}));
+  options.client.protocol = MqttVersion::v3_1_1;
+  MqttTarget old(options);
+  const Delivered sent = deliver(old, records);
+  ASSERT_EQ(results(sent), (Lines{"rejected `oversize`", "delivered"}));
+  EXPECT_TRUE(contains(sent.outcomes[0].value_or(Outcome()).words, "262144 of holdfast's default"));
 }
 
 TEST(MqttResponses, RecordThatMqttCannotCarry_IsRejectedUnsent) {
