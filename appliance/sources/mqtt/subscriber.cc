@@ -31,8 +31,18 @@ constexpr Nanoseconds kBurstLimit = 20ms;
 
 constexpr std::size_t kSubscriberPropertyBytes = std::size_t{1} << 20;  // as headers, they can take 13 times as much
 
-// The subscriber sends no other packet with an id, and only one of each at a time.
-constexpr std::uint16_t kSubscribePacketId = 1, kUnsubscribePacketId = 2;
+// AWS IoT Core closes the connection for a packet with more.
+constexpr std::size_t kFiltersPerPacket = 8;
+
+template <typename Filter>
+std::vector<std::vector<Filter>> filters_by_packet(const std::vector<Filter>& filters) {
+  std::vector<std::vector<Filter>> packets;
+  for (const Filter& filter : filters) {
+    if (packets.empty() || packets.back().size() == kFiltersPerPacket) packets.emplace_back();
+    packets.back().push_back(filter);
+  }
+  return packets;
+}
 
 Nanoseconds subscriber_now() {
   return system_clock().monotonic();
@@ -131,11 +141,12 @@ Result<void> MqttSubscriber::serve() {
   // topic that moves from one filter to another has no gap.
   std::vector<std::size_t> all(options_.filters.size());
   std::iota(all.begin(), all.end(), std::size_t{0});
-  subscribe(std::move(all));
-  link_.unsubscribing = session_.removed_filters();
-  if (!link_.unsubscribing.empty())
-    append_mqtt(connection_.output(), connection_.version(),
-                MqttUnsubscribe{kUnsubscribePacketId, link_.unsubscribing});
+  subscribe(all);
+  for (const std::vector<std::string>& part : filters_by_packet(session_.removed_filters())) {
+    const MqttUnsubscribe packet{link_.next_packet_id(), part};
+    append_mqtt(connection_.output(), connection_.version(), packet);
+    link_.unsubscribing[packet.packet_id] = part;
+  }
 
   for (std::vector<MqttPacket> packets;; packets.clear()) {
     std::unique_lock lock(mutex_);
@@ -241,19 +252,21 @@ void MqttSubscriber::receive(MqttPublish publish) {
   }
 }
 
-void MqttSubscriber::subscribe(std::vector<std::size_t> filters) {
-  MqttSubscribe packet{kSubscribePacketId};
-  packet.subscriptions.reserve(filters.size());
-  for (const std::size_t index : filters)
-    packet.subscriptions.push_back({options_.filters[index], 1, MqttRetainHandling::send_if_new});
-  append_mqtt(connection_.output(), connection_.version(), packet);
-  link_.subscribing = std::move(filters);
+void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {
+  for (const std::vector<std::size_t>& part : filters_by_packet(filters)) {
+    MqttSubscribe packet{link_.next_packet_id()};
+    packet.subscriptions.reserve(part.size());
+    for (const std::size_t index : part)
+      packet.subscriptions.push_back({options_.filters[index], 1, MqttRetainHandling::send_if_new});
+    append_mqtt(connection_.output(), connection_.version(), packet);
+    link_.subscribing[packet.packet_id] = part;
+  }
 }
 
 Result<void> MqttSubscriber::finish_subscribe(const MqttSuback& suback) {
-  const std::vector<std::size_t> filters = std::exchange(link_.subscribing, {});
-  if (suback.packet_id != kSubscribePacketId || suback.reasons.size() != filters.size())
-    return unexpected_from_broker();
+  const auto request = link_.subscribing.extract(suback.packet_id);
+  if (request.empty() || suback.reasons.size() != request.mapped().size()) return unexpected_from_broker();
+  const std::vector<std::size_t>& filters = request.mapped();
   link_.has_suback = true;
   for (std::size_t place = 0; place < filters.size(); ++place) {
     if (is_failure(suback.reasons[place])) {
@@ -267,13 +280,15 @@ Result<void> MqttSubscriber::finish_subscribe(const MqttSuback& suback) {
   const std::lock_guard lock(mutex_);
   for (std::size_t place = 0; place < filters.size(); ++place)
     health_.note_suback(filters[place], suback.reasons[place]);
-  health_.note_subscribed();
+  if (link_.subscribing.empty()) health_.note_subscribed();
   return {};
 }
 
 // A filter that the broker would not remove stays in the list for the next connection.
 void MqttSubscriber::finish_unsubscribe(const MqttUnsuback& unsuback) {
-  const std::vector<std::string> filters = std::exchange(link_.unsubscribing, {});
+  const auto request = link_.unsubscribing.extract(unsuback.packet_id);
+  if (request.empty()) return;
+  const std::vector<std::string>& filters = request.mapped();
   for (std::size_t place = 0; place < filters.size(); ++place) {
     if (place >= unsuback.reasons.size() || !is_failure(unsuback.reasons[place]))
       session_.note_unsubscribed(filters[place]);
@@ -373,9 +388,9 @@ CatchUp MqttSubscriber::catch_up() {
   return {unreachable, connected_ ? "" : status.why};
 }
 
-// Not before the SUBACK, which retained messages follow.
+// Not before the last SUBACK, which retained messages follow.
 bool MqttSubscriber::take_ping() {
-  if (!std::exchange(goal_.wants_ping, false) || !link_.has_suback || !goal_.probe.may_ping(subscriber_now()))
+  if (!std::exchange(goal_.wants_ping, false) || !link_.subscribing.empty() || !goal_.probe.may_ping(subscriber_now()))
     return false;
   goal_.probe.note_ping(inbox_.acknowledged(), subscriber_now());
   return true;

@@ -7,6 +7,7 @@
 
 #include <condition_variable>
 #include <cstdint>
+#include <map>
 #include <mutex>
 #include <thread>
 #include <vector>
@@ -42,13 +43,17 @@ class MqttSubscriber final : public Source {
  private:
   // What the connection thread knows of the current connection.
   struct Link {
-    std::vector<std::size_t> subscribing{};    // the filters that wait for a SUBACK, by index
-    std::vector<std::size_t> refused{};        // likewise; they are tried again at `retry_at`
-    std::vector<std::string> unsubscribing{};  // the filters that wait for an UNSUBACK
-    std::optional<Nanoseconds> retry_at{};     // also for a failed save
+    // By packet id: the filters that wait for a SUBACK, as indexes, and those that wait for an UNSUBACK.
+    std::map<std::uint16_t, std::vector<std::size_t>> subscribing{};
+    std::map<std::uint16_t, std::vector<std::string>> unsubscribing{};
+    std::vector<std::size_t> refused{};     // they are tried again at `retry_at`
+    std::optional<Nanoseconds> retry_at{};  // also for a failed save
     bool has_suback = false;
     bool has_backlog = false;  // a message of the session preceded the SUBACK
     bool skips_retained = false;
+    std::uint64_t requests = 0;
+
+    std::uint16_t next_packet_id() { return static_cast<std::uint16_t>(requests++ % UINT16_MAX + 1); }
   };
   // The state of the latest catch-up.
   struct Goal {
@@ -68,7 +73,7 @@ class MqttSubscriber final : public Source {
   Result<void> handle(MqttPacket& packet);
   bool is_retained_repeat(const MqttPublish& publish) const;
   void receive(MqttPublish publish);
-  void subscribe(std::vector<std::size_t> filters);
+  void subscribe(const std::vector<std::size_t>& filters);
   Result<void> finish_subscribe(const MqttSuback& suback);
   void finish_unsubscribe(const MqttUnsuback& unsuback);
   void save_session();

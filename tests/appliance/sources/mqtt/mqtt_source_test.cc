@@ -572,6 +572,30 @@ TEST_F(Subscriber, RemovedFilter_IsUnsubscribed) {
   }
 }
 
+TEST_F(Subscriber, ManyFilters_GoInPacketsOfEight) {
+  const auto packets = [&](const std::string& type) {
+    const std::string log = broker_->log();
+    const std::regex line("Sending " + type + " to holdfast");
+    return std::distance(std::sregex_iterator(log.begin(), log.end(), line), {});
+  };
+  std::string topics = "topics = ['sensors/#'";
+  for (int number = 1; number <= 16; ++number) topics += fmt::format(", 'meters/{}'", number);
+  topics += "]\n";
+  for (const std::string protocol : {"", kOldProtocol}) {
+    source_.reset();
+    start_broker({.extra = kLogPackets});
+    publish("meters/16", "retained", {"-r"});
+    start(topics + protocol);
+    EXPECT_TRUE(eventually([&] { return packets("SUBACK") == 3; }));
+    publish("meters/8", "new");
+    EXPECT_EQ(drain(), (Texts{"retained", "new"}));
+    start(kSensors + protocol);
+    ASSERT_TRUE(eventually([&] { return packets("UNSUBACK") == 2; }));
+    for (const char* topic : {"meters/1", "meters/9"}) publish(topic, "unwanted");
+    EXPECT_EQ(drain(), Texts{});
+  }
+}
+
 TEST_F(Subscriber, Qos2MessageInAnAdoptedSession_IsCompleted) {
   start_broker({.extra = kLogPackets});
   {
