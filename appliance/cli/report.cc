@@ -111,7 +111,8 @@ std::string source_line(const Json& source) {
 void add_source_details(const Json& source, const Json& alerts, std::vector<std::string>& out) {
   if (!source["last_received_s"].is_null())
     out.push_back(fmt::format("  last message {} ago", seconds_text(source["last_received_s"])));
-  for (const std::string& note : source_notes(source["topics"].text(), source["waiting"].text()))
+  for (const std::string& note :
+       source_notes(source["topics"].text(), source["waiting"].text(), source["session_expiry"].text()))
     out.push_back("  " + escape_line(note));
   for (const auto& [counter, what] : kSourceCounts) {
     if (const std::uint64_t count = source[counter].count(); count > 0)

@@ -18,9 +18,12 @@ inline constexpr auto kSourceCounts = std::to_array<std::pair<const char*, const
     {"subscriptions_refused", "subscriptions refused"},
 });
 
-// One line for each topic filter, and one for the files that wait. The arguments are the labels of those names.
-inline std::vector<std::string> source_notes(std::string_view topics, std::string_view waiting) {
+// Lines for the session's limit, each topic filter and the waiting files. The arguments are the labels of those names.
+inline std::vector<std::string> source_notes(std::string_view topics, std::string_view waiting,
+                                             std::string_view session_expiry) {
   std::vector<std::string> notes;
+  if (!session_expiry.empty())
+    notes.push_back("the broker keeps the session for " + std::string(session_expiry) + " after a disconnect");
   while (!topics.empty()) {
     notes.emplace_back(topics.substr(0, topics.find('\n')));
     topics.remove_prefix(std::min(notes.back().size() + 1, topics.size()));

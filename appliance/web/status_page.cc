@@ -231,7 +231,8 @@ void append_source_notes(const SourceStatus& status, Html& note) {
   constexpr std::size_t kShownNoteBytes = 600;  // more could push the row off the page
   std::size_t bytes = 0;
   for (const std::string& line :
-       source_notes(source_field(status.labels, "topics"), source_field(status.labels, "waiting"))) {
+       source_notes(source_field(status.labels, "topics"), source_field(status.labels, "waiting"),
+                    source_field(status.labels, "session_expiry"))) {
     if (!note.source().empty()) note += Html::markup("<br>");
     bytes += line.size();
     if (bytes > kShownNoteBytes) {

@@ -130,6 +130,8 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   status.counters["connections"] = connections_;
   status.counters["retained_skipped"] = retained_skipped_;
   status.labels["client_id"] = client_id_;
+  if (session_expiry_seconds_ && *session_expiry_seconds_ != kMqttSessionNeverExpires)
+    status.labels["session_expiry"] = duration_text(std::chrono::seconds(*session_expiry_seconds_));
   std::string& topics = status.labels["topics"];
   for (const Filter& filter : filters_) {
     if (!topics.empty()) topics += '\n';

@@ -14,6 +14,7 @@
 #include "appliance/sources/mqtt/mqtt_own_output.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
 #include "appliance/sources/mqtt/subscriber_inbox.h"
+#include "appliance/status/source_notes.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/producer_request.h"
 #include "tests/support/document.h"
@@ -706,6 +707,19 @@ TEST(SubscriberHealth, ClientIdConflict_IsNotClaimedForAnOutage_AndEndsWithAStea
   EXPECT_TRUE(conflict_after(false, 1s));
   EXPECT_FALSE(conflict_after(true, 1s));
   EXPECT_FALSE(conflict_after(false, 1min));
+}
+
+TEST(SubscriberHealth, SessionLimitOfTheBroker_IsShown) {
+  const auto notes = [](std::optional<std::uint32_t> seconds) {
+    SubscriberHealth health({"a"}, "id");
+    health.note_connected({.session_expiry_seconds = seconds}, SubscriberSession::Loss::none, 0s);
+    SourceStatus status;
+    health.report(status, 0s);
+    return source_notes("", "", status.labels["session_expiry"]);
+  };
+  EXPECT_EQ(notes(3600), Texts{"the broker keeps the session for 1 h 0 min after a disconnect"});
+  EXPECT_EQ(notes(kMqttSessionNeverExpires), Texts{});
+  EXPECT_EQ(notes(std::nullopt), Texts{});
 }
 
 TEST_F(Subscriber, BrokerThatGrantsOnlyQos0_IsReported) {
