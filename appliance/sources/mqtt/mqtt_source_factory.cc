@@ -75,11 +75,16 @@ class SubscriberFactory final : public StatefulSourceFactory {
     in.texts("topics", filters, mqtt_filter_rule, R"(is empty; list the topic filters, like ["sensors/#"])");
     std::erase_if(filters, [](const std::string& filter) { return mqtt_filter_rule(filter) != nullptr; });
     for (auto filter = filters.begin(); filter != filters.end(); ++filter) {
-      const auto overlaps = [&](const std::string& other) { return mqtt_filters_overlap(*filter, other); };
-      if (const auto other = std::find_if(filters.begin(), filter, overlaps); other != filter)
-        in.complain("topics", fmt::format("\"{}\" overlaps \"{}\", so the broker may deliver a message twice; remove "
-                                          "or narrow one",
-                                          *filter, *other));
+      for (const std::string& other : std::span(filters.begin(), filter)) {
+        if (!mqtt_filters_overlap(*filter, other)) continue;
+        const std::string overlap =
+            fmt::format(R"("{}" overlaps "{}", so the broker may deliver a message)", *filter, other);
+        if (mqtt_filter_covers(*filter, other) || mqtt_filter_covers(other, *filter)) {
+          in.complain("topics", overlap + " twice; remove or narrow one");
+          break;
+        }
+        in.warn("topics", overlap + " that matches both twice; narrow one if such topics exist");
+      }
     }
   }
 

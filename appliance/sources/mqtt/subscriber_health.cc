@@ -54,9 +54,7 @@ void SubscriberHealth::note_disconnected(const Error& error, std::optional<MqttR
 
 void SubscriberHealth::note_message(std::string_view topic, Nanoseconds now) {
   for (Filter& filter : filters_) {
-    if (!mqtt_filter_matches(filter.text, topic)) continue;
-    filter.last_message = now;
-    return;
+    if (mqtt_filter_matches(filter.text, topic)) filter.last_message = now;
   }
 }
 

@@ -28,6 +28,8 @@ const char* mqtt_filter_rule(std::string_view filter);
 // not match a topic that starts with '$'.
 bool mqtt_filter_matches(std::string_view filter, std::string_view topic);
 bool mqtt_filters_overlap(std::string_view a, std::string_view b);
+// Whether each level of `wide` matches all that the same level of `narrow` does.
+bool mqtt_filter_covers(std::string_view wide, std::string_view narrow);
 bool is_shared_subscription(std::string_view filter);
 // Subject patterns that cover the filter's topics: "a/+" gives "a.*", and "a/#" gives "a.>" and "a".
 std::vector<std::string> patterns_of_filter(std::string_view filter);

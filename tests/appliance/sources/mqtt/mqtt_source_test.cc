@@ -785,6 +785,19 @@ TEST_F(Subscriber, UnwritableOrDamagedState_IsReported_AndMessagesStillFlow) {
   EXPECT_EQ(drain(), Texts{});
 }
 
+TEST_F(Subscriber, FiltersThatOverlapInPart_DrawAWarning_AndWork) {
+  start_broker();
+  const std::string keys = "topics = ['+/status', 'sensors/#']";
+  for (const char* partial : {keys.c_str(), "topics = ['+/+', 'a/#']", "topics = ['a/+/c', 'x', 'a/b/#']"}) {
+    const LoadedConfig loaded = load(partial);
+    ASSERT_TRUE(loaded.ok()) << partial;
+    EXPECT_EQ(std::ranges::count(loaded.warnings, "source.topics", &Finding::key), 1) << partial;
+  }
+  start(keys);
+  publish("door/status", "online");
+  EXPECT_EQ(drain(), Texts{"online"});
+}
+
 TEST_F(Subscriber, BadConfiguration_IsRefusedWithItsKey) {
   const auto refuses = [&](const std::string& keys, const std::string& start) {
     EXPECT_TRUE(error_of(keys).starts_with(start)) << error_of(keys);
@@ -792,7 +805,8 @@ TEST_F(Subscriber, BadConfiguration_IsRefusedWithItsKey) {
   refuses("", "source.topics: is missing");
   refuses("topics = []", "source.topics: is empty");
   refuses("topics = [\"a/#/b\"]", "source.topics: ");
-  refuses(R"(topics = ["a/+/c", "x", "a/b/#"])", R"(source.topics: "a/b/#" overlaps "a/+/c")");
+  refuses(R"(topics = ["a/+/c", "x", "a/#"])", R"(source.topics: "a/#" overlaps "a/+/c")");
+  refuses(R"(topics = ["+/b", "a/#", "a/b/#"])", R"(source.topics: "a/b/#" overlaps "a/#")");
   refuses(R"(topics = ["a", "a"])", R"(source.topics: "a" overlaps "a")");
   refuses(std::string(kSensors) + "identity = \"stream_sequence\"", "source.identity: cannot");
   refuses(std::string(kSensors) +
