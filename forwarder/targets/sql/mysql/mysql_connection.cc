@@ -12,6 +12,7 @@
 #include "crypto/text.h"
 #include "forwarder/net/ca_file.h"
 #include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_idle_timeout.h"
 #include "forwarder/targets/sql/sql_session.h"
 
 namespace holdfast {
@@ -55,10 +56,11 @@ class MysqlConnection : public SqlConnection {
       : connection_(std::move(connection)), watch_(::mysql_get_socket(connection_.get()), server) {}
 
   Result<SqlAnswer> run(const std::string& statement, std::span<const SqlValue> values) override {
+    idle_.note_statement(system_clock().monotonic());
     const auto call = watch_.call(wire_bytes(statement, values));
     return values.empty() ? ask(statement) : ask(statement, values);
   }
-  bool alive() override { return !lost_ && !watch_.ended(); }
+  bool alive() override { return !lost_ && !watch_.ended() && !idle_.is_near(system_clock().monotonic()); }
   void abort() override { watch_.abort(); }
   std::size_t max_statement() const override { return max_packet_; }
   bool combines() const override {
@@ -95,6 +97,7 @@ class MysqlConnection : public SqlConnection {
 
   Connection connection_;
   SqlWatch watch_;
+  SqlIdleTimeout idle_;
   std::list<Prepared> prepared_;  // the one that was used last in front; goes before the connection
   std::size_t max_packet_ = kLeastPacket;
   Nanoseconds nearest_answer_ = Nanoseconds::max();  // that one took, of those to begin()
@@ -190,9 +193,10 @@ Result<SqlAnswer> MysqlConnection::read_rows(MYSQL_STMT* statement) {
 }
 
 Result<void> MysqlConnection::begin(const SqlServer& server) {
-  const auto nearest = set_mysql_session(*this, server.statement_limit);
-  if (!nearest.ok()) return nearest.error();
-  nearest_answer_ = *nearest;
+  const auto session = set_mysql_session(*this, server.statement_limit);
+  if (!session.ok()) return session.error();
+  nearest_answer_ = session->shortest_round_trip;
+  idle_.set(session->idle_timeout);
   if (in_transaction()) HOLDFAST_TRY(run("COMMIT", {}));  // left open by init_connect
   const auto answer = run("SELECT @@max_allowed_packet, @@read_only, DATABASE()", {});
   if (!answer.ok()) return answer.error();
@@ -259,8 +263,9 @@ Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const
 
 // Sources: MariaDB, "SQL_MODE", "Server System Variables". Global defaults and init_connect can preset any of these,
 // including the character set that the login asked for. MariaDB's ODBC driver refuses SET NAMES.
-Result<Nanoseconds> set_mysql_session(SqlConnection& connection, Nanoseconds statement_limit) {
-  Nanoseconds nearest = Nanoseconds::max();
+Result<MysqlSession> set_mysql_session(SqlConnection& connection, Nanoseconds statement_limit) {
+  MysqlSession session;
+  Nanoseconds& nearest = session.shortest_round_trip;
   const auto limit = seconds_of(statement_limit);
   const std::string needed = fmt::format(
       "SET SESSION character_set_client = utf8mb4, character_set_connection = utf8mb4, character_set_results = utf8mb4,"
@@ -280,10 +285,14 @@ Result<Nanoseconds> set_mysql_session(SqlConnection& connection, Nanoseconds sta
     if (!answer.ok()) return answer.error();
     nearest = std::min<Nanoseconds>(nearest, std::chrono::steady_clock::now() - asked);
     const auto* refusal = std::get_if<SqlRefusal>(&*answer);
-    if (refusal != nullptr && (set != optional || refusal->number != kUnknownVariable))
-      return session_error(mysql_dialect(), *refusal);
+    if (refusal == nullptr) continue;
+    if (set != optional || refusal->number != kUnknownVariable) return session_error(mysql_dialect(), *refusal);
+    // Otherwise a transaction whose link has died would keep its locks for 8 hours.
+    session.idle_timeout = kIdleInTransaction;
+    HOLDFAST_TRY(run_or_fail(mysql_dialect(), connection,
+                             fmt::format("SET SESSION wait_timeout = {}", seconds_of(session.idle_timeout))));
   }
-  return nearest;
+  return session;
 }
 
 std::size_t mysql_max_statement(std::size_t max_allowed_packet) {

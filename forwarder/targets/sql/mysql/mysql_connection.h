@@ -12,8 +12,13 @@ namespace holdfast {
 
 OpenSql open_mysql(SqlServer server);
 
-// Applies the settings of such a session. Returns the shortest round trip that it saw.
-Result<Nanoseconds> set_mysql_session(SqlConnection& connection, Nanoseconds statement_limit);
+struct MysqlSession {
+  Nanoseconds shortest_round_trip = Nanoseconds::max();
+  Nanoseconds idle_timeout = Nanoseconds::max();  // if holdfast has set one
+};
+
+// Applies the settings of such a session.
+Result<MysqlSession> set_mysql_session(SqlConnection& connection, Nanoseconds statement_limit);
 // For SqlConnection::max_statement().
 std::size_t mysql_max_statement(std::size_t max_allowed_packet);
 

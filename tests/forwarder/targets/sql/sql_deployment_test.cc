@@ -6,6 +6,7 @@
 
 #include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
+#include "forwarder/targets/sql/sql_idle_timeout.h"
 #include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
@@ -315,6 +316,26 @@ TEST_F(Mysql, ServerDefaults_DoNotReachTheSession) {
   EXPECT_EQ(deliver(target, {made_record(3, body, "second")}).kinds(), Kinds{delivered});
   EXPECT_EQ(on_table(server, second, "SELECT count(*), max(unix_timestamp(at)), max(body) FROM {0}"),
             "2|86400|" + body + "\n");
+}
+
+TEST_F(Mysql, AbandonedTransaction_IsLimitedToAMinute) {
+  const auto connection = opener_for(kDialect, shared_server(kDialect).address())({});
+  ASSERT_TRUE(connection.ok());
+  const std::string limit = DatabaseServer::is_oracle_mysql() ? "wait_timeout" : "idle_transaction_timeout";
+  const auto answer = run_or_fail(dialect_of(kDialect), **connection, "SELECT @@" + limit);
+  ASSERT_TRUE(answer.ok());
+  EXPECT_EQ(answer->rows.at(0).at(0), "60");
+}
+
+TEST(SqlIdleTimeout, Session_IsReplacedBeforeTheServerClosesIt) {
+  SqlIdleTimeout idle;
+  idle.note_statement(1h);
+  EXPECT_FALSE(idle.is_near(1000h));
+  idle.set(60s);
+  EXPECT_FALSE(idle.is_near(1h + 50s));
+  EXPECT_TRUE(idle.is_near(1h + 59s));
+  idle.note_statement(1h + 50s);
+  EXPECT_FALSE(idle.is_near(1h + 100s));
 }
 
 TEST_F(Mysql, DurabilitySettings_AreReportedWhileRecordsFlow) {
