@@ -45,7 +45,8 @@ class MysqlProfile final : public OdbcProfile {
 
   // Oracle MySQL has no protocol for arrays.
   Result<OdbcSessionFacts> start_session(SqlConnection& connection, const SqlServer& server) const override {
-    HOLDFAST_TRY(set_mysql_session(connection, server.statement_limit));
+    const auto session = set_mysql_session(connection, server.statement_limit);
+    if (!session.ok()) return session.error();
     HOLDFAST_TRY(run_or_fail(dialect(), connection, "COMMIT"));  // init_connect may have begun a transaction
     const auto row = first_row(connection, "SELECT @@max_allowed_packet, @@read_only, VERSION(), DATABASE()", 4);
     if (!row.ok()) return row.error();
@@ -56,7 +57,8 @@ class MysqlProfile final : public OdbcProfile {
     }
     return OdbcSessionFacts{.read_only = row->at(1) != "0" && row->at(1) != "OFF",
                             .binds_arrays = mentions(row->at(2), "MariaDB"),
-                            .max_statement = mysql_max_statement(parse_decimal<std::size_t>(row->at(0)).value_or(0))};
+                            .max_statement = mysql_max_statement(parse_decimal<std::size_t>(row->at(0)).value_or(0)),
+                            .idle_timeout = session->idle_timeout};
   }
 
   // MariaDB's driver takes a server error whose SQLSTATE is 01000, such as 1265, for a warning, although the statement

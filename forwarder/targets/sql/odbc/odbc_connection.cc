@@ -13,6 +13,7 @@
 #include "forwarder/net/socket_set.h"
 #include "forwarder/targets/sql/odbc/odbc_database.h"
 #include "forwarder/targets/sql/odbc/odbc_source.h"
+#include "forwarder/targets/sql/sql_idle_timeout.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "spool/base/error_code.h"
 
@@ -83,6 +84,7 @@ class OdbcConnection final : public SqlConnection {
     const auto facts = start_odbc_session(database_, *this, server);
     if (!facts.ok()) return facts.error();
     facts_ = *facts;
+    idle_.set(facts_.idle_timeout);
     return {};
   }
 
@@ -125,7 +127,7 @@ class OdbcConnection final : public SqlConnection {
     });
   }
 
-  bool alive() override { return !lost_ && !sockets_->ended(); }
+  bool alive() override { return !lost_ && !sockets_->ended() && !idle_.is_near(system_clock().monotonic()); }
   void abort() override {
     lost_ = true;
     sockets_->shut_down();
@@ -178,6 +180,7 @@ class OdbcConnection final : public SqlConnection {
   }
 
   Result<SqlAnswer> call(std::size_t bytes, bool commits, std::function<OdbcResult(OdbcDriver&)> work) {
+    idle_.note_statement(system_clock().monotonic());
     if (lost_) return give_up("the connection was lost");
     const auto result = std::make_shared<OdbcResult>();
     auto running =
@@ -201,6 +204,7 @@ class OdbcConnection final : public SqlConnection {
   std::shared_ptr<OdbcSession> session_;
   const std::shared_ptr<SocketSet> sockets_;  // empty for a session over a Unix socket
   OdbcSessionFacts facts_;
+  SqlIdleTimeout idle_;
   bool in_transaction_ = false;
   std::atomic<bool> lost_ = false;
 };

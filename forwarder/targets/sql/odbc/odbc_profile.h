@@ -39,6 +39,7 @@ struct OdbcSessionFacts {
   std::size_t max_statement = 1U << 30;
   std::size_t max_values = 32767;                // ODBC counts them in a signed 16-bit number
   const char* refused_commit_setting = nullptr;  // see SqlConnection
+  Nanoseconds idle_timeout = Nanoseconds::max();
 };
 
 class OdbcProfile {
