@@ -240,7 +240,11 @@ Error why_not_connected(MYSQL* connection, const SqlServer& server) {
     return connect_error(
         server, ::mysql_error(connection),
         fmt::format("cannot connect to the server (client error {}); check `host`, `port` and `tls`", number));
-  return session_error(mysql_dialect(), refusal_of(number, "", ""));
+  Error error = session_error(mysql_dialect(), refusal_of(number, "", ""));
+  constexpr unsigned kAccessDenied = 1045;
+  if (number == kAccessDenied && server.tls == SqlTls::off && !is_socket_path(server.host))
+    error.text += "; if the server or the account requires TLS, check `tls`";
+  return error;
 }
 
 Result<std::unique_ptr<SqlConnection>> connect_to(const SqlServer& server, const std::string& host,

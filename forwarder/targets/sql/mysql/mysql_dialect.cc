@@ -42,6 +42,7 @@ std::span<const SqlRule> mysql_rules() {
       {"", 3118, session, retry, "credentials_refused"},  // the account is locked
       {"", 4151, session, retry, "credentials_refused"},
       {"", 1049, session, retry, "no_database"},
+      {"", 3159, session, retry, "tls_required"},  // require_secure_transport
       {"", 1021, all, hold_target, "disk_full"},
       {"", 1114, all, hold_target, "disk_full"},
       {"", 1026, all, hold_target, "disk_full"},  // an error when writing

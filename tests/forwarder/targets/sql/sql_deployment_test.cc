@@ -10,6 +10,7 @@
 #include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {
@@ -338,6 +339,22 @@ TEST(SqlIdleTimeout, Session_IsReplacedBeforeTheServerClosesIt) {
   EXPECT_FALSE(idle.is_near(1h + 100s));
 }
 
+TEST_F(Mysql, ServerThatRequiresTls_IsNoOutage) {
+  CertificateAuthority authority;
+  const auto pair = authority.issue("server", "DNS:localhost");
+  const DatabaseServer server({.dialect = kDialect, .tls_cert = pair.certificate, .tls_key = pair.key});
+  const SqlTargetOptions options = make_table(server, SqlMode::inbox);
+  server.query("SET GLOBAL require_secure_transport = ON");
+  SqlTarget target(dialect_of(kDialect), options, opener_for(kDialect, options.server));
+  const Result<void> sent = deliver(target, {record(1)}).result;
+  ASSERT_FALSE(sent.ok());
+  // MariaDB 10.11 responds as it does to a wrong password.
+  const bool is_ambiguous = !DatabaseServer::is_oracle_mysql() && sent.error().text.find("1045") != std::string::npos;
+  EXPECT_STREQ(code_of(sent.error()), is_ambiguous ? "credentials_refused" : "tls_required");
+  EXPECT_FALSE(is_outage(code_of(sent.error())));
+  EXPECT_TRUE(through_odbc() || sent.error().text.find("`tls`") != std::string::npos) << sent.error().text;
+}
+
 TEST_F(Mysql, DurabilitySettings_AreReportedWhileRecordsFlow) {
   const DatabaseServer server({.dialect = kDialect, .syncs = true, .extra = {"--log-bin=log", "--sync-binlog=1"}});
   SqlTarget target(dialect_of(kDialect), make_table(server, SqlMode::inbox));
@@ -409,6 +426,17 @@ TEST_P(SqlDeployment, ReadOnlyServer_IsLeftForThePrimary) {
   EXPECT_EQ(send(demoted, 3), "read_only");
   EXPECT_EQ(send(demoted, 3), "delivered");
   EXPECT_EQ(on_table(primary, options, "SELECT n FROM {0} ORDER BY n"), "1\n3\n");
+}
+
+TEST_P(SqlDeployment, ServerWithoutTls_IsNoOutage) {
+  SqlTargetOptions options = make_table(scene->server(), SqlMode::inbox);
+  options.server.tls = SqlTls::verify_full;
+  SqlTarget target(dialect_of(GetParam()), options, opener_for(GetParam(), options.server));
+  // Oracle MySQL, and MariaDB from 11.4, generate a certificate if they have none.
+  const bool generates_certificate = !scene->postgres() && (DatabaseServer::is_oracle_mysql() ||
+                                                            scene->server().query("SELECT @@have_ssl") == "YES\n");
+  EXPECT_EQ(send(target, 1), generates_certificate ? "certificate_refused" : "tls_unsupported");
+  EXPECT_FALSE(is_outage("tls_unsupported"));
 }
 
 TEST_P(SqlDeployment, ExhaustedSequence_HoldsTheLane) {
