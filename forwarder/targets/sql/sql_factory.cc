@@ -27,6 +27,8 @@ namespace {
 
 constexpr Code kCodes[] = {
     {"no_database", "database not found; check `database`, or create it"},
+    {"tls_required", "the server requires TLS; set `tls` to verify-full"},
+    {"tls_unsupported", "the server does not offer TLS; enable it there, or change `tls`"},
     {"read_only", "the database is read-only; connect to the primary, or make it writable"},
     {"no_table", "table not found or not accessible; `holdfast target schema` prints the tables and GRANTs"},
     {"no_table_for_subject", "no table matches the subject; check `subjects` in each [[target.table]]"},

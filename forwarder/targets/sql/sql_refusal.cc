@@ -64,6 +64,7 @@ Error session_error(const SqlDialect& dialect, const SqlRefusal& refusal) {
   std::string text =
       "the server returned " + (refusal.number != 0 ? numbered_error(dialect, refusal.number) : "error " + state);
   if (std::string_view(code) == kCertificateRefused) text += ", " + certificate_fault_text(CertificateFault::unknown);
+  if (std::string_view(code) == "tls_required") text.append(": ").append(code_text(code));
   return coded_error(ErrorKind::unavailable, code, text);
 }
 

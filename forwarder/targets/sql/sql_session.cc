@@ -10,6 +10,7 @@
 #include "crypto/secret.h"
 #include "crypto/text.h"
 #include "forwarder/certificate_fault.h"
+#include "forwarder/code.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/resolve.h"
 #include "forwarder/net/secret_file.h"
@@ -123,6 +124,9 @@ Error connect_error(const SqlServer& server, std::string_view words, std::string
     if (!file.empty() && ::access(file.c_str(), R_OK) != 0)
       return coded_error(ErrorKind::unavailable, "file_unusable", "cannot read `tls_ca`, `tls_cert` or `tls_key`");
   }
+  // Neither libpq nor libmariadb has an error number for this.
+  if (words.find("server does not support") != std::string_view::npos && words.find("SSL") != std::string_view::npos)
+    return coded_error(ErrorKind::unavailable, "tls_unsupported", code_text("tls_unsupported"));
   const char* code = code_of_tls_words(words);
   if (*code == '\0') return {ErrorKind::unavailable, std::move(text)};
   if (std::string_view(code) == kCertificateRefused)

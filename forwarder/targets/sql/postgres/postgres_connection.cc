@@ -11,6 +11,7 @@
 
 #include "crypto/plain_digest.h"
 #include "crypto/text.h"
+#include "forwarder/code.h"
 #include "forwarder/net/bounded_call.h"
 #include "forwarder/net/ca_file.h"
 #include "forwarder/net/slowest_link.h"
@@ -316,6 +317,11 @@ Error why_not_connected(PGconn* connection, const SqlServer& server) {
     // PgBouncer uses one SQLSTATE for all of its errors.
     if (refusal.state == "08P01" && words.find("authentication failed") != std::string::npos) refusal.state = "28000";
     if (refusal.state == "08P01" && words.find("no such database") != std::string::npos) refusal.state = "3D000";
+    if (refusal.state == "08P01" && words.find("SSL required") != std::string::npos)
+      return coded_error(ErrorKind::unavailable, "tls_required", code_text("tls_required"));
+    if (server.tls == SqlTls::off && words.find("pg_hba.conf") != std::string::npos)
+      return coded_error(ErrorKind::unavailable, "credentials_refused",
+                         "pg_hba.conf does not allow this user and host without TLS; check that file and `tls`");
     return session_error(postgres_dialect(), refusal);
   }
   return connect_error(server, words, "cannot connect to the server; check `host`, `port` and `tls`");
