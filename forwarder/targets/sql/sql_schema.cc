@@ -55,6 +55,17 @@ std::string inbox_schema(const SqlDialect& dialect, const std::string& inbox) {
                      name("taken_at"), types.inserted_at, dialect.traits().table_options);
 }
 
+constexpr const char* kRowIdColumn = "holdfast_row_id";
+
+// A table has only one primary key and one generated number.
+bool conflicts_with_row_id(const SqlColumn& column) {
+  std::string type = column.type;
+  std::ranges::transform(type, type.begin(), [](char c) { return ascii_lower(c); });
+  const auto has = [&](const char* word) { return type.find(word) != std::string::npos; };
+  return has("primary key") || has("auto_increment") || type.starts_with("serial") ||
+         equal_ignoring_case(column.name, kRowIdColumn);
+}
+
 std::string table_schema(const SqlDialect& dialect, const SqlTable& table) {
   const SqlSchemaTypes& types = dialect.traits().types;
   std::string out = "CREATE TABLE " + quoted(dialect, table.name) + " (";
@@ -67,6 +78,8 @@ std::string table_schema(const SqlDialect& dialect, const SqlTable& table) {
   if (table.mode == SqlMode::insert) add(kDigestColumn, types.digest, " NOT NULL");
   for (const SqlColumn& column : table.columns)
     add(column.name, column_type(types, column), column.required ? " NOT NULL" : "");
+  if (!table.effect_key && types.row_id != nullptr && std::ranges::none_of(table.columns, conflicts_with_row_id))
+    add(kRowIdColumn, types.row_id, "");
   return out + "\n)" + dialect.traits().table_options + ";\n";
 }
 

@@ -62,6 +62,12 @@ std::string on_table(const DatabaseServer& server, const SqlTargetOptions& optio
   return server.query(fmt::format(fmt::runtime(statements), options.tables[0].name));
 }
 
+// MySQL allows only one AUTO_INCREMENT column.
+void drop_row_id(const DatabaseServer& server, const SqlTargetOptions& options) {
+  if (server.dialect() == DatabaseKind::mysql && !options.tables[0].effect_key)
+    on_table(server, options, "ALTER TABLE {0} DROP holdfast_row_id");
+}
+
 void reload_with(const DatabaseServer& server, const std::string& name, const std::string& value) {
   server.query(fmt::format("ALTER SYSTEM SET {} = '{}'", name, value));
   server.query("SELECT pg_reload_conf()");
@@ -355,6 +361,19 @@ TEST_F(Mysql, ServerThatRequiresTls_IsNoOutage) {
   EXPECT_TRUE(through_odbc() || sent.error().text.find("`tls`") != std::string::npos) << sent.error().text;
 }
 
+TEST_F(Mysql, PrintedSchema_SuitsAServerThatRequiresPrimaryKeys) {
+  const char* option = DatabaseServer::is_oracle_mysql() ? "--sql-require-primary-key" : "--innodb-force-primary-key";
+  const DatabaseServer server({.dialect = kDialect, .extra = {option}});
+  for (const SqlMode mode : {SqlMode::inbox, SqlMode::append, SqlMode::upsert}) {
+    SqlTargetOptions options = make_table(server, mode);
+    SqlTarget target(dialect_of(kDialect), options, opener_for(kDialect, options.server));
+    EXPECT_EQ(deliver(target, {record(1), record(2)}).count(delivered), 2U);
+    EXPECT_EQ(on_table(server, options, "SELECT sum(n) FROM {0}"), "3\n");
+    options.tables[0].columns[0].type = "integer Primary Key";
+    EXPECT_EQ(sql_schema(dialect_of(kDialect), options.tables).find("holdfast_row_id"), std::string::npos);
+  }
+}
+
 TEST_F(Mysql, DurabilitySettings_AreReportedWhileRecordsFlow) {
   const DatabaseServer server({.dialect = kDialect, .syncs = true, .extra = {"--log-bin=log", "--sync-binlog=1"}});
   SqlTarget target(dialect_of(kDialect), make_table(server, SqlMode::inbox));
@@ -443,6 +462,7 @@ TEST_P(SqlDeployment, ExhaustedSequence_HoldsTheLane) {
   const DatabaseServer& server = scene->server();
   for (const SqlMode mode : kKeyedModes) {
     const SqlTargetOptions options = make_table(server, mode);
+    drop_row_id(server, options);
     on_table(
         server, options,
         scene->postgres()
@@ -503,6 +523,7 @@ TEST_P(SqlDeployment, PrintedGrants_AreSufficient_AlsoForASerialColumnInAnotherS
     options.tables[0].name = fmt::format("other.rows{}", ++number);
     SCOPED_TRACE(options.tables[0].name);
     server.query(sql_schema(dialect, options.tables));
+    drop_row_id(server, options);
     on_table(
         server, options,
         scene->postgres() ? "ALTER TABLE {0} ADD id bigserial" : "ALTER TABLE {0} ADD id bigint AUTO_INCREMENT UNIQUE");

@@ -549,6 +549,7 @@ TEST_P(SqlTargetTest, Readback_FindsRowsOfACertification_WhereTheyHaveNoKey) {
     EXPECT_TRUE(look()[0].as_sent) << kind;
     EXPECT_EQ(look()[1].copies, 0u) << kind;
     if (kind != "other" || (!scene->postgres() && !DatabaseServer::is_oracle_mysql())) {
+      if (!scene->postgres()) scene->query("ALTER TABLE " + table.name + " DROP holdfast_row_id");
       scene->query("INSERT INTO " + table.name + " SELECT * FROM " + table.name);
       EXPECT_EQ(look()[0].copies, 2u) << "rows count, and not the claim";
       if (bytes) {
