@@ -14,9 +14,10 @@ namespace holdfast {
 // The column types that sql_schema() prints.
 struct SqlSchemaTypes {
   const char *key, *digest, *bytes, *text, *bigint, *timestamp, *smallint, *subject;
-  const char* label;            // a short name, such as a site or a stream
-  const char* inserted_at;      // a timestamp that defaults to the current time
-  const char* field = nullptr;  // for fields and headers, if not `text`
+  const char* label;             // a short name, such as a site or a stream
+  const char* inserted_at;       // a timestamp that defaults to the current time
+  const char* field = nullptr;   // for fields and headers, if not `text`
+  const char* row_id = nullptr;  // a generated primary key, if servers may refuse a table without one
 };
 
 // The differences that are plain data.
