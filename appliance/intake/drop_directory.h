@@ -17,7 +17,7 @@ inline constexpr const char* kClaimsDirectory = ".holdfast";
 
 // Whether a source looks for files in a subdirectory of this name.
 bool enters_directory(std::string_view name);
-// A dot file, *.tmp, *.part or *.filepart, in any case.
+// A dot file, *.tmp, *.part, *.filepart, *.partial or *.crdownload, in any case.
 bool is_temporary_name(std::string_view name);
 
 // A file's name for a terminal or a log: '%', control characters and bytes that are not ASCII become %XX.

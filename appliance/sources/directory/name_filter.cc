@@ -14,8 +14,8 @@ const char* include_rule(std::string_view pattern) {
     return "must not contain \"**\"; a pattern without a slash, like \"*.jpg\", applies in every subdirectory";
   if (!is_inner_path(pattern)) return R"(must be a pattern like "*.jpg", or a relative one like "north/*.jpg")";
   if (is_temporary_name(last_name(pattern)))
-    return "must not name dot files, *.tmp, *.part or *.filepart, which are always skipped; for an extension, write "
-           "\"*.jpg\"";
+    return "must not name dot files, *.tmp, *.part, *.filepart, *.partial or *.crdownload, which are always skipped; "
+           "for an extension, write \"*.jpg\"";
   return nullptr;
 }
 

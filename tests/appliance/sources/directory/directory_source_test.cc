@@ -174,6 +174,13 @@ TEST(DirectorySource, TemporaryAndExcludedNames_AreSkippedAndCounted) {
   EXPECT_EQ(drop.source->status().labels.at("waiting"), "7 skipped by name or type");
 }
 
+TEST(DirectorySource, UnfinishedUploadsOfRcloneAndChrome_AreSkipped) {
+  Drop drop(Ready::renamed);
+  for (const char* path : {"a.jpg.0f3a9c1e.partial", "Unconfirmed 7.crdownload", "partial"}) drop.put(path, "x");
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), (Files{{"partial", "x"}}));
+}
+
 TEST(DirectorySource, EmptyFilesAndOddNames_AreRecords) {
   Drop drop(Ready::renamed);
   const Files files{{"empty", ""}, {"two\nlines", "a"}, {"caf\xe9/\xff", "b"}, {"50%?#.jpg", "c"}, {"-", "d"}};
