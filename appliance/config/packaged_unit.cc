@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <iterator>
+#include <map>
 
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
@@ -98,7 +99,7 @@ const char* better_place_for(PathUse use) {
 }
 
 // The loader's own ConfiguredPaths is not visible from outside, so the keys are read once more.
-void read_device_paths(ConfigTable& top) {
+void read_device_paths(ConfigTable& top, std::map<int, std::vector<std::string>>& exclude_by_line) {
   Config config;
   top.section("appliance", false, [&](ConfigTable& in) { read_installation(in, config.appliance, site_rule); });
   top.section("spool", false, [&](ConfigTable& in) { in.text("key_file", config.key.file, path_rule); });
@@ -109,6 +110,8 @@ void read_device_paths(ConfigTable& top) {
     SourceTraits traits;
     traits.lines = in.lines();
     if (const auto type = in.required_choice("type", types)) (void)source_types()[*type].parse(in, traits);
+    if (const auto* drop = std::any_cast<DropDirectory>(&traits.origin))
+      exclude_by_line[in.lines().of("directory")] = drop->exclude;
   });
   top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });
 }
@@ -139,14 +142,17 @@ std::vector<ConfiguredPath> configured_paths(const std::string& config_file) {
   const auto file = read_config_text(config_file);
   if (!file || file->text.size() > kMaxConfigBytes) return {};
   ConfiguredPaths collected;
+  std::map<int, std::vector<std::string>> exclude_by_line;
   if (is_gateway_config(config_file)) {
     (void)parse_gateway_config(file->text, file->directory, {});
   } else {
     Findings ignored;
-    (void)ConfigTable::parse(file->text, ignored, read_device_paths, file->directory);
+    const auto read = [&](ConfigTable& top) { read_device_paths(top, exclude_by_line); };
+    (void)ConfigTable::parse(file->text, ignored, read, file->directory);
   }
   std::vector<ConfiguredPath> paths = collected.all();
   std::erase_if(paths, [](const ConfiguredPath& path) { return !path.certain; });
+  for (ConfiguredPath& path : paths) path.exclude = exclude_by_line[path.line];
   return paths;
 }
 
@@ -184,7 +190,7 @@ void check_against_packaged_unit(const std::string& config_file, Findings& findi
     if (why_transient(path.path)) continue;  // inside the unit it is already an error
     if (const auto why = why_sandbox_refuses(unit, path)) findings.warning(path.line, path.key, *why);
     if (use_of_path(path) != PathUse::take_files) continue;
-    if (const auto why = why_user_cannot_take_files(path.path, "holdfast"))
+    if (const auto why = why_user_cannot_take_files(path.path, "holdfast", path.exclude))
       findings.warning(path.line, path.key, "the user holdfast " + *why);
   }
 }

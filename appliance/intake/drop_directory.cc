@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <fnmatch.h>
 #include <grp.h>
 #include <pwd.h>
 #include <sys/stat.h>
@@ -48,16 +49,29 @@ bool is_temporary_name(std::string_view name) {
   return name.starts_with('.') || std::ranges::any_of(kEndings, ends_name);
 }
 
-bool enters_directory(std::string_view name) {
-  constexpr std::array<std::string_view, 3> kOfTheSystem{"lost+found", "System Volume Information", "$RECYCLE.BIN"};
-  return !is_temporary_name(name) && std::ranges::count(kOfTheSystem, name) == 0;
+bool matches_any_pattern(std::span<const std::string> patterns, const std::string& path) {
+  const char* name = path.c_str() + (path.rfind('/') + 1);
+  return std::ranges::any_of(patterns, [&](const std::string& pattern) {
+    const char* text = pattern.find('/') == std::string::npos ? name : path.c_str();
+    return ::fnmatch(pattern.c_str(), text, FNM_PATHNAME | FNM_CASEFOLD) == 0;
+  });
+}
+
+bool enters_directory(const std::string& path, std::span<const std::string> exclude) {
+  constexpr std::array kOfTheSystem{
+      "lost+found", "System Volume Information", "$RECYCLE.BIN", "#recycle", "#snapshot", "@eaDir",
+      "@Recycle",   "@Recently-Snapshot"};
+  const std::string_view name = std::string_view(path).substr(path.rfind('/') + 1);
+  const auto is_name = [name](std::string_view other) { return equal_ignoring_case(name, other); };
+  return !is_temporary_name(name) && std::ranges::none_of(kOfTheSystem, is_name) && !matches_any_pattern(exclude, path);
 }
 
 std::string printable_path(std::string_view path) {
   return hex_escaped(path, '%', [](char c, std::size_t) { return c >= ' ' && c <= '~' && c != '%'; });
 }
 
-std::optional<std::string> why_files_cannot_be_taken(const std::string& directory) {
+std::optional<std::string> why_files_cannot_be_taken(const std::string& directory,
+                                                     std::span<const std::string> exclude) {
   if (auto why = why_not_renamable_in(directory)) return why;
   if (auto why = why_not_renamable_in(directory + '/' + kClaimsDirectory)) return why;
   const auto fs = open_posix_file_system(directory);
@@ -67,8 +81,9 @@ std::optional<std::string> why_files_cannot_be_taken(const std::string& director
   for (std::deque<std::string> left{""}; !left.empty() && !why && names < kMostCheckedNames; left.pop_front()) {
     const std::string& parent = left.front();
     const auto listed = (*fs)->list(parent, [&](std::string_view name, NameType type) {
-      if (type == NameType::directory && enters_directory(name)) {
-        left.push_back((parent.empty() ? "" : parent + '/') + std::string(name));
+      std::string path = (parent.empty() ? "" : parent + '/') + std::string(name);
+      if (type == NameType::directory && enters_directory(path, exclude)) {
+        left.push_back(std::move(path));
         why = why_not_renamable_in(directory + '/' + left.back());
       }
       return !why && ++names < kMostCheckedNames;
@@ -80,7 +95,8 @@ std::optional<std::string> why_files_cannot_be_taken(const std::string& director
   return why;
 }
 
-std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user) {
+std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user,
+                                                      std::span<const std::string> exclude) {
   const passwd* account = ::geteuid() == 0 ? ::getpwnam(user.c_str()) : nullptr;
   std::array<int, 2> ends{};
   if (account == nullptr || ::pipe2(ends.data(), O_CLOEXEC) != 0) return std::nullopt;
@@ -91,7 +107,7 @@ std::optional<std::string> why_user_cannot_take_files(const std::string& directo
   const pid_t child = ::fork();
   if (child == 0) {
     if (::initgroups(user.c_str(), gid) != 0 || ::setgid(gid) != 0 || ::setuid(uid) != 0) ::_exit(1);
-    const std::string why = why_files_cannot_be_taken(directory).value_or("");
+    const std::string why = why_files_cannot_be_taken(directory, exclude).value_or("");
     ::_exit(::write(to_parent.get(), why.data(), why.size()) < 0 ? 1 : 0);
   }
   if (child < 0) return std::nullopt;

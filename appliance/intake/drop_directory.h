@@ -2,21 +2,27 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace holdfast {
 
 // In SourceTraits::origin.
 struct DropDirectory {
   std::string path;
+  std::vector<std::string> exclude{};
 };
 
 // Below a drop directory, where its source keeps the files that it has taken.
 inline constexpr const char* kClaimsDirectory = ".holdfast";
 
-// Whether a source looks for files in a subdirectory of this name.
-bool enters_directory(std::string_view name);
+// For `include` and `exclude`, ignoring case. `path` is relative to the drop directory. A pattern with a slash applies
+// to all of it, and any other to its last name.
+bool matches_any_pattern(std::span<const std::string> patterns, const std::string& path);
+// Whether a source looks for files in this subdirectory, once it has entered the parent.
+bool enters_directory(const std::string& path, std::span<const std::string> exclude);
 // A dot file, *.tmp, *.part, *.filepart, *.partial or *.crdownload, in any case.
 bool is_temporary_name(std::string_view name);
 
@@ -25,9 +31,11 @@ std::string printable_path(std::string_view path);
 
 // Tests that this process may rename files in the directory and in its first subdirectories. Changes nothing. The text
 // continues a sentence that begins with the user: "cannot rename files in /srv/drop: ...".
-std::optional<std::string> why_files_cannot_be_taken(const std::string& directory);
+std::optional<std::string> why_files_cannot_be_taken(const std::string& directory,
+                                                     std::span<const std::string> exclude = {});
 // The same for another user, in a child process. Needs root and a process without other threads. Nothing if the user
 // does not exist or cannot be tried.
-std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user);
+std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user,
+                                                      std::span<const std::string> exclude = {});
 
 }  // namespace holdfast

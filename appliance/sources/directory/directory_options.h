@@ -23,6 +23,7 @@ struct DirectoryOptions {
   std::string site{};  // only its length matters, for the size of a record
   std::string state_dir{};
   std::vector<std::string> include{};  // empty: every file
+  std::vector<std::string> exclude{};  // files and directories; overrides `include`
   Ready ready = Ready::quiet;
   Nanoseconds quiet = std::chrono::seconds(30);
   bool split_lines = false;

@@ -61,7 +61,7 @@ class DirectorySender final : public Sender {
       if (message.headers.size() > 1 || !equal_ignoring_case(header.name, kPathHeader))
         return refusal("stores no headers; only --header 'Holdfast-Path: NAME' can be used, to name the file");
       if (takes_name(header.value)) return header.value;
-      return refusal("would skip that name; use one without a directory that matches its `include` key");
+      return refusal("would skip that name; use one without a directory that its `include` and `exclude` keys allow");
     }
     if (takes_name(unique)) return unique;
     for (std::string name : options_.include) {
@@ -69,7 +69,7 @@ class DirectorySender final : public Sender {
       std::erase(name, '*');
       if (name.find(unique) != std::string::npos && takes_name(name)) return name;
     }
-    return refusal("takes only names that match its `include` key; give one with --header 'Holdfast-Path: NAME'");
+    return refusal("takes only names that `include` and `exclude` allow; give one with --header 'Holdfast-Path: NAME'");
   }
 
   // Readable by all, because the service may be another user. The directory's mode decides who gets that far.

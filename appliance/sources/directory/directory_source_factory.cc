@@ -26,12 +26,16 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
       in.complain("subject", "is missing, and the source's name does not make a valid one; set it", "name");
     in.texts("include", options_.include, include_rule,
              "is empty; list a pattern, or remove the key to take every file");
+    in.texts("exclude", options_.exclude, exclude_rule, nullptr);
+    for (std::string& pattern : options_.exclude) {
+      if (pattern.ends_with('/')) pattern.pop_back();
+    }
     in.choice<Ready>("ready", options_.ready,
                      {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
     in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
     in.choice<bool>("split", options_.split_lines, {{"none", false}, {"lines", true}});
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
-    if (!options_.directory.empty()) traits.origin = DropDirectory{options_.directory};
+    if (!options_.directory.empty()) traits.origin = DropDirectory{options_.directory, options_.exclude};
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -56,7 +60,7 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                                                                 : " is not a directory; choose another path"));
     // Only warnings: its disk may be mounted later, and the service may run as another user.
     if (!check_file(directory, "directory", lines, findings)) return;
-    if (const auto why = why_files_cannot_be_taken(directory))
+    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude))
       findings.warning(lines, "directory", "this user " + *why);
   }
 

@@ -107,7 +107,7 @@ Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
     pause_ += kPausePerName;
     std::string path = prefix + std::string(name);
     if (type == NameType::directory) {
-      if (enters_directory(name)) directories_.push_back(std::move(path));
+      if (enters_directory(path, options_.exclude)) directories_.push_back(std::move(path));
     } else if (type != NameType::file || !takes_file(options_, path)) {
       if (options_.ready != Ready::marker || !name.ends_with(kMarkerSuffix)) ++counted_.skipped;
     } else if (options_.ready == Ready::marker && !marked.contains(std::string(name))) {

@@ -1,18 +1,27 @@
 #include "appliance/sources/directory/name_filter.h"
 
-#include <fnmatch.h>
-
-#include <algorithm>
-
 #include "appliance/intake/drop_directory.h"
 #include "spool/fs/path.h"
 
 namespace holdfast {
+namespace {
 
-const char* include_rule(std::string_view pattern) {
+const char* name_pattern_rule(std::string_view pattern) {
   if (pattern.find("**") != std::string_view::npos)
     return "must not contain \"**\"; a pattern without a slash, like \"*.jpg\", applies in every subdirectory";
   if (!is_inner_path(pattern)) return R"(must be a pattern like "*.jpg", or a relative one like "north/*.jpg")";
+  return nullptr;
+}
+
+}  // namespace
+
+const char* exclude_rule(std::string_view pattern) {
+  if (pattern.ends_with('/')) pattern.remove_suffix(1);
+  return name_pattern_rule(pattern);
+}
+
+const char* include_rule(std::string_view pattern) {
+  if (const char* fault = name_pattern_rule(pattern)) return fault;
   if (is_temporary_name(last_name(pattern)))
     return "must not name dot files, *.tmp, *.part, *.filepart, *.partial or *.crdownload, which are always skipped; "
            "for an extension, write \"*.jpg\"";
@@ -23,11 +32,8 @@ bool takes_file(const DirectoryOptions& options, const std::string& path) {
   const char* name = path.c_str() + (path.rfind('/') + 1);
   if (is_temporary_name(name)) return false;
   if (options.ready == Ready::marker && path.ends_with(kMarkerSuffix)) return false;
-  const auto matches = [&](const std::string& pattern) {
-    const char* text = pattern.find('/') == std::string::npos ? name : path.c_str();
-    return ::fnmatch(pattern.c_str(), text, FNM_PATHNAME | FNM_CASEFOLD) == 0;
-  };
-  return options.include.empty() || std::ranges::any_of(options.include, matches);
+  if (matches_any_pattern(options.exclude, path)) return false;
+  return options.include.empty() || matches_any_pattern(options.include, path);
 }
 
 }  // namespace holdfast

@@ -12,6 +12,8 @@ inline constexpr std::string_view kMarkerSuffix = ".done";
 
 // A TextRule for the entries of `include`.
 const char* include_rule(std::string_view pattern);
+// The same for `exclude`, where a directory may be written with a final slash.
+const char* exclude_rule(std::string_view pattern);
 
 // `path` is relative to the drop directory. Its directories are not examined, except by patterns with a slash.
 bool takes_file(const DirectoryOptions& options, const std::string& path);

@@ -181,6 +181,20 @@ TEST(DirectorySource, UnfinishedUploadsOfRcloneAndChrome_AreSkipped) {
   EXPECT_EQ(drop.records(), (Files{{"partial", "x"}}));
 }
 
+TEST(DirectorySource, FoldersOfANas_AndWhatExcludeMatches_StayInPlace) {
+  Drop drop(Ready::renamed);
+  drop.options.include = {"*.jpg"};
+  drop.options.exclude = {"thumbs", "*-small.jpg", "north/old"};
+  const Texts skipped{"#recycle/a.jpg",     "$Recycle.Bin/a.jpg", "@Recycle/a.jpg", "day/@eaDir/a.jpg/b.jpg",
+                      "day/Thumbs/1/a.jpg", "day/a-SMALL.jpg",    "north/old/a.jpg"};
+  for (const std::string& path : skipped) drop.put(path, "x");
+  const Files taken{{"day/a.jpg", "x"}, {"recycle/a.jpg", "x"}, {"south/old/a.jpg", "x"}};
+  for (const auto& [path, content] : taken) drop.put(path, content);
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), taken);
+  EXPECT_EQ(drop.left(), skipped);
+}
+
 TEST(DirectorySource, EmptyFilesAndOddNames_AreRecords) {
   Drop drop(Ready::renamed);
   const Files files{{"empty", ""}, {"two\nlines", "a"}, {"caf\xe9/\xff", "b"}, {"50%?#.jpg", "c"}, {"-", "d"}};
@@ -1456,6 +1470,10 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   EXPECT_EQ(why(0777, 0777), "");
   EXPECT_TRUE(has(why(0755, 0777), "cannot rename files in " + directory.path() + ": Permission denied"));
   EXPECT_TRUE(has(why(0777, 0755), "cannot rename files in " + day + ": Permission denied"));
+  const TemporaryDirectory etc;
+  std::ofstream(etc / "holdfast.toml") << "[[source]]\ntype = 'directory'\ndirectory = '/drop/'\nexclude = ['day/']\n";
+  const Texts exclude = configured_paths(etc / "holdfast.toml").at(0).exclude;
+  EXPECT_EQ(why_user_cannot_take_files(directory.path(), "nobody", exclude).value_or(""), "");
   EXPECT_TRUE(has(why(01777, 0777), "sticky bit"));
 }
 
