@@ -30,7 +30,8 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
   if (::faccessat(AT_FDCWD, directory.c_str(), R_OK | W_OK | X_OK, AT_EACCESS) != 0) {
     if (errno == ENOENT) return std::nullopt;
     if (errno == EROFS) return because("it is read-only; check its mount and the unit's ReadWritePaths");
-    return because(std::string(std::strerror(errno)) + "; give the service's user read and write access");
+    return because(
+        fmt::format("{}; give the service's user read and write access; {}", std::strerror(errno), kAclMaskAdvice));
   }
   struct stat facts{};
   if (::geteuid() != 0 && ::stat(directory.c_str(), &facts) == 0 && (facts.st_mode & S_ISVTX) != 0 &&

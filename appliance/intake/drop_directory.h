@@ -18,6 +18,10 @@ struct DropDirectory {
 // Below a drop directory, where its source keeps the files that it has taken.
 inline constexpr const char* kClaimsDirectory = ".holdfast";
 
+// Follows a request for access. A directory's group bits are its ACL's mask, and rsync copies them from its source.
+inline constexpr const char* kAclMaskAdvice =
+    "with an ACL, check its mask, which rsync lowers without --no-perms --chmod=ugo=rwX";
+
 // For `include` and `exclude`, ignoring case. `path` is relative to the drop directory. A pattern with a slash applies
 // to all of it, and any other to its last name.
 bool matches_any_pattern(std::span<const std::string> patterns, const std::string& path);

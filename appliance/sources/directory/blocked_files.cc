@@ -8,9 +8,11 @@
 namespace holdfast {
 namespace {
 
-const char* remedy_for_file(ErrorKind kind) {
+std::string remedy_for_file(ErrorKind kind) {
   if (kind == ErrorKind::invalid)
-    return "let the service's user read it and write to its directory; another mount needs a source of its own";
+    return fmt::format(
+        "let the service's user read it and write to its directory; {}; another mount needs a source of its own",
+        kAclMaskAdvice);
   return kind == ErrorKind::full ? "free some space on its disk, or mount it writable" : "check its disk";
 }
 

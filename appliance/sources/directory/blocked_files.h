@@ -36,7 +36,7 @@ class BlockedFiles {
   struct Problem {
     const char* verb;
     std::string cause;
-    const char* remedy;  // empty if the cause has one
+    std::string remedy;  // empty if the cause has one
   };
 
   std::map<std::string, std::uint64_t> too_large_;  // their sizes

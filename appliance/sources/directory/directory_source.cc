@@ -250,13 +250,14 @@ Nanoseconds DirectorySource::next_work() const {
 }
 
 std::string DirectorySource::hold_text(const Error& error) const {
-  const char* remedy = "check its disk";
+  std::string remedy = "check its disk";
   if (error.kind == ErrorKind::not_found) remedy = "create the directory or mount its disk";
   if (error.kind == ErrorKind::unavailable) remedy = "let only one source or process use the directory";
   if (error.kind == ErrorKind::full)
     remedy = "free some space there; if it is read-only, check its mount and the unit's ReadWritePaths";
   if (error.kind == ErrorKind::invalid)
-    remedy = "it must be a directory, not a link, that the service's user may read and write";
+    remedy = fmt::format("it must be a directory, not a link, that the service's user may read and write; {}",
+                         kAclMaskAdvice);
   return fmt::format("cannot use {}: {}; {}", options_.directory, printable_path(error.text), remedy);
 }
 

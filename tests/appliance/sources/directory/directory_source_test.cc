@@ -1456,6 +1456,13 @@ TEST(DirectoryCheck, DirectoryThatThePackagedUnitCannotWrite_IsAWarning) {
   EXPECT_EQ(warnings("/media/no-such-card/DCIM"), "");
 }
 
+TEST(BlockedFiles, DeniedAccess_NamesTheMaskThatRsyncLowers) {
+  BlockedFiles blocked;
+  blocked.note_error("a.jpg", "claim", {ErrorKind::invalid, "Permission denied"});
+  const std::string alert = BlockedFiles::alerts({&blocked}, 1).at(0).text();
+  EXPECT_TRUE(has(alert, "mask") && has(alert, "--chmod")) << alert;
+}
+
 TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   if (::geteuid() != 0) GTEST_SKIP() << "acting as another user takes root";
   const TemporaryDirectory directory;
@@ -1474,6 +1481,7 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   std::ofstream(etc / "holdfast.toml") << "[[source]]\ntype = 'directory'\ndirectory = '/drop/'\nexclude = ['day/']\n";
   const Texts exclude = configured_paths(etc / "holdfast.toml").at(0).exclude;
   EXPECT_EQ(why_user_cannot_take_files(directory.path(), "nobody", exclude).value_or(""), "");
+  EXPECT_TRUE(has(why(0755, 0777), "mask"));
   EXPECT_TRUE(has(why(01777, 0777), "sticky bit"));
 }
 
