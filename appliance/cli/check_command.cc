@@ -11,6 +11,7 @@
 #include "appliance/config/surroundings.h"
 #include "appliance/gateway/service/gateway_check.h"
 #include "appliance/terminal/console.h"
+#include "spool/fs/syncfs_support.h"
 
 namespace holdfast {
 namespace {
@@ -39,6 +40,10 @@ std::string valid_config_text(const Config& config, bool is_gateway, std::size_t
                      config.routes.size(),
                      config.uplinks.empty() ? "" : fmt::format(", uplinks {}", config.uplinks.size()));
 }
+
+constexpr const char* kOldKernelNote =
+    "before Linux 5.17, the spool and file targets sync each file separately, which is safe but slower, and wears "
+    "flash storage more; use a newer kernel if you can";
 
 }  // namespace
 
@@ -81,6 +86,7 @@ int check(const CommonOptions& options) {
     answer.set("warnings", json_list(loaded.warnings, finding_fields));
     if (unit) answer.set("unit", unit_name);
     if (!user.empty()) answer.set("user", user);
+    if (!kernel_syncs_whole()) answer.set("note", kOldKernelNote);
     put(pretty_json_text(answer) + '\n');
     return loaded.ok() ? kExitGood : kExitUsage;
   }
@@ -89,6 +95,7 @@ int check(const CommonOptions& options) {
   if (!loaded.ok()) return kExitUsage;
   put(fmt::format("{}: {}\n", options.config, valid_config_text(loaded.config, gateway != nullptr, devices)));
   if (!user.empty()) put(fmt::format("Checked as the user {}, with the settings of {}.\n", user, unit_name));
+  if (!kernel_syncs_whole()) put(fmt::format("Note: {}.\n", kOldKernelNote));
   return kExitGood;
 }
 

@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
-#include <sys/utsname.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -21,6 +20,7 @@
 #include "spool/fs/path.h"
 #include "spool/fs/posix_directory.h"
 #include "spool/fs/posix_file.h"
+#include "spool/fs/syncfs_support.h"
 
 namespace holdfast {
 
@@ -115,15 +115,6 @@ constexpr KnownType kKnownTypes[] = {
     {"smb2", 0xfe534d42, false},
     {"9p", V9FS_MAGIC, false},
 };
-
-// Since 5.17 syncfs returns what the file system's own sync_fs failed with, and not only lost data pages.
-bool kernel_syncs_whole() {
-  utsname about{};
-  int major = 0;
-  int minor = 0;
-  if (::uname(&about) != 0 || std::sscanf(about.release, "%d.%d", &major, &minor) != 2) return false;
-  return major > 5 || (major == 5 && minor >= 17);
-}
 
 Error not_a_path(const char* verb, const std::string& path) {
   return {ErrorKind::invalid, std::string("cannot ") + verb + " \"" + path + "\": not a path beneath the root"};
