@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <condition_variable>
+#include <exception>
 #include <mutex>
 #include <system_error>
 #include <thread>
@@ -40,7 +41,9 @@ std::optional<BoundedCall> BoundedCall::start(std::function<void()> work) {
       state->returned = true;
       state->changed.notify_all();
     }).detach();
-  } catch (const std::system_error&) {
+  } catch (const std::system_error& error) {
+    // A ban on threads does not pass, and the caller would blame the network. The terminate handler explains it.
+    if (error.code() == std::errc::operation_not_permitted) std::terminate();
     running.fetch_sub(1);
     return std::nullopt;
   }
