@@ -221,6 +221,9 @@ void HttpClient::Exchange::end(CURLcode code) {
   const bool unusable = too_large || response.fault == HttpFault::malformed || response.fault == HttpFault::other;
   const bool answered = response.may_have_arrived && status >= 200 && (head_is_whole || unusable);
   if (answered) response.status = static_cast<int>(status);
+  const char* scheme = nullptr;
+  (void)curl_easy_getinfo(easy, CURLINFO_SCHEME, &scheme);
+  response.over_tls = scheme != nullptr && equal_ignoring_case(scheme, "https");
   if (!answered && response.fault == HttpFault::none) response.fault = HttpFault::cut_off;
   // A server that has answered may end the stream without reading the rest of the request (RFC 9113, section 8.1). The
   // library calls that a failure.

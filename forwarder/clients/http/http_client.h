@@ -113,6 +113,7 @@ struct HttpResponse {
   std::vector<Header> headers;    // of the final response, bounded
   std::string body;               // as much as came, bounded
   CertificateFault certificate = CertificateFault::unknown;  // with HttpFault::certificate
+  bool over_tls = false;
 
   std::optional<std::string_view> header(std::string_view name) const;  // the first, without regard to case
 };

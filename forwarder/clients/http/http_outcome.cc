@@ -40,6 +40,13 @@ Outcome with_http_status(Outcome outcome, int status, std::string_view error_cod
   return with_detail(std::move(outcome), std::move(detail));
 }
 
+Outcome with_http_status(Outcome outcome, const HttpResponse& response, std::string_view error_code) {
+  outcome = with_http_status(std::move(outcome), response.status, error_code);
+  if (response.status == 400 && response.over_tls && error_code.empty() && !is_accepted(outcome))
+    outcome.detail += "; if the server requires a client certificate, check tls_cert";
+  return outcome;
+}
+
 Outcome apply_retry_after(Outcome outcome, const HttpResponse& response) {
   const bool about_record = response.status == 409 || response.status == 423 || response.status == 425;
   if (*outcome.state == '\0' || about_record) return outcome;

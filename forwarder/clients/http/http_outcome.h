@@ -26,6 +26,8 @@ Outcome outcome_of_status(int status, const std::vector<StatusRule>& overrides, 
 
 // Adds the HTTP status, and the server's error code if there is one, to a retry or a hold.
 Outcome with_http_status(Outcome outcome, int status, std::string_view error_code = {});
+// Also names tls_cert for a 400 over TLS, which is how nginx refuses a missing or untrusted client certificate.
+Outcome with_http_status(Outcome outcome, const HttpResponse& response, std::string_view error_code = {});
 
 // Turns a retry or a hold into a hold of the whole target if the response has a Retry-After that is not about this
 // record alone.

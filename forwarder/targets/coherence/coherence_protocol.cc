@@ -166,7 +166,7 @@ std::optional<CoherenceReply> parse_coherence_reply(CoherenceMethod method, cons
   if (status && *status != "0")
     return failed_reply(grpc_failure(*status, response.header("grpc-message").value_or("")));
   if (response.status != 200 || !response.header("content-type").value_or("").starts_with("application/grpc"))
-    return failed_reply(with_http_status(outcome_without_grpc(response.status), response.status));
+    return failed_reply(with_http_status(outcome_without_grpc(response.status), response));
   if (!status || response.fault != HttpFault::none) return std::nullopt;
   return successful_reply(method, response.body);
 }

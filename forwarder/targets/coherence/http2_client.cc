@@ -91,6 +91,7 @@ class Http2Client::Session {
     const SteadyTime now = std::chrono::steady_clock::now();
     timer_.progress(now);
     streams_[id] = {request.tag, request.body, now, now};
+    streams_[id].response.over_tls = url.starts_with("https:");
   }
 
   // Sends and receives without blocking. Returns true if more input may be ready.

@@ -86,7 +86,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   }
   const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
   const Outcome outcome = with_http_status(
-      declared ? *declared : apply_retry_after(outcome_of_response(response, expect), response), response.status);
+      declared ? *declared : apply_retry_after(outcome_of_response(response, expect), response), response);
   // A declared duplicate, like a rejection, may be about only one record of the batch.
   if ((declared || outcome.kind == OutcomeKind::rejected) && places.size() > 1) return split(places);
   if (outcome.kind == OutcomeKind::rejected && may_conflict_with_earlier_body(places, response)) {

@@ -68,7 +68,7 @@ Outcome outcome_of_nosql_error(const NosqlResponse& response) {
 }
 
 Outcome outcome_of_nosql_status(const HttpResponse& response) {
-  return with_http_status(apply_retry_after(classify_status(response.status), response), response.status);
+  return with_http_status(apply_retry_after(classify_status(response.status), response), response);
 }
 
 Error error_of_nosql_outcome(const Outcome& outcome) {

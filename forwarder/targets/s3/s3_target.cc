@@ -333,11 +333,11 @@ void S3Target::Round::refused(std::size_t place, const Going& going, const HttpR
   if (!put && outcome.kind == OutcomeKind::rejected) outcome = hold_lane("unknown_error");
   if (!put && (forbidden || s3_error_code(response.body) == "AccessDenied")) outcome = hold_target("read_refused");
   outcome = apply_retry_after(outcome, response);
-  conclude({place}, with_http_status(outcome, response.status, s3_error_code(response.body)));
+  conclude({place}, with_http_status(outcome, response, s3_error_code(response.body)));
 }
 
 void S3Target::Round::hold(std::size_t place, Outcome outcome, const HttpResponse& response) {
-  conclude({place}, with_http_status(std::move(outcome), response.status, s3_error_code(response.body)));
+  conclude({place}, with_http_status(std::move(outcome), response, s3_error_code(response.body)));
 }
 
 // The store has the object. That settles the record unless the store is about to delete it.

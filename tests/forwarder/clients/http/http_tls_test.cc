@@ -158,6 +158,15 @@ TEST_F(HttpTls, ACaThatIsReplaced_IsUsedWithoutARestart) {
   EXPECT_EQ(what(target), "certificate_refused") << "no connection outlives what it was believed by";
 }
 
+TEST_F(HttpTls, Status400_NamesTlsCert_OnlyOverTls) {
+  NginxOptions strict = server();
+  strict.client_ca = authority.ca();
+  const NginxServer nginx(strict), plain({.answer = "return 400;"});
+  HttpTarget over_tls(options(nginx.url())), without_tls(http_options(plain.url()));
+  EXPECT_TRUE(deliver(over_tls, records(1)).outcomes[0].value().detail.ends_with("check tls_cert"));
+  EXPECT_EQ(deliver(without_tls, records(1)).outcomes[0].value().detail, "HTTP 400");
+}
+
 TEST_F(HttpTls, AClientCertificateThatIsRenewed_IsUsedWithoutARestart) {
   CertificateAuthority other;
   const auto stranger = other.issue("stranger", "DNS:truck-07.example");
