@@ -175,7 +175,7 @@ void HttpGatewayLink::on_end(std::size_t tag, const HttpResponse& response) {
   if (response.status == 0 || is_cut) return on_no_status(std::move(message), response);
   if (response.status == 413) return on_too_large(message);
   const bool from_proxy = !options_.client.proxy.empty() && is_http_in_the_clear(options_.url);
-  Outcome outcome = with_http_status(hold_target(code_of_http_status(response.status, from_proxy)), response.status);
+  Outcome outcome = with_http_status(hold_target(code_of_http_status(response.status, from_proxy)), response);
   outcome.retry_after = retry_after(response);
   hold(message, outcome);
 }
