@@ -29,6 +29,7 @@ constexpr Code kCodes[] = {
     {"response_too_large", "the response is too large; raise response_bytes"},
     {"server_error", "server error; see the server's log", CodeKind::outage},
     {"throttled", "rate limited; if this persists, lower in_flight or raise the server's limit", CodeKind::outage},
+    {"token_refused", "no access token was issued; check the settings in oauth2 and the client secret"},
     {"too_early", "the server asked for a retry", CodeKind::outage},
     {"unexpected_answer", "unexpected response; check url and expect, or check for a captive portal"},
     {"unknown_status", "unrecognised status; see the server's log, and add the status to reject_on if it is final"},
@@ -105,6 +106,28 @@ void read_rules(ConfigTable& in, std::string_view key, std::vector<HttpExpect>& 
   if (!in.inner(key, read)) in.each(key, read);
 }
 
+const char* oauth2_value_rule(std::string_view value) {
+  return !value.empty() && header_value_rule(value) == nullptr ? nullptr
+                                                               : "must be 1 to 8192 bytes without control characters";
+}
+
+void read_oauth2(ConfigTable& target, OAuth2Options& oauth2, bool allow_plain) {
+  const auto read = [&](ConfigTable& in) {
+    if (!in.has("token_url")) in.complain("token_url", "is missing; it has no default");
+    read_url_template(in, "token_url", oauth2.token_url, allow_plain);
+    if (url_before_variables(oauth2.token_url) != oauth2.token_url)
+      in.complain("token_url", "cannot have variables; remove them");
+    in.required_text("client_id", oauth2.client_id, oauth2_value_rule);
+    in.required_text("client_secret_file", oauth2.client_secret_file, path_rule);
+    ConfigTable::Texts scopes;
+    in.texts("scope", scopes, oauth2_value_rule, nullptr);
+    for (const std::string& scope : scopes) oauth2.scope.append(oauth2.scope.empty() ? "" : " ").append(scope);
+    in.text("audience", oauth2.audience, oauth2_value_rule);
+  };
+  if (target.has("oauth2") && !target.inner("oauth2", read))
+    target.complain("oauth2", "must be a table with token_url, client_id and client_secret_file");
+}
+
 // Proxies and failing servers send these for records that were never stored.
 bool is_general_failure(int status) {
   constexpr int kStatuses[] = {301, 302, 303, 307, 308, 400, 401, 403, 404, 405,
@@ -139,6 +162,9 @@ void check_header_sources(const KeyLines& lines, const HttpTargetOptions& http, 
   constexpr const char* kTwoLogins = "sets Authorization, and so does bearer_file or basic_file; keep one of them";
   if (has_login && count(http.header_files, "Authorization") > 0) findings.error(lines, "header_files", kTwoLogins);
   if (has_login && count(http.headers, "Authorization") > 0) findings.error(lines, "headers", kTwoLogins);
+  const bool has_header = count(http.headers, "Authorization") + count(http.header_files, "Authorization") > 0;
+  if (http.oauth2.is_set() && (has_login || has_header))
+    findings.error(lines, "oauth2", "sets Authorization, and so does bearer_file, basic_file or a header; keep one");
   const bool encodes = count(http.headers, "Content-Encoding") + count(http.header_files, "Content-Encoding") > 0;
   if (encodes && (http.compression != Compression::none || http.body == HttpBody::lines))
     findings.error(lines, "headers", "must not set Content-Encoding with compression or body = \"lines\"; remove it");
@@ -190,6 +216,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   in.bytes("response_bytes", options_.client.response_bytes, 1u << 10, 64u << 20);
   in.text("bearer_file", options_.bearer_file, path_rule);
   in.text("basic_file", options_.basic_file, path_rule);
+  read_oauth2(in, options_.oauth2, allow_plain);
   read_url_template(in, "verify_url", verify_url_, allow_plain);
   if (url_before_variables(verify_url_) != verify_url_) in.complain("verify_url", "cannot have variables; remove them");
   options_.client.https_only = !is_http_in_the_clear(server_url(options_));
@@ -220,6 +247,7 @@ void HttpTargetFactory::check_environment(const KeyLines& lines, Findings& findi
   check_tls_files(options_.client, lines, findings);
   check_secret(options_.bearer_file, "bearer_file", lines, findings);
   check_secret(options_.basic_file, "basic_file", lines, findings, SecretKind::password);
+  check_secret(options_.oauth2.client_secret_file, "oauth2", lines, findings, SecretKind::password);
   for (const Header& header : options_.header_files) check_secret(header.value, "header_files", lines, findings);
   check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
 }

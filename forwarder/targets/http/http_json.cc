@@ -1,8 +1,10 @@
 // The JSON of HTTP answers: their door to Boost.JSON.
 #include <boost/json.hpp>
 
+#include "crypto/text.h"
 #include "forwarder/targets/http/http_readback.h"
 #include "forwarder/targets/http/http_verdict.h"
+#include "forwarder/targets/http/oauth2_token.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -48,6 +50,17 @@ bool says_json(const HttpResponse& response) {
   return type.find("json") != std::string::npos;
 }
 
+// Some servers send the number as a string.
+std::optional<Nanoseconds> token_lifetime(const json::object& response) {
+  constexpr double kYearSeconds = 365 * kMostSeconds;
+  const json::value* value = response.if_contains("expires_in");
+  const double seconds = value != nullptr && value->is_number()
+                             ? value->to_number<double>()
+                             : parse_decimal<std::uint32_t>(text_of(response, "expires_in")).value_or(0);
+  if (!(seconds > 0)) return std::nullopt;
+  return std::chrono::ceil<Nanoseconds>(std::chrono::duration<double>(std::min(seconds, kYearSeconds)));
+}
+
 }  // namespace
 
 HttpVerdicts parse_http_verdicts(const HttpResponse& response) {
@@ -69,6 +82,23 @@ HttpVerdicts parse_http_verdicts(const HttpResponse& response) {
     found.verdicts.push_back({std::string(text_of(*said, "key")), outcome_of(text_of(*said, "verdict"), *said)});
   }
   return found;
+}
+
+TokenResponse parse_token_response(std::string_view body) {
+  boost::system::error_code error;
+  const json::value document = parse(body, error);
+  const json::object* root = error ? nullptr : document.if_object();
+  TokenResponse response;
+  if (root == nullptr) return response;
+  for (const std::string_view known : {"invalid_request", "invalid_client", "invalid_grant", "invalid_scope",
+                                       "unauthorized_client", "unsupported_grant_type", "access_denied"}) {
+    if (text_of(*root, "error") == known) response.error = known;
+  }
+  const std::string_view token = text_of(*root, "access_token"), type = text_of(*root, "token_type");
+  const bool is_printable = std::ranges::all_of(token, [](char c) { return c > ' ' && c <= '~'; });
+  if (is_printable && (type.empty() || equal_ignoring_case(type, "Bearer"))) response.token = token;
+  response.lifetime = token_lifetime(*root);
+  return response;
 }
 
 std::optional<Held> parse_held(std::string_view document) {

@@ -11,6 +11,16 @@
 
 namespace holdfast {
 
+struct OAuth2Options {
+  std::string token_url;  // empty: OAuth2 is not used
+  std::string client_id;
+  std::string client_secret_file;
+  std::string scope;     // optional
+  std::string audience;  // optional
+
+  bool is_set() const { return !token_url.empty(); }
+};
+
 struct HttpTargetOptions {
   std::string site;
   std::string url;  // a UrlTemplate
@@ -29,6 +39,7 @@ struct HttpTargetOptions {
   std::string basic_file;        // "user:password"
   std::string proxy_login_file;  // likewise
   HttpClientOptions client;
+  OAuth2Options oauth2;
 };
 
 }  // namespace holdfast

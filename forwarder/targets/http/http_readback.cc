@@ -2,6 +2,7 @@
 
 #include "forwarder/clients/http/http_url.h"
 #include "forwarder/encoding/hex_escape.h"
+#include "forwarder/targets/http/oauth2_token.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -14,7 +15,10 @@ std::string escaped(std::string_view key) {
 class HttpReadback : public Readback {
  public:
   HttpReadback(std::string url, const HttpTargetOptions& target)
-      : url_(std::move(url)), credentials_(target), client_(target.client) {
+      : url_(std::move(url)),
+        credentials_(target),
+        token_(target, system_clock(), never_interrupted_),
+        client_(target.client) {
     for (const Header& header : target.headers) {
       if (equal_ignoring_case(header.name, "Authorization")) authorization_ = header;
     }
@@ -43,10 +47,15 @@ class HttpReadback : public Readback {
   }
 
  private:
-  Result<void> ask(const char* method, std::span<const Delivery> records, const HttpClient::Ended& answered) {
+  Result<void> ask(const char* method, std::span<const Delivery> records, const HttpClient::Ended& answered,
+                   bool may_repeat = true) {
     const auto secrets = credentials_.read();
     if (!secrets.ok()) return secrets.error();
-    bool failed = false;
+    const auto hold = token_.refresh(secrets->proxy_login);
+    if (!hold.ok()) return hold.error();
+    if (*hold) return Error{ErrorKind::unavailable, (*hold)->detail};
+    bool failed = false, repeats = false;
+    std::uint64_t serial = 0;
     std::size_t next = 0;
     HOLDFAST_TRY(client_.carry(
         [&]() -> std::optional<HttpRequest> {
@@ -58,20 +67,24 @@ class HttpReadback : public Readback {
           request.url = url_ + joint + escaped(records[next++].wire_key);
           request.headers = secrets->headers;
           if (authorization_) request.headers.push_back(*authorization_);
+          serial = token_.authorize(request);
           request.proxy_login = secrets->proxy_login;
           return request;
         },
         [&](std::size_t place, HttpResponse response) {
           failed |= response.fault != HttpFault::none;
-          if (response.fault == HttpFault::none) answered(place, std::move(response));
+          repeats |= token_.note_response(serial, response.status) && may_repeat;
+          if (response.fault == HttpFault::none && !repeats) answered(place, std::move(response));
         }));
     if (failed) return Error{ErrorKind::unavailable, "no response from verify_url"};
-    return {};
+    return repeats ? ask(method, records, answered, false) : Result<void>();
   }
 
   const std::string url_;
   std::optional<Header> authorization_;  // if it is among the configured headers
   HttpCredentials credentials_;
+  const std::atomic<bool> never_interrupted_ = false;
+  OAuth2Token token_;
   HttpClient client_;
 };
 

@@ -32,6 +32,7 @@ class HttpTarget::Round : public RequestLoop {
         options_(target.options_),
         builder_(target.builder_),
         retention_(target.retention()),
+        token_(target.token_),
         secrets_(secrets) {}
 
  private:
@@ -45,9 +46,12 @@ class HttpTarget::Round : public RequestLoop {
   const HttpTargetOptions& options_;
   const RequestBuilder& builder_;
   RetentionCheck& retention_;
+  OAuth2Token& token_;
   const HttpSecrets& secrets_;
   const std::vector<int> whole_body_statuses_ = statuses_judged_by_body(options_);
-  std::set<std::size_t> without_site_;  // places
+  std::set<std::size_t> without_site_;                  // places
+  std::set<std::size_t> reauthorized_;                  // places that were sent again after a 401
+  std::map<std::size_t, std::uint64_t> token_serials_;  // of the open requests, by first place
 };
 
 HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& places) {
@@ -63,6 +67,13 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
       note_dropped_query(retention_, one.record->envelope, "to pass it on, end url with {query}");
   }
 
+  // One call can outlast many tokens.
+  const auto refreshed = token_.refresh(secrets_.proxy_login);
+  if (const auto hold = refreshed.ok() ? *refreshed : with_detail(hold_target("unreachable"), refreshed.error().text)) {
+    stop(*hold);
+    return *hold;
+  }
+
   HttpRequest request;
   request.method = std::move(built->method);
   request.url = std::move(built->url);
@@ -70,11 +81,15 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   request.whole_body_statuses = whole_body_statuses_;
   request.headers = std::move(built->headers);
   request.headers.insert(request.headers.end(), secrets_.headers.begin(), secrets_.headers.end());
+  token_serials_[places.front()] = token_.authorize(request);
   request.body = built->body ? keep(places.front(), *std::move(built->body)) : records.front().record->envelope.payload;
   return request;
 }
 
 void HttpTarget::Round::judge(const Places& places, const HttpResponse& response) {
+  const std::uint64_t serial = token_serials_.extract(places.front()).mapped();
+  if (token_.note_response(serial, response.status) && reauthorized_.insert(places.front()).second)
+    return send_again(places);
   HttpExpect expect = options_.expect;
   HttpVerdicts verdicts;
   if (options_.batch > 1 && options_.body == HttpBody::envelope) {
@@ -120,8 +135,12 @@ void HttpTarget::Round::hear_verdicts(const Places& places, HttpVerdicts said) {
   if (refusal && !any_accepted) react_to(*refusal);
 }
 
-HttpTarget::HttpTarget(HttpTargetOptions options)
-    : options_(std::move(options)), builder_(options_), credentials_(options_), client_(options_.client) {
+HttpTarget::HttpTarget(HttpTargetOptions options, const Clock& clock)
+    : options_(std::move(options)),
+      builder_(options_),
+      credentials_(options_),
+      token_(options_, clock, interrupted_),
+      client_(options_.client) {
   // HTTP has no way to ask, so this finding never changes.
   (void)retention().verify("", system_clock(), [] {
     return std::vector<RetentionFinding>{
@@ -143,13 +162,30 @@ bool HttpTarget::keep_subjects_in_order() {
 Result<void> HttpTarget::contact() {
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) return secrets.error();
-  return contact_http_server(client_, std::string(url_before_variables(options_.url)), secrets->proxy_login);
+  auto result = contact_http_server(client_, std::string(url_before_variables(options_.url)), secrets->proxy_login);
+  if (!result.ok()) interrupted_ = false;
+  return result;
 }
 
 Result<void> HttpTarget::deliver(std::span<const Delivery> window, const Report& report) {
   const Result<HttpSecrets> secrets = credentials_.read();
   if (!secrets.ok()) return hold_all(window, report, hold_target("file_unusable"));
-  return Round(*this, *secrets, window, report).run(client_);
+  if (!window.empty() && !interrupted_) {
+    const auto hold = token_.refresh(secrets->proxy_login);
+    if (hold.ok() && *hold) return hold_all(window, report, **hold);
+    if (!hold.ok() && !interrupted_) {
+      note_unsent(0, window.size());
+      return hold.error();
+    }
+  }
+  Result<void> result = Round(*this, *secrets, window, report).run(client_);
+  if (!result.ok()) interrupted_ = false;
+  return result;
+}
+
+void HttpTarget::interrupt() {
+  interrupted_ = true;
+  client_.interrupt();
 }
 
 }  // namespace holdfast

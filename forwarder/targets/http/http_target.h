@@ -14,20 +14,22 @@
 #include "forwarder/clients/http/request_loop.h"
 #include "forwarder/targets/http/http_credentials.h"
 #include "forwarder/targets/http/http_options.h"
+#include "forwarder/targets/http/oauth2_token.h"
 #include "forwarder/targets/http/request_builder.h"
 
 namespace holdfast {
 
 class HttpTarget : public RequestTarget {
  public:
-  explicit HttpTarget(HttpTargetOptions options);
+  // `clock` times OAuth2 tokens.
+  explicit HttpTarget(HttpTargetOptions options, const Clock& clock = system_clock());
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override;
   Result<void> contact() override;
   std::size_t wire_bytes(const DueRecord& record) const override;
   bool keep_subjects_in_order() override;
   // Ends the delivery in progress, or the next one if there is none.
-  void interrupt() override { client_.interrupt(); }
+  void interrupt() override;
   void disconnect() override { client_.disconnect(); }
 
  private:
@@ -36,6 +38,8 @@ class HttpTarget : public RequestTarget {
   const HttpTargetOptions options_;
   const RequestBuilder builder_;
   HttpCredentials credentials_;
+  std::atomic<bool> interrupted_ = false;  // for token_, until client_ has reported the interruption
+  OAuth2Token token_;
   HttpClient client_;
   bool keeps_order_ = false;
 };

@@ -160,7 +160,7 @@ Outcome RequestBuilder::narrow_hold(Outcome outcome, int status, const Envelope&
   const bool has_own_headers =
       !kept_headers(envelope).empty() || (form_of(envelope) == Form::payload && !payload_encoding(envelope).empty());
   // Without a login of the target's own, the one that was refused may be in the producer's query.
-  const bool has_login = !options_.bearer_file.empty() || !options_.basic_file.empty() ||
+  const bool has_login = !options_.bearer_file.empty() || !options_.basic_file.empty() || options_.oauth2.is_set() ||
                          !options_.header_files.empty() || contains_header(options_.headers, "Authorization");
   const bool about_query =
       status == 401 && !has_login && url_.has_query_variable() && !producer_query(envelope).empty();

@@ -42,6 +42,25 @@ HttpTargetFactory read(const std::string& more) {
   return factory_of<HttpTargetFactory>(loaded.config.targets.at(0));
 }
 
+TEST(ConfigHttp, OAuth2_IsRead_AndItsFaultsAreNamed) {
+  const std::string client = "[target.oauth2]\nclient_id = 'box'\nclient_secret_file = '/s'\n";
+  const std::string whole = client + "token_url = 'id.example/token'\n";
+  const OAuth2Options oauth2 = read(whole + "scope = ['a b', 'c']\naudience = 'api'").options().oauth2;
+  EXPECT_EQ(oauth2.token_url, "https://id.example/token");
+  EXPECT_EQ(oauth2.scope, "a b c");
+  EXPECT_EQ(oauth2.audience, "api");
+  const std::vector<std::pair<std::string, std::string>> faults{
+      {"oauth2 = 'yes'", "must be a table"},
+      {"oauth2 = {}", "client_secret_file: is missing"},
+      {client, "token_url: is missing"},
+      {client + "token_url = 'http://id.example/'", "must use https://"},
+      {client + "token_url = 'https://id.example/{site}'", "cannot have variables"},
+      {"bearer_file = '/b'\n" + whole, "keep one"},
+      {"header_files = { authorization = '/b' }\n" + whole, "keep one"}};
+  for (const auto& [keys, error] : faults)
+    EXPECT_NE(findings_text(parse_config(kGood + kTarget + kUrl + keys).errors).find(error), std::string::npos) << keys;
+}
+
 TEST(ConfigHttp, Defaults_AreTheDocumentedOnes) {
   const LoadedConfig loaded = parse_config(kGood + kTarget + kUrl);
   ASSERT_TRUE(loaded.ok()) << findings_text(loaded.errors);
@@ -242,7 +261,7 @@ const Bad kBad[] = {
      "backlog_bytes, backlog_records, "
      "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, duplicate_on, expect, "
      "fresh_share, "
-     "header_files, headers, in_flight, keep_headers, keep_order, key_header, method, name, order, proxy, "
+     "header_files, headers, in_flight, keep_headers, keep_order, key_header, method, name, oauth2, order, proxy, "
      "proxy_login_file, "
      "reject_on, required, "
      "response_bytes, timeout, tls_ca, tls_cert, tls_key, type, uplinks, url, verify_url, window, window_bytes\n"},
