@@ -343,7 +343,8 @@ void Forwarder::report(std::size_t place, const Outcome& outcome) {
   }
   DueRecord& record = batch_.record_at(place);
   if (options_.carried && options_.carried->may_have_loaded(record.sequence)) record.surely_unsent = false;
-  if (outcome.kind == OutcomeKind::rejected && options_.on_rejected) options_.on_rejected(record, outcome);
+  if (outcome.kind == OutcomeKind::rejected && options_.on_rejected)
+    options_.on_rejected(record, outcome, scheduler_.retry_charge(record));
   if (to_retry_) to_retry_->erase(record.sequence);
   batch_.report(place, outcome, now);
   const bool is_due = batch_.unsettled() >= kSettleTogether || now - read_at_ >= kCatchUpEvery;

@@ -42,6 +42,7 @@ std::span<const SqlRule> mysql_rules() {
       {"", 3118, session, retry, "credentials_refused"},  // the account is locked
       {"", 4151, session, retry, "credentials_refused"},
       {"", 1049, session, retry, "no_database"},
+      {"", 3159, session, retry, "tls_required"},  // require_secure_transport
       {"", 1021, all, hold_target, "disk_full"},
       {"", 1114, all, hold_target, "disk_full"},
       {"", 1026, all, hold_target, "disk_full"},  // an error when writing
@@ -234,7 +235,8 @@ class MysqlDialect : public SqlDialect {
                               .smallint = "SMALLINT",
                               .subject = "VARCHAR(1024)",
                               .label = "VARCHAR(255)",
-                              .inserted_at = "TIMESTAMP(6) NOT NULL DEFAULT NOW(6)"},
+                              .inserted_at = "TIMESTAMP(6) NOT NULL DEFAULT NOW(6)",
+                              .row_id = "BIGINT NOT NULL AUTO_INCREMENT PRIMARY KEY"},
                     .table_options = " ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4",
                     .rules = mysql_rules(),
                     .settings_query = kMysqlSettings,

@@ -175,6 +175,27 @@ TEST(DirectorySource, TemporaryAndExcludedNames_AreSkippedAndCounted) {
   EXPECT_EQ(drop.source->status().labels.at("waiting"), "7 skipped by name or type");
 }
 
+TEST(DirectorySource, UnfinishedUploadsOfRcloneAndChrome_AreSkipped) {
+  Drop drop(Ready::renamed);
+  for (const char* path : {"a.jpg.0f3a9c1e.partial", "Unconfirmed 7.crdownload", "partial"}) drop.put(path, "x");
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), (Files{{"partial", "x"}}));
+}
+
+TEST(DirectorySource, FoldersOfANas_AndWhatExcludeMatches_StayInPlace) {
+  Drop drop(Ready::renamed);
+  drop.options.include = {"*.jpg"};
+  drop.options.exclude = {"thumbs", "*-small.jpg", "north/old"};
+  const Texts skipped{"#recycle/a.jpg",     "$Recycle.Bin/a.jpg", "@Recycle/a.jpg", "day/@eaDir/a.jpg/b.jpg",
+                      "day/Thumbs/1/a.jpg", "day/a-SMALL.jpg",    "north/old/a.jpg"};
+  for (const std::string& path : skipped) drop.put(path, "x");
+  const Files taken{{"day/a.jpg", "x"}, {"recycle/a.jpg", "x"}, {"south/old/a.jpg", "x"}};
+  for (const auto& [path, content] : taken) drop.put(path, content);
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), taken);
+  EXPECT_EQ(drop.left(), skipped);
+}
+
 TEST(DirectorySource, EmptyFilesAndOddNames_AreRecords) {
   Drop drop(Ready::renamed);
   const Files files{{"empty", ""}, {"two\nlines", "a"}, {"caf\xe9/\xff", "b"}, {"50%?#.jpg", "c"}, {"-", "d"}};
@@ -1462,6 +1483,13 @@ TEST(DirectoryCheck, DirectoryThatThePackagedUnitCannotWrite_IsAWarning) {
   EXPECT_EQ(warnings("/media/no-such-card/DCIM"), "");
 }
 
+TEST(BlockedFiles, DeniedAccess_NamesTheMaskThatRsyncLowers) {
+  BlockedFiles blocked;
+  blocked.note_error("a.jpg", "claim", {ErrorKind::invalid, "Permission denied"});
+  const std::string alert = BlockedFiles::alerts({&blocked}, 1).at(0).text();
+  EXPECT_TRUE(has(alert, "mask") && has(alert, "--chmod")) << alert;
+}
+
 TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   if (::geteuid() != 0) GTEST_SKIP() << "acting as another user takes root";
   const TemporaryDirectory directory;
@@ -1476,6 +1504,11 @@ TEST(DirectoryCheck, ServiceUser_IsTriedInEachSubdirectory) {
   EXPECT_EQ(why(0777, 0777), "");
   EXPECT_TRUE(has(why(0755, 0777), "cannot rename files in " + directory.path() + ": Permission denied"));
   EXPECT_TRUE(has(why(0777, 0755), "cannot rename files in " + day + ": Permission denied"));
+  const TemporaryDirectory etc;
+  std::ofstream(etc / "holdfast.toml") << "[[source]]\ntype = 'directory'\ndirectory = '/drop/'\nexclude = ['day/']\n";
+  const Texts exclude = configured_paths(etc / "holdfast.toml").at(0).exclude;
+  EXPECT_EQ(why_user_cannot_take_files(directory.path(), "nobody", exclude).value_or(""), "");
+  EXPECT_TRUE(has(why(0755, 0777), "mask"));
   EXPECT_TRUE(has(why(01777, 0777), "sticky bit"));
 }
 

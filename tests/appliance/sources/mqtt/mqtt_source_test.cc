@@ -14,6 +14,7 @@
 #include "appliance/sources/mqtt/mqtt_own_output.h"
 #include "appliance/sources/mqtt/subscriber_health.h"
 #include "appliance/sources/mqtt/subscriber_inbox.h"
+#include "appliance/status/source_notes.h"
 #include "forwarder/encoding/file_content.h"
 #include "forwarder/producer_request.h"
 #include "tests/support/document.h"
@@ -573,6 +574,30 @@ TEST_F(Subscriber, RemovedFilter_IsUnsubscribed) {
   }
 }
 
+TEST_F(Subscriber, ManyFilters_GoInPacketsOfEight) {
+  const auto packets = [&](const std::string& type) {
+    const std::string log = broker_->log();
+    const std::regex line("Sending " + type + " to holdfast");
+    return std::distance(std::sregex_iterator(log.begin(), log.end(), line), {});
+  };
+  std::string topics = "topics = ['sensors/#'";
+  for (int number = 1; number <= 16; ++number) topics += fmt::format(", 'meters/{}'", number);
+  topics += "]\n";
+  for (const std::string protocol : {"", kOldProtocol}) {
+    source_.reset();
+    start_broker({.extra = kLogPackets});
+    publish("meters/16", "retained", {"-r"});
+    start(topics + protocol);
+    EXPECT_TRUE(eventually([&] { return packets("SUBACK") == 3; }));
+    publish("meters/8", "new");
+    EXPECT_EQ(drain(), (Texts{"retained", "new"}));
+    start(kSensors + protocol);
+    ASSERT_TRUE(eventually([&] { return packets("UNSUBACK") == 2; }));
+    for (const char* topic : {"meters/1", "meters/9"}) publish(topic, "unwanted");
+    EXPECT_EQ(drain(), Texts{});
+  }
+}
+
 TEST_F(Subscriber, Qos2MessageInAnAdoptedSession_IsCompleted) {
   start_broker({.extra = kLogPackets});
   {
@@ -685,6 +710,19 @@ TEST(SubscriberHealth, ClientIdConflict_IsNotClaimedForAnOutage_AndEndsWithAStea
   EXPECT_FALSE(conflict_after(false, 1min));
 }
 
+TEST(SubscriberHealth, SessionLimitOfTheBroker_IsShown) {
+  const auto notes = [](std::optional<std::uint32_t> seconds) {
+    SubscriberHealth health({"a"}, "id");
+    health.note_connected({.session_expiry_seconds = seconds}, SubscriberSession::Loss::none, 0s);
+    SourceStatus status;
+    health.report(status, 0s);
+    return source_notes("", "", status.labels["session_expiry"]);
+  };
+  EXPECT_EQ(notes(3600), Texts{"the broker keeps the session for 1 h 0 min after a disconnect"});
+  EXPECT_EQ(notes(kMqttSessionNeverExpires), Texts{});
+  EXPECT_EQ(notes(std::nullopt), Texts{});
+}
+
 TEST_F(Subscriber, BrokerThatGrantsOnlyQos0_IsReported) {
   start_broker({.extra = "max_qos 0"});
   start();
@@ -751,6 +789,19 @@ TEST_F(Subscriber, UnwritableOrDamagedState_IsReported_AndMessagesStillFlow) {
   EXPECT_EQ(drain(), Texts{});
 }
 
+TEST_F(Subscriber, FiltersThatOverlapInPart_DrawAWarning_AndWork) {
+  start_broker();
+  const std::string keys = "topics = ['+/status', 'sensors/#']";
+  for (const char* partial : {keys.c_str(), "topics = ['+/+', 'a/#']", "topics = ['a/+/c', 'x', 'a/b/#']"}) {
+    const LoadedConfig loaded = load(partial);
+    ASSERT_TRUE(loaded.ok()) << partial;
+    EXPECT_EQ(std::ranges::count(loaded.warnings, "source.topics", &Finding::key), 1) << partial;
+  }
+  start(keys);
+  publish("door/status", "online");
+  EXPECT_EQ(drain(), Texts{"online"});
+}
+
 TEST_F(Subscriber, BadConfiguration_IsRefusedWithItsKey) {
   const auto refuses = [&](const std::string& keys, const std::string& start) {
     EXPECT_TRUE(error_of(keys).starts_with(start)) << error_of(keys);
@@ -758,7 +809,8 @@ TEST_F(Subscriber, BadConfiguration_IsRefusedWithItsKey) {
   refuses("", "source.topics: is missing");
   refuses("topics = []", "source.topics: is empty");
   refuses("topics = [\"a/#/b\"]", "source.topics: ");
-  refuses(R"(topics = ["a/+/c", "x", "a/b/#"])", R"(source.topics: "a/b/#" overlaps "a/+/c")");
+  refuses(R"(topics = ["a/+/c", "x", "a/#"])", R"(source.topics: "a/#" overlaps "a/+/c")");
+  refuses(R"(topics = ["+/b", "a/#", "a/b/#"])", R"(source.topics: "a/b/#" overlaps "a/#")");
   refuses(R"(topics = ["a", "a"])", R"(source.topics: "a" overlaps "a")");
   refuses(std::string(kSensors) + "identity = \"stream_sequence\"", "source.identity: cannot");
   refuses(std::string(kSensors) +

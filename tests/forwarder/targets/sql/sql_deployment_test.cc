@@ -6,9 +6,11 @@
 
 #include "forwarder/certify/fault_proxy.h"
 #include "forwarder/code.h"
+#include "forwarder/targets/sql/sql_idle_timeout.h"
 #include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_session.h"
 #include "tests/forwarder/targets/sql/sql_scene.h"
+#include "tests/support/net/certificates.h"
 #include "tests/support/patience.h"
 
 namespace holdfast {
@@ -58,6 +60,12 @@ SqlTargetOptions make_table(const DatabaseServer& server, SqlMode mode) {
 // "{0}" stands for the table.
 std::string on_table(const DatabaseServer& server, const SqlTargetOptions& options, const std::string& statements) {
   return server.query(fmt::format(fmt::runtime(statements), options.tables[0].name));
+}
+
+// MySQL allows only one AUTO_INCREMENT column.
+void drop_row_id(const DatabaseServer& server, const SqlTargetOptions& options) {
+  if (server.dialect() == DatabaseKind::mysql && !options.tables[0].effect_key)
+    on_table(server, options, "ALTER TABLE {0} DROP holdfast_row_id");
 }
 
 void reload_with(const DatabaseServer& server, const std::string& name, const std::string& value) {
@@ -317,6 +325,55 @@ TEST_F(Mysql, ServerDefaults_DoNotReachTheSession) {
             "2|86400|" + body + "\n");
 }
 
+TEST_F(Mysql, AbandonedTransaction_IsLimitedToAMinute) {
+  const auto connection = opener_for(kDialect, shared_server(kDialect).address())({});
+  ASSERT_TRUE(connection.ok());
+  const std::string limit = DatabaseServer::is_oracle_mysql() ? "wait_timeout" : "idle_transaction_timeout";
+  const auto answer = run_or_fail(dialect_of(kDialect), **connection, "SELECT @@" + limit);
+  ASSERT_TRUE(answer.ok());
+  EXPECT_EQ(answer->rows.at(0).at(0), "60");
+}
+
+TEST(SqlIdleTimeout, Session_IsReplacedBeforeTheServerClosesIt) {
+  SqlIdleTimeout idle;
+  idle.note_statement(1h);
+  EXPECT_FALSE(idle.is_near(1000h));
+  idle.set(60s);
+  EXPECT_FALSE(idle.is_near(1h + 50s));
+  EXPECT_TRUE(idle.is_near(1h + 59s));
+  idle.note_statement(1h + 50s);
+  EXPECT_FALSE(idle.is_near(1h + 100s));
+}
+
+TEST_F(Mysql, ServerThatRequiresTls_IsNoOutage) {
+  CertificateAuthority authority;
+  const auto pair = authority.issue("server", "DNS:localhost");
+  const DatabaseServer server({.dialect = kDialect, .tls_cert = pair.certificate, .tls_key = pair.key});
+  const SqlTargetOptions options = make_table(server, SqlMode::inbox);
+  server.query("SET GLOBAL require_secure_transport = ON");
+  SqlTarget target(dialect_of(kDialect), options, opener_for(kDialect, options.server));
+  const Result<void> sent = deliver(target, {record(1)}).result;
+  ASSERT_FALSE(sent.ok());
+  // MariaDB 10.11 responds as it does to a wrong password.
+  const bool is_ambiguous = !DatabaseServer::is_oracle_mysql() && sent.error().text.find("1045") != std::string::npos;
+  EXPECT_STREQ(code_of(sent.error()), is_ambiguous ? "credentials_refused" : "tls_required");
+  EXPECT_FALSE(is_outage(code_of(sent.error())));
+  EXPECT_TRUE(through_odbc() || sent.error().text.find("`tls`") != std::string::npos) << sent.error().text;
+}
+
+TEST_F(Mysql, PrintedSchema_SuitsAServerThatRequiresPrimaryKeys) {
+  const char* option = DatabaseServer::is_oracle_mysql() ? "--sql-require-primary-key" : "--innodb-force-primary-key";
+  const DatabaseServer server({.dialect = kDialect, .extra = {option}});
+  for (const SqlMode mode : {SqlMode::inbox, SqlMode::append, SqlMode::upsert}) {
+    SqlTargetOptions options = make_table(server, mode);
+    SqlTarget target(dialect_of(kDialect), options, opener_for(kDialect, options.server));
+    EXPECT_EQ(deliver(target, {record(1), record(2)}).count(delivered), 2U);
+    EXPECT_EQ(on_table(server, options, "SELECT sum(n) FROM {0}"), "3\n");
+    options.tables[0].columns[0].type = "integer Primary Key";
+    EXPECT_EQ(sql_schema(dialect_of(kDialect), options.tables).find("holdfast_row_id"), std::string::npos);
+  }
+}
+
 TEST_F(Mysql, DurabilitySettings_AreReportedWhileRecordsFlow) {
   const DatabaseServer server({.dialect = kDialect, .syncs = true, .extra = {"--log-bin=log", "--sync-binlog=1"}});
   SqlTarget target(dialect_of(kDialect), make_table(server, SqlMode::inbox));
@@ -390,10 +447,22 @@ TEST_P(SqlDeployment, ReadOnlyServer_IsLeftForThePrimary) {
   EXPECT_EQ(on_table(primary, options, "SELECT n FROM {0} ORDER BY n"), "1\n3\n");
 }
 
+TEST_P(SqlDeployment, ServerWithoutTls_IsNoOutage) {
+  SqlTargetOptions options = make_table(scene->server(), SqlMode::inbox);
+  options.server.tls = SqlTls::verify_full;
+  SqlTarget target(dialect_of(GetParam()), options, opener_for(GetParam(), options.server));
+  // Oracle MySQL, and MariaDB from 11.4, generate a certificate if they have none.
+  const bool generates_certificate = !scene->postgres() && (DatabaseServer::is_oracle_mysql() ||
+                                                            scene->server().query("SELECT @@have_ssl") == "YES\n");
+  EXPECT_EQ(send(target, 1), generates_certificate ? "certificate_refused" : "tls_unsupported");
+  EXPECT_FALSE(is_outage("tls_unsupported"));
+}
+
 TEST_P(SqlDeployment, ExhaustedSequence_HoldsTheLane) {
   const DatabaseServer& server = scene->server();
   for (const SqlMode mode : kKeyedModes) {
     const SqlTargetOptions options = make_table(server, mode);
+    drop_row_id(server, options);
     on_table(
         server, options,
         scene->postgres()
@@ -454,6 +523,7 @@ TEST_P(SqlDeployment, PrintedGrants_AreSufficient_AlsoForASerialColumnInAnotherS
     options.tables[0].name = fmt::format("other.rows{}", ++number);
     SCOPED_TRACE(options.tables[0].name);
     server.query(sql_schema(dialect, options.tables));
+    drop_row_id(server, options);
     on_table(
         server, options,
         scene->postgres() ? "ALTER TABLE {0} ADD id bigserial" : "ALTER TABLE {0} ADD id bigint AUTO_INCREMENT UNIQUE");
