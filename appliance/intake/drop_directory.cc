@@ -43,7 +43,7 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
 }  // namespace
 
 bool is_temporary_name(std::string_view name) {
-  constexpr std::array<std::string_view, 5> kEndings{".tmp", ".part", ".filepart", ".partial", ".crdownload"};
+  constexpr std::array<std::string_view, 3> kEndings{".tmp", ".part", ".filepart"};
   const auto ends_name = [name](std::string_view ending) {
     return name.size() >= ending.size() && equal_ignoring_case(name.substr(name.size() - ending.size()), ending);
   };

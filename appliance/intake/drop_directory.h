@@ -27,7 +27,7 @@ inline constexpr const char* kAclMaskAdvice =
 bool matches_any_pattern(std::span<const std::string> patterns, const std::string& path);
 // Whether a source looks for files in this subdirectory, once it has entered the parent.
 bool enters_directory(const std::string& path, std::span<const std::string> exclude);
-// A dot file, *.tmp, *.part, *.filepart, *.partial or *.crdownload, in any case.
+// A dot file, *.tmp, *.part or *.filepart, in any case.
 bool is_temporary_name(std::string_view name);
 
 // A file's name for a terminal or a log: '%', control characters and bytes that are not ASCII become %XX.

@@ -1,5 +1,8 @@
 #include "appliance/sources/directory/name_filter.h"
 
+#include <algorithm>
+#include <array>
+
 #include "appliance/intake/drop_directory.h"
 #include "spool/fs/path.h"
 
@@ -13,6 +16,12 @@ const char* name_pattern_rule(std::string_view pattern) {
   return nullptr;
 }
 
+// The endings of rclone and Chrome. Unlike a temporary name, they may be asked for in `include`.
+bool names_unfinished_transfer(const std::string& name) {
+  static const std::array<std::string, 2> kPatterns{"*.partial", "*.crdownload"};
+  return matches_any_pattern(kPatterns, name);
+}
+
 }  // namespace
 
 const char* exclude_rule(std::string_view pattern) {
@@ -23,7 +32,7 @@ const char* exclude_rule(std::string_view pattern) {
 const char* include_rule(std::string_view pattern) {
   if (const char* fault = name_pattern_rule(pattern)) return fault;
   if (is_temporary_name(last_name(pattern)))
-    return "must not name dot files, *.tmp, *.part, *.filepart, *.partial or *.crdownload, which are always skipped; "
+    return "must not name dot files, *.tmp, *.part or *.filepart, which are always skipped; "
            "for an extension, write \"*.jpg\"";
   return nullptr;
 }
@@ -31,6 +40,7 @@ const char* include_rule(std::string_view pattern) {
 bool takes_file(const DirectoryOptions& options, const std::string& path) {
   const char* name = path.c_str() + (path.rfind('/') + 1);
   if (is_temporary_name(name)) return false;
+  if (names_unfinished_transfer(path) && std::ranges::none_of(options.include, names_unfinished_transfer)) return false;
   if (options.ready == Ready::marker && path.ends_with(kMarkerSuffix)) return false;
   if (matches_any_pattern(options.exclude, path)) return false;
   return options.include.empty() || matches_any_pattern(options.include, path);

@@ -41,8 +41,10 @@ Outcome with_http_status(Outcome outcome, int status, std::string_view error_cod
 
 Outcome with_http_status(Outcome outcome, const HttpResponse& response, std::string_view error_code) {
   outcome = with_http_status(std::move(outcome), response.status, error_code);
-  if (response.status == 400 && response.over_tls && error_code.empty() && !is_accepted(outcome))
+  if (response.status == 400 && response.over_tls && error_code.empty() && !is_accepted(outcome)) {
     outcome.detail += "; if the server requires a client certificate, check tls_cert";
+    outcome.response.clear();
+  }
   return outcome;
 }
 
