@@ -460,9 +460,10 @@ TEST_P(TargetContract, UnansweredRecord_TimesOutAlone_WhileOthersFlow) {
   EXPECT_EQ(call.count(OutcomeKind::delivered), call.size() - 1);
 }
 
-// Requests in parallel are answered in any order, so only a clear lead can be required.
+// The records of a batch are reported in any order, so only a clear lead can be required.
 TEST_P(TargetContract, UrgentRecord_OvertakesThoseThatHaveNotStarted) {
   if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
+  world->set_serial();
   const auto target = world->target();
   GrowingCall call;
   call.limit = kPatience;  // only the order counts, and Swift is slow on a busy machine

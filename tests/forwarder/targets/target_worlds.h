@@ -35,11 +35,15 @@ class TargetWorld {
   virtual bool uses_network() const { return true; }
   // For the targets that are made from now on: how long they wait for a response.
   void set_timeout(Nanoseconds timeout) { timeout_ = timeout; }
+  // Likewise: HTTP clients send one request at a time, so that responses come in the order in which requests began.
+  void set_serial() { is_serial_ = true; }
 
  protected:
+  std::size_t request_window(std::size_t usual) const { return is_serial_ ? 1 : usual; }
   Nanoseconds timeout() const { return timeout_; }
 
  private:
+  bool is_serial_ = false;
   Nanoseconds timeout_ = std::chrono::minutes(2);  // a test that waits for it has failed
 };
 

@@ -37,6 +37,7 @@ class CoherenceWorld final : public TargetWorld {
   std::unique_ptr<Target> target() override {
     CoherenceOptions options = options_;
     options.client.deadline = timeout();
+    options.client.window = request_window(options.client.window);
     return std::make_unique<CoherenceTarget>(options);
   }
   std::multimap<std::string, std::string> upstream() override {

@@ -25,6 +25,7 @@ class HttpWorld : public TargetWorld {
   std::unique_ptr<Target> target() override {
     HttpTargetOptions options = http_options(inbox_.url(), takes_);
     options.client.deadline = timeout();
+    options.client.window = request_window(options.client.window);
     return std::make_unique<HttpTarget>(options);
   }
   std::multimap<std::string, std::string> upstream() override { return inbox_.held(); }

@@ -204,6 +204,7 @@ class NosqlWorld : public TargetWorld {
   std::unique_ptr<Target> target() override {
     NosqlOptions options = proxy_.options();
     options.client.deadline = timeout();
+    options.client.window = request_window(options.client.window);
     return std::make_unique<NosqlTarget>(options);
   }
   std::multimap<std::string, std::string> upstream() override {

@@ -45,6 +45,7 @@ class S3StubWorld : public TargetWorld {
     if (condition_ != S3Stub::Condition::kept) options.conditional = S3Conditional::if_supported;
     options.naming.compression = compression_;
     options.client.deadline = timeout();
+    options.client.window = request_window(options.client.window);
     return options;
   }
   std::unique_ptr<Target> target() override { return std::make_unique<S3Target>(options()); }
@@ -101,6 +102,7 @@ class SwiftWorld : public TargetWorld {
   S3TargetOptions options() const {
     S3TargetOptions options = s3_options(server().url(), credentials_);
     options.place.bucket = bucket_;
+    options.client.window = request_window(options.client.window);
     options.conditional = S3Conditional::if_supported;
     return options;
   }
