@@ -182,6 +182,14 @@ TEST(DirectorySource, UnfinishedUploadsOfRcloneAndChrome_AreSkipped) {
   EXPECT_EQ(drop.records(), (Files{{"partial", "x"}}));
 }
 
+TEST(DirectorySource, IncludeThatNamesPartialFiles_TakesThem) {
+  Drop drop(Ready::renamed);
+  drop.options.include = {"*.partial"};
+  drop.put("sums.partial", "x");
+  drop.after(0s);
+  EXPECT_EQ(drop.records(), (Files{{"sums.partial", "x"}}));
+}
+
 TEST(DirectorySource, FoldersOfANas_AndWhatExcludeMatches_StayInPlace) {
   Drop drop(Ready::renamed);
   drop.options.include = {"*.jpg"};
