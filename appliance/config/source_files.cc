@@ -15,9 +15,14 @@ struct LateFileCalls {
   std::map<std::string, BoundedCall> by_place;
 };
 
+LateFileCalls* late_file_calls() {
+  static auto* const late = new LateFileCalls;  // never destroyed, because a call can return during the exit
+  return late;
+}
+
 template <typename Use>
 auto with_late_file_calls(const Use& use) {
-  static auto* const late = new LateFileCalls;  // never destroyed, because a call can return during the exit
+  LateFileCalls* const late = late_file_calls();
   const std::lock_guard lock(late->mutex);
   std::erase_if(late->by_place, [](const auto& entry) { return BoundedCall(entry.second).wait_until(Moment()); });
   return use(late->by_place);

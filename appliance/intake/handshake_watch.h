@@ -1,4 +1,5 @@
-// Tells a catch-up that a server has accepted the TCP connection, and that only the handshake is slow (rule S1).
+// Tells a catch-up that a server has accepted the TCP connection, and that only the handshake is slow (rule S1). Also
+// reports an attempt that hangs, as it does if a file with the login is on a share (rule S3).
 //
 // Threads: one connects; the rest from any.
 #pragma once
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
+#include "appliance/intake/source.h"
 #include "forwarder/net/socket_set.h"
 
 namespace holdfast {
@@ -43,7 +45,18 @@ class HandshakeWatch {
     is_slow_ = has_failed_ = false;
   }
 
+  // `limit` is the time after which an attempt gives up by itself.
+  void report(SourceStatus& status, Nanoseconds limit) const {
+    const std::lock_guard lock(mutex_);
+    if (!sockets_ || Progress::now() - began_ < limit + kHungAfter) return;
+    status.why = "the attempt has not ended";
+    status.alerts.push_back({"source_hung", "", "an attempt to connect hangs",
+                             "check the disk or network share of its login and certificate files", Health::attention,
+                             true});
+  }
+
  private:
+  static constexpr Nanoseconds kHungAfter = std::chrono::seconds(5);
   static constexpr Nanoseconds kSlowAfter = std::chrono::seconds(1);  // a refused login is not a slow one
 
   void watch(std::shared_ptr<SocketSet> sockets) {
@@ -52,7 +65,7 @@ class HandshakeWatch {
     began_ = Progress::now();
   }
 
-  std::mutex mutex_;  // guards the rest
+  mutable std::mutex mutex_;  // guards the rest
   std::shared_ptr<SocketSet> sockets_;
   Nanoseconds began_{0};
   bool is_slow_ = false, has_failed_ = false;

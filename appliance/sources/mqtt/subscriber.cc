@@ -414,6 +414,7 @@ SourceStatus MqttSubscriber::status() const {
   status.counters = {{"buffered", inbox_.size()}, {"batches", batches_}};
   health_.report(status, subscriber_now());
   lock.unlock();
+  handshake_.report(status, 2 * options_.client.connect_timeout);
   session_losses_.report(status);
   return status;
 }

@@ -780,6 +780,7 @@ SourceStatus NatsSource::status() const {
   const std::lock_guard lock(mutex_);
   SourceStatus status = status_;
   if (status.state == SourceState::flowing) status.alerts = health_.alerts(consumer_, known_, name_may_be_shared());
+  handshake_.report(status, options_.nats.connect_limit);
   // The server no longer counts what it has sent, but those messages also wait for space in the spool.
   if (paused_) status.pending += in_hand_.size() - std::min(in_hand_.size(), delayed_.batch().size());
   status.labels["advice"] = wear_.advice;
