@@ -40,7 +40,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
     add(blocking({"source_hung", "", " does not respond", "check its network share, disk or server"}));
   if (status.state == SourceState::held) add(blocking({"source_on_hold", "", " is on hold" + why}));
   if (status.state == SourceState::no_stream) add(blocking({"source_no_stream", "", " has no stream" + why}));
-  if (status.state == SourceState::connecting && why.empty())
+  if (status.state == SourceState::connecting && why.empty() && !source.hung)
     add(blocking({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting}));
   // An error gives its own remedy after a semicolon, and so does an alert that blocks the source.
   const bool has_remedy = why.find("; ") != std::string::npos || std::ranges::any_of(status.alerts, stops_intake);
