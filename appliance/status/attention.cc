@@ -43,7 +43,7 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
   if (status.state == SourceState::held) add(blocking_alert("source_on_hold", " is on hold" + why, kNoIntake, resumes));
   if (status.state == SourceState::no_stream)
     add(blocking_alert("source_no_stream", " has no stream" + why, kNoIntake, resumes));
-  if (status.state == SourceState::connecting && why.empty())
+  if (status.state == SourceState::connecting && why.empty() && !source.hung)
     add({"source_not_connected", "", " is not connected yet", "wait a moment", Health::waiting, true, kStoredAreSafe});
   if (status.state == SourceState::connecting && !why.empty())
     add(blocking_alert("source_not_connected", " is not connected" + why, kNoIntake,
