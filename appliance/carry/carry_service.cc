@@ -114,7 +114,8 @@ struct CarryService::Matches {
 
 CarryService::CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                            const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
-                           const Clock& clock, const SecretKey& spool_key, LossStore* losses, std::shared_ptr<Timekeeper> times)
+                           const Clock& clock, const SecretKey& spool_key, LossStore* losses,
+                           std::shared_ptr<Timekeeper> times)
     : site_(config.appliance.site),
       uplinks_(config.uplinks),
       gateways_([&] {

@@ -47,7 +47,8 @@ class CarryService {
   // outlive it. The lists' content digests are keyed with `spool_key`, so they confirm no guess about a payload.
   CarryService(const Config& config, const std::vector<TargetNumber>& numbers,
                const std::vector<std::shared_ptr<SentRecords>>& sent, Spool& spool, FileSystem& state_files,
-               const Clock& clock, const SecretKey& spool_key, LossStore* losses = nullptr, std::shared_ptr<Timekeeper> times = nullptr);
+               const Clock& clock, const SecretKey& spool_key, LossStore* losses = nullptr,
+               std::shared_ptr<Timekeeper> times = nullptr);
 
   Result<Json> run(const Premises& premises, CarryStep step, const Json& arguments);
   // Null unless the target sends bundles. This object must outlive the result.
@@ -114,7 +115,7 @@ class CarryService {
   const std::vector<Gateway> gateways_;
   Spool& spool_;
   const Clock& clock_;
-  LossStore* const losses_;  // may be null
+  LossStore* const losses_;                  // may be null
   const std::shared_ptr<Timekeeper> times_;  // may be null
   const Namer namer_;
   const std::uint32_t run_;
