@@ -30,7 +30,8 @@ struct AlertType {
 inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::spool, "clock_unset", "it delivers records with a date before 2020",
      "Warning: records were delivered with a time of receipt before 2020, because their boot had not learned the time. "
-     "Provide NTP or a gateway, or raise `clock_wait`. Once the clock is set, it ends 10 minutes after the last one."},
+     "Provide NTP or a gateway, or raise `clock_wait`. Once the clock is set, it ends 10 minutes after the last one.",
+     DataEffect::none, std::chrono::minutes(10)},
     {AlertGroup::spool, "config_changed", "its configuration has changed but was not reloaded",
      "Warning: the configuration file differs from the running configuration. Run `holdfast reload`, after fixing "
      "the errors of a reload that was refused."},

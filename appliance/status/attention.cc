@@ -154,7 +154,9 @@ void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
 void keep_through_reload(const ApplianceStatus& status, std::vector<Alert>& out) {
   for (const Alert& alert : status.earlier_alerts) {
     const bool is_recent = alert.since < status.monotonic - status.uptime && status.uptime < alert.code.type().lasts;
-    const bool is_cured = alert.code == "spool_nearly_full" && spool_fill(status) < kNearlyFull;
+    const auto is_subject = [&](const SourceView& source) { return source.status.name == alert.about; };
+    const bool is_cured = (alert.code == "spool_nearly_full" && spool_fill(status) < kNearlyFull) ||
+                          (!alert.about.empty() && std::ranges::none_of(status.sources, is_subject));
     if (is_recent && !is_cured && std::ranges::none_of(out, [&](const Alert& one) { return one.is_like(alert); }))
       out.push_back(alert);
   }

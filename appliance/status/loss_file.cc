@@ -94,8 +94,8 @@ LossFile::Content LossFile::load() {
       generation_ = generation;
       spare_slot_ = 1 - slot;
     }
-  } else if (bytes.error().kind != ErrorKind::not_found) {
-    return newest;  // the next start may be able to read it
+  } else if (bytes.error().kind == ErrorKind::io || bytes.error().kind == ErrorKind::unavailable) {
+    synced_ = bytes.error();  // forbids writing, because the next start may be able to read it
   }
   if (size_ < kLossFileBytes) (void)prepare();  // save() tries again
   return newest;

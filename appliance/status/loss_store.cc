@@ -95,13 +95,13 @@ void LossStore::note(const Alert& alert, Nanoseconds at) {
     return;
   }
   const std::uint64_t added = alert.tally.count - (continues ? loss.alert.tally.count : 0);
-  mark_unsaved(loss.active && loss.confirmed_by.empty() && loss.carried_in.empty() ? FileSync::none
-                                                                                   : FileSync::content);
-  loss = {.alert = alert,
-          .active = true,
-          .count = loss.count + added,
-          .age = loss.active ? loss.age : Nanoseconds(0),
-          .raised_at = at};
+  mark_unsaved(loss.active ? FileSync::none : FileSync::content);
+  loss.alert = alert;
+  if (added == 0 && alert.tally.series != 0) return;  // a new counter, still at zero
+  // A gateway that has confirmed the alert still shows it, so a further loss needs no further report.
+  if (!loss.active) loss = {.alert = alert, .active = true, .raised_at = at};
+  loss.count += added;
+  loss.quiet = Nanoseconds(0);
 }
 
 void LossStore::advance() {

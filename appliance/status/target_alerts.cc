@@ -131,6 +131,7 @@ class TargetAlerts {
     if (is_unknown || std::ranges::any_of(explained_, std::bind_front(&WaitCause::is_same, &cause))) return alert;
     explained_.push_back(cause);
     alert.cause = cause.code;
+    alert.hub_target = cause.hub_target;
     std::string place = name_ + (lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "");
     if (is_at_hub(cause)) {
       place += lacks_uplink(target_) ? " was at the hub" : ": the fault is at the hub";

@@ -28,10 +28,11 @@ bool hides(const Alert& other, const Alert& alert) {
 Watch::Changes Watch::look(Nanoseconds now, const std::vector<Alert>& attentions) {
   const std::lock_guard lock(mutex_);
   Changes changes;
-  std::map<std::pair<std::string_view, std::string_view>, int> alike;
+  std::map<std::pair<std::string_view, std::string>, int> alike;
   for (auto& [name, known] : known_) known.still = false;
   for (const Alert& one : attentions) {
-    const auto [place, fresh] = known_.try_emplace({one.code, one.about, alike[{one.code, one.about}]++});
+    const std::string subject = one.about + '/' + one.hub_target;
+    const auto [place, fresh] = known_.try_emplace({one.code, subject, alike[{one.code, subject}]++});
     Known& known = place->second;
     if (fresh) known.since = now;
     known.attention = one;

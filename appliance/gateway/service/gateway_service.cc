@@ -33,6 +33,7 @@ namespace {
 // A changed file is read within two ticks.
 constexpr timespec kGatewayTick{.tv_sec = 0, .tv_nsec = 100'000'000};
 constexpr Nanoseconds kNotifyInterval = std::chrono::milliseconds(500);
+constexpr Nanoseconds kAssessPause = std::chrono::seconds(2);
 constexpr Nanoseconds kAssessPausePerDevice = std::chrono::milliseconds(1);  // an assessment ranks all devices
 constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);        // a reload takes up to seven
 
@@ -190,7 +191,7 @@ class GatewayProcess {
     const Nanoseconds now = Progress::now();
     if (now >= assess_at_) {
       const GatewayStatus status = assess(gateway_.fleet_view());
-      assess_at_ = now + kNotifyInterval + kAssessPausePerDevice * static_cast<std::int64_t>(status.devices);
+      assess_at_ = now + kAssessPause + kAssessPausePerDevice * static_cast<std::int64_t>(status.devices);
       notify_status(status.alerts.empty()
                         ? fmt::format("{} keys enrolled, {} bundles relayed", status.devices, status.bundles)
                         : status.alerts.front().text());

@@ -30,7 +30,7 @@ Qos0LossText qos0_loss_text(Qos0Loss cause) {
   return {"holdfast stopped or reloaded", "publish at QoS 1"};
 }
 
-Alert qos0_alert(Qos0Loss cause, LossTally tally) {
+Alert qos0_alert(Qos0Loss cause, const LossTally& tally) {
   const Qos0LossText text = qos0_loss_text(cause);
   const std::string problem = fmt::format("QoS 0 messages were dropped ({} so far), most recently because {}",
                                           count_text(tally.count), text.cause);
@@ -43,6 +43,7 @@ void Qos0Losses::note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now) {
   if (messages == 0) return;
   if (count_ == 0) series_ = static_cast<std::uint64_t>(now.count()) | 1;
   count_ += messages;
+  if (cause == Qos0Loss::last_stop) of_last_stop_ += messages;
   cause_ = cause;
   alert_until_ = now + kQos0AlertLasts;
 }
@@ -51,6 +52,7 @@ void Qos0Losses::report(SourceStatus& status, Nanoseconds now) const {
   status.counters["qos0_dropped"] = count_;
   if (now >= alert_until_) return;
   status.alerts.push_back(qos0_alert(cause_, {series_, count_}));
+  status.alerts.back().tally.count -= of_last_stop_;
 }
 
 std::string stop_loss_entry(std::uint64_t messages) {

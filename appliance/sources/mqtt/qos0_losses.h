@@ -22,6 +22,7 @@ class Qos0Losses {
 
  private:
   std::uint64_t count_ = 0, series_ = 0;
+  std::uint64_t of_last_stop_ = 0;           // which report_stop_loss() has tallied
   Qos0Loss cause_ = Qos0Loss::not_accepted;  // the latest
   Nanoseconds alert_until_ = Nanoseconds::min();
 };

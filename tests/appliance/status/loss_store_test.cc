@@ -88,11 +88,12 @@ TEST(LossStore, Expiry_LastsTenMinutes_AndANewOneIsCountedFromZero) {
   EXPECT_EQ(device.alerts().at(0).safety, "1 record is lost");
 }
 
-TEST(LossStore, Time_RunsOnlyAfterEachGatewayHasConfirmedTheLatestLoss) {
+TEST(LossStore, Time_RunsOnlyAfterEachGatewayHasConfirmedThisAlert) {
   LossDevice device({"hub", "other"});
   device.status.spool.totals.evicted = 1;
   const DeviceHealth outdated = device.report();
   device.store->confirm("hub", outdated);
+  EXPECT_TRUE(device.store->clear("").ok());
   device.status.spool.totals.evicted = 2;
   EXPECT_EQ(device.alerts(1s).size(), 1U);
   device.store->confirm("hub", outdated);
@@ -103,7 +104,8 @@ TEST(LossStore, Time_RunsOnlyAfterEachGatewayHasConfirmedTheLatestLoss) {
   device.store->confirm_carried("hub", as_bytes("another bundle"));
   EXPECT_EQ(device.alerts(100h).size(), 1U);
   device.store->confirm_carried("hub", as_bytes("bundle"));
-  EXPECT_EQ(device.alerts(9min).size(), 1U);
+  device.status.spool.totals.evicted = 3;
+  for (int look = 0; look < 2; ++look) EXPECT_EQ(device.alerts(9min).size(), 1U);
   EXPECT_TRUE(device.alerts(1min).empty());
 }
 
@@ -169,6 +171,15 @@ TEST(LossStore, MessagesThatAStopDropped_AreShownBeforeTheNextStart) {
   ASSERT_TRUE(file.save({"session", stop_loss_entry(3)}).ok());
   report_stop_loss(file, device.source());
   EXPECT_NE(device.alerts().at(0).problem.find("(3 so far)"), std::string::npos);
+  EXPECT_TRUE(device.store->clear("").ok());
+  device.restart();
+  Qos0Losses started;
+  started.note(Qos0Loss::last_stop, 3, 1s);
+  started.report(device.source(), 1s);
+  EXPECT_TRUE(device.alerts().empty());
+  device.restart();
+  report_stop_loss(file, device.source());
+  EXPECT_EQ(device.alerts().size(), 1U) << "another stop has dropped as many";
 }
 
 TEST(LossStore, FiftyAlertsWithLongTexts_AreAllKept) {
@@ -226,6 +237,12 @@ TEST(FaultList, Reload_KeepsEachStart_AndAlertsWhoseMeasurementsItDiscards) {
 
 TEST(FaultList, TwoFaultsOfOneCodeAndSubject_AreBothLogged) {
   const std::vector<Alert> alerts{{"file_unusable", "", "a key"}, {"file_unusable", "", "the devices"}};
+  Alert db{"lane_on_hold", "office", ""}, webhook = db;
+  db.hub_target = "db";
+  webhook.hub_target = "webhook";
+  Watch watch(0s);
+  watch.look(0s, {webhook});
+  EXPECT_EQ(watch.look(1s, {db, webhook}).began.at(0).hub_target, "db");
   EXPECT_EQ(Watch(0s).look(0s, alerts).began.size(), 2U);
 }
 
