@@ -11,10 +11,14 @@ namespace holdfast {
 
 inline std::optional<Alert> clock_alert(const ClockStatus& clock) {
   if (clock.misdated == 0) return std::nullopt;
-  return Alert{"clock_unset", "",
+  return Alert{"clock_unset",
+               "",
                "the clock was not set, so " + std::to_string(clock.misdated) +
                    (clock.misdated == 1 ? " delivery" : " deliveries") + " had a time of receipt before 2020",
-               "let the device learn the time in every boot, from NTP or a gateway, or raise appliance.clock_wait"};
+               "let the device learn the time in every boot, from NTP or a gateway, or raise appliance.clock_wait",
+               Health::attention,
+               false,
+               "no record is lost, but those dates are wrong"};
 }
 
 }  // namespace holdfast
