@@ -60,6 +60,8 @@ struct Alert {
   LossTally tally{};         // only for a loss
   std::string_view cause{};  // the target code that the problem explains, if any
   std::string hub_target{};  // the gateway's target that has that cause, if any
+  // Set while it is only kept from before a reload; see AlertType::lasts.
+  std::optional<std::chrono::nanoseconds> kept_until{};
 
   std::chrono::nanoseconds age(std::chrono::nanoseconds now) const { return now - std::min(since.value_or(now), now); }
   bool is_like(const Alert& other) const { return code == other.code && about == other.about; }

@@ -60,7 +60,9 @@ void look_at_source(const SourceView& source, const SpoolStatus& spool, std::vec
     add(warning_alert("quarantine_full",
                       ": the quarantine was full, so invalid messages were refused in the last 10 minutes",
                       "they were not stored", make_room));
-  for (const Alert& alert : status.alerts) out.push_back(alert_of_source(status.name, alert));
+  for (const Alert& alert : status.alerts) {
+    if (!alert.is_loss()) out.push_back(alert_of_source(status.name, alert));
+  }
   // What is not as it was asked for, and works all the same.
   if (status.state == SourceState::flowing && !why.empty())
     add(warning_alert("source_differs", " works, but differs from its configuration" + why, kStoredAreSafe,
@@ -152,13 +154,15 @@ void look_at_records(const SpoolStatus& spool, std::vector<Alert>& out) {
 
 // See AlertType::lasts.
 void keep_through_reload(const ApplianceStatus& status, std::vector<Alert>& out) {
+  const Nanoseconds reloaded = status.monotonic - status.uptime;
   for (const Alert& alert : status.earlier_alerts) {
-    const bool is_recent = alert.since < status.monotonic - status.uptime && status.uptime < alert.code.type().lasts;
+    const Nanoseconds until = alert.kept_until.value_or(reloaded + alert.code.type().lasts);
+    const bool is_recent = !alert.is_loss() && alert.since < reloaded && status.monotonic < until;
     const auto is_subject = [&](const SourceView& source) { return source.status.name == alert.about; };
     const bool is_cured = (alert.code == "spool_nearly_full" && spool_fill(status) < kNearlyFull) ||
                           (!alert.about.empty() && std::ranges::none_of(status.sources, is_subject));
     if (is_recent && !is_cured && std::ranges::none_of(out, [&](const Alert& one) { return one.is_like(alert); }))
-      out.push_back(alert);
+      out.emplace_back(alert).kept_until = until;
   }
 }
 
@@ -172,11 +176,10 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
-  keep_through_reload(status, out);
-  std::erase_if(out, [](const Alert& alert) { return alert.is_loss(); });
   for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);
   look_at_records(status.spool, out);
   if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
+  keep_through_reload(status, out);
   if (status.config_changed) out.push_back(config_changed_alert("holdfast reload"));
   add_starts(out, status.earlier_alerts, status.monotonic);
   return out;

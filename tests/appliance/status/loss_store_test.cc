@@ -246,5 +246,19 @@ TEST(FaultList, TwoFaultsOfOneCodeAndSubject_AreBothLogged) {
   EXPECT_EQ(Watch(0s).look(0s, alerts).began.size(), 2U);
 }
 
+TEST(FaultList, FurtherReloads_NeitherRepeatNorProlongAnAlert) {
+  ApplianceStatus status;
+  status.clock.misdated = 1;
+  const auto reload_after = [&](Nanoseconds time) {
+    status.earlier_alerts = attentions(status);
+    status.monotonic += time;
+    return attentions(status).size();
+  };
+  EXPECT_EQ(reload_after(1h), 1U);
+  status.clock.misdated = 0;
+  EXPECT_EQ(reload_after(9min), 1U);
+  EXPECT_EQ(reload_after(1min), 0U);
+}
+
 }  // namespace
 }  // namespace holdfast
