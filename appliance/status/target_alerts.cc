@@ -127,11 +127,11 @@ class TargetAlerts {
     Alert& alert = add(code, name_ + ' ' + effect, remedy_text(cause),
                        is_unknown && !target_.reached ? Health::waiting : severity_of(cause.code));
     alert.since = cause.since;
+    alert.hub_target = cause.hub_target;
     if (!cause.holds_all && cause.records > 0) alert.safety = safety_text(cause.records);
     if (is_unknown || std::ranges::any_of(explained_, std::bind_front(&WaitCause::is_same, &cause))) return alert;
     explained_.push_back(cause);
     alert.cause = cause.code;
-    alert.hub_target = cause.hub_target;
     std::string place = name_ + (lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "");
     if (is_at_hub(cause)) {
       place += lacks_uplink(target_) ? " was at the hub" : ": the fault is at the hub";

@@ -35,6 +35,9 @@ Watch::Changes Watch::look(Nanoseconds now, const std::vector<Alert>& attentions
     const auto [place, fresh] = known_.try_emplace({one.code, subject, alike[{one.code, subject}]++});
     Known& known = place->second;
     if (fresh) known.since = now;
+    // Among several alike, a new cause can take the position of one that was logged.
+    const auto is_alike = [&](const Alert& other) { return other.is_like(one) && other.hub_target == one.hub_target; };
+    if (known.attention.cause != one.cause && std::ranges::count_if(attentions, is_alike) > 1) known.told = Health::ok;
     known.attention = one;
     known.still = true;
     if (known.told >= one.severity || now - known.since < delay_) continue;

@@ -1,5 +1,6 @@
 #include "appliance/web/metrics.h"
 
+#include <algorithm>
 #include <set>
 #include <utility>
 
@@ -16,8 +17,12 @@ void add_device_metrics(MetricSet& out, const ApplianceStatus& status, const Hea
   std::set<std::pair<std::string_view, std::string_view>> listed;
   for (const Alert& issue : report.issues) {
     if (issue.code.empty() || !listed.emplace(issue.code, issue.about).second) continue;
+    Health worst = issue.severity;
+    for (const Alert& other : report.issues) {
+      if (other.is_like(issue)) worst = std::max(worst, other.severity);
+    }
     out.add("alert", "An active alert; always 1.", true,
-            {{"about", issue.about}, {"code", std::string(issue.code)}, {"state", health_name(issue.severity)}});
+            {{"about", issue.about}, {"code", std::string(issue.code)}, {"state", health_name(worst)}});
   }
   out.add("ready", "Whether every source accepts messages.", report.not_ready.empty());
   out.add("uptime_seconds", "Time since the service started.", status.uptime);

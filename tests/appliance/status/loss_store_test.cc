@@ -260,5 +260,15 @@ TEST(FaultList, FurtherReloads_NeitherRepeatNorProlongAnAlert) {
   EXPECT_EQ(reload_after(1min), 0U);
 }
 
+TEST(FaultList, SecondCauseOfOneTarget_IsLoggedAlthoughItIsListedFirst) {
+  Alert earlier{"lane_on_hold", "hub", ""}, later = earlier;
+  earlier.cause = "server_error";
+  later.cause = "no_stream";
+  Watch watch(0s);
+  watch.look(0s, {earlier});
+  EXPECT_EQ(watch.look(1s, {later, earlier}).began.at(0).cause, "no_stream");
+  EXPECT_TRUE(watch.look(2s, {later, earlier}).began.empty());
+}
+
 }  // namespace
 }  // namespace holdfast

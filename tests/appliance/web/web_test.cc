@@ -749,6 +749,12 @@ TEST(Metrics, HoldTheStatus) {
   EXPECT_EQ(metrics.find("source_loop"), metrics.rfind("source_loop")) << "Prometheus refuses a repeated series";
 }
 
+TEST(Metrics, AlertsOfOneCodeAndSubject_HaveTheWorstState) {
+  ApplianceStatus status = eventful();
+  status.sources[0].status.alerts[0].severity = Health::waiting;
+  EXPECT_TRUE(has(metrics_of(status), R"(code="source_loop",state="attention")"));
+}
+
 std::set<std::string> metric_names(const std::string& text) {
   const std::regex name("holdfast_[a-z_]+");
   return {std::sregex_token_iterator(text.begin(), text.end(), name), std::sregex_token_iterator()};
