@@ -43,7 +43,8 @@ std::string as_sentence(std::string_view clause);
 // that a source has saved in its LossNotice.
 struct LossTally {
   std::uint64_t series = 0, count = 0;
-  std::string notice{};  // the name with which that LossNotice is opened, if there is one
+  std::string notice{};     // the name with which that LossNotice is opened, if there is one
+  std::string source_id{};  // set by the LossStore if it differs from the name of the source
 };
 
 // Each text is a clause without a full stop. It begins in lower case, and may go on with further sentences.

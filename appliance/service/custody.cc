@@ -85,9 +85,11 @@ Result<std::unique_ptr<FileSystem>> open_state_directory(const Config& config) {
 std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& custody) {
   ApplianceStatus status;
   status.spool = custody.spool->status();
+  std::map<std::string, std::string> ids;
   for (const SourceConfig& source : config.sources) {
     SourceStatus& stored = status.sources.emplace_back().status;
     stored.name = source.name;
+    ids[source.name] = source.id;
     if (source.type->report_stored_losses)
       source.type->report_stored_losses(config.appliance.state_dir, source.id, stored);
   }
@@ -95,7 +97,7 @@ std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& cust
   for (const TargetConfig& target : config.targets) {
     if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
   }
-  return std::make_unique<LossStore>(*custody.state_files, system_clock(), gateways, counted_losses(status));
+  return std::make_unique<LossStore>(*custody.state_files, system_clock(), gateways, counted_losses(status), ids);
 }
 
 // Opens the state directory unless the custody has a view of it already.

@@ -25,7 +25,9 @@ Bytes encode_loss_slot(const LossFile::Content& content, std::uint64_t generatio
     out.prefixed(as_bytes(alert.tally.notice));
     for (const std::string* text : {&alert.problem, &alert.action, &alert.safety})
       out.prefixed(loss.active && text->size() <= longest_text ? as_bytes(*text) : ByteView());
-    out.u8(static_cast<std::uint8_t>((loss.active ? 1 : 0) | (alert.on_hold ? 2 : 0)));
+    const bool has_id = !alert.tally.source_id.empty();
+    out.u8(static_cast<std::uint8_t>((loss.active ? 1 : 0) | (alert.on_hold ? 2 : 0) | (has_id ? 4 : 0)));
+    if (has_id) out.prefixed(as_bytes(alert.tally.source_id));
     for (const std::uint64_t number : {alert.tally.series, alert.tally.count, loss.count}) out.u64(number);
     for (const Nanoseconds time : {loss.age, loss.quiet})
       out.u32(static_cast<std::uint32_t>(std::chrono::round<std::chrono::seconds>(time).count()));
@@ -50,6 +52,7 @@ StoredLoss read_stored_loss(ByteReader& in) {
   const std::uint8_t flags = in.u8();
   loss.active = (flags & 1) != 0;
   alert.on_hold = (flags & 2) != 0;
+  if ((flags & 4) != 0) alert.tally.source_id = as_text(in.prefixed());
   for (std::uint64_t* number : {&alert.tally.series, &alert.tally.count, &loss.count}) *number = in.u64();
   for (Nanoseconds* time : {&loss.age, &loss.quiet}) *time = std::chrono::seconds(in.u32());
   for (auto* list : {&loss.confirmed_by, &loss.carried_in}) {

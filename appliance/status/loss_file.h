@@ -4,8 +4,8 @@
 // A slot is little-endian, and each text or list follows its length as a u32:
 //   u32 CRC-32C of the body, u32 size of the body, then the body: "HFL1", u64 generation, i64 wall time in ns,
 //   u8 whether that was trusted, and the entries
-//   entry: code, about, notice, problem, action, safety, u8 flags (1 active, 2 on hold), u64 series, u64 reading,
-//   u64 count, u32 age and u32 quiet time in seconds, and the two lists of u32
+//   entry: code, about, notice, problem, action, safety, u8 flags (1 active, 2 on hold, 4 a source id follows),
+//   u64 series, u64 reading, u64 count, u32 age and u32 quiet time in seconds, and the two lists of u32
 // The valid slot with the higher generation applies. Entries with unknown codes are skipped. If the entries do not fit,
 // the longest sentences are left out, which leaves space for about 50 entries.
 //

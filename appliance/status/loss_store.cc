@@ -27,10 +27,11 @@ bool is_in_report(const StoredLoss& loss, const DeviceHealth& report) {
 }  // namespace
 
 LossStore::LossStore(FileSystem& directory, const Clock& clock, std::vector<std::string> gateways,
-                     const std::vector<Alert>& counted)
+                     const std::vector<Alert>& counted, std::map<std::string, std::string> source_ids)
     : directory_(directory),
       clock_(clock),
       gateways_(std::move(gateways)),
+      source_ids_(std::move(source_ids)),
       file_(directory),
       now_(clock.monotonic()),
       saved_at_(now_) {
@@ -43,7 +44,10 @@ LossStore::LossStore(FileSystem& directory, const Clock& clock, std::vector<std:
     if (wall.trusted && stored.at.trusted) loss.age += stop;
     const AlertType type = loss.alert.code.type();
     if (is_reported(loss)) loss.quiet += std::min(stop, Nanoseconds(type.lasts) / kStopsPerLossAlert);
-    if (type.group == AlertGroup::source) continue;
+    if (type.group == AlertGroup::source) {
+      follow_rename(loss.alert);
+      continue;
+    }
     // A crash can undo the spool's last drops, and the old reading would then hide new ones.
     LossTally& tally = loss.alert.tally;
     const auto found = std::ranges::find_if(counted, [&](const Alert& one) { return one.is_like(loss.alert); });
@@ -82,9 +86,23 @@ void LossStore::note_source(const SourceStatus& source) {
   }
 }
 
-void LossStore::note(const Alert& alert, Nanoseconds at) {
+void LossStore::follow_rename(Alert& alert) const {
+  const std::string stored_id = alert.tally.source_id.empty() ? alert.about : alert.tally.source_id;
+  for (const auto& [name, id] : source_ids_) {
+    if (id != stored_id || name == alert.about) continue;
+    alert.problem.erase(0, alert.problem.find(": ") + 2);  // the label with the former name
+    alert.tally.source_id = id == name ? "" : id;
+    alert = alert_of_source(name, alert);
+  }
+}
+
+void LossStore::note(Alert alert, Nanoseconds at) {
+  const auto source = source_ids_.find(alert.about);
+  if (alert.code.type().group == AlertGroup::source && source != source_ids_.end() && source->second != alert.about)
+    alert.tally.source_id = source->second;
   const auto found = std::ranges::find_if(losses_, [&](const auto& one) {
-    return alert.tally.notice.empty() ? one.alert.is_like(alert) : one.alert.tally.notice == alert.tally.notice;
+    if (!alert.tally.notice.empty()) return one.alert.tally.notice == alert.tally.notice;
+    return one.alert.is_like(alert) && one.alert.tally.source_id == alert.tally.source_id;
   });
   StoredLoss& loss = found != losses_.end() ? *found : losses_.emplace_back(StoredLoss{{alert.code, alert.about, ""}});
   const bool continues = loss.alert.tally.series == alert.tally.series;

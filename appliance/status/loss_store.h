@@ -11,6 +11,7 @@
 // Threads: any. A call can wait for the disk.
 #pragma once
 
+#include <map>
 #include <mutex>
 #include <string>
 #include <string_view>
@@ -25,9 +26,9 @@ namespace holdfast {
 class LossStore {
  public:
   // `directory` is the state directory. It and the clock outlive this. `gateways` are the names of the gateway targets.
-  // `counted` is from counted_losses(), before any thread can add to the counters.
+  // `counted` is from counted_losses(), before any thread can add to the counters. `source_ids` is by name.
   LossStore(FileSystem& directory, const Clock& clock, std::vector<std::string> gateways,
-            const std::vector<Alert>& counted);
+            const std::vector<Alert>& counted, std::map<std::string, std::string> source_ids = {});
   ~LossStore();
   LossStore(const LossStore&) = delete;
   LossStore& operator=(const LossStore&) = delete;
@@ -47,7 +48,8 @@ class LossStore {
   Result<std::vector<Alert>> clear(std::string_view code);
 
  private:
-  void note(const Alert& alert, Nanoseconds at);
+  void follow_rename(Alert& alert) const;
+  void note(Alert alert, Nanoseconds at);
   void advance();
   bool has_notice(const Alert& alert) const;
   bool is_reported(const StoredLoss& loss) const;
@@ -60,6 +62,7 @@ class LossStore {
   FileSystem& directory_;
   const Clock& clock_;
   const std::vector<std::string> gateways_;
+  const std::map<std::string, std::string> source_ids_;
 
   std::mutex mutex_;  // guards the rest
   LossFile file_;

@@ -26,7 +26,7 @@ struct LossDevice {
     ++status.spool.boot;
     hub().duplicates_unexpected = 0;
     source().alerts.clear();
-    store = std::make_unique<LossStore>(*files, clock, gateways, counted_losses(status));
+    store = std::make_unique<LossStore>(*files, clock, gateways, counted_losses(status), source_ids);
   }
   // The store gets no chance to save. With a seed, the power fails too.
   void kill(std::optional<std::uint64_t> seed = {}) {
@@ -51,6 +51,7 @@ struct LossDevice {
   SourceStatus& source() { return status.sources[0].status; }
 
   std::vector<std::string> gateways;
+  std::map<std::string, std::string> source_ids;
   std::unique_ptr<SimulatedFileSystem> files = std::make_unique<SimulatedFileSystem>();
   SimulatedClock clock;
   ApplianceStatus status;
@@ -180,6 +181,35 @@ TEST(LossStore, MessagesThatAStopDropped_AreShownBeforeTheNextStart) {
   device.restart();
   report_stop_loss(file, device.source());
   EXPECT_EQ(device.alerts().size(), 1U) << "another stop has dropped as many";
+}
+
+TEST(LossStore, SourcesThatSwapTheirNames_KeepTheirOwnLosses) {
+  LossDevice device;
+  Alert alert{"mqtt_messages_dropped", "", "first"};
+  alert.tally = {1, 1};
+  device.source().alerts = {alert};
+  EXPECT_EQ(device.alerts().at(0).problem, "source in: first");
+  device.source_ids = {{"in", "other"}, {"other", "in"}};
+  device.restart();
+  alert.problem = "second";
+  device.source().alerts = {alert};
+  EXPECT_EQ(device.alerts().size(), 2U);
+  device.restart();
+  EXPECT_EQ(device.alerts().at(0).problem, "source other: first");
+  EXPECT_EQ(device.alerts().at(1).problem, "source in: second");
+}
+
+TEST(LossStore, ReadErrorAtTheStart_ErasesNothing) {
+  LossDevice device;
+  device.status.spool.totals.evicted = device.hub().duplicates_unexpected = 1;
+  EXPECT_EQ(device.alerts().size(), 2U);
+  device.store.reset();
+  device.files->count_reads(true);
+  device.files->fail_next({FaultKind::io});
+  device.restart();
+  EXPECT_NE(device.alerts().at(0).action.find("cannot be saved"), std::string::npos);
+  device.kill();
+  EXPECT_EQ(device.alerts().size(), 2U);
 }
 
 TEST(LossStore, FiftyAlertsWithLongTexts_AreAllKept) {
