@@ -87,9 +87,9 @@ void GatewayConfigs::adopt(const Candidate& candidate) {
   targets_ = target_values(candidate.file);
 }
 
-ConfigValues read_config_values(const std::string& path) {
+std::string current_config_text(const std::string& path) {
   const auto file = read_config_text(path);
-  return file && file->text.size() <= kMaxConfigBytes ? config_values(file->text) : ConfigValues();
+  return file && file->text.size() <= kMaxConfigBytes ? file->text : std::string();
 }
 
 }  // namespace holdfast

@@ -47,7 +47,7 @@ class GatewayConfigs {
   std::map<std::string, std::string> targets_;  // the running ones: their values, by name
 };
 
-// The values that the file has now; empty if it cannot be read.
-ConfigValues read_config_values(const std::string& path);
+// The text that the file has now; empty if it cannot be read.
+std::string current_config_text(const std::string& path);
 
 }  // namespace holdfast

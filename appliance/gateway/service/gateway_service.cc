@@ -100,10 +100,11 @@ class GatewayProcess {
 
   // The status with all alerts. It logs what has changed, so the log has every alert that a view has shown. Any thread.
   GatewayStatus assess(const FleetView& fleet) {
-    const ConfigValues in_file = read_config_values(file_);
+    const std::string text = current_config_text(file_);
     const std::lock_guard lock(values_mutex_);
+    if (std::exchange(file_text_, text) != text) file_values_ = config_values(text);
     GatewayStatus current = gateway_.status();
-    if (in_file != values_)
+    if (file_values_ != values_)
       current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
     if (!needs_restart_.empty())
       current.alerts.push_back(
@@ -208,7 +209,9 @@ class GatewayProcess {
   Log& log_;
   std::mutex reload_mutex_;  // guards changes to configs_ and authenticator_, and devices_file_
   std::string devices_file_;
-  std::mutex values_mutex_;  // guards the next two, and orders the looks of watch_
+  std::mutex values_mutex_;  // guards the next four, and orders the looks of watch_
+  std::string file_text_;
+  ConfigValues file_values_;
   ConfigValues values_;
   std::string needs_restart_;
   Watch watch_{Nanoseconds(0)};
