@@ -85,8 +85,6 @@ void ClaimReceiver::write(Collected& collected, std::unique_lock<std::mutex>& lo
   if (added) {
     log_.info("unknown devices ask to be enrolled; see `holdfast gateway pending`",
               {{"claims", std::uint64_t{claims.size()}}});
-  } else if (collected.error != added.error().text) {
-    log_.warning("cannot store the claims of unknown devices", {{"error", added.error()}});
   }
   collected.error = added ? "" : added.error().text;
 }

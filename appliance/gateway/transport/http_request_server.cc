@@ -112,7 +112,7 @@ std::unique_ptr<HttpServer> HttpRequestServer::listen() {
   auto server = HttpServer::start(options, std::move(handlers));
 
   std::unique_lock lock(mutex_);
-  const std::string before = std::exchange(state_.error, server ? "" : server.error().text);
+  state_.error = server ? "" : server.error().text;
   state_.attempted = true;
   state_.receiving = server.ok();
   lock.unlock();
@@ -120,8 +120,6 @@ std::unique_ptr<HttpServer> HttpRequestServer::listen() {
     log_.info("receiving bundles", {{"listen", ConfigName{listener_.address.text()}}});
     return *std::move(server);
   }
-  if (before != server.error().text)
-    log_.warning("not receiving bundles over HTTP; retrying", {{"error", server.error()}});
   return nullptr;
 }
 

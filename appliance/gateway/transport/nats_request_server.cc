@@ -155,12 +155,13 @@ void NatsRequestServer::run() {
     const Result<void> served = connect_and_serve();
     if (served || stop_.stop_requested()) return;
     std::unique_lock lock(mutex_);
-    const bool is_news = state_.error != served.error().text;
+    const bool is_news = state_.receiving && state_.error != served.error().text;
     if (state_.receiving && Progress::now() - began > kReconnectBackoff.cap) backoff.reset();
     state_.attempted = true;
     state_.receiving = false;
     state_.error = served.error().text;
     lock.unlock();
+    // The alert logs failed attempts, but a short interruption can end before it is raised.
     if (is_news) log_.warning("not receiving bundles; reconnecting", {{"error", served.error()}});
     lock.lock();
     changed_.wait_for(lock, backoff.next(kReconnectBackoff, random()), [this] { return stop_.stop_requested(); });
