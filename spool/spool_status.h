@@ -63,11 +63,6 @@ struct DroppedRecords {
   std::vector<std::string> targets{};                   // of the route
 };
 
-struct LastDrop {
-  Nanoseconds at{0};  // monotonic
-  std::uint64_t records_this_run = 0;
-};
-
 struct SpoolStatus {
   std::string era;
   Totals totals;
@@ -88,7 +83,6 @@ struct SpoolStatus {
   std::uint64_t ignored_names = 0;  // names in our directories that are not ours
   std::uint64_t bad_done_frames = 0;
   Pressure pressure;
-  std::optional<LastDrop> last_eviction, last_expiry;
   VerdictCounts verdicts;
   std::vector<TargetStatus> targets;
   Nanoseconds slowest_sync{0};  // of the last minute

@@ -36,7 +36,6 @@ struct MemoryState {
   bool quarantine_lacks_space = false;  // see SpoolStatus
   VerdictCounts verdicts;
   std::map<std::tuple<DropCause, RouteNumber, Priority>, DroppedRecords> dropped;  // since Spool::take_dropped()
-  std::optional<LastDrop> last_eviction, last_expiry;
   std::uint64_t ignored_names = 0, bad_done_frames = 0, journal_disk_bytes = 0;
   std::deque<std::pair<Nanoseconds, Nanoseconds>> slow_syncs;         // when, how long; of the last minute
   std::map<TargetNumber, std::optional<FrameHeader>> oldest_headers;  // so that status() rarely reads the disk

@@ -67,8 +67,6 @@ Result<void> remove_dropped(Storage& storage, Catalog& catalog, FileChanges& cha
       give_up_place(state, record->row.sequence);
       note_dropped(state, cause, record->row);
     }
-    std::optional<LastDrop>& last = cause == DropCause::evicted ? state->last_eviction : state->last_expiry;
-    last = LastDrop{state->clock.monotonic(), (last ? last->records_this_run : 0) + dropped.size()};
   };
   // A file that is gone must have a tombstone on the disk, or it would be reported as lost (R111).
   HOLDFAST_TRY(catalog.apply(change, Durability::durable, in_memory));

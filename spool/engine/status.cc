@@ -112,8 +112,6 @@ SpoolStatus status_as_stored(Spool::Parts& parts) {
   }
   status.ignored_names = state->ignored_names;
   status.bad_done_frames = state->bad_done_frames;
-  status.last_eviction = state->last_eviction;
-  status.last_expiry = state->last_expiry;
   status.verdicts = state->verdicts;
   status.site_changed = holds_records_of_former_site(index, state, parts.storage.run.sites);
   status.unsafe_file_system = parts.storage.run.unsafe_fs;
