@@ -1,5 +1,6 @@
 #include "appliance/cli/saved_alerts.h"
 
+#include "appliance/status/target_alerts.h"
 #include "forwarder/target_state.h"
 
 namespace holdfast {
@@ -9,7 +10,7 @@ std::vector<Alert> saved_target_alerts(const Config& config) {
   for (const TargetConfig& target : config.targets) {
     const auto* stateful = dynamic_cast<const KeepsTargetState*>(target.factory.get());
     const std::string text = stateful == nullptr ? "" : stateful->unfilled_columns();
-    if (!text.empty()) alerts.push_back({kColumnNeverFilled, target.name, "target " + target.name + ": " + text});
+    if (!text.empty()) alerts.push_back(unfilled_columns_alert(target.name, text));
   }
   return alerts;
 }

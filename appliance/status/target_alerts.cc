@@ -350,7 +350,7 @@ class TargetAlerts {
       if (std::string_view(finding.code) == kQueryDropped) {
         warn(kQueryDropped, finding.text, "records are delivered without their query");
       } else if (std::string_view(finding.code) == kColumnNeverFilled) {
-        warn(kColumnNeverFilled, finding.text, "records are delivered without that value");
+        out_.push_back(unfilled_columns_alert(target_.target, finding.text));
       } else if (finding.risk == Risk::weak) {
         weak.append(weak.empty() ? "" : "; ").append(finding.text);
       }
@@ -375,6 +375,13 @@ class TargetAlerts {
 
 void add_target_alerts(const ApplianceStatus& status, const TargetView& target, std::vector<Alert>& out) {
   TargetAlerts(status, target, out).add_all();
+}
+
+Alert unfilled_columns_alert(const std::string& target, const std::string& text) {
+  return {.code = kColumnNeverFilled,
+          .about = target,
+          .problem = "target " + target + ": " + text,
+          .safety = "records are delivered without that value"};
 }
 
 bool stops_delivery(const Alert& alert) {

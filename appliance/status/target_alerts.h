@@ -10,6 +10,9 @@ namespace holdfast {
 
 void add_target_alerts(const ApplianceStatus& status, const TargetView& target, std::vector<Alert>& out);
 
+// `text` names the columns, and ends in the remedy.
+Alert unfilled_columns_alert(const std::string& target, const std::string& text);
+
 // Whether the alert says that records do not reach the target.
 bool stops_delivery(const Alert& alert);
 

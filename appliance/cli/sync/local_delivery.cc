@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "appliance/status/clock_alert.h"
-
 namespace holdfast {
 namespace {
 
@@ -90,8 +88,6 @@ Result<Json> LocalDelivery::finish(std::unique_ptr<LocalDelivery> delivery) {
   if (!self->upkeep_.ended_by(began + kUpkeepEndsWithin))
     return Error{ErrorKind::io, "spool maintenance is hung; check the disk"};
   self->drop_log_.flush();
-  if (const auto alert = clock_alert(self->custody_.times ? self->custody_.times->status() : ClockStatus()))
-    self->log_.warning("records have a wrong date", {{"why", OwnWords{alert->text()}}});
   if (self->custody_.rejections) self->custody_.rejections->close();
   Result<Json> last = self->ask("backlog", Json());
   Spool& spool = *self->custody_.spool;

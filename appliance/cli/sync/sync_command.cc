@@ -120,7 +120,9 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   if (!polled && polled.error().kind != ErrorKind::unavailable) return polled.error();
   if (!last) return last.error();
   if (!last->is_null()) tracker.note_counts(*last, ended);
-  return tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
+  Json result = tracker.result(ended, stop.stop_requested(), polled ? "" : polled.error().text);
+  result.set("warnings", tracker.warnings());
+  return result;
 }
 
 // The result if no source has anything waiting, so that no spool is needed. Otherwise null.
@@ -156,6 +158,17 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   return result;
 }
 
+// A target that had nothing to send has not reported its saved warnings.
+Json::List with_saved_warnings(Json::List warnings, const Config& config) {
+  for (const Alert& alert : saved_target_alerts(config)) {
+    const std::string code(alert.code);
+    std::erase_if(warnings,
+                  [&](const Json& one) { return one["code"].text() == code && one["about"].text() == alert.about; });
+    warnings.emplace_back(Json::Fields{{"code", code}, {"about", alert.about}, {"text", alert.text()}});
+  }
+  return warnings;
+}
+
 int run_sync(const CommonOptions& common, const SyncOptions& options) {
   const auto timeout = parse_sync_timeout(options.timeout);
   if (!timeout) return fail(timeout.error(), kExitUsage);
@@ -168,11 +181,7 @@ int run_sync(const CommonOptions& common, const SyncOptions& options) {
   (void)std::signal(SIGPIPE, SIG_IGN);
   auto result = sync_backlog(*loaded, common, options, *timeout);
   if (!result) return fail(result.error(), exit_code(result.error()));
-  const auto warning = [](const Alert& alert) {
-    return Json::Fields{{"code", std::string(alert.code)}, {"about", alert.about}, {"text", alert.text()}};
-  };
-  result->set("warnings",
-              json_list(loaded->has_errors ? std::vector<Alert>() : saved_target_alerts(loaded->config), warning));
+  if (!loaded->has_errors) result->set("warnings", with_saved_warnings((*result)["warnings"].list(), loaded->config));
   // The exit code holds even if nobody reads the output.
   const std::string text =
       common.json ? escape_json(pretty_json_text(*result)) + '\n' : escape_text(sync_report_text(*result));

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <utility>
 
+#include "appliance/base/alert_code.h"
 #include "appliance/cli/report.h"
 #include "appliance/status/uplink_text.h"
 #include "forwarder/certificate_fault.h"
@@ -183,6 +184,16 @@ void SyncTracker::note_totals(const Json& backlog, bool first) {
   if (waits_for_needed() && (any_counts ? dropped_.sum > dropped : lost_.sum > lost)) missed_ = true;
 }
 
+void SyncTracker::note_warnings(const Json& status) {
+  warnings_.clear();
+  for (const Json& alert : status["attention"].list()) {
+    const AlertType type = AlertCode::find(alert["code"].text()).type();
+    const bool is_risk = type.effect == DataEffect::risk && type.group != AlertGroup::spool;
+    if (is_risk || type.effect == DataEffect::loss || type.code == "clock_unset")
+      warnings_.emplace_back(Json::Fields{{"code", alert["code"]}, {"about", alert["about"]}, {"text", alert["text"]}});
+  }
+}
+
 void SyncTracker::note_counts(const Json& backlog, Nanoseconds now) {
   const auto before = targets_;
   note_targets(backlog, now, false);
@@ -200,6 +211,7 @@ void SyncTracker::note_targets(const Json& backlog, Nanoseconds now, bool grows)
   const Json& status = backlog["status"];
   const bool restarted = std::exchange(run_, status["life"].count()) != status["life"].count();
   note_totals(backlog, first);
+  note_warnings(status);
   for (const Json& fields : status["targets"].list()) {
     const std::string& name = fields["name"].text();
     if (!only_target_.empty() && name != only_target_) continue;

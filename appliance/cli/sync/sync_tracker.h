@@ -27,6 +27,8 @@ class SyncTracker {
   SyncSources& sources() { return sources_; }
   // For a last response after the deliveries were stopped: updates the counts, but not the reasons.
   void note_counts(const Json& backlog, Nanoseconds now);
+  // The alerts of the latest response about data that is lost, misdated, or at risk at a source or target.
+  const Json::List& warnings() const { return warnings_; }
 
   // True when further waiting is of no use.
   bool finished() const { return finished_; }
@@ -71,6 +73,7 @@ class SyncTracker {
   };
 
   void note_clock(const Json& clock);
+  void note_warnings(const Json& status);
   void note_totals(const Json& backlog, bool first);
   static Obstacle obstacle_of(const Json& target, const Json& backlog, Nanoseconds time_left);
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
@@ -89,6 +92,7 @@ class SyncTracker {
   Nanoseconds grown_at_{0};
   std::uint64_t run_ = 0;
   std::map<std::string, TrackedTarget> targets_;
+  Json::List warnings_;
   Growth quarantined_, dropped_, lost_;
   bool missed_ = false;  // records that a needed target waited for were dropped or lost
   bool clock_is_unset_ = false, clock_is_trusted_ = false;

@@ -84,6 +84,16 @@ class Sync : public testing::Test {
   std::optional<SyncTracker> tracker{std::in_place, "", 10min};
 };
 
+TEST_F(Sync, LossesAndWrongDates_AreWarnings) {
+  status.spool.totals.evicted = status.clock.misdated = 1;
+  status.spool.slow_disk = true;
+  note(0s);
+  note(1s);
+  Names codes;
+  for (const Json& warning : tracker->warnings()) codes.push_back(warning["code"].text());
+  EXPECT_EQ(codes, (Names{"records_evicted", "clock_unset"}));
+}
+
 TEST_F(Sync, RecordsThatArriveLater_AreNotWaitedFor) {
   EXPECT_EQ(note(0s), Names{"hub"});
   status.spool.targets[0].waiting_records += 50;
