@@ -51,7 +51,7 @@ SourceStatus MqttListener::status() const {
   context_.sessions.report(status);
   context_.gate.report(status);
   const std::lock_guard lock(context_.losses_mutex);
-  context_.losses.report(status, Progress::now());
+  context_.losses.report(status);
   return status;
 }
 

@@ -8,7 +8,6 @@
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kQos0AlertLasts = std::chrono::minutes(10);
 constexpr char kStopLossMark = '!';
 
 struct Qos0LossText {
@@ -45,12 +44,11 @@ void Qos0Losses::note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now) {
   count_ += messages;
   if (cause == Qos0Loss::last_stop) of_last_stop_ += messages;
   cause_ = cause;
-  alert_until_ = now + kQos0AlertLasts;
 }
 
-void Qos0Losses::report(SourceStatus& status, Nanoseconds now) const {
+void Qos0Losses::report(SourceStatus& status) const {
   status.counters["qos0_dropped"] = count_;
-  if (now >= alert_until_) return;
+  if (count_ == 0) return;
   status.alerts.push_back(qos0_alert(cause_, {series_, count_}));
   status.alerts.back().tally.count -= of_last_stop_;
 }

@@ -17,14 +17,13 @@ enum class Qos0Loss : std::uint8_t { not_accepted, too_large, disconnect, last_s
 class Qos0Losses {
  public:
   void note(Qos0Loss cause, std::uint64_t messages, Nanoseconds now);
-  // Adds the counter, and the alert if there was a loss shortly before `now`.
-  void report(SourceStatus& status, Nanoseconds now) const;
+  // Adds the counter, and the alert if there was a loss. The LossStore decides how long that is shown.
+  void report(SourceStatus& status) const;
 
  private:
   std::uint64_t count_ = 0, series_ = 0;
   std::uint64_t of_last_stop_ = 0;           // which report_stop_loss() has tallied
   Qos0Loss cause_ = Qos0Loss::not_accepted;  // the latest
-  Nanoseconds alert_until_ = Nanoseconds::min();
 };
 
 // A source that stops can report nothing. It adds the entry "!N" to its state file, and the next start reports that.

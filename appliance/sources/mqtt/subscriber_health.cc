@@ -124,7 +124,7 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   }
   status.finds = finds_;
   status.last_find = last_find_;
-  losses_.report(status, now);
+  losses_.report(status);
   add_alerts(status.alerts, now);
   status.counters["connections"] = connections_;
   status.counters["retained_skipped"] = retained_skipped_;

@@ -176,7 +176,7 @@ TEST(LossStore, MessagesThatAStopDropped_AreShownBeforeTheNextStart) {
   device.restart();
   Qos0Losses started;
   started.note(Qos0Loss::last_stop, 3, 1s);
-  started.report(device.source(), 1s);
+  started.report(device.source());
   EXPECT_TRUE(device.alerts().empty());
   device.restart();
   report_stop_loss(file, device.source());
