@@ -25,10 +25,11 @@ Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records)
                                           counted(records, "large record"), first.id.short_hex());
   const Code unanswered{
       "", "the hub has not answered its parts within resend_after",
-      "bring back a stick that was unloaded, and check that the hub's holdfast is recent enough to read parts"};
+      "bring back a stick that was unloaded. Check that the hub's holdfast is recent enough to read parts"};
   const bool is_held = !first.hold.empty();
   const Code& code = is_held ? code_named(first.hold) : unanswered;
-  const std::string cause = fmt::format("{}: {}{}", problem, code.cause, is_held ? " (" + first.hold + ')' : "");
+  const std::string cause =
+      fmt::format("{}. The cause: {}{}", problem, code.cause, is_held ? " (" + first.hold + ')' : "");
   return {
       kRecordNotCarried, first.target, cause, code.remedy, Health::attention, is_held, "the records stay in the spool"};
 }

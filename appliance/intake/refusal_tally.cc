@@ -32,7 +32,7 @@ Alert refusal_alert(const RefusedRequests& refused, std::size_t alerting) {
   const std::size_t named = std::min(alerting, refused.producers.size());
   return {"source_requests_refused",
           "",
-          fmt::format("requests from {}{} were refused because {}, {} in all since holdfast started",
+          fmt::format("requests from {}{} were refused because {}. That makes {} in all since holdfast started",
                       producers_text(std::span(refused.producers).first(named)), alerting > named ? " and others" : "",
                       refused.cause_text(), count_text(refused.count)),
           std::string(refused.action),

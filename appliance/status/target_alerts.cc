@@ -352,7 +352,7 @@ class TargetAlerts {
       } else if (std::string_view(finding.code) == kColumnNeverFilled) {
         out_.push_back(unfilled_columns_alert(target_.target, finding.text));
       } else if (finding.risk == Risk::weak) {
-        weak.append(weak.empty() ? "" : "; ").append(finding.text);
+        weak.append(weak.empty() ? "" : ". Also, ").append(finding.text);
       }
     }
     if (!weak.empty())

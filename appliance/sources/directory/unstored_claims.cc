@@ -143,10 +143,9 @@ Result<void> UnstoredClaims::save_list() {
 void UnstoredClaims::report(SourceStatus& status) const {
   report_lost_files(lost_, status);
   if (!save_error_.empty())
-    status.alerts.push_back(
-        {"source_state_unsaved", "",
-         "cannot save the list of claimed files, so a restart may miss a loss or report a false one: " + save_error_,
-         "make the state directory writable, or free disk space"});
+    status.alerts.push_back({"source_state_unsaved", "", "cannot save the list of claimed files: " + save_error_,
+                             "make the state directory writable, or free disk space", Health::attention, false,
+                             "files still pass, but a restart may miss a loss or report a false one"});
   if (load_error_.empty()) return;
   status.finds = 1;
   status.last_find = "cannot read the list of claimed files, so a removed one would not be noticed: " + load_error_;

@@ -90,8 +90,8 @@ std::vector<Alert> SourceHealth::alerts(const std::string& name, const ConsumerI
   } else if (stall_.stalled()) {
     all.push_back(
         {"source_stalled", "",
-         fmt::format("consumer {} has {} pending and {} unacknowledged messages and makes no progress{}{}", name,
-                     consumer.pending, consumer.unacknowledged, pull_problem_.empty() ? "" : "; ", pull_problem_),
+         fmt::format("consumer {} makes no progress{}{}. It has {} pending and {} unacknowledged messages", name,
+                     pull_problem_.empty() ? "" : ": ", pull_problem_, consumer.pending, consumer.unacknowledged),
          fmt::format("check {}, the user's permissions and the server's log",
                      options_.cli().command({"consumer", "info", options_.stream, name})),
          Health::attention, true, "the messages stay in the stream"});

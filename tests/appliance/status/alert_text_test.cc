@@ -3,6 +3,7 @@
 
 #include <iostream>
 #include <set>
+#include <sstream>
 
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
@@ -31,6 +32,7 @@ TEST(AlertText, DeviceAlerts_HaveThreeShortParts) {
   ApplianceStatus status;
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
+  status.clock.misdated = 25;
   spool.slowest_sync = 2400ms;
   spool.quarantined = spool.totals.lost = spool.totals.expired = spool.totals.evicted = 25;
   spool.pressure.kind = PressureKind::max_records;
@@ -60,8 +62,56 @@ TEST(AlertText, DeviceAlerts_HaveThreeShortParts) {
   filling.spool.in_custody = 90;
   filling.full_in = 3h;
   codes.merge(print_and_check(attentions(filling)));
-  for (const char* code : {"spool_nearly_full", "records_evicted", "source_differs", "target_left_behind"})
-    EXPECT_TRUE(codes.contains(code)) << code;
+  for (const char* code : {"source_differs", "target_left_behind"}) EXPECT_TRUE(codes.contains(code)) << code;
+  for (const AlertType& type : kAlertTypes) {
+    if (type.group != AlertGroup::spool || type.code == "status_stale") continue;  // the web server raises that one
+    EXPECT_TRUE(codes.contains(type.code)) << type.code;
+  }
+}
+
+ApplianceStatus with_failing_targets() {
+  ApplianceStatus status;
+  const auto add = [&](const char* name, ForwarderState state) -> ForwarderStatus& {
+    TargetStatus& queue = status.spool.targets.emplace_back();
+    ForwarderStatus& target = status.targets.emplace_back().status;
+    target.target = queue.name = name;
+    target.state = state;
+    queue.active = true;
+    queue.waiting_records = 25;
+    return target;
+  };
+  add("office", ForwarderState::flowing).window.causes = {
+      {.code = "unreachable", .relayed = true, .partly_delivered = true, .hub_target = "db", .lanes = 1},
+      {.code = "credentials_refused", .relayed = true, .partly_delivered = true, .hub_target = "webhook", .lanes = 1}};
+  WindowStatus& rejecting = add("api", ForwarderState::holding).window;
+  rejecting.code = kRejectedUnproven;
+  rejecting.apart = 2;
+  for (const char* code : {"unreachable", "no_stream"}) {
+    ForwarderStatus& target = add("hub", ForwarderState::idle);
+    target.reached = false;
+    target.contact_code = code;
+  }
+  ForwarderStatus& paused = add("archive", ForwarderState::held_by_operator);
+  paused.link.record_exceeds_budget = status.targets.back().hung = true;
+  for (const char* code : {"query_dropped", "column_never_filled", "storage", "replicas"})
+    paused.retention.push_back({Risk::weak, code, "a finding of the target"});
+  return status;
+}
+
+TEST(AlertText, TargetAlerts_HaveShortSentences) {
+  // The test above prints the first three. The others need a stick and a spent budget.
+  std::set<std::string_view> codes{"duplicate_unexpected", "target_gone", "target_left_behind", "record_not_carried",
+                                   "budget_wasted"};
+  for (const Alert& alert : attentions(with_failing_targets())) {
+    codes.insert(alert.code);
+    const std::string text = alert.text();
+    std::cout << alert.code << ": " << text << '\n';
+    EXPECT_TRUE(!alert.safety.empty() && text.find(';') == std::string::npos) << text;
+    std::istringstream sentences(text);
+    for (std::string sentence; std::getline(sentences, sentence, '.');) EXPECT_LE(sentence.size(), 130U) << text;
+  }
+  for (const AlertType& type : kAlertTypes)
+    EXPECT_TRUE(type.group != AlertGroup::target || codes.contains(type.code)) << type.code;
 }
 
 TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
