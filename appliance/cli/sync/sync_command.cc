@@ -27,6 +27,7 @@
 #include "appliance/terminal/terminal_text.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/settings/suggest.h"
+#include "forwarder/target_state.h"
 #include "spool/base/error_code.h"
 
 namespace holdfast {
@@ -158,14 +159,11 @@ Result<Json> sync_backlog(const CommandConfig& loaded, const CommonOptions& comm
   return result;
 }
 
-// A target that had nothing to send has not reported its saved warnings.
+// What a target has saved about its columns is current, even if it had nothing to send or has just stopped.
 Json::List with_saved_warnings(Json::List warnings, const Config& config) {
-  for (const Alert& alert : saved_target_alerts(config)) {
-    const std::string code(alert.code);
-    std::erase_if(warnings,
-                  [&](const Json& one) { return one["code"].text() == code && one["about"].text() == alert.about; });
-    warnings.emplace_back(Json::Fields{{"code", code}, {"about", alert.about}, {"text", alert.text()}});
-  }
+  std::erase_if(warnings, [](const Json& one) { return one["code"].text() == kColumnNeverFilled; });
+  for (const Alert& alert : saved_target_alerts(config))
+    warnings.emplace_back(Json::Fields{{"code", kColumnNeverFilled}, {"about", alert.about}, {"text", alert.text()}});
   return warnings;
 }
 
