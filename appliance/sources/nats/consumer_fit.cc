@@ -146,8 +146,8 @@ std::optional<Alert> expiry_warning(const ConsumerConfig& made, const StreamInfo
                   "stopped",
                   made.name, duration_text(made.inactive_threshold)),
       fmt::format("if the stream has consumer_limits, set inactive_threshold to 315360000000000000 (87600h) and "
-                  "max_ack_pending to {} there. To do so, save its configuration as stream.json, edit that, and run {}. Then "
-                  "run {}",
+                  "max_ack_pending to {} there. To do so, save its configuration as stream.json, edit that, and "
+                  "run {}. Then run {}",
                   made.max_ack_pending, cli.command({"stream", "edit", stream.name, "--config", "stream.json"}),
                   cli.command({"consumer", "edit", stream.name, made.name, "--inactive-threshold", "87600h"})),
       Health::attention, false,
