@@ -86,7 +86,10 @@ std::uint64_t decode_loss_slot(ByteView slot, LossFile::Content& content) {
 
 LossFile::Content LossFile::load() {
   Content newest;
-  if (const auto bytes = read_file(directory_, kLossFile, kLossFileBytes)) {
+  auto bytes = read_file(directory_, kLossFile, kLossFileBytes);
+  // One failed read looks like a bad block, which only writing the file anew repairs.
+  if (!bytes && bytes.error().kind == ErrorKind::corrupt) bytes = read_file(directory_, kLossFile, kLossFileBytes);
+  if (bytes) {
     size_ = bytes->size();
     for (std::size_t slot = 0; (slot + 1) * kLossSlotBytes <= bytes->size(); ++slot) {
       Content content;
