@@ -63,11 +63,9 @@ class StatefulSourceFactory : public SourceFactory {
     context_.id = std::move(id);
     context_.may_be_renamed = may_be_renamed;
   }
-  // What the state file of that id tells about its source. Nothing if it is of another kind than this source's.
-  virtual std::optional<SourceInput> saved_input(const std::string& id) const {
-    const std::string kind = input().kind;
-    return SourceStateFile(context_.state_dir, id, kind).exists() ? std::optional(SourceInput{kind}) : std::nullopt;
-  }
+  // What the state file of that id tells about its source. Nothing if it is of another kind than this source's, or
+  // may as well be left from a source that was removed.
+  virtual std::optional<SourceInput> saved_input(const std::string& /*id*/) const { return std::nullopt; }
 
  protected:
   const SourceContext& context() const { return context_; }

@@ -6,6 +6,8 @@
 #include <memory>
 #include <thread>
 
+#include "appliance/config/config_file.h"
+#include "appliance/intake/source_state.h"
 #include "appliance/sources/registry.h"
 #include "tests/integration/sync_device.h"
 #include "tests/support/mosquitto.h"
@@ -410,6 +412,14 @@ TEST(SourceTypes, S4_SwappedListeners_KeepTheirSessionsAndKeys) {
   EXPECT_EQ(HttpConnection(http.port()).exchange(request).status, 200);
   EXPECT_TRUE(has_session(mqtt));
   EXPECT_FALSE(has_session(other));
+}
+
+TEST(SourceTypes, S4_StateThatARemovedListenerLeftInAnEarlierRelease_GoesToNoOther) {
+  SourceDevice device(kListeningSources[1]);
+  const auto configured = [&] { return load_config(device.box.config_file()).config.sources.at(0); };
+  std::filesystem::create_directories(device.box.state());
+  ASSERT_TRUE(SourceStateFile(device.box.state(), "removed", configured().factory->input().kind).save({"pump"}).ok());
+  EXPECT_EQ(configured().id, "in");
 }
 
 TEST(SourceTypes, S4_SubscriberThatCannotBeRecognised_ReportsALostSession) {

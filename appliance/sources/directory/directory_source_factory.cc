@@ -90,6 +90,11 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   }
 
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
+  std::optional<SourceInput> saved_input(const std::string& id) const override {
+    const auto claims = SourceStateFile(context().state_dir, id, kUnstoredClaimsKind).load();
+    if (!claims || claims->empty()) return std::nullopt;
+    return SourceInput{kUnstoredClaimsKind};
+  }
   Dependencies dependencies(const std::string& site) const override {
     return {site + ' ' + std::to_string(context().max_record_bytes)};
   }
