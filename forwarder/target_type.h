@@ -28,7 +28,8 @@ struct SourceTraits {
   std::vector<std::string> subjects;  // patterns; empty: any subject
   std::string stream;                 // empty: its messages have no stream position
   std::string payload_omitted_by;     // the key that turns payloads off; empty: messages have their payload
-  std::any origin;  // where it reads from, so that a target of the same protocol can avoid delivering there
+  std::any origin;   // where it reads from, so that a target of the same protocol can avoid delivering there
+  std::string id{};  // stays the same when the source is renamed
 
   bool omits_payload() const { return !payload_omitted_by.empty(); }
   // Whether one of its messages could match `pattern`.

@@ -172,12 +172,15 @@ UplinkConfig read_named_uplink(ConfigTable& in) {
   return uplink;
 }
 
-void read_all(ConfigTable& top, Config& config) {
+void read_device_and_sources(ConfigTable& top, Config& config) {
   top.section("appliance", true, [&](ConfigTable& in) { read_appliance(in, config); });
   top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
   top.section("control", false, [&](ConfigTable& in) { read_control(in, config.control); });
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
   top.each("source", [&](ConfigTable& in) { config.sources.push_back(read_source(in, config)); });
+}
+
+void read_delivery_tables(ConfigTable& top, Config& config) {
   top.each("uplink", [&](ConfigTable& in) { config.uplinks.push_back(read_named_uplink(in)); });
   top.each("target", [&](ConfigTable& in) { config.targets.push_back(read_target(in, config)); });
   top.each("route", [&](ConfigTable& in) { config.routes.push_back(read_route(in)); });
@@ -198,7 +201,11 @@ LoadedConfig parse_device_config(std::string_view text, const std::string& direc
   std::optional<int> gateway_line;
   const auto read = [&](ConfigTable& top) {
     if (top.lines().keys.contains("gateway")) gateway_line = top.lines().of("gateway");
-    read_all(top, loaded.config);
+    read_device_and_sources(top, loaded.config);
+    // The checks of sources and targets compare client ids, which are made from these.
+    if (!file.empty() && findings.errors().empty())
+      assign_source_ids(loaded.config.appliance.state_dir, loaded.config.sources);
+    read_delivery_tables(top, loaded.config);
   };
   if (const auto fault = ConfigTable::parse(text, findings, read, directory)) return failed(fault->line, fault->text);
   if (gateway_line)
@@ -334,7 +341,6 @@ LoadedConfig load_config(const std::string& path) {
   const std::filesystem::path absolute = file->directory / std::filesystem::path(path).filename();
   LoadedConfig loaded = parse_device_config(file->text, file->directory, absolute.string());
   if (loaded.ok()) fit_limits_to_disk(loaded.config);
-  if (loaded.ok()) assign_source_ids(loaded.config.appliance.state_dir, loaded.config.sources);
   return loaded;
 }
 

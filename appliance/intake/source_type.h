@@ -30,7 +30,6 @@ struct SourceConfig : SourceTraits {
   OnDuplicate on_duplicate = OnDuplicate::skip;
   std::size_t batch = 256;
   std::shared_ptr<const SourceFactory> factory;
-  std::string id{};  // stays the same when the source is renamed (source_ids.h)
   // If set, it must return an empty text before the source is created. It may hang (appliance/config/drop_rules.h).
   std::function<std::string()> find_overlap{};
 };

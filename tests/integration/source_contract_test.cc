@@ -422,6 +422,15 @@ TEST(SourceTypes, S4_StateThatARemovedListenerLeftInAnEarlierRelease_GoesToNoOth
   EXPECT_EQ(configured().id, "in");
 }
 
+TEST(SourceTypes, S4_TargetWithTheClientIdOfARenamedSubscriber_IsRefused) {
+  SourceDevice device(kFetchingSources[3]);
+  device.box.start();
+  ASSERT_TRUE(device.flows());
+  const std::string keys = device.producer->keys(), url = keys.substr(0, keys.find('\n') + 1);
+  device.configure_tables(device.table("renamed") + "[[target]]\nname = \"in\"\ntype = \"mqtt\"\n" + url);
+  EXPECT_TRUE(exits_saying(device.box.command({"reload"}), 2, "is also that of source \"renamed\""));
+}
+
 TEST(SourceTypes, S4_SubscriberThatCannotBeRecognised_ReportsALostSession) {
   SourceDevice device(kFetchingSources[3]);
   device.box.start();

@@ -685,7 +685,7 @@ TEST(MqttCertify, RefusedProbe_IsNoEvidenceOfASubscriber) {
 std::string complaints(const std::string& keys, const std::optional<MqttSourceOrigin>& origin = {},
                        const std::string& source_name = "site") {
   SourceTraits source;
-  source.name = source_name;
+  source.name = source.id = source_name;
   if (origin) source.origin = *origin;
   const std::array<const SourceTraits*, 1> sources{&source};
   const auto type = std::ranges::find(target_types(), "mqtt", &TargetType::name);
