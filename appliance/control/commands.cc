@@ -47,7 +47,8 @@ Result<Json> begin_catch_up(const Premises& premises, const Json&) {
 }
 
 Json catch_up_of_sources(const Premises& premises) {
-  constexpr std::array kStates{"done", "connecting", "reading", "not_ready", "spool_full", "blocked", "unreachable"};
+  constexpr std::array kStates{"done", "connecting", "reading", "not_ready", "spool_full", "blocked", "unreachable",
+                               "handshake"};
   Json::List sources;
   for (std::size_t index = 0; index < premises.sources.size() && premises.catch_up; ++index) {
     if (premises.sources[index].factory->listen_address()) continue;

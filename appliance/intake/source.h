@@ -72,6 +72,7 @@ struct CatchUp {
     spool_full,   // set by SourceLoop
     blocked,      // the rest needs an operator
     unreachable,  // also before the first response, so the caller must allow some time
+    handshake,  // only the TCP connection was accepted, which also happens for a server that hangs
   };
   State state = State::done;
   std::string text{};  // the cause; for `done`, what was left because it is incomplete

@@ -291,6 +291,7 @@ TEST(SourceTypes, S1_SlowHandshake_IsWaitedFor) {
   for_all_variants_at_once([](const SourceVariant& variant) {
     SourceDevice device(variant);
     if (!device.producer->keys().starts_with("url")) return;
+    if (variant.type == "mqtt") device.configure(device.keys() + "connect_timeout = \"1m\"");
     ASSERT_TRUE(exits_saying(device.sync(), 0, "nothing to deliver"));
     device.box.start();  // creates the spool
     ASSERT_EQ(device.box.terminate(), 0);
@@ -301,6 +302,18 @@ TEST(SourceTypes, S1_SlowHandshake_IsWaitedFor) {
     EXPECT_EQ(synced.wait_for(std::chrono::seconds(7)), std::future_status::timeout);
     device.producer->freeze(false);
     EXPECT_TRUE(exits_saying(synced.get(), 0, "sent 3 records"));
+  });
+}
+
+TEST(SourceTypes, S1_ServerThatStaysFrozen_IsNamed_AndIsNoFailure) {
+  for_all_variants_at_once([](const SourceVariant& variant) {
+    SourceDevice device(variant);
+    if (!device.producer->keys().starts_with("url")) return;
+    device.box.start();  // creates the spool
+    ASSERT_EQ(device.box.terminate(), 0);
+    device.producer->freeze(true);
+    EXPECT_TRUE(exits_saying(device.sync(), 0, "source in cannot be reached: "));
+    device.producer->freeze(false);
   });
 }
 

@@ -53,7 +53,9 @@ bool SyncSources::note(const Json& backlog, Nanoseconds now, Nanoseconds time_le
     const bool is_active = state == "reading" || state == "not_ready" || state == "spool_full";
     const bool is_too_late =
         state == "not_ready" && std::chrono::duration<double>(fields["ready_in_s"].number()) > time_left;
-    if (state != source.state || is_too_late != source.is_too_late) source.since = now;
+    // The time of a handshake that fails counts as time without a response.
+    const bool has_failed = source.state == "handshake" && state == "unreachable" && !fields["text"].text().empty();
+    if ((state != source.state && !has_failed) || is_too_late != source.is_too_late) source.since = now;
     const bool is_given_up = is_too_late && now - source.since >= kLateSourceLimit;
     may_have_committed = may_have_committed || (is_active && !is_given_up) || state != source.state;
     source.state = state;
@@ -100,7 +102,8 @@ Json SyncSources::result() const {
   return json_list(sources_, [](const auto& entry) {
     const auto& [name, source] = entry;
     Json fields = Json::Fields{{"name", name}, {"complete", source.state == "done"}};
-    const bool is_reading = source.state == "reading" || source.state == "connecting" || source.state == "not_asked";
+    const bool is_reading = source.state == "reading" || source.state == "connecting" || source.state == "handshake" ||
+                            source.state == "not_asked";
     if (source.state != "done") fields.set("reason", is_reading ? "in_progress" : source.state);
     fields.set("text", source.text.empty() ? usual_source_text(source.state) : source.text);
     return fields;

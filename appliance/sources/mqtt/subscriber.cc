@@ -389,7 +389,7 @@ CatchUp MqttSubscriber::catch_up() {
   }
   const bool responds = connected_ && (goal_.has_response || arrived() > goal_.arrived_before);
   if (responds || acknowledged_ < arrived()) return {reading};
-  if (handshake_.is_connecting()) return {connecting};
+  if (handshake_.is_connecting()) return {handshake};
   return {unreachable, connected_ ? "" : status.why};
 }
 

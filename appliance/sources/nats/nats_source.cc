@@ -422,7 +422,7 @@ CatchUp NatsSource::catch_up() {
   if (status_.state == SourceState::held) return {blocked, status_.why};
   // Binding takes many round trips.
   if (status_.state == SourceState::connecting && (handshake_.is_connecting() || (live_ && status_.why.empty())))
-    return {connecting};
+    return {live_ ? connecting : handshake};
   if (status_.state != SourceState::flowing) return {unreachable, status_.why};
   if (!goal_.last_sequence && active_at_ < goal_.began) return {unreachable};
   for (const Alert& alert : health_.alerts(consumer_, known_, false)) {

@@ -151,6 +151,17 @@ TEST_F(Sync, ErrorFromBeforeTheSync_DoesNotExcuseASourceAtOnce) {
   EXPECT_TRUE(delivered());
 }
 
+TEST_F(Sync, SlowHandshake_IsWaitedFor_AndExcusedAsSoonAsItFails) {
+  deliver(0, 100);
+  tracker->sources().note_asked();
+  note_source("handshake", 1s);
+  note_source("handshake", 9s);
+  EXPECT_FALSE(tracker->finished() || delivered());
+  sources = {Json::Fields{{"name", "in"}, {"state", "unreachable"}, {"text", "timed out"}}};
+  note(10s);
+  EXPECT_TRUE(tracker->finished() && delivered());
+}
+
 TEST_F(Sync, SourceThatRespondsButIsNeverRead_FailsItAfterHalfAMinute) {
   deliver(0, 100);
   for (const char* state : {"connecting", "blocked"}) {
