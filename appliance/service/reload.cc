@@ -121,6 +121,15 @@ void note_source_settings(ServiceConfig& service) {
   }
 }
 
+// A share that hangs the overlap check must not stop a source that has passed it with the same configuration.
+void keep_checked_sources(const ServiceConfig& running, ServiceConfig& next) {
+  if (next.text != running.text) return;
+  for (const SourceConfig& source : next.config().sources) {
+    const auto settings = running.settings_of(source.id);
+    if (source.find_overlap && settings) next.source_settings[source.id] = *settings;
+  }
+}
+
 }  // namespace
 
 bool is_same_path(const std::string& first, const std::string& second) {
@@ -160,6 +169,7 @@ ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& ke
   if (loaded.errors_left_out > 0)
     candidate.errors.push_back(fmt::format("{}: and {} more", running.file, loaded.errors_left_out));
   if (!loaded.ok()) return candidate;
+  keep_checked_sources(running, candidate.next);
 
   Findings findings;
   check_same_spool(running.config(), loaded.config, findings);

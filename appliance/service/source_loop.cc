@@ -17,13 +17,15 @@ constexpr Nanoseconds kKeepAliveBound = 1min;  // its calls have deadlines of so
 constexpr Nanoseconds kOnlyBlockedLeft = 2s;   // without a commit, while a full quarantine blocks messages
 constexpr Nanoseconds kOpenBound = 10s;        // opening only reads a few files
 constexpr Nanoseconds kOpenRetry = 5s;
+constexpr Nanoseconds kSlowOpen = 1s;
 
 }  // namespace
 
 SourceLoop::SourceLoop(const std::string& name, Open open, SpoolGate::Access access, EndOfLife end,
-                       Predecessors predecessors)
+                       Predecessors predecessors, InputProbe probe)
     : activity_(access.rules->activity),
       open_(std::move(open)),
+      probe_(std::move(probe)),
       predecessors_(std::move(predecessors)),
       end_(std::move(end)),
       took_at_(Progress::now().count()) {
@@ -47,6 +49,7 @@ Nanoseconds SourceLoop::try_open() {
   std::erase_if(predecessors_, [](const auto& loop) { return loop->ended_by(Progress::now()); });
   if (!predecessors_.empty()) return progress_.overdue(Progress::now()) ? kPullWait : kPausedRest;
   progress_.begin(kOpenBound);
+  input_responds_ = probe_ && probe_();
   Result<Parts> parts = open_(gate_);
   progress_.end();
   const std::lock_guard lock(mutex_);
@@ -151,6 +154,12 @@ std::optional<CatchUp> SourceLoop::catch_up() {
   using enum CatchUp::State;
   const std::lock_guard lock(mutex_);
   if (!catch_up_began_) return std::nullopt;
+  if (!was_tried_ && input_responds_) {
+    const Nanoseconds now = Progress::now();
+    if (progress_.overdue(now))
+      return CatchUp{blocked, "its start waits for another path in the configuration; check the network shares"};
+    if (progress_.overdue(now + kOpenBound - kSlowOpen)) return CatchUp{connecting};
+  }
   if (const SourceStatus& status = closed_view_.status; !source_)
     return CatchUp{status.state == SourceState::held ? blocked : unreachable, status.why};
   CatchUp answer = source_->catch_up();

@@ -26,11 +26,13 @@ class SourceLoop {
   };
   // Owns all that it uses. An error puts the source on hold, and the call is repeated.
   using Open = std::function<Result<Parts>(SpoolGate&)>;
+  // Optional, and called before Open: whether the source's own input responds. Owns all that it uses, and may hang.
+  using InputProbe = std::function<bool()>;
   // Stopped loops that use the same state. The source is opened when they have ended.
   using Predecessors = std::vector<std::shared_ptr<SourceLoop>>;
 
   SourceLoop(const std::string& name, Open open, SpoolGate::Access access, EndOfLife end,
-             Predecessors predecessors = {});
+             Predecessors predecessors = {}, InputProbe probe = {});
 
   SpoolGate& gate() { return gate_; }
   // Waits for the first attempt to open the source.
@@ -63,6 +65,8 @@ class SourceLoop {
 
   Activity* const activity_;  // may be null
   const Open open_;
+  const InputProbe probe_;
+  std::atomic<bool> input_responds_ = false;
   Predecessors predecessors_;
   SpoolGate gate_;
   Progress progress_, keeper_progress_;

@@ -1,5 +1,7 @@
 #include "appliance/service/source_starter.h"
 
+#include <sys/statvfs.h>
+
 #include <utility>
 
 #include "appliance/intake/source_ids.h"
@@ -23,8 +25,15 @@ std::unique_ptr<SourceLoop> SourceStarter::start(const SourceConfig& source, Act
       return Error{ErrorKind::invalid, source.factory->address() + ' ' + overlap};
     return SourceLoop::Parts{source.factory->create(source, gate), source.factory->create_dead_letters(site)};
   };
+  SourceLoop::InputProbe probe;
+  if (source.find_overlap) {
+    probe = [directory = source.factory->address()] {
+      struct statvfs ignored{};  // no cache answers this call
+      return ::statvfs(directory.c_str(), &ignored) == 0;
+    };
+  }
   return std::make_unique<SourceLoop>(source.name, std::move(open), access(source, activity), end,
-                                      std::move(predecessors));
+                                      std::move(predecessors), std::move(probe));
 }
 
 SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* activity) const {

@@ -99,6 +99,19 @@ TEST_F(SourceLoopTest, PullThatHangs_HoldsNoSpool_AndItsMessageGetsTheNextRoutes
   EXPECT_TRUE(eventually([&] { return loop_->view().verdicts[strategy].last_reason == Reason::no_route; }));
 }
 
+TEST_F(SourceLoopTest, SlowOpenOfAnInputThatResponds_IsNotUnreachable) {
+  ASSERT_TRUE(world_.open()) << world_.last_error;
+  const auto may_return = std::make_shared<std::atomic<bool>>(false);
+  const auto open = [may_return](SpoolGate&) -> Result<SourceLoop::Parts> {
+    EXPECT_TRUE(eventually([&] { return may_return->load(); }));
+    return Error{ErrorKind::invalid, "overlaps"};
+  };
+  SourceLoop& loop = loop_.emplace("edge", open, access(), EndOfLife(), SourceLoop::Predecessors(), [] { return true; });
+  loop.begin_catch_up();
+  EXPECT_TRUE(eventually([&] { return loop.catch_up().value_or(CatchUp()).state == CatchUp::State::connecting; }));
+  *may_return = true;
+}
+
 TEST_F(SourceLoopTest, AKeepAliveThatHangs_IsOverdue) {
   ASSERT_TRUE(world_.open()) << world_.last_error;
   begin([] { return std::vector<Incoming>(); }, true);
