@@ -128,7 +128,7 @@ Result<Json> sync_without_spool(const Config& config, const SyncOptions& options
   std::vector<std::string_view> names(config.targets.size());
   std::ranges::transform(config.targets, names.begin(), &TargetConfig::name);
   HOLDFAST_TRY(check_sync_target(options, names));
-  const Json survey = options.spool_only ? Json() : survey_sources(config, kSourceResponseLimit);
+  const Json survey = options.spool_only ? Json() : survey_before_user_switch(config, kSourceResponseLimit);
   const auto needs_spool = [](const Json& source) { return source["reachable"].flag() && may_have_waiting(source); };
   if (std::ranges::any_of(survey.list(), needs_spool)) return Json();
   SyncTracker tracker("", Nanoseconds(0));

@@ -7,11 +7,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstring>
 
+#include "appliance/cli/source_survey.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/service_user.h"
+#include "spool/fs/posix_file.h"
 
 namespace holdfast {
 namespace {
@@ -32,7 +35,32 @@ bool take_groups_of(const struct stat& owner, const CommandConfig& loaded) {
   return (account != nullptr ? ::initgroups(account->pw_name, owner.st_gid) : ::setgroups(1, &owner.st_gid)) == 0;
 }
 
+// The child is not waited for, because a share can also delay its exit.
+std::optional<Json> survey_in_child(const Config& config, Nanoseconds limit) {
+  std::array<int, 2> ends{};
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) return std::nullopt;
+  const Descriptor from_child(ends[0]);
+  if (::fork() == 0) {
+    const std::string survey = json_text(survey_sources(config, limit));
+    const bool is_written = ::write(ends[1], survey.data(), survey.size()) >= 0;
+    for (const int output : {STDOUT_FILENO, STDERR_FILENO, ends[1]}) ::close(output);
+    ::_exit(is_written ? 0 : 1);
+  }
+  ::close(ends[1]);
+  std::string text;
+  std::array<char, 512> buffer{};
+  const auto read_some = [&] { return ::read(from_child.get(), buffer.data(), buffer.size()); };
+  for (ssize_t got = uninterrupted(read_some); got > 0; got = uninterrupted(read_some))
+    text.append(buffer.data(), static_cast<std::size_t>(got));
+  return parse_json(text);
+}
+
 }  // namespace
+
+Json survey_before_user_switch(const Config& config, Nanoseconds limit) {
+  const auto survey = ::geteuid() == 0 ? survey_in_child(config, limit) : std::nullopt;
+  return survey ? *survey : survey_sources(config, limit);
+}
 
 Result<void> prepare_state_directory(const CommandConfig& loaded) {
   const std::string& path = loaded.config.appliance.state_dir;

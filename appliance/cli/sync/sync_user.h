@@ -8,6 +8,10 @@
 
 namespace holdfast {
 
+// survey_sources(), which root runs in a child process: a thread that is left in a hung share would block the switch
+// of user. Call it before any thread is started.
+Json survey_before_user_switch(const Config& config, Nanoseconds limit);
+
 // Creates the state directory if it is missing. Root gives it to the user of the unit that runs this configuration, or
 // else to the owner of its parent.
 Result<void> prepare_state_directory(const CommandConfig& loaded);
