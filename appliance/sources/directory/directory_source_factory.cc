@@ -74,8 +74,6 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     DropScanner scanner(complete, system_clock());
     const auto files = open_posix_file_system(complete.directory);
     const Result<void> scanned = files ? scanner.scan(**files) : files.error();
-    // Only the running source reports wrong permissions as `blocked`.
-    if (!scanned && scanned.error().kind == ErrorKind::invalid) return SourceBacklog{.noun = "file"};
     if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
     // Without the source's state, nothing says which claims are stored.
     const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.id)).c_str(), F_OK) == 0;
