@@ -30,10 +30,6 @@ Result<std::vector<std::string>> SourceStateFile::load() const {
   return entries;
 }
 
-bool SourceStateFile::exists() const {
-  return read().ok();
-}
-
 Result<std::vector<std::string>> SourceStateFile::read() const {
   std::unique_ptr<FileSystem> opened;
   const auto files = state_directory(files_, state_dir_, opened);

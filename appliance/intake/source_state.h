@@ -34,8 +34,6 @@ class SourceStateFile {
 
   // Empty if there is no file, or if it is of another kind. `corrupt`: it is damaged.
   Result<std::vector<std::string>> load() const;
-  // Whether there is a file of this kind, even if its list is empty.
-  bool exists() const;
   // Durable when it returns. After an error, the file has the old or the new list, and the call may be repeated.
   Result<void> save(const std::vector<std::string>& entries) const;
 
