@@ -106,7 +106,7 @@ TEST_F(SourceLoopTest, SlowOpenOfAnInputThatResponds_IsNotUnreachable) {
     EXPECT_TRUE(eventually([&] { return may_return->load(); }));
     return Error{ErrorKind::invalid, "overlaps"};
   };
-  SourceLoop& loop = loop_.emplace("edge", open, access(), EndOfLife(), SourceLoop::Predecessors(), [] { return true; });
+  auto& loop = loop_.emplace("edge", open, access(), EndOfLife(), SourceLoop::Predecessors(), [] { return true; });
   loop.begin_catch_up();
   EXPECT_TRUE(eventually([&] { return loop.catch_up().value_or(CatchUp()).state == CatchUp::State::connecting; }));
   *may_return = true;
