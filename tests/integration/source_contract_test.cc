@@ -6,6 +6,8 @@
 #include <memory>
 #include <thread>
 
+#include "appliance/config/config_file.h"
+#include "appliance/intake/source_state.h"
 #include "appliance/sources/registry.h"
 #include "tests/integration/sync_device.h"
 #include "tests/support/mosquitto.h"
@@ -289,6 +291,7 @@ TEST(SourceTypes, S1_SlowHandshake_IsWaitedFor) {
   for_all_variants_at_once([](const SourceVariant& variant) {
     SourceDevice device(variant);
     if (!device.producer->keys().starts_with("url")) return;
+    if (variant.type == "mqtt") device.configure(device.keys() + "connect_timeout = \"1m\"");
     ASSERT_TRUE(exits_saying(device.sync(), 0, "nothing to deliver"));
     device.box.start();  // creates the spool
     ASSERT_EQ(device.box.terminate(), 0);
@@ -299,6 +302,18 @@ TEST(SourceTypes, S1_SlowHandshake_IsWaitedFor) {
     EXPECT_EQ(synced.wait_for(std::chrono::seconds(7)), std::future_status::timeout);
     device.producer->freeze(false);
     EXPECT_TRUE(exits_saying(synced.get(), 0, "sent 3 records"));
+  });
+}
+
+TEST(SourceTypes, S1_ServerThatStaysFrozen_IsNamed_AndIsNoFailure) {
+  for_all_variants_at_once([](const SourceVariant& variant) {
+    SourceDevice device(variant);
+    if (!device.producer->keys().starts_with("url")) return;
+    device.box.start();  // creates the spool
+    ASSERT_EQ(device.box.terminate(), 0);
+    device.producer->freeze(true);
+    EXPECT_TRUE(exits_saying(device.sync(), 0, "source in cannot be reached: "));
+    device.producer->freeze(false);
   });
 }
 
@@ -410,6 +425,23 @@ TEST(SourceTypes, S4_SwappedListeners_KeepTheirSessionsAndKeys) {
   EXPECT_EQ(HttpConnection(http.port()).exchange(request).status, 200);
   EXPECT_TRUE(has_session(mqtt));
   EXPECT_FALSE(has_session(other));
+}
+
+TEST(SourceTypes, S4_StateThatARemovedListenerLeftInAnEarlierRelease_GoesToNoOther) {
+  SourceDevice device(kListeningSources[1]);
+  const auto configured = [&] { return load_config(device.box.config_file()).config.sources.at(0); };
+  std::filesystem::create_directories(device.box.state());
+  ASSERT_TRUE(SourceStateFile(device.box.state(), "removed", configured().factory->input().kind).save({"pump"}).ok());
+  EXPECT_EQ(configured().id, "in");
+}
+
+TEST(SourceTypes, S4_TargetWithTheClientIdOfARenamedSubscriber_IsRefused) {
+  SourceDevice device(kFetchingSources[3]);
+  device.box.start();
+  ASSERT_TRUE(device.flows());
+  const std::string keys = device.producer->keys(), url = keys.substr(0, keys.find('\n') + 1);
+  device.configure_tables(device.table("renamed") + "[[target]]\nname = \"in\"\ntype = \"mqtt\"\n" + url);
+  EXPECT_TRUE(exits_saying(device.box.command({"reload"}), 2, "is also that of source \"renamed\""));
 }
 
 TEST(SourceTypes, S4_SubscriberThatCannotBeRecognised_ReportsALostSession) {

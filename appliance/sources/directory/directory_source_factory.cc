@@ -74,8 +74,6 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     DropScanner scanner(complete, system_clock());
     const auto files = open_posix_file_system(complete.directory);
     const Result<void> scanned = files ? scanner.scan(**files) : files.error();
-    // Only the running source reports wrong permissions as `blocked`.
-    if (!scanned && scanned.error().kind == ErrorKind::invalid) return SourceBacklog{.noun = "file"};
     if (!scanned) return Error{scanned.error().kind, printable_path(scanned.error().text)};
     // Without the source's state, nothing says which claims are stored.
     const bool has_state = ::access((complete.state_dir + '/' + source_state_name(complete.id)).c_str(), F_OK) == 0;
@@ -90,6 +88,11 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
   }
 
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
+  std::optional<SourceInput> saved_input(const std::string& id) const override {
+    const auto claims = SourceStateFile(context().state_dir, id, kUnstoredClaimsKind).load();
+    if (!claims || claims->empty()) return std::nullopt;
+    return SourceInput{kUnstoredClaimsKind};
+  }
   Dependencies dependencies(const std::string& site) const override {
     return {site + ' ' + std::to_string(context().max_record_bytes)};
   }
