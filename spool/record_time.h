@@ -27,7 +27,7 @@ class TimeSource {
   virtual std::optional<Nanoseconds> time_since(RunTime at) const = 0;
   // Reads the system clock, and saves what is new. Fails only with `io`.
   virtual Result<void> observe() = 0;
-  // Before a quarantined record is stored under a new sequence. Fails only with `io`.
+  // Before a quarantined record is stored under a new sequence. Fails with `io` or `unavailable`.
   virtual Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) = 0;
 };
 

@@ -31,24 +31,29 @@ Result<void> ClockFile::write(Bytes copy) {
     return overwrite_file(files_, kClockFile, both, FileSync::content_and_name);
   }
   copy.resize((copy.size() + kBlockBytes - 1) / kBlockBytes * kBlockBytes);
-  for (const std::size_t offset : {kClockCopyBytes - *valid_at_, *valid_at_})
+  for (const std::size_t offset : {kClockCopyBytes - *valid_at_, *valid_at_}) {
     HOLDFAST_TRY(overwrite_file(files_, kClockFile, copy, FileSync::content, offset));
+    valid_at_ = offset;
+  }
   return {};
 }
 
-Result<bool> ClockFile::save(Bytes copy) {
+Result<void> ClockFile::save(Bytes copy) {
   const Result<void> written = write(std::move(copy));
   if (written) {
     valid_at_ = 0;
-    return true;
+    return {};
   }
-  if (written.error().kind == ErrorKind::io) return written.error();
-  // Its content would let a later run correct records that are sent uncorrected from now on.
+  if (!valid_at_ && written.error().kind != ErrorKind::io) HOLDFAST_TRY(remove());  // it may be half created
+  return written.error();
+}
+
+Result<void> ClockFile::remove() {
   Result<void> removed = files_.remove(kClockFile);
   if (removed) removed = files_.sync_directory("");
   const bool was_valid = std::exchange(valid_at_, std::nullopt).has_value();
-  if (removed || removed.error().kind == ErrorKind::not_found) return false;
-  if (!was_valid && removed.error().kind != ErrorKind::io) return false;
+  if (removed || removed.error().kind == ErrorKind::not_found) return {};
+  if (!was_valid && removed.error().kind != ErrorKind::io) return {};
   return within("cannot write or remove clock.state in the state directory", with_kind(ErrorKind::io, removed.error()));
 }
 

@@ -14,14 +14,16 @@ class ClockFile {
 
   // Once, first. The result is durable. It is empty if the file is missing or damaged.
   Result<std::optional<ClockState>> load();
-  // True: the copy is durable. False: it could not be written, and no outdated file is left. Fails only with `io`.
-  Result<bool> save(Bytes copy);
+  // Durable on success. After a failure, a file that was valid has the old or the new content.
+  Result<void> save(Bytes copy);
+  // Durable. Fails only with `io`.
+  Result<void> remove();
 
  private:
   Result<void> write(Bytes copy);
 
   FileSystem& files_;
-  std::optional<std::size_t> valid_at_;  // the offset of the copy that load() would return
+  std::optional<std::size_t> valid_at_;  // the offset of a valid copy, which is overwritten last
 };
 
 }  // namespace holdfast

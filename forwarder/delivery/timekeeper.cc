@@ -89,11 +89,20 @@ bool Timekeeper::save() {
       boots.erase(boots.begin());
     }
   }
-  const Result<bool> saved = file_.save(std::move(copy));
-  if (!saved) health_ = saved.error();
+  const Result<void> saved = file_.save(std::move(copy));
+  if (!saved && saved.error().kind == ErrorKind::io) health_ = saved;
+  resources_ = !saved && saved.error().kind == ErrorKind::unavailable ? saved : Result<void>();
   has_unsaved_refusal_ = false;
-  retry_at_ = saved && *saved ? std::nullopt : std::optional(clock_.monotonic() + kRetryClockFileEvery);
+  retry_at_ = saved.ok() ? std::nullopt : std::optional(clock_.monotonic() + kRetryClockFileEvery);
   return !retry_at_;
+}
+
+// An outdated file would let a later run correct records that are sent uncorrected from now on.
+Result<void> Timekeeper::save_or_remove() {
+  if (save() || !health_) return health_;
+  if (!resources_) return resources_;
+  health_ = file_.remove();
+  return health_;
 }
 
 // A later fix applies only from now on, and the mutex is held until it is durable. So it changes no time that was used.
@@ -103,8 +112,8 @@ void Timekeeper::add_fix(Nanoseconds booted_at) {
   if (!fixes.empty() && std::chrono::abs(booted_at - fixes.back().booted_at) < kFixTolerance) return;
   if (fixes.empty()) add_in_flight(state_.boots.back());
   fixes.push_back({fixes.empty() ? ClockFix::kWholeBoot : std::max(clock_.monotonic(), fixes.back().after), booted_at});
-  if (save()) return reserved_.clear();
-  state_.boots.back().fixes.pop_back();
+  reserved_.clear();  // even a failed write may have removed them from the file
+  if (!save()) state_.boots.back().fixes.pop_back();
 }
 
 Result<void> Timekeeper::observe() {
@@ -140,7 +149,7 @@ std::optional<Nanoseconds> Timekeeper::age_of(const DueRecord& record) const {
 }
 
 bool Timekeeper::lacks_expected_fix() const {
-  return state_.boots.back().fixes.empty() && !retry_at_ &&
+  return state_.boots.back().fixes.empty() && (!retry_at_ || !resources_) &&
          (state_.boots.size() > 1 || clock_.wall().since_1970 < kEarliestTrueTime);
 }
 
@@ -161,21 +170,27 @@ Result<void> Timekeeper::begin_wait(TargetNumber target) {
   return health_;
 }
 
+Result<void> Timekeeper::reserve(TargetNumber target, std::uint64_t position) {
+  reserved_[target].insert({position, position + SentRecords::kReservedAhead});
+  Result<void> saved = save_or_remove();
+  if (!saved) reserved_.erase(target);
+  return saved;
+}
+
 Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
   WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
   if (!has_doubtful_times(accepted, record.envelope)) return {};
   const std::lock_guard lock(mutex_);
-  if (has_unsaved_refusal_) save();
+  if (has_unsaved_refusal_ || !resources_) save();
+  if (!resources_) return resources_;
   BootTimes* boot = boot_of_run(state_.boots, record.accepted_in.run);
   if (boot == nullptr) return health_;
   const std::uint64_t position = Mark{record.sequence, record.priority}.position();
   const bool may_have_it = lists_record(boot->uncorrected, target, position);
   if (may_have_it) in_flight_.erase({target, position});
   if (boot->fixes.empty()) {
+    if (!lists_record(reserved_, target, position)) HOLDFAST_TRY(reserve(target, position));
     if (!may_have_it) ++in_flight_[{target, position}];
-    if (lists_record(reserved_, target, position)) return health_;
-    reserved_[target].insert({position, position + SentRecords::kReservedAhead});
-    save();
   } else if (const auto time = boot->true_time(record.accepted_in.boot_clock); time && !may_have_it) {
     correct_times(*time, accepted, record.envelope);
     record.accepted_wall_ns = accepted.since_1970.count();
@@ -225,8 +240,7 @@ Result<void> Timekeeper::note_requeue(RunTime accepted, Priority priority, Seque
     records.insert({position, position + 1});
     changed = true;
   }
-  if (changed) save();
-  return health_;
+  return changed ? save_or_remove() : health_;
 }
 
 ClockStatus Timekeeper::status() const {

@@ -4,8 +4,8 @@
 // noted durably before it is sent uncorrected, and then stays so for that target. One write reserves many sequences, so
 // after a crash during such a delivery, the records that followed stay uncorrected too.
 //
-// Without a file that can be written, nothing new is learned, and records are still sent. Methods fail only with `io`,
-// and then keep failing: the process must exit.
+// Without a file that can be written, nothing new is learned, and records are still sent. After `io`, methods keep
+// failing: the process must exit. While descriptors or memory are short, stamp() and the notes fail with `unavailable`.
 //
 // Threads: any. The file system and the clock outlive it, and the spool's lock keeps other processes away.
 #pragma once
@@ -61,6 +61,8 @@ class Timekeeper final : public TimeSource {
   void add_in_flight(BootTimes& boot) const;
   Bytes encode() const;
   bool save();
+  Result<void> save_or_remove();
+  Result<void> reserve(TargetNumber target, std::uint64_t position);
 
   const Clock& clock_;
   std::uint32_t first_run_of_boot_ = 0;  // constant after open()
@@ -72,9 +74,10 @@ class Timekeeper final : public TimeSource {
   std::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_;
   RecordsByTarget reserved_;             // uncorrected in the file, until the boot's first fix
   bool has_unsaved_refusal_ = false;     // since the first fix
-  std::optional<Nanoseconds> retry_at_;  // the file could not be written, and is missing
+  std::optional<Nanoseconds> retry_at_;  // the file could not be written
   Nanoseconds released_until_{0};
   Result<void> health_;
+  Result<void> resources_;  // the error of the last write, if that was `unavailable`
   std::uint64_t misdated_ = 0;
   Nanoseconds misdated_at_{0};
 };

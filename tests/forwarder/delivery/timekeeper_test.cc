@@ -161,6 +161,29 @@ TEST_F(TimekeeperTest, Warning_LastsUntilTheTimeIsKnown) {
   EXPECT_EQ(keeper->status().misdated, 0U);
 }
 
+TEST_F(TimekeeperTest, ShortageOfDescriptors_DelaysSending_AndKeepsEarlierFixes) {
+  start("first");
+  const DueRecord earlier = accept();
+  learn();
+  start();
+  DueRecord record = accept();
+  disk.fail_at(disk.steps() + 1, {FaultKind::unavailable, true});
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const Result<void> stamped = keeper->stamp(kTarget, record);
+    ASSERT_FALSE(stamped.ok());
+    EXPECT_EQ(stamped.error().kind, ErrorKind::unavailable);
+  }
+  EXPECT_TRUE(keeper->observe().ok());
+  EXPECT_TRUE(keeper->expects_fix());
+  disk.clear_faults();
+  EXPECT_EQ(disk.bytes(kClockFile).size(), 2 * kClockCopyBytes);
+  send(record, Timekeeper::Attempt::unknown);
+  start();
+  learn();
+  EXPECT_TRUE(send(earlier).clock_trusted);
+  EXPECT_FALSE(send(record).clock_trusted);
+}
+
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
   ASSERT_TRUE(init_crypto());
   const KeyPair device = KeyPair::random(), gateway = KeyPair::random();
