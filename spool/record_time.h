@@ -29,6 +29,8 @@ class TimeSource {
   virtual Result<void> observe() = 0;
   // Before a quarantined record is stored under a new sequence. Fails with `io` or `unavailable`.
   virtual Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) = 0;
+  // Before one target's records are given to another, which may be the same destination. Fails likewise.
+  virtual Result<void> note_retarget(TargetNumber from, TargetNumber to) = 0;
 };
 
 // Whether correct_times() may change anything. The envelope needs its headers.

@@ -243,6 +243,18 @@ Result<void> Timekeeper::note_requeue(RunTime accepted, Priority priority, Seque
   return changed ? save_or_remove() : health_;
 }
 
+Result<void> Timekeeper::note_retarget(TargetNumber from, TargetNumber to) {
+  const std::lock_guard lock(mutex_);
+  bool changed = false;
+  for (BootTimes& boot : state_.boots) {
+    const auto found = boot.uncorrected.find(from);
+    if (found == boot.uncorrected.end()) continue;
+    for (const RangeSet::Range& range : found->second.ranges()) boot.uncorrected[to].insert(range);
+    changed = true;
+  }
+  return changed ? save_or_remove() : health_;
+}
+
 ClockStatus Timekeeper::status() const {
   const std::lock_guard lock(mutex_);
   const Nanoseconds now = clock_.monotonic();

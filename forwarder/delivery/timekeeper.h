@@ -28,6 +28,7 @@ class Timekeeper final : public TimeSource {
   std::optional<Nanoseconds> time_since(RunTime at) const override;
   Result<void> observe() override;
   Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) override;
+  Result<void> note_retarget(TargetNumber from, TargetNumber to) override;
 
   // A gateway's clock showed `time` when the boot clock showed `at`. The next observe() reports a failure.
   void learn(Nanoseconds time, Nanoseconds at);

@@ -304,6 +304,7 @@ Result<std::uint64_t> Spool::retarget(TargetNumber from, TargetNumber to) {
   Parts& parts = *parts_;
   if (from == to) return Error{ErrorKind::invalid, "cannot retarget: the old and the new target are the same"};
   HOLDFAST_TRY(finish_reconciling(parts));
+  if (parts.storage.times) HOLDFAST_TRY(parts.storage.times->note_retarget(from, to));
   Rerouting rerouting(from, to);
   std::uint64_t changed = 0;
   Result<void> done;

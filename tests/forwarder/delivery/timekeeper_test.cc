@@ -184,6 +184,19 @@ TEST_F(TimekeeperTest, ShortageOfDescriptors_DelaysSending_AndKeepsEarlierFixes)
   EXPECT_FALSE(send(record).clock_trusted);
 }
 
+TEST_F(TimekeeperTest, RenamedTarget_SeesTheTimeOfTheFirstAttempt) {
+  constexpr TargetNumber kRenamed{2};
+  start();
+  DueRecord sent = send(accept(), Timekeeper::Attempt::unknown), unsent = accept();
+  learn();
+  start("second");
+  ASSERT_TRUE(keeper->note_retarget(kTarget, kRenamed).ok());
+  start("third");
+  for (DueRecord* record : {&sent, &unsent}) ASSERT_TRUE(keeper->stamp(kRenamed, *record).ok());
+  EXPECT_FALSE(sent.clock_trusted);
+  EXPECT_TRUE(unsent.clock_trusted);
+}
+
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
   ASSERT_TRUE(init_crypto());
   const KeyPair device = KeyPair::random(), gateway = KeyPair::random();
