@@ -121,6 +121,8 @@ SyncTracker::Obstacle SyncTracker::obstacle_of(const Json& target, const Json& b
 
 // A fault is not reported while its record is retried, so it need not be seen without a break.
 void SyncTracker::note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const {
+  // The fault may be over or due to the clock, and the records that could show this are held.
+  if (target.obstacle.code == "clock") return target.fault_since.reset();
   if (fault.is_null() || !target.kicked_at || fault["before_sequence"].count() < backlog_end_.value_or(0)) return;
   const Nanoseconds since = target.fault_since.value_or(now);
   target.fault_since = since;

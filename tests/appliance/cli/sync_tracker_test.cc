@@ -199,6 +199,20 @@ TEST_F(Sync, CertificateRefusedIn1970_WaitsAMinuteForTheClock_AndIsRetriedOnceIt
   EXPECT_TRUE(tracker->finished());
 }
 
+TEST_F(Sync, Fault_CountsOnlyAfterTheWaitForTheClock) {
+  status.wall.since_1970 = std::chrono::years(56);
+  faults.set("hub", Json::Fields{{"code", "certificate_refused"}, {"before_sequence", next_sequence}});
+  for (const auto at : {0s, 1s}) note(at);
+  hub().link.wait = LinkWait::clock;
+  note(30s);
+  EXPECT_FALSE(tracker->finished());
+  hub().link.wait = LinkWait::none;
+  note(60s);
+  EXPECT_FALSE(tracker->finished());
+  note(65s);
+  EXPECT_TRUE(tracker->finished());
+}
+
 TEST_F(Sync, Stick_IsNotWaitedForWhileNewRecordsGather) {
   hub().link.uplinks = {"cell"};
   hub().link.wait = LinkWait::gathering;
