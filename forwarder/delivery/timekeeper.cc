@@ -12,6 +12,7 @@ constexpr Nanoseconds kMisdatedWarningLasts = std::chrono::minutes(10);  // once
 // An outage causes so many releases, and then one per interval.
 constexpr int kReleaseBurst = 16;
 constexpr Nanoseconds kReleaseEvery = std::chrono::hours(1);
+constexpr int kReleaseFactorBeforeFix = 4;  // so many times more while a fix is expected
 
 auto* boot_of_run(auto& boots, std::uint32_t run) {
   const auto found = std::ranges::lower_bound(boots, run, {}, &BootTimes::last_run);
@@ -220,10 +221,11 @@ void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt 
 void Timekeeper::release(TargetNumber target, Occasion occasion) {
   const std::lock_guard lock(mutex_);
   if (!reserved_.contains(target) && !has_unsaved_refusal_) return;
-  if (occasion == Occasion::stall && !lacks_expected_fix()) {
+  if (occasion == Occasion::stall) {
     const Nanoseconds now = clock_.monotonic();
     if (released_until_ - now >= kReleaseBurst * kReleaseEvery) return;
-    released_until_ = std::max(released_until_, now) + kReleaseEvery;
+    const Nanoseconds interval = kReleaseEvery / (lacks_expected_fix() ? kReleaseFactorBeforeFix : 1);
+    released_until_ = std::max(released_until_, now) + interval;
   }
   reserved_.erase(target);
   save();

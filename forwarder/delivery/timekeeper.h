@@ -45,7 +45,7 @@ class Timekeeper final : public TimeSource {
   // Call after each stamp(). A record on a stick counts as delivered.
   enum class Attempt : std::uint8_t { not_stored, unknown, delivered };
   void conclude(TargetNumber target, const DueRecord& record, Attempt attempt);
-  // Gives up the target's reservations when its delivery stalls or stops. If no fix is expected, stalls rarely write.
+  // Gives up the target's reservations when its delivery stalls or stops. Repeated stalls rarely write.
   enum class Occasion : std::uint8_t { stall, stop };
   void release(TargetNumber target, Occasion occasion);
 

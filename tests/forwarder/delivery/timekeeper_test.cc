@@ -197,6 +197,16 @@ TEST_F(TimekeeperTest, RenamedTarget_SeesTheTimeOfTheFirstAttempt) {
   EXPECT_TRUE(unsent.clock_trusted);
 }
 
+TEST_F(TimekeeperTest, ClockThatStaysIn1970_RarelyWrites) {
+  start();
+  const std::uint64_t before = disk.counts().file_syncs;
+  for (int attempt = 0; attempt < 1000; ++attempt) {
+    send(accept(), Timekeeper::Attempt::not_stored);
+    keeper->release(kTarget, Timekeeper::Occasion::stall);
+  }
+  EXPECT_LE(disk.counts().file_syncs - before, 270U);
+}
+
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
   ASSERT_TRUE(init_crypto());
   const KeyPair device = KeyPair::random(), gateway = KeyPair::random();
