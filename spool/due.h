@@ -35,6 +35,7 @@ struct DueRecord {
   // The site that accepted it, if the device has been renamed since. The spool owns the string.
   const std::string* former_site = nullptr;
   RunTime accepted_in{};  // the times above are as the frame has them, until a Timekeeper corrects them
+  bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
 };
 
 enum class Fate : std::uint8_t { delivered, duplicate, duplicate_unexpected, rejected };

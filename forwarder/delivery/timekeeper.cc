@@ -1,6 +1,7 @@
 #include "forwarder/delivery/timekeeper.h"
 
 #include <algorithm>
+#include <ranges>
 
 namespace holdfast {
 namespace {
@@ -57,6 +58,10 @@ void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
     state_.waiting_since.clear();
   }
   first_run_of_boot_ = boots.back().first_run;
+  known_since_run_ = first_run_of_boot_;
+  for (const BootTimes& boot : std::views::reverse(boots)) {
+    if (boot.last_run + 1 == known_since_run_) known_since_run_ = boot.first_run;
+  }
 }
 
 void Timekeeper::add_in_flight(BootTimes& boot) const {
@@ -179,6 +184,7 @@ Result<void> Timekeeper::reserve(TargetNumber target, std::uint64_t position) {
 }
 
 Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
+  record.has_one_json_form = record.accepted_in.run >= known_since_run_;
   WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
   if (!has_doubtful_times(accepted, record.envelope)) return {};
   const std::lock_guard lock(mutex_);

@@ -67,6 +67,7 @@ class Timekeeper final : public TimeSource {
 
   const Clock& clock_;
   std::uint32_t first_run_of_boot_ = 0;  // constant after open()
+  std::uint32_t known_since_run_ = 0;    // likewise; no later run is missing from the state
 
   mutable std::mutex mutex_;  // guards the rest
   ClockFile file_;

@@ -207,6 +207,17 @@ TEST_F(TimekeeperTest, ClockThatStaysIn1970_RarelyWrites) {
   EXPECT_LE(disk.counts().file_syncs - before, 270U);
 }
 
+TEST_F(TimekeeperTest, Record_HasOneJsonForm_UntilARunIsMissing) {
+  start("first");
+  const DueRecord record = accept();
+  learn();
+  start();
+  EXPECT_TRUE(send(record).has_one_json_form);
+  ++run.number;
+  start();
+  EXPECT_FALSE(send(record).has_one_json_form);
+}
+
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
   ASSERT_TRUE(init_crypto());
   const KeyPair device = KeyPair::random(), gateway = KeyPair::random();

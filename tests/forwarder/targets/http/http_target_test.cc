@@ -107,6 +107,15 @@ TEST(HttpTarget, AnEnvelope_IsALineOfJson) {
             "\"site\":\"truck-07\"}\n");
 }
 
+TEST(HttpTarget, RejectedEnvelopeOfThisRelease_IsUploadedOncePerRetry) {
+  HttpStub stub([](const StubRequest&) { return said(422); });
+  HttpTarget target(http_options(stub.url(), Takes::envelope));
+  DueRecord record = made_record(1, "hi");
+  record.has_one_json_form = true;
+  EXPECT_EQ(deliver(target, {record}).kinds(), Kinds{OutcomeKind::rejected});
+  EXPECT_EQ(stub.requests(), 1);
+}
+
 TEST(HttpTarget, EnvelopeThatAnEarlierReleaseSent_IsADuplicate_AtAnEndpointThatComparesBodies) {
   HttpStub stub([](const StubRequest& request) {
     const bool is_same = request.body.ends_with("\"sequence\":1,\"timestamp_ns\":1}\n") ||
