@@ -34,7 +34,9 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
-  if (form == JsonForm::current) append_text(out.append(","), "clock", record.clock_trusted ? "trusted" : "untrusted");
+  // The timestamp is the object's only time, and that of a file or a stream is never corrected.
+  const bool is_trusted = record.clock_trusted && Nanoseconds(envelope.origin.timestamp_ns) >= kEarliestTrueTime;
+  if (form == JsonForm::current) append_text(out.append(","), "clock", is_trusted ? "trusted" : "untrusted");
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
   out.append("}\n");
 }

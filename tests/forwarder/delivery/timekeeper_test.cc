@@ -5,6 +5,7 @@
 
 #include "forwarder/bundle/time_answer.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/file_content.h"
 #include "tests/support/sim/simulated_clock.h"
 #include "tests/support/sim/simulated_file_system.h"
 
@@ -216,6 +217,19 @@ TEST_F(TimekeeperTest, Record_HasOneJsonForm_UntilARunIsMissing) {
   ++run.number;
   start();
   EXPECT_FALSE(send(record).has_one_json_form);
+}
+
+TEST_F(TimekeeperTest, FileOf1970_IsUntrustedInJson) {
+  start();
+  DueRecord file = accept();
+  file.envelope.headers = dropped_file_headers("a.jpg", file.envelope.origin.timestamp_ns);
+  learn();
+  const auto is_trusted = [](const DueRecord& record) {
+    const FileContent content(record, "msg:1", FileFormat::json, "site");
+    return as_text(content.bytes()).find(R"("clock":"trusted")") != std::string_view::npos;
+  };
+  EXPECT_FALSE(is_trusted(send(file)));
+  EXPECT_TRUE(is_trusted(send(accept())));
 }
 
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
