@@ -95,7 +95,8 @@ std::unique_ptr<LossStore> open_losses(const Config& config, const Custody& cust
   for (const TargetConfig& target : config.targets) {
     if (target.factory->bundle_settings() != nullptr) gateways.push_back(target.name);
   }
-  return std::make_unique<LossStore>(*custody.state_files, system_clock(), gateways, counted_losses(status));
+  const Clock& clock = system_clock(config.appliance.trust_clock);
+  return std::make_unique<LossStore>(*custody.state_files, clock, gateways, counted_losses(status));
 }
 
 // Opens the state directory unless the custody has a view of it already.
