@@ -290,6 +290,7 @@ Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Repo
     reported[place] = true;
     report(place, std::move(outcome));
   };
+  bool may_have_written = false;
   const auto carry = [&]() -> Result<void> {
     auto directory = open_();
     if (!directory.ok()) return directory.error();
@@ -302,13 +303,15 @@ Result<void> ArchiveTarget::deliver(std::span<const Delivery> window, const Repo
       state_ = *std::move(recovered);
     }
     HOLDFAST_TRY(archive.close_if_due(*state_));
+    may_have_written = true;
     return Round(**directory, archive, *state_, window, note, interrupted_).run();
   };
   const Result<void> carried = carry();
   if (carried.ok()) return {};
   state_.reset();  // whatever was half done is found there
-  const std::optional<Outcome> rest = outcome_of_disk(carried.error());
+  std::optional<Outcome> rest = outcome_of_disk(carried.error());
   if (!rest) return disk_failed("write to", carried.error());
+  rest->not_stored = !may_have_written;
   for (std::size_t place = 0; place < window.size(); ++place) note(place, *rest);
   return {};
 }

@@ -90,6 +90,9 @@ class Transaction {
     SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_.columns, layout_.last_serial);
     if (meaning.blame == SqlBlame::session) return session_error(dialect_, *refusal_);
     HOLDFAST_TRY(roll_back());
+    // After other errors, a statement that commits may still have taken effect.
+    const std::string_view code = meaning.outcome.state;
+    meaning.outcome.not_stored = before_commit_ || code == "no_privilege" || code == "read_only";
     return SqlCarried(std::move(meaning));
   }
 
@@ -113,6 +116,7 @@ class Transaction {
     HOLDFAST_TRY(ask(dialect_.begin_statement(own_bytes() + other_bytes_), {}));
     open_ = true;
     untouched_ = true;
+    before_commit_ = true;
     return {};
   }
 
@@ -457,6 +461,7 @@ class Transaction {
   // The answer is in rows_back_, a refusal in refusal_. `rows`: how many the values are, if the text has in_text().
   Result<void> ask(const std::string& statement, std::vector<SqlValue> values, std::size_t rows = 1) {
     untouched_ = false;
+    if (statement == "COMMIT") before_commit_ = false;
     auto answer = rows > 1 && uses_arrays() ? connection_.run_array(statement, values, rows)
                                                          : connection_.run(statement, values);
     if (!answer.ok()) return answer.error();
@@ -487,6 +492,8 @@ class Transaction {
   bool discarded_ = false;    // a trigger or rule dropped a row
   bool untouched_ = false;    // no statement has run since the transaction began
   bool open_ = false;  // a transaction that a refusal does not end
+
+  bool before_commit_ = false;  // begin() has run, and COMMIT has not been sent
 };
 
 }  // namespace

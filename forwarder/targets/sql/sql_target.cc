@@ -80,6 +80,7 @@ struct SqlTarget::Round {
   void report(std::size_t place, Outcome outcome) {
     const bool unsent = std::exchange(progress[place], Progress::reported) == Progress::waiting;
     if (unsent && outcome.kind != OutcomeKind::retry) target.note_unsent(place);
+    if (unsent) outcome.not_stored = true;
     report_to(place, std::move(outcome));
   }
   void tell() {

@@ -254,6 +254,11 @@ TEST(ArchiveTarget, ClosedSegmentsThatWereMovedAway_AreStillKnownByTheirKeys) {
   EXPECT_GT(deliver(later, records).count(OutcomeKind::delivered), 0u);
 }
 
+TEST(ArchiveTarget, MissingDirectory_CountsAsNotStored) {
+  ArchiveTarget archive([] { return Error{ErrorKind::not_found, "not mounted"}; }, {});
+  EXPECT_TRUE(deliver(archive, some_records(1)).outcomes.at(0).value().not_stored);
+}
+
 TEST(ArchiveTarget, KeysThatAreTornOrMissing_AreMadeAgainFromTheirSegment) {
   for (const bool missing : {true, false}) {
     ArchiveDisk disk;
