@@ -70,7 +70,7 @@ Result<void> Batch::fill(Nanoseconds now) {
     if (!loaded.ok()) return loaded.error();
     if (!*loaded) continue;
     if (!admit(*pending, in_parts, now)) break;
-    HOLDFAST_TRY(backlog_.stamp(*pending));
+    HOLDFAST_TRY(stamp_admitted(*pending, in_parts));
     add(*pending, *slot, now);
   }
   return {};
@@ -97,6 +97,15 @@ bool Batch::admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now) 
   if (wait != Nanoseconds(0)) rate_wait_ = wait;
   if (wait == Nanoseconds(0) && passes) next_urgent_pass_ = now + kUrgentPassEvery;
   return wait == Nanoseconds(0);
+}
+
+// After a failure the record is not sent, so the uplink must not wait for it.
+Result<void> Batch::stamp_admitted(TrackedRecord& pending, bool in_parts) {
+  Result<void> stamped = backlog_.stamp(pending);
+  if (stamped.ok() || link_.uplinks() == nullptr) return stamped;
+  if (!in_parts) link_.uplinks()->reported(pending.record.bytes, false, true);
+  if (entries_.empty()) (void)link_.uplinks()->landed();
+  return stamped;
 }
 
 // A retry is paid from the retry share in advance, so that several in flight cannot overdraw it.

@@ -62,6 +62,7 @@ class Batch {
   void release_accepted();
   bool takes(const TrackedRecord& pending, Nanoseconds now);
   bool admit(const TrackedRecord& pending, bool in_parts, Nanoseconds now);
+  Result<void> stamp_admitted(TrackedRecord& pending, bool in_parts);
   void add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanoseconds now);
   void settle(const DueRecord& record, const Outcome& outcome);
   std::int64_t account_for_waste(std::int64_t measured);
