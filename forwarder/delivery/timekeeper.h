@@ -4,8 +4,8 @@
 // noted durably before it is sent uncorrected, and then stays so for that target. One write reserves many sequences, so
 // after a crash during such a delivery, the records that followed stay uncorrected too.
 //
-// Without a file that can be written, nothing new is learned, and records are still sent. Methods fail only with `io`,
-// and then keep failing: the process must exit.
+// Without a file that can be written, nothing new is learned, and records are still sent. After `io`, methods keep
+// failing: the process must exit. While descriptors or memory are short, stamp() and the notes fail with `unavailable`.
 //
 // Threads: any. The file system and the clock outlive it, and the spool's lock keeps other processes away.
 #pragma once
@@ -28,6 +28,7 @@ class Timekeeper final : public TimeSource {
   std::optional<Nanoseconds> time_since(RunTime at) const override;
   Result<void> observe() override;
   Result<void> note_requeue(RunTime accepted, Priority priority, Sequence from, Sequence to) override;
+  Result<void> note_retarget(TargetNumber from, TargetNumber to) override;
 
   // A gateway's clock showed `time` when the boot clock showed `at`. The next observe() reports a failure.
   void learn(Nanoseconds time, Nanoseconds at);
@@ -44,7 +45,7 @@ class Timekeeper final : public TimeSource {
   // Call after each stamp(). A record on a stick counts as delivered.
   enum class Attempt : std::uint8_t { not_stored, unknown, delivered };
   void conclude(TargetNumber target, const DueRecord& record, Attempt attempt);
-  // Gives up the target's reservations when its delivery stalls or stops. If no fix is expected, stalls rarely write.
+  // Gives up the target's reservations when its delivery stalls or stops. Repeated stalls rarely write.
   enum class Occasion : std::uint8_t { stall, stop };
   void release(TargetNumber target, Occasion occasion);
 
@@ -61,9 +62,12 @@ class Timekeeper final : public TimeSource {
   void add_in_flight(BootTimes& boot) const;
   Bytes encode() const;
   bool save();
+  Result<void> save_or_remove();
+  Result<void> reserve(TargetNumber target, std::uint64_t position);
 
   const Clock& clock_;
   std::uint32_t first_run_of_boot_ = 0;  // constant after open()
+  std::uint32_t known_since_run_ = 0;    // likewise; no later run is missing from the state
 
   mutable std::mutex mutex_;  // guards the rest
   ClockFile file_;
@@ -72,9 +76,10 @@ class Timekeeper final : public TimeSource {
   std::map<std::pair<TargetNumber, std::uint64_t>, int> in_flight_;
   RecordsByTarget reserved_;             // uncorrected in the file, until the boot's first fix
   bool has_unsaved_refusal_ = false;     // since the first fix
-  std::optional<Nanoseconds> retry_at_;  // the file could not be written, and is missing
+  std::optional<Nanoseconds> retry_at_;  // the file could not be written
   Nanoseconds released_until_{0};
   Result<void> health_;
+  Result<void> resources_;  // the error of the last write, if that was `unavailable`
   std::uint64_t misdated_ = 0;
   Nanoseconds misdated_at_{0};
 };

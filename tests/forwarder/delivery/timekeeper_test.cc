@@ -5,6 +5,7 @@
 
 #include "forwarder/bundle/time_answer.h"
 #include "forwarder/encoding/dropped_file.h"
+#include "forwarder/encoding/file_content.h"
 #include "tests/support/sim/simulated_clock.h"
 #include "tests/support/sim/simulated_file_system.h"
 
@@ -159,6 +160,76 @@ TEST_F(TimekeeperTest, Warning_LastsUntilTheTimeIsKnown) {
   EXPECT_EQ(keeper->status().misdated, 1U);
   learn();
   EXPECT_EQ(keeper->status().misdated, 0U);
+}
+
+TEST_F(TimekeeperTest, ShortageOfDescriptors_DelaysSending_AndKeepsEarlierFixes) {
+  start("first");
+  const DueRecord earlier = accept();
+  learn();
+  start();
+  DueRecord record = accept();
+  disk.fail_at(disk.steps() + 1, {FaultKind::unavailable, true});
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    const Result<void> stamped = keeper->stamp(kTarget, record);
+    ASSERT_FALSE(stamped.ok());
+    EXPECT_EQ(stamped.error().kind, ErrorKind::unavailable);
+  }
+  EXPECT_TRUE(keeper->observe().ok());
+  EXPECT_TRUE(keeper->expects_fix());
+  disk.clear_faults();
+  EXPECT_EQ(disk.bytes(kClockFile).size(), 2 * kClockCopyBytes);
+  send(record, Timekeeper::Attempt::unknown);
+  start();
+  learn();
+  EXPECT_TRUE(send(earlier).clock_trusted);
+  EXPECT_FALSE(send(record).clock_trusted);
+}
+
+TEST_F(TimekeeperTest, RenamedTarget_SeesTheTimeOfTheFirstAttempt) {
+  constexpr TargetNumber kRenamed{2};
+  start();
+  DueRecord sent = send(accept(), Timekeeper::Attempt::unknown), unsent = accept();
+  learn();
+  start("second");
+  ASSERT_TRUE(keeper->note_retarget(kTarget, kRenamed).ok());
+  start("third");
+  for (DueRecord* record : {&sent, &unsent}) ASSERT_TRUE(keeper->stamp(kRenamed, *record).ok());
+  EXPECT_FALSE(sent.clock_trusted);
+  EXPECT_TRUE(unsent.clock_trusted);
+}
+
+TEST_F(TimekeeperTest, ClockThatStaysIn1970_RarelyWrites) {
+  start();
+  const std::uint64_t before = disk.counts().file_syncs;
+  for (int attempt = 0; attempt < 1000; ++attempt) {
+    send(accept(), Timekeeper::Attempt::not_stored);
+    keeper->release(kTarget, Timekeeper::Occasion::stall);
+  }
+  EXPECT_LE(disk.counts().file_syncs - before, 270U);
+}
+
+TEST_F(TimekeeperTest, Record_HasOneJsonForm_UntilARunIsMissing) {
+  start("first");
+  const DueRecord record = accept();
+  learn();
+  start();
+  EXPECT_TRUE(send(record).has_one_json_form);
+  ++run.number;
+  start();
+  EXPECT_FALSE(send(record).has_one_json_form);
+}
+
+TEST_F(TimekeeperTest, FileOf1970_IsUntrustedInJson) {
+  start();
+  DueRecord file = accept();
+  file.envelope.headers = dropped_file_headers("a.jpg", file.envelope.origin.timestamp_ns);
+  learn();
+  const auto is_trusted = [](const DueRecord& record) {
+    const FileContent content(record, "msg:1", FileFormat::json, "site");
+    return as_text(content.bytes()).find(R"("clock":"trusted")") != std::string_view::npos;
+  };
+  EXPECT_FALSE(is_trusted(send(file)));
+  EXPECT_TRUE(is_trusted(send(accept())));
 }
 
 TEST(TimeAnswer, CountsOnlyIfAuthentic_AndForItsOwnQuestion) {
