@@ -184,7 +184,9 @@ TEST_P(PeriodicSync, GoodRecordsBehindRejectedOnes_AreDelivered) {
   wake(kRenamedFiles, std::string("in_flight = 1\nwindow = 1\n") + kDailyBudget);
   const Json result = sync_result(0);
   EXPECT_EQ(result["outcome"].text(), "delivered");
-  EXPECT_EQ(result["quarantined_records"].count(), 4U);
+  box.kill9();
+  const Json status = parse_json(box.command({"status", "--json"}).out).value_or(Json());
+  EXPECT_EQ(status["accounting"]["quarantined"].count(), 4U);
   EXPECT_EQ(endpoint.count("good"), 5) << json_text(result);
 }
 
