@@ -526,7 +526,7 @@ TEST_P(OneTargetBehindAGateway, Budget_ItsFailureDelaysNoPhotoForAnother) {
 
 TEST_F(BehindAGateway, Budget_TwoTargetsThatAskForRetries_DelayNoPhotoForAThird) {
   hub.refusal = retry("server_error");
-  name_gateway_target(hub.refusal, "api");
+  hub.refusal = at_hub_target(hub.refusal, "api", FailureScope::hub_target);
   add_uplink("satellite", "wwan0", 10'000'000).budget.value().gather = 0s;
   start();
   for (int round = 0; round < 20; ++round) {
