@@ -253,7 +253,7 @@ TEST(Tidy, CodesAreFieldsOfErrors_AndNotPartsOfTheirTexts) {
   std::erase(files, "appliance/sources/nats/pull_credit.cc");  // `why` is the server's text
   const std::string own_text =
       R"((rror(\(\))?\.text|\b(detail|problem|why|remedy|last_error)_?|\b(detail_of|code_text|explanation)\([^()]*\))"
-      R"(|"(text|detail|problem|why)"\]\.text\(\)))";
+      R"re(|"(text|detail|problem|why)"\]\.text\(\)))re";
   expect_none(lines_that_match(files, own_text + R"((\.(starts_with|ends_with|r?find\w*)\(| [!=]= ("|k[A-Z])))"),
               "branch on a code, a kind or another field");
   expect_none(lines_that_match(files, "ErrorKind::[a-z_]+, (fmt::format\\()?\"[a-z]+_[a-z_]+: "), "use coded_error()");
