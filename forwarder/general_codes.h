@@ -8,11 +8,11 @@ namespace holdfast {
 inline constexpr Code kGeneralCodes[] = {
     {"unreachable", "connection failed or lost", "check the address, the network and the server", CodeKind::outage},
     {"credentials_refused", "authentication failed", "check the credentials"},
-    {"file_unusable", "cannot load a credentials or TLS file", "check its content and permissions"},
+    {"file_unusable", "cannot load a credentials or TLS file", "check the file's content and permissions"},
     {"unreported", "no result was reported for some records", "", CodeKind::outage},
     {"refused", "the target asked for a retry", "", CodeKind::outage},
     {"rejected_unproven", "a record was rejected and none accepted since", "check that the target expects this data"},
-    {"no_resources", "the server is out of storage or other resources", "check its log and limits"},
+    {"no_resources", "the server is out of storage or other resources", "check the server's log and limits"},
     {"in_progress", "the server is still storing the record", "", CodeKind::outage},
     {"unknown_error", "unrecognised server error", "see the server's log"},
     {"disk_full", "the target's disk is full", "free some space"},

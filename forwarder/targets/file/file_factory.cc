@@ -13,8 +13,9 @@ namespace holdfast {
 namespace {
 
 constexpr Code kCodes[] = {
-    {"directory_missing", "directory not found", "create it or mount its disk"},
-    {"directory_refused", "the directory is not writable", "check its permissions, its mount and ReadWritePaths"},
+    {"directory_missing", "directory not found", "create the directory or mount its disk"},
+    {"directory_refused", "the directory is not writable",
+     "check the directory's permissions, its mount and ReadWritePaths"},
     {"directory_transient", "systemd empties the directory when the service stops",
      "use one below /srv, /mnt or /media"},
     {"directory_taken", "a file has the name of a required subdirectory", "move that file away"},

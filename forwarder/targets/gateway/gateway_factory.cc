@@ -22,12 +22,13 @@ constexpr Code kGatewayCodes[] = {
     {kGatewayNotPermitted, "permission denied",
      "allow the user to publish to the subject and subscribe to _INBOX.>, or set inbox_prefix to what it may subscribe "
      "to"},
-    {kGatewayNoAnswer, "the gateway did not reply", "check that it runs, and see its log", CodeKind::outage},
+    {kGatewayNoAnswer, "the gateway did not reply", "check that the gateway runs, and see its log", CodeKind::outage},
     {kNotAGateway, "the response is not from a gateway", "check url, or check for a captive portal"},
     {kGatewayForbidden, "a proxy or firewall forbids the request", "allow POST requests to the gateway's url"},
-    {kGatewayUnavailable, "a proxy reports a server error", "check that the gateway behind it runs", CodeKind::outage},
+    {kGatewayUnavailable, "a proxy reports a server error", "check that the gateway behind the proxy runs",
+     CodeKind::outage},
     {kRequestTooLarge, "a proxy refuses requests of this size",
-     "raise its limit, such as client_max_body_size, to 1 MiB"},
+     "raise the proxy's limit, such as client_max_body_size, to 1 MiB"},
     {"stick_only", "the target has no url, so its records travel only by `holdfast carry`", ""},
 };
 

@@ -14,8 +14,8 @@ namespace {
 
 constexpr Code kMqttCodes[] = {
     {"broker_disconnects", "the broker closes the connection when it gets a record", "check the topic and permissions"},
-    {"no_subscriber", "the topic has no subscriber", "add one, or set allow_discard if the broker consumes by rules",
-     CodeKind::unfit},
+    {"no_subscriber", "the topic has no subscriber",
+     "add a subscriber, or set allow_discard if the broker consumes by rules", CodeKind::unfit},
     {"qos_unsupported", "the broker allows only QoS 0, which has no acknowledgement", "allow QoS 1"},
     kMqttClientIdRefused,
     kMqttLoopsBack,

@@ -11,15 +11,15 @@ namespace holdfast {
 namespace {
 
 constexpr Code kNosqlCodes[] = {
-    {"login_unavailable", "the store cannot check logins", "start it, or remove user if it is not secured"},
+    {"login_unavailable", "the store cannot check logins", "start the store, or remove user if it is not secured"},
     {"not_a_nosql_proxy", "not an Oracle NoSQL response", "correct endpoint, or check for a captive portal"},
-    {"protocol_unsupported", "the proxy does not support protocol version 4", "upgrade it"},
+    {"protocol_unsupported", "the proxy does not support protocol version 4", "upgrade the proxy"},
     {"row_invalid", "the store refuses the row", "check the table's other columns and its indexes"},
     {"session_refused", "the store refuses the session token", "check user, and that all proxies serve one store"},
     {"table_busy", "the table is not ready yet", "", CodeKind::outage},
     {"table_forbidden", "permission denied",
      "grant INSERT_TABLE and READ_TABLE, and DELETE_TABLE for a TTL or certify"},
-    {"table_full", "the table has reached its size limit", "raise it or delete rows"},
+    {"table_full", "the table has reached its size limit", "raise the limit or delete rows"},
     {"table_mismatch", "the table's columns do not match", "see `holdfast target schema`"},
     {"table_missing", "table not found", "check table and namespace, or create it with `holdfast target schema`"},
 };

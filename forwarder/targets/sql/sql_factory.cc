@@ -37,7 +37,7 @@ constexpr Code kCodes[] = {
      CodeKind::plain, FailureScope::subject},
     {"no_privilege", "permission denied on a table or sequence", "run the GRANTs from `holdfast target schema`",
      CodeKind::plain, FailureScope::subject},
-    {"no_unique_key", "the key column has no unique constraint of its own", "add one", CodeKind::unfit,
+    {"no_unique_key", "the key column has no unique constraint of its own", "add a unique constraint", CodeKind::unfit,
      FailureScope::subject},
     {"other_unique_key", "an upsert could match another unique constraint", "use another mode, or drop it if unneeded",
      CodeKind::unfit, FailureScope::subject},
@@ -49,11 +49,12 @@ constexpr Code kCodes[] = {
     {"contended", "lock conflict, deadlock or statement timeout", "if it persists, look for long transactions",
      CodeKind::outage},
     {"parent_missing", "foreign key violation", "add the referenced row"},
-    {"no_partition", "no partition matches the row", "create one"},
-    {"sequence_exhausted", "a serial or AUTO_INCREMENT column has no numbers left", "widen it"},
-    {"row_discarded", "a trigger or rule discards the row", "change it, or set allow_discard", CodeKind::unfit},
+    {"no_partition", "no partition matches the row", "create the partition"},
+    {"sequence_exhausted", "a serial or AUTO_INCREMENT column has no numbers left", "widen the column"},
+    {"row_discarded", "a trigger or rule discards the row", "change the trigger or rule, or set allow_discard",
+     CodeKind::unfit},
     {"replica_behind", "the row exists, but no semi-synchronous replica has acknowledged it", "check the replicas"},
-    {"raised", "a trigger or function raised an error for the row", "check its conditions"},
+    {"raised", "a trigger or function raised an error for the row", "check the conditions of that error"},
 };
 
 constexpr std::size_t kMaxWord = 255;  // of what a server is told at a connect

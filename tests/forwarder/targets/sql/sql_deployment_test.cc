@@ -250,7 +250,10 @@ TEST_P(Postgres, RowThatARuleDiscards_IsHeld) {
   on_table(server, options, "CREATE RULE r AS ON INSERT TO {0} DO INSTEAD NOTHING");
   SqlTarget target(dialect_of(kDialect), options, opener_for(kDialect, options.server));
   EXPECT_EQ(send(target, 1), "row_discarded");
-  EXPECT_TRUE(deliver(target, {record(1)}).outcomes[0].value().detail.ends_with("change it, or set allow_discard"));
+  EXPECT_TRUE(deliver(target, {record(1)})
+                  .outcomes[0]
+                  .value()
+                  .detail.ends_with("change the trigger or rule, or set allow_discard"));
 }
 
 TEST_P(Postgres, RefusedLogin_HasItsCode) {
