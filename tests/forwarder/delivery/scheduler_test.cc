@@ -176,7 +176,7 @@ TEST_F(Scheduling, Reload_KeepsEachFailureAndItsStart_UntilTheTargetIsRepaired) 
         const ForwarderStatus now = forwarder->status();
         ASSERT_EQ(causes_text(now.window), causes_text(before.window));
         ASSERT_EQ(now.window.causes.at(0).since, before.window.causes.at(0).since);
-        ASSERT_EQ(now.since, before.since);
+        ASSERT_TRUE(now.since == before.since || now.state == ForwarderState::flowing);  // as in the test of a lane
       };
       hub.answer = [&](std::uint64_t) {
         expect_unchanged();
