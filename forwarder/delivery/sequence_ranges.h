@@ -12,6 +12,11 @@ namespace holdfast {
 class SequenceRanges {
  public:
   bool empty() const { return ranges_.empty(); }
+  std::uint64_t size() const {
+    std::uint64_t members = 0;
+    for (const Range& range : ranges_) members += range.end - range.first;
+    return members;
+  }
   bool contains(Sequence sequence) const {
     const auto range = std::ranges::upper_bound(ranges_, sequence, {}, &Range::end);
     return range != ranges_.end() && range->first <= sequence;

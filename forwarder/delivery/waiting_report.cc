@@ -11,6 +11,11 @@ namespace {
 constexpr std::uint32_t kStuckStrikes = 3;
 constexpr Nanoseconds kStuckWait = std::chrono::minutes(1);
 
+// Partly delivered records join their lane in any order, so Lane::skipped misses some.
+std::uint64_t records_of_lane(const Lane& lane) {
+  return std::max(lane.skipped, lane.partly_delivered.size());
+}
+
 template <typename Causes>
 auto* same_cause(Causes& causes, const WaitCause& cause) {
   const auto found = std::ranges::find_if(causes, [&](const WaitCause& one) { return one.is_same(cause); });
@@ -69,7 +74,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
   status.bytes = backlog.window_bytes();
   status.apart = backlog.untracked();
   const auto count_lane = [](const Lane& lane, WaitCause& cause) {
-    cause.records += lane.skipped;
+    cause.records += records_of_lane(lane);
     if (!lane.is_proven) return;
     ++cause.lanes;
     if (lane.is_blocked) ++cause.subjects_blocked;
@@ -78,7 +83,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     if (lane.causes) tally(status.causes, *lane.causes, std::bind_front(count_lane, std::cref(lane)));
     if (!lane.is_proven) continue;
     ++status.lanes_held;
-    status.lane_records += lane.skipped;
+    status.lane_records += records_of_lane(lane);
     if (lane.is_blocked) ++status.subjects_blocked;
   }
   const std::optional<RetryShare> share = backlog.parked().empty() ? std::nullopt : link.retry_share();
@@ -86,7 +91,8 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     const Failures& failures = pending.failures;
     const Lane* lane = backlog.lane_of(pending.record);
     const bool in_lane = lane != nullptr && lane->is_proven, is_rejected = failures.rejections > 0;
-    if (in_lane && !pending.was_skipped) ++status.lane_records;
+    const bool is_counted = lane != nullptr && (pending.was_skipped || !lane->partly_delivered.empty());
+    if (in_lane && !is_counted) ++status.lane_records;
     if (!in_lane) ++(is_rejected ? status.apart : status.refused);
 
     const bool has_share = scheduler.fits_retry_share(pending, share);
@@ -95,7 +101,7 @@ WindowStatus describe_window(Backlog& backlog, const Blame& blame, const Schedul
     const bool keeps_failing = (!in_lane || pending.blocks) && (failures.strikes >= kStuckStrikes || is_passed);
     const bool is_stuck = !has_share || next - failures.last_at > kStuckWait || keeps_failing;
     const auto count_record = [&](WaitCause& cause) {
-      if (lane == nullptr || !pending.was_skipped) ++cause.records;
+      if (!is_counted) ++cause.records;
       if (is_stuck) ++cause.stuck;
       cause.first_failed = std::min(cause.first_failed, pending.record.sequence);
     };
