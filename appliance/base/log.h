@@ -17,7 +17,6 @@ class Log {
 
   void configure(LogLevel least, LogFormat format);
 
-  void debug(Fixed text, LogFields fields = {}) { say(LogLevel::debug, text, fields); }
   void info(Fixed text, LogFields fields = {}) { say(LogLevel::info, text, fields); }
   void warning(Fixed text, LogFields fields = {}) { say(LogLevel::warning, text, fields); }
   void error(Fixed text, LogFields fields = {}) { say(LogLevel::error, text, fields); }
