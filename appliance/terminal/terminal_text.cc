@@ -6,20 +6,12 @@
 #include <cstdint>
 
 #include "crypto/text.h"
+#include "spool/base/text_encoding.h"
 
 namespace holdfast {
 namespace {
 
 enum class Escaping : std::uint8_t { text, line, json };
-
-// `character` is one valid UTF-8 sequence.
-std::uint32_t code_point(std::string_view character) {
-  const auto byte = [](char c) -> std::uint32_t { return static_cast<unsigned char>(c); };
-  if (character.size() == 1) return byte(character[0]);
-  std::uint32_t code = byte(character[0]) & (0x7fu >> character.size());
-  for (const char c : character.substr(1)) code = code << 6 | (byte(c) & 0x3fu);
-  return code;
-}
 
 bool needs_escape(std::uint32_t code, Escaping how) {
   if (code == '\n') return how == Escaping::line;
@@ -39,7 +31,7 @@ std::string with_escapes(std::string_view text, Escaping how) {
     if (text.empty()) break;
     const std::size_t length = utf8_length(text);
     const std::string_view character = text.substr(0, std::max<std::size_t>(length, 1));
-    const std::uint32_t code = code_point(character);
+    const std::uint32_t code = code_point_of(character);
     if (length != 0 && !needs_escape(code, how)) {
       out += character;
     } else if (length > 1 || how == Escaping::json) {

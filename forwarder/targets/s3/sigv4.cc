@@ -18,12 +18,6 @@ constexpr std::string_view kAlgorithm = "AWS4-HMAC-SHA256";
 constexpr std::string_view kTerminator = "aws4_request";
 constexpr std::size_t kDay = 8;  // of a date: 20130524
 
-std::string lower(std::string_view text) {
-  std::string lowered(text);
-  std::ranges::transform(lowered, lowered.begin(), ascii_lower);
-  return lowered;
-}
-
 // Without spaces at either end, and one where there are several.
 std::string plain_value(std::string_view value) {
   std::string plain;
@@ -42,7 +36,7 @@ struct SignedHeaders {
 
 SignedHeaders signed_headers(std::span<const Header> headers) {
   std::vector<std::pair<std::string, std::string_view>> sorted;
-  for (const Header& header : headers) sorted.emplace_back(lower(header.name), header.value);
+  for (const Header& header : headers) sorted.emplace_back(in_lower_case(header.name), header.value);
   std::ranges::stable_sort(sorted, {}, [](const auto& header) -> const std::string& { return header.first; });
   SignedHeaders made;
   for (auto header = sorted.begin(); header != sorted.end(); ++header) {

@@ -197,8 +197,7 @@ std::string mysql_update(const SqlTable& table, const SqlLayout& layout) {
 
 // Accepts the words that PostgreSQL does.
 bool fit_boolean(SqlValue& value) {
-  std::string word(sql_trimmed(as_text(value.view())));
-  for (char& c : word) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  const std::string word = in_lower_case(sql_trimmed(as_text(value.view())));
   for (const auto& [yes, no] : {std::pair("true", "false"), {"t", "f"}, {"yes", "no"}, {"y", "n"}, {"on", "off"}}) {
     if (word != yes && word != no) continue;
     value = sql_text(word == yes ? "1" : "0");
