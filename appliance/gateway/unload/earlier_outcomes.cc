@@ -30,7 +30,7 @@ void EarlierOutcomes::add(Receipt receipt) {
   const std::vector<Outcome> known = outcomes_of(receipt.bundle);
   if (known.empty()) bytes_ += kEarlierReceiptBookkeeping;
   for (std::size_t place = 0; place < known.size() && place < receipt.outcomes.size(); ++place) {
-    if (is_final(known[place])) receipt.outcomes[place] = known[place];
+    if (is_verdict(known[place])) receipt.outcomes[place] = known[place];
   }
   Bytes& stored = receipts_[receipt.bundle];
   bytes_ -= stored.size();
@@ -51,7 +51,7 @@ std::vector<std::optional<Outcome>> EarlierOutcomes::of(const AuthenticBundle& b
   std::vector<Outcome> outcomes = outcomes_of(bundle.digest);
   if (outcomes.size() != finals.size()) return finals;
   for (std::size_t place = 0; place < finals.size(); ++place) {
-    if (is_final(outcomes[place])) finals[place] = std::move(outcomes[place]);
+    if (is_verdict(outcomes[place])) finals[place] = std::move(outcomes[place]);
   }
   return finals;
 }

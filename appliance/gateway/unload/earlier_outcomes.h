@@ -29,9 +29,4 @@ class EarlierOutcomes {
   std::size_t bytes_ = 0;
 };
 
-// Whether the device will remove the record from its queue.
-inline bool is_final(const Outcome& outcome) {
-  return is_accepted(outcome) || outcome.kind == OutcomeKind::rejected;
-}
-
 }  // namespace holdfast

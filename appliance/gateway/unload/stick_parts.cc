@@ -44,7 +44,7 @@ Result<void> PartUnloader::unload(const StickFile& file, const std::function<voi
   if (last) {
     PartAnswer answer = conclude(*last);
     answer.request = name;
-    finished = scan->is_whole() && (answer.outcome ? is_final(*answer.outcome) : sync_cache());
+    finished = scan->is_whole() && (answer.outcome ? is_verdict(*answer.outcome) : sync_cache());
     reply = seal_answer(last->request, answer);
     report_.count("part_files");
   }

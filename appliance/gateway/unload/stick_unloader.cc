@@ -236,7 +236,7 @@ class StickUnloader {
       for (const Outcome& outcome : outcomes) {
         const bool held = outcome.kind == OutcomeKind::hold_lane || outcome.kind == OutcomeKind::hold_target;
         (held ? any_held_ : any_sent_) = true;
-        finished_ = finished_ && is_final(outcome);
+        finished_ = finished_ && is_verdict(outcome);
       }
       note_concluded(fleet_, *bundle, outcomes);
       receiver_.note_bundle(*bundle, outcomes);
