@@ -44,11 +44,6 @@ std::optional<ListedParts> read_listed_parts(ByteReader& in) {
 
 }  // namespace
 
-bool is_part_range(ByteRange range, std::uint64_t size) {
-  return range.first < range.end && range.end <= size && range.first % kPartUnit == 0 &&
-         (range.end % kPartUnit == 0 || range.end == size);
-}
-
 Bytes encode_bundle_list(const BundleList& list) {
   Bytes bytes;
   ByteWriter out(bytes);

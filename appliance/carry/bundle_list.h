@@ -62,9 +62,6 @@ struct BundleList {
   bool operator==(const BundleList&) const = default;
 };
 
-// Whether a part may cover this range of a record's content.
-bool is_part_range(ByteRange range, std::uint64_t size);
-
 Bytes encode_bundle_list(const BundleList& list);
 // Empty if the bytes are damaged, incomplete or of another version.
 std::optional<BundleList> decode_bundle_list(ByteView bytes);

@@ -98,11 +98,6 @@ Offer read_offer(VarintReader& in) {
   return offer;
 }
 
-bool is_aligned_range(ByteRange range, std::uint64_t size) {
-  return range.first < range.end && range.end <= size && range.first % kPartUnit == 0 &&
-         (range.end % kPartUnit == 0 || range.end == size);
-}
-
 std::optional<MessageKind> kind_of_message(ByteView message) {
   const auto parsed = read_message_header(message);
   const auto* header = std::get_if<MessageHeader>(&parsed);
@@ -110,6 +105,11 @@ std::optional<MessageKind> kind_of_message(ByteView message) {
 }
 
 }  // namespace
+
+bool is_part_range(ByteRange range, std::uint64_t size) {
+  return range.first < range.end && range.end <= size && range.first % kPartUnit == 0 &&
+         (range.end % kPartUnit == 0 || range.end == size);
+}
 
 TransferId transfer_id(const KeyId& device, const Offer& offer) {
   VarintWriter out;
@@ -145,7 +145,7 @@ Bytes SplitRecord::seal_offer(const Channel& channel, bool is_finished, const No
 }
 
 Bytes SplitRecord::seal_part(const Channel& channel, ByteRange range, bool compress, const Nonce& nonce) const {
-  CHECK(is_aligned_range(range, offer_.size) && range.size() <= kMaxPartBytes);
+  CHECK(is_part_range(range, offer_.size) && range.size() <= kMaxPartBytes);
   const auto first = static_cast<std::size_t>(range.first), end = static_cast<std::size_t>(range.end);
   const std::size_t border = payload_.size();
   VarintWriter data;
@@ -173,7 +173,7 @@ OrRefusal<Part> decode_offer_or_part(MessageKind kind, ByteView body) {
     Bytes buffer;
     const auto section = read_section(in, kMaxPartBytes, buffer);
     if (const auto* data = std::get_if<ByteView>(&section)) part.data.assign(data->begin(), data->end());
-    if (!is_aligned_range(part.range(), part.offer.size)) in.fail();
+    if (!is_part_range(part.range(), part.offer.size)) in.fail();
   }
   if (!in.done()) return Refusal::bundle_malformed;
   return part;
@@ -258,7 +258,7 @@ OrRefusal<PartAnswer> answer_of_reply(const Channel& channel, ByteView reply, co
   if (answer == nullptr) return opened;
   if (answer->request != request || answer->transfer != transfer_id(channel.device(), offer))
     return Refusal::receipt_stale;
-  const auto is_aligned = [&](const ByteRange& range) { return is_aligned_range(range, offer.size); };
+  const auto is_aligned = [&](const ByteRange& range) { return is_part_range(range, offer.size); };
   if (!std::ranges::all_of(answer->missing, is_aligned)) return Refusal::receipt_malformed;
   return opened;
 }

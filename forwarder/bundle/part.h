@@ -17,6 +17,9 @@ inline constexpr std::size_t kMaxPartBytes = 4U << 20;  // before compression
 // The largest spool.max_record_bytes, and a margin for the metadata.
 inline constexpr std::size_t kMaxContentBytes = std::size_t{129} << 20;
 
+// Whether a part may cover this range of a record's content.
+bool is_part_range(ByteRange range, std::uint64_t size);
+
 // Names a record's content, which is its payload followed by its other fields.
 struct Offer {
   std::string site, key_site;  // as in BundleOrigin
