@@ -28,6 +28,11 @@ std::string hex_escaped(std::string_view text, char mark, IsPlain is_plain, cons
   return out;
 }
 
+// For a part of a URL: all but the unreserved characters of RFC 3986 become %XX.
+inline std::string escaped_component(std::string_view text) {
+  return hex_escaped(text, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); });
+}
+
 // For a header value: '%' and bytes outside 0x21 to 0x7E become %XX.
 inline std::string escaped_header_value(std::string_view text) {
   return hex_escaped(text, '%', [](char c, std::size_t) { return c > 0x20 && c < 0x7f && c != '%'; });

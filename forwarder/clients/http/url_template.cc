@@ -17,10 +17,6 @@ Error invalid_template(const char* cause) {
   return {ErrorKind::invalid, cause};
 }
 
-std::string escaped_component(std::string_view text) {
-  return hex_escaped(text, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); });
-}
-
 // For text that is already part of a URL, and stays as the producer wrote it wherever that is safe.
 std::string escaped_delimiters(std::string_view text, std::string_view delimiters) {
   return hex_escaped(text, '%', [delimiters](char c, std::size_t) {

@@ -8,10 +8,6 @@
 namespace holdfast {
 namespace {
 
-std::string escaped(std::string_view key) {
-  return hex_escaped(key, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); });
-}
-
 class HttpReadback : public Readback {
  public:
   HttpReadback(std::string url, const HttpTargetOptions& target)
@@ -64,7 +60,7 @@ class HttpReadback : public Readback {
           request.tag = next;
           request.method = method;
           const char* joint = url_.find('?') == std::string::npos ? "?key=" : "&key=";
-          request.url = url_ + joint + escaped(records[next++].wire_key);
+          request.url = url_ + joint + escaped_component(records[next++].wire_key);
           request.headers = secrets->headers;
           if (authorization_) request.headers.push_back(*authorization_);
           serial = token_.authorize(request);

@@ -9,7 +9,6 @@
 #include "forwarder/clients/http/retry_after.h"
 #include "forwarder/code.h"
 #include "forwarder/encoding/hex_escape.h"
-#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -20,10 +19,6 @@ constexpr Nanoseconds kTokenInterruptPoll = std::chrono::milliseconds(100);
 constexpr Nanoseconds kTokenRenewalMargin = std::chrono::minutes(1);
 // Otherwise a lifetime below the round trip would cost a token for each request.
 constexpr Nanoseconds kShortestTokenUse = std::chrono::milliseconds(500);
-
-std::string form_encoded(std::string_view text) {
-  return hex_escaped(text, '%', [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); });
-}
 
 bool refuses_client_login(const Result<HttpResponse>& response) {
   return response.ok() && (response->status == 400 || response->status == 401);
@@ -107,13 +102,13 @@ Result<HttpResponse> OAuth2Token::request_token(HttpClient& client, std::string_
   request.proxy_login = proxy_login;
   request.headers = {{"Content-Type", "application/x-www-form-urlencoded"}, {"Accept", "application/json"}};
   std::string form = "grant_type=client_credentials";
-  if (!options_.scope.empty()) form += "&scope=" + form_encoded(options_.scope);
-  if (!options_.audience.empty()) form += "&audience=" + form_encoded(options_.audience);
-  const std::string id = form_encoded(options_.client_id);
+  if (!options_.scope.empty()) form += "&scope=" + escaped_component(options_.scope);
+  if (!options_.audience.empty()) form += "&audience=" + escaped_component(options_.audience);
+  const std::string id = escaped_component(options_.client_id);
   if (as_form) {
-    form += "&client_id=" + id + "&client_secret=" + form_encoded(secret);
+    form += "&client_id=" + id + "&client_secret=" + escaped_component(secret);
   } else {
-    const std::string login = id + ':' + form_encoded(secret);  // encoded here too (RFC 6749, section 2.3.1)
+    const std::string login = id + ':' + escaped_component(secret);  // encoded here too (RFC 6749, section 2.3.1)
     request.headers.push_back({"Authorization", "Basic " + to_base64(as_bytes(login))});
   }
   request.body = as_bytes(form);

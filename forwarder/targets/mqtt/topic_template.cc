@@ -76,8 +76,7 @@ std::optional<std::string> TopicTemplate::fill(const Delivery& delivery, const s
 }
 
 std::optional<std::string> TopicTemplate::render(const Delivery& delivery, const std::string& site) const {
-  const auto is_unreserved = [](char c, std::size_t) { return is_alphanumeric_or(c, "-._~"); };
-  auto topic = fill(delivery, site, has_key() ? hex_escaped(delivery.wire_key, '%', is_unreserved) : std::string());
+  auto topic = fill(delivery, site, has_key() ? escaped_component(delivery.wire_key) : std::string());
   if (!topic || mqtt_topic_fault(*topic) != nullptr) return std::nullopt;
   return topic;
 }
