@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "spool/base/ascii.h"
+#include "forwarder/encoding/hex_escape.h"
 
 namespace holdfast {
 
@@ -24,10 +24,7 @@ std::string config_string(std::string_view text) {
 }
 
 std::string shell_word(std::string_view text) {
-  const auto is_plain = [](char c) {
-    return (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') || (c >= '0' && c <= '9') ||
-           std::string_view("-_./:,@+").find(c) != std::string_view::npos;
-  };
+  const auto is_plain = [](char c) { return is_alphanumeric_or(c, "-_./:,@+"); };
   if (!text.empty() && std::ranges::all_of(text, is_plain)) return std::string(text);
   std::string quoted = "'";
   for (const char c : text) quoted += c == '\'' ? std::string("'\\''") : std::string(1, c);

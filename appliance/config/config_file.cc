@@ -17,6 +17,7 @@
 #include "appliance/config/target_state_file.h"
 #include "appliance/intake/source_ids.h"
 #include "appliance/sources/registry.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/quantity.h"
 #include "forwarder/targets/registry.h"
 #include "spool/base/ascii.h"
@@ -31,13 +32,9 @@ constexpr Nanoseconds kYear = std::chrono::hours(24 * 365);
 constexpr std::size_t kMaxName = 64;         // fits a line of status
 constexpr std::size_t kMaxSocketPath = 107;  // sockaddr_un
 
-bool is_name_character(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
-}
-
 const char* name_rule(std::string_view value) {
-  const bool right =
-      !value.empty() && value.size() <= kMaxName && std::all_of(value.begin(), value.end(), is_name_character);
+  const bool right = !value.empty() && value.size() <= kMaxName &&
+                     std::ranges::all_of(value, [](char c) { return is_alphanumeric_or(c, "-_."); });
   return right ? nullptr : "must be 1 to 64 letters, digits, '-', '_' or '.'";
 }
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "spool/base/ascii.h"
+#include "forwarder/encoding/hex_escape.h"
 
 namespace holdfast {
 namespace {
@@ -10,10 +10,7 @@ namespace {
 constexpr std::size_t kMaxWebHostName = 253;  // RFC 1035
 
 const char* web_host_rule(std::string_view name) {
-  const auto allowed = [](char c) {
-    const char lower = ascii_lower(c);
-    return (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
-  };
+  const auto allowed = [](char c) { return is_alphanumeric_or(c, "-_."); };
   if (!name.empty() && name.size() <= kMaxWebHostName && std::ranges::all_of(name, allowed)) return nullptr;
   return "must be a host name like \"pump-7.plant.example\", without a scheme, port or wildcard";
 }

@@ -6,6 +6,7 @@
 #include "forwarder/clients/http/curl_handle.h"
 #include "forwarder/clients/http/curl_sockets.h"
 #include "forwarder/clients/http/http_url.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/net/connect_hook.h"
 #include "forwarder/send_queue.h"
 #include "spool/base/ascii.h"
@@ -459,9 +460,7 @@ bool http2_is_enabled() {
 }
 
 bool is_http_token_character(char c) {
-  constexpr std::string_view kMarks = "!#$%&'*+-.^_`|~";
-  return (c >= '0' && c <= '9') || (ascii_lower(c) >= 'a' && ascii_lower(c) <= 'z') ||
-         kMarks.find(c) != std::string_view::npos;
+  return is_alphanumeric_or(c, "!#$%&'*+-.^_`|~");
 }
 
 bool http_header_fits(const Header& header) {

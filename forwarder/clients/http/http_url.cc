@@ -5,21 +5,17 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/net/url_text.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
 
-bool is_host_character(char c) {
-  const char lower = ascii_lower(c);
-  return (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '.' || c == '_';
-}
-
 bool has_valid_host(const UrlParts& parts) {
   in6_addr address{};
   if (parts.bracketed) return ::inet_pton(AF_INET6, parts.host.c_str(), &address) == 1;
-  return std::ranges::all_of(parts.host, is_host_character);
+  return std::ranges::all_of(parts.host, [](char c) { return is_alphanumeric_or(c, "-._"); });
 }
 
 }  // namespace
