@@ -1,11 +1,11 @@
 #include "appliance/carry/carried_lists.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 #include <tuple>
 #include <utility>
 
+#include "forwarder/encoding/hex_escape.h"
 #include "spool/fs/state_file.h"
 
 namespace holdfast {
@@ -31,12 +31,7 @@ Result<void> as_list_result(const Result<void>& result) {
 
 std::optional<ShortDigest> parse_short_digest(std::string_view hex) {
   ShortDigest digest{};
-  if (hex.size() != 2 * digest.size()) return std::nullopt;
-  const char* next = hex.data();
-  for (std::uint8_t& byte : digest) {
-    if (std::from_chars(next, next + 2, byte, 16).ptr != next + 2) return std::nullopt;
-    next += 2;
-  }
+  if (!read_hex(hex, digest)) return std::nullopt;
   return digest;
 }
 

@@ -1,6 +1,6 @@
 #include "forwarder/bundle/bundle_path.h"
 
-#include <charconv>
+#include "forwarder/encoding/hex_escape.h"
 
 namespace holdfast {
 namespace {
@@ -17,11 +17,7 @@ std::optional<KeyId> device_of_path(std::string_view path) {
   KeyId device{};
   const std::size_t digits = 2 * device.size();
   if (path.size() < digits || !path.substr(0, path.size() - digits).ends_with(kBundlePathPrefix)) return std::nullopt;
-  const char* next = path.data() + (path.size() - digits);
-  for (std::uint8_t& byte : device) {
-    if (std::from_chars(next, next + 2, byte, 16).ptr != next + 2) return std::nullopt;
-    next += 2;
-  }
+  if (!read_hex(path.substr(path.size() - digits), device)) return std::nullopt;
   return device;
 }
 

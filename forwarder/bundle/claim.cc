@@ -1,10 +1,10 @@
 #include "forwarder/bundle/claim.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "crypto/digest.h"
 #include "forwarder/bundle/varint.h"
+#include "forwarder/encoding/hex_escape.h"
 #include "forwarder/settings/rules.h"
 
 namespace holdfast {
@@ -30,13 +30,8 @@ std::optional<EnrolmentToken> EnrolmentToken::parse(std::string_view text) {
   if (!text.starts_with(kEnrolmentTokenPrefix)) return std::nullopt;
   text.remove_prefix(kEnrolmentTokenPrefix.size());
   std::array<std::uint8_t, SecretKey::kSize> secret{};
-  bool valid = text.size() == 2 * secret.size();
-  for (std::size_t at = 0; valid && at < secret.size(); ++at) {
-    const char* digits = text.data() + 2 * at;
-    valid = std::from_chars(digits, digits + 2, secret[at], 16).ptr == digits + 2;
-  }
   std::optional<EnrolmentToken> token;
-  if (valid) token.emplace(SecretKey::copy_of(secret));
+  if (read_hex(text, secret)) token.emplace(SecretKey::copy_of(secret));
   wipe(secret);
   return token;
 }

@@ -1,6 +1,9 @@
-// Percent-encoding, and its variants with another escape character. Pure.
+// Hexadecimal digits, percent-encoding, and its variants with another escape character. Pure.
 #pragma once
 
+#include <charconv>
+#include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -10,6 +13,17 @@ namespace holdfast {
 constexpr bool is_alphanumeric_or(char c, std::string_view others) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
          others.find(c) != std::string_view::npos;
+}
+
+// Fills `bytes`. Returns false unless `text` is exactly two hexadecimal digits, in either case, for each of them.
+inline bool read_hex(std::string_view text, std::span<std::uint8_t> bytes) {
+  if (text.size() != 2 * bytes.size()) return false;
+  const char* next = text.data();
+  for (std::uint8_t& byte : bytes) {
+    if (std::from_chars(next, next + 2, byte, 16).ptr != next + 2) return false;
+    next += 2;
+  }
+  return true;
 }
 
 // Replaces each byte with `mark` and two hexadecimal digits, unless is_plain(byte, index).
