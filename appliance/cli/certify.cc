@@ -20,6 +20,7 @@
 #include "forwarder/readback/removal_forecast.h"
 #include "forwarder/readback/subscriber_readback.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 #include "spool/fs/file_system.h"
 #include "spool/fs/path.h"
 #include "spool/fs/posix_path.h"
@@ -55,11 +56,9 @@ bool is_run(const std::string& text) {
 std::string without_wildcards(std::string_view pattern) {
   std::string subject;
   while (!pattern.empty()) {
-    const std::size_t dot = pattern.find('.');
-    const std::string_view token = pattern.substr(0, dot);
+    const std::string_view token = take_until(pattern, ".");
     if (!subject.empty()) subject += '.';
     subject += token == "*" || token == ">" ? "certify" : token;
-    pattern.remove_prefix(dot == std::string_view::npos ? pattern.size() : dot + 1);
   }
   return subject;
 }

@@ -17,6 +17,7 @@
 #include "appliance/web/page_summary.h"
 #include "appliance/web/read_only_server.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -36,9 +37,8 @@ struct PageInput {
 
 std::string_view query_value(std::string_view query, std::string_view name_and_equals) {
   while (!query.empty()) {
-    const std::string_view field = query.substr(0, query.find('&'));
+    const std::string_view field = take_until(query, "&");
     if (field.starts_with(name_and_equals)) return field.substr(name_and_equals.size());
-    query.remove_prefix(std::min(field.size() + 1, query.size()));
   }
   return {};
 }

@@ -5,6 +5,7 @@
 
 #include "forwarder/bundle/bundle.h"
 #include "forwarder/bundle/varint.h"
+#include "spool/base/ascii.h"
 
 namespace holdfast {
 namespace {
@@ -46,13 +47,6 @@ std::string detail_on_wire(const Outcome& outcome) {
   if (faults.empty() || is_gateways_own(outcome.state)) return text;
   return (text.empty() ? std::string(kNoDetailMark) : text).substr(0, kLongestOutcomeText - faults.size() - 1) +
          faults + ']';
-}
-
-// Returns what is before the separator, and leaves what is after it.
-std::string_view take_until(std::string_view& wire, std::string_view separator) {
-  const std::string_view first = wire.substr(0, wire.find(separator));
-  wire.remove_prefix(std::min(wire.size(), first.size() + separator.size()));
-  return first;
 }
 
 void read_detail(std::string_view wire, Outcome& outcome) {

@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "spool/base/ascii.h"
 #include "spool/base/error_code.h"
 #include "spool/base/text_encoding.h"
 
@@ -85,9 +86,8 @@ void wipe_secret(std::string& text) {
 
 std::string_view first_filled_line(std::string_view text) {
   while (!text.empty()) {
-    const std::string_view line = text.substr(0, text.find('\n'));
+    const std::string_view line = take_until(text, "\n");
     if (!trim_blanks(line).empty()) return line;
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
   }
   return text;
 }

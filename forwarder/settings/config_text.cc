@@ -89,9 +89,8 @@ std::string quoted_assignment(std::string_view key, std::string_view value) {
   if (!value.starts_with('[') || !value.ends_with(']')) return fmt::format("{} = \"{}\"", key, value);
   std::string items;
   for (value = value.substr(1, value.size() - 2); !trim_blanks(value).empty();) {
-    const std::string_view item = value.substr(0, value.find(','));
+    const std::string_view item = take_until(value, ",");
     items += fmt::format("{}\"{}\"", items.empty() ? "" : ", ", trim_blanks(item));
-    value.remove_prefix(std::min(item.size() + 1, value.size()));
   }
   return fmt::format("{} = [{}]", key, items);
 }

@@ -1,4 +1,4 @@
-// Comparing names that people write in any case. ASCII letters only: no locale decides what a header is called.
+// Splitting text, and comparing names in any case. ASCII letters only: no locale decides what a header is called.
 #pragma once
 
 #include <algorithm>
@@ -20,6 +20,13 @@ inline std::string in_lower_case(std::string_view text) {
 constexpr bool equal_ignoring_case(std::string_view a, std::string_view b) {
   return std::equal(a.begin(), a.end(), b.begin(), b.end(),
                     [](char x, char y) { return ascii_lower(x) == ascii_lower(y); });
+}
+
+// Returns what is before the separator, and leaves what is after it.
+constexpr std::string_view take_until(std::string_view& text, std::string_view separator) {
+  const std::string_view first = text.substr(0, text.find(separator));
+  text.remove_prefix(std::min(text.size(), first.size() + separator.size()));
+  return first;
 }
 
 }  // namespace holdfast

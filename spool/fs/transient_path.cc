@@ -6,6 +6,8 @@
 #include <fstream>
 #include <sstream>
 
+#include "spool/base/ascii.h"
+
 namespace holdfast {
 namespace {
 
@@ -15,12 +17,6 @@ struct MountEntry {
   std::string_view type;
   bool inherited = false;  // it follows a mount in the host's namespace
 };
-
-std::string_view take_field(std::string_view& text, char separator) {
-  const std::string_view field = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(text.size(), field.size() + 1));
-  return field;
-}
 
 // The kernel writes a blank, a line end or a backslash as a backslash and three octal digits.
 std::string unescape_mount_point(std::string_view text) {
@@ -35,14 +31,14 @@ std::string unescape_mount_point(std::string_view text) {
 
 MountEntry parse_mount_entry(std::string_view line) {
   MountEntry mount;
-  for (int skipped = 0; skipped < 3; ++skipped) take_field(line, ' ');  // id, parent, device
-  mount.root = take_field(line, ' ');
-  mount.point = unescape_mount_point(take_field(line, ' '));
+  for (int skipped = 0; skipped < 3; ++skipped) take_until(line, " ");  // id, parent, device
+  mount.root = take_until(line, " ");
+  mount.point = unescape_mount_point(take_until(line, " "));
   for (std::string_view tag; !line.empty() && tag != "-";) {
-    tag = take_field(line, ' ');
+    tag = take_until(line, " ");
     if (tag.starts_with("master:")) mount.inherited = true;
   }
-  mount.type = take_field(line, ' ');
+  mount.type = take_until(line, " ");
   return mount;
 }
 
@@ -55,7 +51,7 @@ bool is_at_or_below(std::string_view path, std::string_view directory) {
 MountEntry mount_holding(std::string_view mountinfo, std::string_view path) {
   MountEntry best;
   while (!mountinfo.empty()) {
-    MountEntry mount = parse_mount_entry(take_field(mountinfo, '\n'));
+    MountEntry mount = parse_mount_entry(take_until(mountinfo, "\n"));
     if (is_at_or_below(path, mount.point) && mount.point.size() >= best.point.size()) best = std::move(mount);
   }
   return best;
@@ -87,7 +83,7 @@ std::optional<std::string> why_transient_in(const Sandbox& sandbox, std::string_
   // A disk that is mounted below one of the remaining directories keeps its files.
   if (!sandbox.is_service || mount.type != "tmpfs") return std::nullopt;
   for (std::string_view rest = sandbox.runtime_directories; !rest.empty();) {
-    const std::string_view directory = take_field(rest, ':');
+    const std::string_view directory = take_until(rest, ":");
     if (is_at_or_below(path, directory)) return emptied(directory, "RuntimeDirectory");
   }
   const bool has_own_mounts = mount_holding(sandbox.mountinfo, "/").inherited;

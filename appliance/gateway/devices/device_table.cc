@@ -9,6 +9,7 @@
 #include "forwarder/bundle/claim.h"
 #include "forwarder/net/secret_file.h"
 #include "forwarder/settings/rules.h"
+#include "spool/base/ascii.h"
 #include "spool/base/text_encoding.h"
 #include "spool/record/identity.h"
 #include "spool/record/subject.h"
@@ -156,8 +157,7 @@ DeviceTable DeviceTable::parse(std::string_view text) {
     if (++table.bad_lines_ <= kMaxProblems) table.problems_.push_back({line, "", "line skipped: " + why});
   };
   for (int line = 1; !text.empty(); ++line) {
-    const std::string_view content = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(content.size() + 1, text.size()));
+    const std::string_view content = take_until(text, "\n");
     const std::vector<std::string_view> words = words_of_devices_line(content);
     if (has_joined_line(content))
       table.warn(line, "has a second key, or a key after other text, which enrols nobody; begin a new line before it");

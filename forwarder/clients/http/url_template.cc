@@ -6,6 +6,7 @@
 
 #include "forwarder/encoding/hex_escape.h"
 #include "forwarder/producer_request.h"
+#include "spool/base/ascii.h"
 #include "spool/record/identity.h"
 
 namespace holdfast {
@@ -57,10 +58,8 @@ bool has_dot_segment(std::string_view path) {
 
 std::vector<std::string_view> parameters_of(std::string_view query) {
   std::vector<std::string_view> parameters;
-  for (std::size_t begin = 0; begin < query.size();) {
-    const std::size_t end = std::min(query.find('&', begin), query.size());
-    if (end > begin) parameters.push_back(query.substr(begin, end - begin));
-    begin = end + 1;
+  while (!query.empty()) {
+    if (const std::string_view parameter = take_until(query, "&"); !parameter.empty()) parameters.push_back(parameter);
   }
   return parameters;
 }

@@ -6,6 +6,7 @@
 #include "forwarder/net/nats_url.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
+#include "spool/base/ascii.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -28,8 +29,7 @@ const char* inbox_prefix_rule(std::string_view value) {
 // Whether the text of the file, as opposed to a variable, holds a password or a token.
 bool shows_secret(std::string_view urls) {
   while (!urls.empty()) {
-    std::string_view url = urls.substr(0, urls.find(','));
-    urls.remove_prefix(std::min(url.size() + 1, urls.size()));
+    std::string_view url = take_until(urls, ",");
     if (const std::size_t scheme = url.find("://"); scheme != std::string_view::npos) url.remove_prefix(scheme + 3);
     const std::size_t at = url.rfind('@');
     if (at == std::string_view::npos) continue;

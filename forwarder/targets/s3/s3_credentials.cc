@@ -11,13 +11,6 @@ namespace {
 
 constexpr std::size_t kMost = 256u << 10;  // of a file: many profiles, and tokens of some KiB
 
-std::string_view take_line(std::string_view& text) {
-  const std::size_t end = std::min(text.find('\n'), text.size());
-  const std::string_view line = text.substr(0, end);
-  text.remove_prefix(std::min(end + 1, text.size()));
-  return trim_blanks(line);
-}
-
 // A key contains no blanks, so a '#' or ';' after one begins a comment.
 std::string_view without_comment(std::string_view line) {
   for (const std::string_view mark : {" #", "\t#", " ;", "\t;"}) line = line.substr(0, line.find(mark));
@@ -46,7 +39,7 @@ std::optional<S3Credentials> parse_s3_credentials(std::string_view text, std::st
   S3Credentials found;
   bool inside = false;
   while (!text.empty()) {
-    const std::string_view line = take_line(text);
+    const std::string_view line = trim_blanks(take_until(text, "\n"));
     if (line.empty() || line.front() == '#' || line.front() == ';') continue;
     if (line.front() == '[') {
       const std::string_view heading = without_comment(line);
