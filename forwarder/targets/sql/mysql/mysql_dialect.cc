@@ -2,7 +2,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <cctype>
 
 #include "crypto/text.h"
 #include "forwarder/encoding/utc_time.h"
