@@ -75,7 +75,7 @@ void add_assessment(DeviceHealth& health, const ApplianceStatus& status, const s
   std::vector<Alert>& alerts = assessment.alerts;
   std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.on_hold; });
   // A report has space for only eight codes, and a gateway that confirms it must have learned of every loss.
-  std::ranges::stable_partition(alerts, &Alert::is_loss);
+  std::stable_partition(alerts.begin(), alerts.end(), [](const Alert& alert) { return alert.is_loss(); });
   alerts.insert(alerts.end(), assessment.waits.begin(), assessment.waits.end());
   Health worst = Health::ok;
   for (const Alert& alert : alerts) {

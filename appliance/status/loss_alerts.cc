@@ -20,7 +20,7 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
   const SpoolStatus& spool = status.spool;
   const std::uint64_t epoch = std::uint64_t{crc32c(as_bytes(spool.era))} << 32 | 1, run = epoch + spool.boot;
   std::vector<Alert> losses;
-  const auto add = [&](LossTally tally, Alert alert) {
+  const auto add = [&](const LossTally& tally, Alert alert) {
     if (tally.count == 0) return;
     alert.tally = tally;
     alert.safety = lost_records_text(alert.code, tally.count);

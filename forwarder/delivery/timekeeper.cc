@@ -1,7 +1,6 @@
 #include "forwarder/delivery/timekeeper.h"
 
 #include <algorithm>
-#include <ranges>
 
 namespace holdfast {
 namespace {
@@ -59,8 +58,8 @@ void Timekeeper::begin_run(Spool::Run run, const std::string& boot_id) {
   }
   first_run_of_boot_ = boots.back().first_run;
   known_since_run_ = first_run_of_boot_;
-  for (const BootTimes& boot : std::views::reverse(boots)) {
-    if (boot.last_run + 1 == known_since_run_) known_since_run_ = boot.first_run;
+  for (auto boot = boots.rbegin(); boot != boots.rend(); ++boot) {
+    if (boot->last_run + 1 == known_since_run_) known_since_run_ = boot->first_run;
   }
 }
 
