@@ -48,6 +48,7 @@ std::variant<Identity, Reason> identify_as(std::string source_id, const Identity
 
 Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
                      std::string routed_as) {
+  if (!rules.source_name.empty()) envelope.source = rules.source_name;
   Arrival arrival;
   arrival.refused = unreadable;
   const IdentityRule* rule = &rules.identity;

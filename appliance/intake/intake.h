@@ -40,6 +40,7 @@ struct IntakeRules {
   const OwnOutput* own_output = nullptr;  // none: no target can send to this source
   Activity* activity = nullptr;           // told when messages have been pulled
   std::string source_id{};                // in keys, in place of the source's name; empty: the name
+  std::string source_name{};              // in envelopes, because a running source may have been renamed
 };
 
 // What became of a source's messages that one strategy named: how many, and which was the last of those that somebody

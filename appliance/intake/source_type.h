@@ -70,6 +70,7 @@ class SourceFactory {
   struct Dependencies {
     std::string settings{};
     std::vector<std::string> files{};  // that an open connection does not read again; a name may be empty
+    bool uses_name = true;             // beyond envelopes and the status, such as in a default subject
   };
   virtual Dependencies dependencies(const std::string& /*site*/) const { return {}; }
   // Where rejected messages go; by default, to the quarantine. `site` is the configured one.

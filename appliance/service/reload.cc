@@ -117,7 +117,8 @@ void note_source_settings(ServiceConfig& service) {
     const auto stamps = file_call_result(address, [files = needs.files] { return stamps_text(files); });
     if (!stamps || source.find_overlap) continue;
     service.source_settings[source.id] =
-        fmt::format("{}\n{}\n{}\n{}", tables[fmt::format("source.{}", index)], address, needs.settings, *stamps);
+        fmt::format("{}\n{}\n{}\n{}\n{}", needs.uses_name ? source.name : "", tables[fmt::format("source.{}", index)],
+                    address, needs.settings, *stamps);
   }
 }
 

@@ -23,6 +23,7 @@ std::vector<RunningSources::Attached> RunningSources::attach(const ServiceConfig
     const auto kept =
         std::ranges::find_if(entries_, [&](const Entry& one) { return one.id == source.id && !one.stopped_at; });
     if (kept != entries_.end()) {
+      kept->loop->set_name(source.name);
       attached.push_back({kept->loop.get(), kept->loop->view()});
       kept->loop->gate().open(starter.access(source, &activity_));
       continue;

@@ -69,6 +69,11 @@ Nanoseconds SourceLoop::try_open() {
   return 0s;
 }
 
+void SourceLoop::set_name(const std::string& name) {
+  const std::lock_guard lock(mutex_);
+  closed_view_.status.name = name;
+}
+
 void SourceLoop::await_open(Nanoseconds deadline) {
   std::unique_lock lock(mutex_);
   opened_.wait_for(lock, deadline - Progress::now(), [this] { return was_tried_; });
@@ -184,6 +189,7 @@ SourceView SourceLoop::view() const {
 
 SourceView SourceLoop::open_view() const {
   SourceStatus status = source_->status();
+  status.name = closed_view_.status.name;
   intake_->report_loop(status, Progress::now());
   const Nanoseconds received_at = received_at_.load(std::memory_order_relaxed);
   return {.status = std::move(status),

@@ -35,6 +35,7 @@ class SourceLoop {
              Predecessors predecessors = {}, InputProbe probe = {});
 
   SpoolGate& gate() { return gate_; }
+  void set_name(const std::string& name);
   // Waits for the first attempt to open the source.
   void await_open(Nanoseconds deadline);
 

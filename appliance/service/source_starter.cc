@@ -42,6 +42,7 @@ SpoolGate::Access SourceStarter::access(const SourceConfig& source, Activity* ac
       IntakeRules{spool.site(), source.identity, source.batch, source.on_conflict, source.on_duplicate,
                   config_.spool.limits.max_record_bytes, own_outputs_.at(source.type).get(), activity});
   if (source.id != source.name) rules->source_id = source.id;
+  rules->source_name = source.name;
   return {&spool, &custody_.router, std::move(rules)};
 }
 

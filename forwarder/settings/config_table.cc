@@ -279,7 +279,15 @@ ConfigValues config_values(std::string_view text) {
       continue;
     }
     std::size_t index = 0;
-    for (const toml::node* entry : entries_of(node)) values[prefix + std::to_string(index++)] = comparable_text(*entry);
+    for (const toml::node* entry : entries_of(node)) {
+      toml::table unnamed;
+      if (section.str() == "source" && entry->is_table()) {  // a source is identified by what it reads
+        unnamed = *entry->as_table();
+        unnamed.erase("name");
+        entry = &unnamed;
+      }
+      values[prefix + std::to_string(index++)] = comparable_text(*entry);
+    }
   }
   return values;
 }

@@ -424,6 +424,9 @@ TEST(SourceTypes, S4_SwappedListeners_KeepTheirSessionsAndKeys) {
   ASSERT_TRUE(device.reloads());
   EXPECT_EQ(HttpConnection(http.port()).exchange(request).status, 200);
   EXPECT_TRUE(has_session(mqtt));
+  device.box.stop();
+  device.box.start();
+  EXPECT_TRUE(has_session(mqtt));
   EXPECT_FALSE(has_session(other));
 }
 
@@ -474,6 +477,22 @@ TEST_P(SourceContract, S5_Reload_KeepsTheSource_UnlessItsSettingsOrItsLoginHaveC
   std::ofstream(files / "secret") << "renewed\n";
   ASSERT_TRUE(reloads());
   EXPECT_EQ(json_text(source()["pulled"]), "0");
+}
+
+TEST(SourceTypes, S5_RenamedMqttSource_KeepsRunning) {
+  for (const auto& type : {kListeningSources[1], kFetchingSources[3]}) {
+    SourceDevice device(type);
+    device.box.start();
+    ASSERT_TRUE(device.flows());
+    device.send("before", 3);
+    ASSERT_TRUE(device.delivers(3));
+    device.configure_tables(device.table("renamed"));
+    ASSERT_TRUE(device.reloads());
+    device.send("after", 3);
+    ASSERT_TRUE(device.delivers(6));
+    EXPECT_EQ(device.source()["name"].text(), "renamed");
+    EXPECT_EQ(device.source()["pulled"].count(), 6U);
+  }
 }
 
 TEST(SourceTypes, S5_Clients_StayConnectedThroughReloads_AndAlertsStay) {

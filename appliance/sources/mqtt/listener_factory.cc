@@ -43,7 +43,9 @@ class ListenerFactory final : public StatefulSourceFactory {
 
   SourceInput input() const override { return listener_input(kListenerStateKind, options_.server); }
   Dependencies dependencies(const std::string& /*site*/) const override {
-    return listener_dependencies(options_.server, options_.token_file);
+    Dependencies needs = listener_dependencies(options_.server, options_.token_file);
+    needs.uses_name = false;
+    return needs;
   }
   Result<std::string> discover_subject() const override { return std::string(">"); }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_listener_sender(options_); }

@@ -78,8 +78,9 @@ class SubscriberFactory final : public StatefulSourceFactory {
 
   Dependencies dependencies(const std::string& /*site*/) const override {
     const MqttClientOptions& client = options_.client;
-    return {std::to_string(context().max_record_bytes),
-            {client.password_file, client.tls_ca, client.tls_cert, client.tls_key, client.proxy_login_file}};
+    return {.settings = std::to_string(context().max_record_bytes),
+            .files = {client.password_file, client.tls_ca, client.tls_cert, client.tls_key, client.proxy_login_file},
+            .uses_name = false};
   }
 
   Result<std::string> discover_subject() const override { return subjects_of_filters(options_.filters).front(); }
