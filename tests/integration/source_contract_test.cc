@@ -424,7 +424,7 @@ TEST(SourceTypes, S4_SwappedListeners_KeepTheirSessionsAndKeys) {
   ASSERT_TRUE(device.reloads());
   EXPECT_EQ(HttpConnection(http.port()).exchange(request).status, 200);
   EXPECT_TRUE(has_session(mqtt));
-  device.box.stop();
+  ASSERT_EQ(device.box.terminate(), 0);
   device.box.start();
   EXPECT_TRUE(has_session(mqtt));
   EXPECT_FALSE(has_session(other));

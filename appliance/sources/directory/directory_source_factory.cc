@@ -89,8 +89,8 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
 
   SourceInput input() const override { return {kUnstoredClaimsKind, options_.directory}; }
   std::optional<SourceInput> saved_input(const std::string& id) const override {
-    const auto claims = SourceStateFile(context().state_dir, id, kUnstoredClaimsKind).load();
-    if (!claims || claims->empty()) return std::nullopt;
+    // A wrong match changes no key that was used, because a source without this file has never claimed a file.
+    if (!SourceStateFile(context().state_dir, id, kUnstoredClaimsKind).load().ok()) return std::nullopt;
     return SourceInput{kUnstoredClaimsKind};
   }
   Dependencies dependencies(const std::string& site) const override {
