@@ -42,7 +42,8 @@ std::optional<Nanoseconds> record_age(Nanoseconds accepted, std::optional<Nanose
   // The status reads the clock before the spool, which may accept a record in between.
   constexpr Nanoseconds kClockSlack = std::chrono::minutes(1);
   if (in_this_boot) return in_this_boot;
-  if (accepted > now + kClockSlack || (accepted < kEarliestTrueTime && now >= kEarliestTrueTime)) return std::nullopt;
+  // An unset clock starts again with each boot.
+  if (accepted > now + kClockSlack || accepted < kEarliestTrueTime) return std::nullopt;
   return std::max(now - accepted, Nanoseconds(0));
 }
 

@@ -502,7 +502,10 @@ TEST(Health, AgeOfTheOldestRecord_IsOmittedOnlyIfImplausible) {
   status.wall.since_1970 = 1h;
   EXPECT_EQ(assessed(status).oldest_age, std::nullopt);
   status.spool.targets[0].oldest_accepted_wall_ns = Nanoseconds(10min).count();
+  EXPECT_EQ(assessed(status).oldest_age, std::nullopt) << "the unset clocks of two boots";
+  status.spool.targets[0].oldest_age_in_this_boot = 50min;
   EXPECT_EQ(assessed(status).oldest_age, Nanoseconds(50min));
+  status.spool.targets[0].oldest_age_in_this_boot.reset();
   status.wall = {kNow, true};
   EXPECT_EQ(assessed(status).oldest_age, std::nullopt);
   EXPECT_FALSE(has(metrics_of(status), "oldest_age"));
