@@ -131,7 +131,8 @@ Result<void> load_state(const Config& config, const SecretKey& key, Custody& cus
     return {};
   }
   const UplinkEnvironment environment{*custody.state_files, clock, system_network(),
-                                      stagger_of(config.appliance.site)};
+                                      stagger_of(config.appliance.site), custody.times.get(),
+                                      custody.spool->run().number};
   custody.uplinks = std::make_unique<Uplinks>(config.uplinks, config.targets, environment);
   return {};
 }

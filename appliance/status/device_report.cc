@@ -37,8 +37,9 @@ Nanoseconds next_contact_over(const ApplianceStatus& status, const UplinkStatus&
   // The hours apply again as soon as the clock is trusted, and they repeat weekly.
   if (uplink.needs_clock) return wait + std::chrono::weeks(1);
   constexpr double kLatestStart = 1;
-  const SchedulePhase phase = config.hours.at(status.wall.since_1970 + wait, kLatestStart);
-  return phase.open || !phase.until ? wait : *phase.until - status.wall.since_1970;
+  const Nanoseconds now = uplink.wall.value_or(status.wall.since_1970);
+  const SchedulePhase phase = config.hours.at(now + wait, kLatestStart);
+  return phase.open || !phase.until ? wait : *phase.until - now;
 }
 
 // A vehicle can leave the range of any of its uplinks, so the slowest one counts.

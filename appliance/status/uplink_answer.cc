@@ -94,7 +94,7 @@ Json budget_fields(const BudgetStatus& budget, const WallTime& now) {
 }  // namespace
 
 Json uplink_answer(const UplinkStatus& uplink, const WallTime& now) {
-  const WallTime clock{now.since_1970, uplink.clock_trusted};
+  const WallTime clock{uplink.wall.value_or(now.since_1970), uplink.clock_trusted};
   Json json;
   json.set("name", uplink.name);
   json.set("interface", uplink.interface);

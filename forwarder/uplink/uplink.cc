@@ -325,7 +325,7 @@ std::optional<Nanoseconds> Uplink::drain_time(const Verdict& verdict, std::int64
   DrainConditions conditions;
   conditions.backlog = static_cast<double>(backlog);
   conditions.speed = *speed;
-  conditions.wall = environment_.clock.wall().since_1970;
+  conditions.wall = account_.wall().value_or(environment_.clock.wall().since_1970);
   conditions.stagger = environment_.stagger;
   if (verdict.reason == UplinkReason::operator_opened)
     conditions.opened_for = record.opened_until.value_or(record.monotonic) - record.monotonic;
@@ -361,6 +361,7 @@ UplinkStatus Uplink::status(std::int64_t backlog) {
     status.opened_bytes_left = at_least_zero(*record.opened_up_to - record.total);
   status.total_bytes = at_least_zero(record.total);
   status.estimated = config_.interface.empty() && !environment_.network.counts_socket_traffic();
+  status.wall = account_.wall();
   status.clock_trusted = account_.wall().has_value();
   status.needs_clock = !status.clock_trusted && !config_.hours.always_open();
   status.state_error = account_.error();

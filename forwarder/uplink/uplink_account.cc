@@ -80,6 +80,7 @@ void UplinkAccount::advance() {
   record_.running_time += now - std::exchange(record_.monotonic, now);
   const bool was_vouched_for = record_.clock.offset.has_value();
   wall_ = record_.clock.update(wall, now, config_.trust_clock) ? std::optional(wall.since_1970) : std::nullopt;
+  if (!wall_ && environment_.times != nullptr) wall_ = environment_.times->true_time({environment_.run, now});
   bool changed = was_vouched_for != record_.clock.offset.has_value();
 
   // A budget that was removed may come back, so its periods go on.

@@ -12,6 +12,7 @@
 #include "forwarder/uplink/network.h"
 #include "forwarder/uplink/uplink_config.h"
 #include "forwarder/uplink/uplink_store.h"
+#include "spool/record_time.h"
 
 namespace holdfast {
 
@@ -21,6 +22,9 @@ struct UplinkEnvironment {
   const Clock& clock;
   const Network& network;
   double stagger = 0;  // this device's place among those with the same hours, from 0 to 1
+  // Knows the time that this run has learned, as from a gateway. It may be null, and is called under an uplink's mutex.
+  const TimeSource* times = nullptr;
+  std::uint32_t run = 0;
 };
 
 struct UplinkOrigin {

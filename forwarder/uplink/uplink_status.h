@@ -45,6 +45,7 @@ struct UplinkStatus {
   std::optional<std::uint64_t> opened_bytes_left;  // of `holdfast uplink open --bytes`
   std::uint64_t total_bytes = 0;                   // never decreases while the process runs
   bool estimated = false;                          // its bytes are estimates, because nothing counts them
+  std::optional<Nanoseconds> wall;                 // the time that it follows, which may be a gateway's
   bool clock_trusted = false;
   bool needs_clock = false;  // it has hours, and the clock is not trusted: an alert
   std::string state_error;   // why its spending cannot be saved or was lost, with a remedy: an alert

@@ -20,7 +20,7 @@ namespace {
 using namespace std::chrono_literals;
 
 // Carries one record after the other, and each takes its time.
-struct LinkTarget : Target, ReportingTarget {
+struct LinkTarget : Target, ReportingTarget, TimeTellingTarget {
   explicit LinkTarget(SimulatedClock& simulated) : clock(simulated) {}
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) override {
@@ -63,12 +63,16 @@ struct LinkTarget : Target, ReportingTarget {
   Result<void> contact() override {
     HOLDFAST_TRY(probe());
     contacts.push_back(clock.monotonic());
+    if (time_listener != nullptr && time_listener->wants_time()) time_listener->note_time(told_time, 0s);
     return {};
   }
   void disconnect() override { socket.reset(); }
   bool has_news(bool waits_for_budget) override { return news(waits_for_budget); }
+  void set_time_listener(TimeListener* listener) override { time_listener = listener; }
 
   SimulatedClock& clock;
+  TimeListener* time_listener = nullptr;
+  std::optional<Nanoseconds> told_time;
   Nanoseconds per_record{0};
   bool down = false;
   OutcomeKind verdict = OutcomeKind::delivered;
@@ -106,10 +110,27 @@ class PacedDelivery : public testing::Test {
     TargetConfig target;
     target.name = "hub";
     for (const UplinkConfig& uplink : configs) target.uplinks.push_back(uplink.name);
-    uplinks = std::make_unique<Uplinks>(configs, std::span(&target, 1), UplinkEnvironment{state, world.clock, network});
+    const UplinkEnvironment environment{state, world.clock, network, 0, options.times.get(), world.spool->run().number};
+    uplinks = std::make_unique<Uplinks>(configs, std::span(&target, 1), environment);
     options.number = world.hub;
     options.link = uplinks->link_of("hub");
     forwarder = std::make_unique<Forwarder>(*world.spool, hub, world.clock, options, 1);
+  }
+  // Spends part of a budget of 1 MB, and starts again in a later period with an unset clock and one record.
+  void wake_in_1970(std::uint64_t spent) {
+    options.heartbeat = 24h;
+    add_uplink("satellite", "wwan0", 1'000'000).budget.value().gather = 0s;
+    start();
+    ASSERT_TRUE(uplinks->find("satellite")->set_spent(spent).ok());
+    forwarder.reset();
+    options.link.reset();
+    uplinks.reset();
+    hub.told_time = world.clock.wall().since_1970 + 40 * 24h;
+    world.clock.set_wall(10s, false);
+    ++network.boot;
+    options.times = *Timekeeper::open(state, world.clock, world.spool->run(), "boot");
+    start();
+    put(1);
   }
   // Returns the number of the last record.
   std::uint64_t put(std::uint64_t count, Priority priority = kNormalPriority, std::size_t payload = 400) {
@@ -749,6 +770,14 @@ TEST_F(PacedDelivery, News_OnABudget_IsPaced_AndTakesLittleOfTheReserve) {
   EXPECT_GE(hub.contacts[1] - hub.contacts[0], 1min);
   EXPECT_GE(hub.contacts[2] - hub.contacts[1], 2min);
   EXPECT_TRUE(hub.arrived.empty());
+}
+
+TEST_F(PacedDelivery, TimeOfAGateway_RenewsTheBudget) {
+  wake_in_1970(500'000);
+  run_for(10s);
+  const UplinkStatus status = uplinks->status(world.spool->status()).at(0);
+  EXPECT_GE(status.wall, hub.told_time);
+  EXPECT_LT(status.budget.value().spent, 100'000U);
 }
 
 TEST(NewsPacing, StateThatKeepsChanging_CostsFourContactsADayOnABudget) {
