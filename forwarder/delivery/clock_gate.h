@@ -31,6 +31,8 @@ class ClockGate final : private TimeListener {
 
   // Whether Target::contact() must precede a batch that begins with this record.
   bool needs_contact(const TrackedRecord& first) const;
+  // Whether this boot lacks the time, and a contact would ask for it.
+  bool seeks_time() const { return wants_time() && times_->expects_fix(); }
   // Whether the target counts as reached after that contact. Its wait then begins.
   Result<bool> note_contact(const Result<void>& result);
 

@@ -248,7 +248,9 @@ Nanoseconds Forwarder::look_for_news() {
   if (!link_.is_open() || blame_.is_down() || plan_.reason == LinkWait::gathering) return kNever;
   const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
   if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
-  if (reporter_->has_news(plan_.reason == LinkWait::budget)) {
+  const bool lacks_budget = plan_.reason == LinkWait::budget;
+  // The time may show that the budget has renewed.
+  if (reporter_->has_news(lacks_budget) || (lacks_budget && times_.seeks_time() && link_.fits_time_request())) {
     news_.found(link_.is_metered(), in_reserve, now);
     heartbeat_.hasten(now);
   } else {

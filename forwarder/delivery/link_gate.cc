@@ -62,6 +62,13 @@ bool LinkGate::fits_part(std::size_t bytes, std::size_t left, bool urgent) const
          link_->fit(std::min(bytes, left), urgent, spare_after_part(bytes, left, urgent)) == BudgetFit::fits;
 }
 
+// Every boot may ask, so a tenth of the budget is kept from these requests for urgent records.
+bool LinkGate::fits_time_request() const {
+  if (fit(0, false) == BudgetFit::fits) return true;
+  const auto share = retry_share();
+  return share && link_->fit(0, true, share->bytes) == BudgetFit::fits;
+}
+
 std::int64_t LinkGate::needed(std::size_t bytes) const {
   return cost(bytes) + (goes_in_parts(bytes) ? spare_after_part(kLargeRecordBytes, bytes, false) : 0);
 }

@@ -45,6 +45,7 @@ class LinkGate {
   BudgetFit fit(std::size_t bytes, bool urgent) const;
   // Whether a part may be sent, of a record that still needs `left` bytes.
   bool fits_part(std::size_t bytes, std::size_t left, bool urgent) const;
+  bool fits_time_request() const;
   // The least that the budget must have left for that record.
   std::int64_t needed(std::size_t bytes) const;
   std::int64_t whole_cost(std::size_t bytes) const {

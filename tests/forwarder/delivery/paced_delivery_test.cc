@@ -780,6 +780,21 @@ TEST_F(PacedDelivery, TimeOfAGateway_RenewsTheBudget) {
   EXPECT_LT(status.budget.value().spent, 100'000U);
 }
 
+TEST_F(PacedDelivery, BudgetThatBlocksAllRecords_StillAsksForTheTime) {
+  wake_in_1970(800'000);
+  run_for(10s);
+  EXPECT_EQ(hub.contacts.size(), 1U);
+  EXPECT_EQ(hub.arrived.size(), 1U);
+}
+
+TEST_F(PacedDelivery, LastTenthOfABudget_LearnsTheTimeOnlyWithAHeartbeat) {
+  wake_in_1970(900'000);
+  run_for(29min);
+  EXPECT_EQ(hub.attempts, 0);
+  run_for(2min);
+  EXPECT_EQ(hub.arrived.size(), 1U);
+}
+
 TEST(NewsPacing, StateThatKeepsChanging_CostsFourContactsADayOnABudget) {
   NewsPacing pacing;
   int contacts = 0;
