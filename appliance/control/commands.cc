@@ -10,6 +10,7 @@
 #include "appliance/control/rejections.h"
 #include "appliance/control/uplink_commands.h"
 #include "appliance/intake/source_ids.h"
+#include "appliance/status/loss_store.h"
 #include "appliance/status/status_answer.h"
 #include "forwarder/delivery/sent_records.h"
 #include "spool/base/ascii.h"
@@ -77,6 +78,15 @@ Json faults_of_targets(const ApplianceStatus& status) {
   return faults;
 }
 
+Json unreported_losses(const Premises& premises, const ApplianceStatus& status) {
+  Json by_target{Json::Fields()};
+  for (const TargetView& target : status.targets) {
+    if (premises.losses != nullptr && target.status.sends_reports)
+      by_target.set(target.status.target, premises.losses->has_unreported(target.status.target));
+  }
+  return by_target;
+}
+
 // For `holdfast sync`. The sources are read first, so that what they have committed is below `next_sequence`. The
 // status is read last, so that it counts every record that has left.
 Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments) {
@@ -96,6 +106,7 @@ Result<Json> backlog_of_targets(const Premises& premises, const Json& arguments)
                                             {"oldest_sequences", std::move(oldest)},
                                             {"dropped_in_this_run", std::move(dropped)},
                                             {"faults", faults_of_targets(status)},
+                                            {"unreported_losses", unreported_losses(premises, status)},
                                             {"sources", std::move(sources)},
                                             {"status", status_answer(status)}});
 }

@@ -42,6 +42,8 @@ ForwarderOptions forwarder_options(const Config& config, const Custody& custody,
   forwarder.link = custody.uplinks->link_of(target.name);
   if (target.factory->bundle_settings() != nullptr && target.factory->uses_network())
     forwarder.heartbeat = kHeartbeatEvery;
+  if (custody.losses)
+    forwarder.has_unreported_loss = std::bind_front(&LossStore::has_unreported, custody.losses.get(), target.name);
   if (custody.carry) forwarder.carried = custody.carry->records_of(target.name);
   forwarder.by_stick_only = forwarder.carried && !target.factory->uses_network();
   if (!custody.sent.empty()) forwarder.sent = custody.sent[place];

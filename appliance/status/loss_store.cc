@@ -146,6 +146,13 @@ bool LossStore::is_reported(const StoredLoss& loss) const {
   });
 }
 
+bool LossStore::has_unreported(std::string_view gateway) {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(losses_, [name = crc32c(as_bytes(gateway))](const StoredLoss& loss) {
+    return loss.active && std::ranges::count(loss.confirmed_by, name) == 0;
+  });
+}
+
 void LossStore::add_confirmation(StoredLoss& loss, std::string_view gateway) {
   const std::uint32_t name = crc32c(as_bytes(gateway));
   if (std::ranges::count(loss.confirmed_by, name) > 0) return;

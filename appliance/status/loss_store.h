@@ -38,6 +38,8 @@ class LossStore {
   // The same for one source's counters.
   void note_source(const SourceStatus& source);
 
+  // Whether there is an alert that the gateway has not confirmed.
+  bool has_unreported(std::string_view gateway);
   // The gateway has confirmed a report of this run.
   void confirm(std::string_view gateway, const DeviceHealth& report);
   // The report is in the bundle with this digest, on a stick. Its receipt may arrive in a later run.

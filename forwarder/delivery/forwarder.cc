@@ -144,6 +144,7 @@ void Forwarder::obey() {
   held_ = hold_ordered_;
   const bool kicked = kick_ordered_.exchange(false);
   if (!hurry_ordered_.exchange(false) && !kicked) return;
+  report_ordered_ = true;
   blame_.skip_waits(kicked);
   scheduler_.flush();
   scheduler_.reconsider();
@@ -246,6 +247,11 @@ Nanoseconds Forwarder::look_for_news() {
   const Nanoseconds now = clock_.monotonic();
   if (reporter_ == nullptr || !options_.heartbeat || heartbeat_.is_overdue(now)) return kNever;
   if (!link_.is_open() || blame_.is_down() || plan_.reason == LinkWait::gathering) return kNever;
+  if (std::exchange(report_ordered_, false) && options_.has_unreported_loss && options_.has_unreported_loss()) {
+    (void)reporter_->has_news(false);  // makes a report due, even if the last one is recent
+    heartbeat_.hasten(now);
+    return kNever;
+  }
   const bool in_reserve = link_.fit(0, false) != BudgetFit::fits;
   if (const Nanoseconds look_at = news_.next_look(in_reserve); now < look_at) return look_at;
   if (reporter_->has_news(plan_.reason == LinkWait::budget)) {
@@ -516,6 +522,7 @@ ForwarderStatus Forwarder::status() const {
   const std::lock_guard lock(mutex_);
   ForwarderStatus status = status_;
   if (kick_ordered_) status.fault = {};  // it may have been repaired
+  status.sends_reports = options_.heartbeat.has_value();
   status.retention = target_.retention().findings();
   return status;
 }

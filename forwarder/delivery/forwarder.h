@@ -34,6 +34,8 @@ struct ForwarderOptions {
   double fresh_share = 0;                           // see FreshShare; 0: records go in order
   std::shared_ptr<TargetLink> link{};               // null: the target may always send
   std::optional<Nanoseconds> heartbeat{};  // Target::contact() is called after so long without a response
+  // Asked after a kick. If it is true, a ReportingTarget is contacted even without a record.
+  std::function<bool()> has_unreported_loss{};
   std::shared_ptr<CarriedRecords> carried{};  // null unless its records can travel by stick
   bool by_stick_only = false;                 // the target is never called
   std::shared_ptr<SentRecords> sent{};        // null: only records of this run's journal are known to be unsent
@@ -126,6 +128,7 @@ class Forwarder : private TransferControl {
   Heartbeat heartbeat_;
   ReportingTarget* const reporter_ = dynamic_cast<ReportingTarget*>(&target_);  // null for other targets
   NewsPacing news_;
+  bool report_ordered_ = false;  // by a kick, until look_for_news() has acted on it
   std::mt19937_64 random_;
   std::function<void()> wake_;
 
