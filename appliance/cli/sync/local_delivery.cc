@@ -63,6 +63,7 @@ Result<Json> LocalDelivery::ask(const std::string& command, const Json& argument
     return {};
   };
   Premises premises{*custody_.spool, custody_.router, config_.sources, status, order};
+  premises.losses = custody_.losses.get();
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) {
     sources_.try_emplace(source, source_starter_, config_.sources[source], [this](const Error& error) { fail(error); });

@@ -108,7 +108,8 @@ Result<Json> follow_sync(SyncBackend& backend, const SyncOptions& options, Nanos
   for (;;) {
     polled = poll();
     if (!polled && polled.error().kind != ErrorKind::unavailable) break;
-    if (tracker.finished() || stop.stop_requested() || elapsed() >= timeout) break;
+    if (tracker.finished() && !tracker.awaits_report(elapsed())) break;
+    if (stop.stop_requested() || elapsed() >= timeout) break;
     pause_unless_stopped(stop, std::min(kRedrawInterval, timeout - elapsed()));
   }
   const Nanoseconds ended = elapsed();

@@ -30,6 +30,7 @@ constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
 // A clock that was never set refuses every certificate until NTP answers.
 constexpr Nanoseconds kUnsetClockLimit = std::chrono::minutes(1);
+constexpr Nanoseconds kLossReportLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
@@ -162,6 +163,24 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
   return true;
 }
 
+// A loss can empty the spool, and then no bundle carries its alert to the hub.
+void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks) {
+  reports_due_by_ = Nanoseconds(0);
+  for (const Json& fields : backlog["status"]["targets"].list()) {
+    const std::string& name = fields["name"].text();
+    const auto found = targets_.find(name);
+    if (found == targets_.end() || !backlog["unreported_losses"][name].flag()) continue;
+    TrackedTarget& target = found->second;
+    if (target.pending || obstacle_of(fields, backlog, kLossReportLimit).lasting) continue;
+    if (!target.report_asked_at) {
+      target.report_asked_at = now;
+      ++target.kicks;
+      kicks.push_back(name);
+    }
+    reports_due_by_ = std::max(reports_due_by_, target.report_asked_at.value_or(now) + kLossReportLimit);
+  }
+}
+
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
   if (!target.pending) return false;
   if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= kStatusLag) return false;
@@ -288,6 +307,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   if (sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
+  if (finished_) ask_for_reports(backlog, now, kicks);
   return kicks;
 }
 

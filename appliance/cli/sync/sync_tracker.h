@@ -32,6 +32,8 @@ class SyncTracker {
 
   // True when further waiting is of no use.
   bool finished() const { return finished_; }
+  // After that: whether a gateway may yet confirm a loss alert. The result does not depend on it.
+  bool awaits_report(Nanoseconds now) const { return now < reports_due_by_; }
   // For a progress bar. A record counts once for each of its targets.
   std::uint64_t total() const;
   std::uint64_t done() const;
@@ -69,6 +71,7 @@ class SyncTracker {
     std::optional<Nanoseconds> fault_since;      // first seen for the current oldest record
     std::optional<std::uint64_t> earlier_tests;  // those that had failed when the backlog last grew
     bool awaits_test = false;
+    std::optional<Nanoseconds> report_asked_at;
     std::uint64_t kicked_end = 0;  // the end of the backlog at the last kick
   };
 
@@ -79,6 +82,7 @@ class SyncTracker {
   void note_targets(const Json& backlog, Nanoseconds now, bool grows);
   void note_fault(TrackedTarget& target, const Json& fields, const Json& fault, Nanoseconds now) const;
   bool take_kick(TrackedTarget& target, const Json& fields, Nanoseconds now) const;
+  void ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks);
   bool waits_for_needed() const;
   bool worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const;
 
@@ -90,6 +94,7 @@ class SyncTracker {
   Nanoseconds spool_changed_at_{0};
   std::optional<std::uint64_t> backlog_end_;  // the first sequence that is not part of it
   Nanoseconds grown_at_{0};
+  Nanoseconds reports_due_by_{0};
   std::uint64_t run_ = 0;
   std::map<std::string, TrackedTarget> targets_;
   Json::List warnings_;

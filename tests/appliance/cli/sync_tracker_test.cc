@@ -52,6 +52,7 @@ class Sync : public testing::Test {
                                       {"targets_on_sticks", json_list(on_sticks)},
                                       {"sources", sources},
                                       {"faults", faults},
+                                      {"unreported_losses", Json::Fields{{"hub", has_unreported_loss}}},
                                       {"status", status_answer(status)}};
     return tracker->note(backlog, at);
   }
@@ -78,6 +79,7 @@ class Sync : public testing::Test {
   Names on_sticks;
   Json::List sources;
   Json faults;
+  bool has_unreported_loss = false;
   Json dropped;  // null, as from a service of an earlier release
   std::uint64_t next_sequence = 101;
   Nanoseconds now{0};
@@ -92,6 +94,27 @@ TEST_F(Sync, LossesAndWrongDates_AreWarnings) {
   Names codes;
   for (const Json& warning : tracker->warnings()) codes.push_back(warning["code"].text());
   EXPECT_EQ(codes, (Names{"records_evicted", "clock_unset"}));
+}
+
+TEST_F(Sync, UnreportedLoss_GetsOneKickAndABoundedWait) {
+  deliver(0, 100);
+  has_unreported_loss = true;
+  EXPECT_EQ(note(0s), Names{"hub"});
+  EXPECT_EQ(note(1s), Names{});
+  EXPECT_TRUE(tracker->awaits_report(9s));
+  EXPECT_FALSE(tracker->awaits_report(10s));
+  EXPECT_TRUE(delivered());
+  has_unreported_loss = false;
+  note(2s);
+  EXPECT_FALSE(tracker->awaits_report(2s));
+}
+
+TEST_F(Sync, UnreportedLoss_DoesNotWaitForAPausedTarget) {
+  deliver(0, 100);
+  has_unreported_loss = true;
+  hub().state = ForwarderState::held_by_operator;
+  EXPECT_EQ(note(0s), Names{});
+  EXPECT_FALSE(tracker->awaits_report(0s));
 }
 
 TEST_F(Sync, RecordsThatArriveLater_AreNotWaitedFor) {
