@@ -72,7 +72,23 @@ std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Jso
   return text;
 }
 
+// Each of a gateway's targets has its own cause and its own records.
+std::string hub_failures_text(const Json& causes) {
+  std::string text = "delivery is failing";
+  for (const Json& cause : causes.list()) {
+    const std::string &code = cause["code"].text(), &hub_target = cause["hub_target"].text();
+    const std::string_view detail = cause["detail"].text();
+    const std::uint64_t records = cause["records"].count();
+    text += fmt::format(". {} fails{} ({}): {}", hub_target.empty() ? "It also" : "The gateway's target " + hub_target,
+                        records == 0 ? "" : " for " + records_text(records), code,
+                        detail.empty() ? code_text(code) : detail);
+  }
+  return text;
+}
+
 std::string target_failure_text(const Json& target, const std::string& code) {
+  const auto names_hub_target = [](const Json& one) { return !one["hub_target"].text().empty(); };
+  if (std::ranges::any_of(target["causes"].list(), names_hub_target)) return hub_failures_text(target["causes"]);
   std::string_view cause = code_text(code);
   if (code == target["code"].text() && !target["detail"].text().empty()) cause = target["detail"].text();
   if (code == kRejectedUnproven && !target["rejected_record"].is_null())

@@ -298,6 +298,17 @@ TEST_F(Sync, FailingTarget_IsKickedAtGrowingIntervals) {
       << text();
 }
 
+TEST_F(Sync, EachFailingTargetOfAGateway_IsNamedWithItsCause) {
+  hub().state = ForwarderState::holding;
+  hub().window.causes = {{.code = "credentials_refused", .detail = "HTTP 401", .hub_target = "api", .records = 5},
+                         {.code = "unreachable", .hub_target = "db", .records = 95}};
+  note(0s);
+  EXPECT_NE(text().find("The gateway's target api fails for 5 records (credentials_refused): HTTP 401. "
+                        "The gateway's target db fails for 95 records (unreachable): connection failed"),
+            std::string::npos)
+      << text();
+}
+
 TEST_F(Sync, Restart_RepeatsTheKick_AndKeepsTheCounts) {
   deliver(0, 10);
   note(0s);
