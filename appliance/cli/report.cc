@@ -111,7 +111,7 @@ std::string source_line(const Json& source) {
   } else if (!source["directory"].is_null()) {
     text += fmt::format(", {} waiting in {}", counted(source["pending"].count(), "file"),
                         escape_line(source["directory"].text()));
-  } else {
+  } else if (!source["hung"].flag()) {  // a source that hangs at its start has none of those fields
     text += fmt::format(", {} waiting in the stream", count_text(source["pending"].count()));
   }
   if (source["in_hand"].count() > 0) text += fmt::format(", {} unacknowledged", count_text(source["in_hand"].count()));
@@ -371,6 +371,8 @@ std::string status_report(const Json& status) {
 std::string audit_verdict(const Json& audit) {
   if (!audit["balanced"].flag()) return "Audit FAILED: the counts do not balance.";
   const std::uint64_t lost = audit["lost"].count();
+  if (lost == 0 && audit["expired"].count() + audit["discarded"].count() + audit["evicted"].count() > 0)
+    return "Audit passed: every record is accounted for, including those that were dropped.";
   if (lost == 0) return "Audit passed: the counts balance and no record is lost.";
   return fmt::format("Audit FAILED: {} of {} lost.", count_text(lost), records_text(audit["taken"].count()));
 }

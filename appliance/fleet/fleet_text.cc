@@ -230,7 +230,7 @@ std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
   if (failing.count > 0)
     alerts.push_back({"devices_need_attention", "", faults_text(failing),
                       "run `holdfast status` there, which gives the remedy", Health::attention, false,
-                      "only the device knows whether its records are safe"});
+                      "the device's own status says which records are affected"});
   return alerts;
 }
 

@@ -518,6 +518,12 @@ TEST(Report, AFullQuarantine_IsSaidOfTheSourceThatFillsIt) {
   EXPECT_EQ(status_answer(status)["sources"].list()[1]["state"].text(), "paused");
 }
 
+TEST(Report, Audit_MentionsDroppedRecords) {
+  AuditReport report;
+  report.taken = report.expired = 5;
+  EXPECT_TRUE(report_text("audit", audit_answer(report)).ends_with("including those that were dropped.\n"));
+}
+
 TEST(Report, Audit_IsASum) {
   AuditReport report;
   report.era = "1";
