@@ -227,8 +227,8 @@ class TargetAlerts {
     if (!stopped || out_.size() > before) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
-    add("target_on_hold", fmt::format("{}{} has not accepted {}{}", place, name_, records, since()), "",
-        severity_of(causes_.front().code))
+    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records),
+        "see this target's other alerts for the remedy", severity_of(causes_.front().code))
         .safety = queue_.optional ? safety_text(0) : "nothing is lost";
   }
 
@@ -267,6 +267,7 @@ class TargetAlerts {
     if (const std::size_t held = cause.lanes - blocked; held > 0) {
       const bool by_link = code == "unreachable" || code == "no_answer";
       text = by_link ? "does not receive some records" : "refuses " + counted(held, "subject");
+      if (!cause.hub_target.empty() && cause.records > 0) text = "has not accepted " + counted(cause.records, "record");
       if (by_link && !cause.relayed && link_may_cut_large_records())
         text = "does not receive some subjects or large records";
       if (code_named(code).scope == FailureScope::size) text = "refuses large records";

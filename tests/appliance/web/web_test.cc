@@ -288,8 +288,8 @@ TEST(Health, EachFailureBehindAGateway_HasItsOwnAlert_AndTheWorstDecides) {
   EXPECT_TRUE(has(attentions(status)[0].text(), "target broker fails: connection failed or lost (unreachable)"));
   EXPECT_EQ(attentions(status)[1].text(),
             "target hub: the fault is at the hub, and nothing needs doing on this device. The gateway's target api "
-            "fails: HTTP 401, authentication failed (credentials_refused). It refuses 1 subject. 5 records are safe in "
-            "the spool. At the hub: check the credentials.");
+            "fails: HTTP 401, authentication failed (credentials_refused). It has not accepted 5 records. 5 records "
+            "are safe in the spool. At the hub: check the credentials.");
 }
 
 TEST(Health, FailureFromBeforeTheUplinkWentDown_IsShownAsPast) {
