@@ -79,7 +79,8 @@ std::string rejection_error(const Outcome& outcome) {
 }
 
 std::string rejection_text(const std::string& record_id, const std::string& error) {
-  return "record " + record_id + " was rejected with " + error + "; see `holdfast spool show " + record_id + '`';
+  const std::string cause = error == rejection_error(Outcome{}) ? "" : " with " + error;  // the default says nothing
+  return "record " + record_id + " was rejected" + cause + "; see `holdfast spool show " + record_id + '`';
 }
 
 }  // namespace holdfast
