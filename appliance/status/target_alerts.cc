@@ -227,9 +227,10 @@ class TargetAlerts {
     if (!stopped || out_.size() > before) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
-    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records),
-        "see this target's other alerts for the remedy", severity_of(causes_.front().code))
-        .safety = queue_.optional ? safety_text(0) : "nothing is lost";
+    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), "",
+        severity_of(causes_.front().code))
+        .safety =
+        (queue_.optional ? safety_text(0) : "nothing is lost") + ". The target's other alerts give the remedy";
   }
 
   void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {
