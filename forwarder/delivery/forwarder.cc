@@ -1,6 +1,7 @@
 #include "forwarder/delivery/forwarder.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "forwarder/certificate_fault.h"
 #include "forwarder/code.h"

@@ -735,6 +735,22 @@ TEST_F(PacedDelivery, News_CausesOneContact_EvenIfTheFirstAttemptsFail) {
   EXPECT_EQ(hub.contacts.size(), 3U);
 }
 
+TEST_F(PacedDelivery, Kick_WithAnUnreportedLoss_CausesOneContact) {
+  const auto has_loss = std::make_shared<bool>(false);
+  options.has_unreported_loss = [has_loss] { return *has_loss; };
+  options.heartbeat = 24h;
+  add_uplink("satellite", "wwan0", 1'000'000);
+  start();
+  forwarder->kick();
+  run_for(1min);
+  *has_loss = true;
+  run_for(1min);
+  EXPECT_TRUE(hub.contacts.empty());
+  forwarder->kick();
+  run_for(1min);
+  EXPECT_EQ(hub.contacts.size(), 1U);
+}
+
 TEST_F(PacedDelivery, News_OnABudget_IsPaced_AndTakesLittleOfTheReserve) {
   options.heartbeat = 24h;
   add_uplink("satellite", "wwan0", 1'000'000).budget.value().gather = 0s;
