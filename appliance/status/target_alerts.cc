@@ -227,9 +227,10 @@ class TargetAlerts {
     if (!stopped || out_.size() > before) return;
     const char* place = std::ranges::all_of(causes_, is_at_hub) ? "because of a fault at the hub, " : "";
     const std::string records = counted(window_.refused + window_.apart + window_.lane_records, "record");
-    add("target_on_hold", fmt::format("{}{} has not accepted {}{}", place, name_, records, since()), "",
+    add("target_on_hold", fmt::format("{}{} has not accepted {}", place, name_, records), "",
         severity_of(causes_.front().code))
-        .safety = queue_.optional ? safety_text(0) : "nothing is lost";
+        .safety =
+        (queue_.optional ? safety_text(0) : "nothing is lost") + ". The target's other alerts give the remedy";
   }
 
   void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {
@@ -267,6 +268,7 @@ class TargetAlerts {
     if (const std::size_t held = cause.lanes - blocked; held > 0) {
       const bool by_link = code == "unreachable" || code == "no_answer";
       text = by_link ? "does not receive some records" : "refuses " + counted(held, "subject");
+      if (!cause.hub_target.empty() && cause.records > 0) text = "has not accepted " + counted(cause.records, "record");
       if (by_link && !cause.relayed && link_may_cut_large_records())
         text = "does not receive some subjects or large records";
       if (code_named(code).scope == FailureScope::size) text = "refuses large records";

@@ -30,6 +30,7 @@ constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
 // A clock that was never set refuses every certificate until NTP answers.
 constexpr Nanoseconds kUnsetClockLimit = std::chrono::minutes(1);
+constexpr Nanoseconds kLossReportLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
 bool happens_within(const Json& seconds, Nanoseconds limit) {
@@ -71,7 +72,23 @@ std::string shut_uplinks_text(const std::vector<const Json*>& uplinks, const Jso
   return text;
 }
 
+// Each of a gateway's targets has its own cause and its own records.
+std::string hub_failures_text(const Json& causes) {
+  std::string text = "delivery is failing";
+  for (const Json& cause : causes.list()) {
+    const std::string &code = cause["code"].text(), &hub_target = cause["hub_target"].text();
+    const std::string_view detail = cause["detail"].text();
+    const std::uint64_t records = cause["records"].count();
+    text += fmt::format(". {} fails{} ({}): {}", hub_target.empty() ? "It also" : "The gateway's target " + hub_target,
+                        records == 0 ? "" : " for " + records_text(records), code,
+                        detail.empty() ? code_text(code) : detail);
+  }
+  return text;
+}
+
 std::string target_failure_text(const Json& target, const std::string& code) {
+  const auto names_hub_target = [](const Json& one) { return !one["hub_target"].text().empty(); };
+  if (std::ranges::any_of(target["causes"].list(), names_hub_target)) return hub_failures_text(target["causes"]);
   std::string_view cause = code_text(code);
   if (code == target["code"].text() && !target["detail"].text().empty()) cause = target["detail"].text();
   if (code == kRejectedUnproven && !target["rejected_record"].is_null())
@@ -160,6 +177,24 @@ bool SyncTracker::take_kick(TrackedTarget& target, const Json& fields, Nanosecon
   target.kicked_end = backlog_end_.value_or(0);
   target.kicked_at = now;
   return true;
+}
+
+// A loss can empty the spool, and then no bundle carries its alert to the hub.
+void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vector<std::string>& kicks) {
+  reports_due_by_ = Nanoseconds(0);
+  for (const Json& fields : backlog["status"]["targets"].list()) {
+    const std::string& name = fields["name"].text();
+    const auto found = targets_.find(name);
+    if (found == targets_.end() || !backlog["unreported_losses"][name].flag()) continue;
+    TrackedTarget& target = found->second;
+    if (target.pending || obstacle_of(fields, backlog, kLossReportLimit).lasting) continue;
+    if (!target.report_asked_at) {
+      target.report_asked_at = now;
+      ++target.kicks;
+      kicks.push_back(name);
+    }
+    reports_due_by_ = std::max(reports_due_by_, target.report_asked_at.value_or(now) + kLossReportLimit);
+  }
 }
 
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
@@ -288,6 +323,7 @@ std::vector<std::string> SyncTracker::note(const Json& backlog, Nanoseconds now)
   if (sources_.worth_waiting_for(now, now - spool_changed_at_ < kFullSpoolLimit)) finished_ = false;
   // The startup check may still find records that the index lacks.
   if (!waits_for_needed() && status["reconciling"].flag()) finished_ = false;
+  if (finished_) ask_for_reports(backlog, now, kicks);
   return kicks;
 }
 
