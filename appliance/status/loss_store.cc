@@ -90,7 +90,7 @@ void LossStore::follow_rename(Alert& alert) const {
   const std::string stored_id = alert.tally.source_id.empty() ? alert.about : alert.tally.source_id;
   for (const auto& [name, id] : source_ids_) {
     if (id != stored_id || name == alert.about) continue;
-    alert.problem.erase(0, alert.problem.find(": ") + 2);  // the label with the former name
+    alert.problem.erase(0, alert_of_source(alert.about, {alert.code, "", ""}).problem.size());  // the former label
     alert.tally.source_id = id == name ? "" : id;
     alert = alert_of_source(name, alert);
   }

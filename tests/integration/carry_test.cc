@@ -1292,7 +1292,7 @@ TEST_F(CarryInParts, HubThatCannotReadParts_RaisesAnAlert_UntilItIsUpgraded) {
   EXPECT_EQ(files_on(stick, ".parts").size(), 1U) << "the old file was replaced";
   EXPECT_TRUE(needs_attention(device.box, "record_not_carried"));
   ASSERT_EQ(device.box.terminate(), 0);
-  EXPECT_NE(device.box.command({"status"}).out.find("upgrade the gateway"), std::string::npos);
+  EXPECT_NE(device.box.command({"status"}).out.find("Upgrade the gateway"), std::string::npos);
   device.box.start();
   EXPECT_EQ(hub.unload(stick).code, 0);
   load(stick);

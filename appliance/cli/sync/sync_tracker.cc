@@ -30,6 +30,8 @@ constexpr Nanoseconds kFullSpoolLimit = std::chrono::seconds(8);
 constexpr Nanoseconds kFaultLimit = std::chrono::seconds(5);
 // A clock that was never set refuses every certificate until NTP answers.
 constexpr Nanoseconds kUnsetClockLimit = std::chrono::minutes(1);
+// The time from NTP or a gateway may renew a budget, or fall within the hours of an uplink.
+constexpr Nanoseconds kTimeAnswerLimit = std::chrono::seconds(10);
 constexpr Nanoseconds kLossReportLimit = std::chrono::seconds(10);
 constexpr std::uint64_t kTestsOfAFault = 6;  // they include the newest record
 
@@ -199,7 +201,9 @@ void SyncTracker::ask_for_reports(const Json& backlog, Nanoseconds now, std::vec
 
 bool SyncTracker::worth_waiting_for(const TrackedTarget& target, Nanoseconds now) const {
   if (!target.pending) return false;
-  if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= kStatusLag) return false;
+  const bool waits_for_uplink = target.obstacle.code == "uplink_budget" || target.obstacle.code == "uplink_closed";
+  const Nanoseconds limit = clock_is_unset_ && waits_for_uplink ? kTimeAnswerLimit : kStatusLag;
+  if (target.lasting_since && now - std::max(*target.lasting_since, grown_at_) >= limit) return false;
   if (target.needed) return true;
   return now - target.progress_at <
          std::min(target.obstacle.code.empty() ? kOptionalSilent : kOptionalFailing, timeout_ / 2);
