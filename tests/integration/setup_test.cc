@@ -206,7 +206,7 @@ TEST(Init, BadOptions_AreNamed_AndLeaveNothing) {
            {"--to out --from edge.example:4222", "--from needs --stream"},
            {"--to out --from mqtt://edge.example --stream A", "add --from nats://"},
            {"--to out --from mqtt://edge.example --topics 'a/#/b'", "--topics must be"},
-           {"--to out --from mqtt://edge.example --topics 'a/#,+/b'", "--topics cannot be used"},
+           {"--to out --from mqtt://edge.example --topics 'a/#,a/b'", "--topics cannot be used"},
            {"--to out --topics a", "add --from mqtt://"},
            {"--to mqtts://u:secret@hub.example/topic", "--to has a path"},
            {"--to mqtt://:secret@hub.example", "--to has an empty user name"},

@@ -300,6 +300,7 @@ void SyncTracker::note_clock(const Json& clock) {
   if (was_unset == clock_is_unset_ && was_trusted == clock_is_trusted_) return;
   for (auto& [name, target] : targets_) {
     target.fault_since.reset();
+    target.lasting_since.reset();
     target.awaits_test = true;
   }
 }

@@ -378,7 +378,7 @@ TEST(Report, QuotedCommand_StaysOnOneLine_WhereverItBegins) {
       status.sources[0].status.why = std::string(before, 'x') + " (" + command + "), and then " + command;
       const std::string text = status_text(status);
       ASSERT_NE(text.find('(' + command + "),"), std::string::npos) << text;
-      ASSERT_NE(text.find(' ' + command + '\n'), std::string::npos) << text;
+      ASSERT_NE(text.find(' ' + command + '.'), std::string::npos) << text;
     }
   }
 }

@@ -13,7 +13,10 @@ using Names = std::vector<std::string>;
 // A service with 100 records queued for the target hub.
 class Sync : public testing::Test {
  protected:
-  Sync() { add_target("hub"); }
+  Sync() {
+    add_target("hub");
+    status.wall.since_1970 = std::chrono::years(56);
+  }
 
   void add_target(const std::string& name) {
     status.targets.emplace_back().status.target = name;
@@ -231,6 +234,7 @@ TEST_F(Sync, RecordThatASourceAddsAfterSixFailedTests_GetsSixMore) {
 }
 
 TEST_F(Sync, CertificateRefusedIn1970_WaitsAMinuteForTheClock_AndIsRetriedOnceItIsSet) {
+  status.wall.since_1970 = 0s;
   faults.set("hub", Json::Fields{{"code", "certificate_refused"}, {"before_sequence", next_sequence}});
   for (const auto at : {0s, 1s, 60s}) note(at);
   EXPECT_FALSE(tracker->finished());
@@ -244,7 +248,6 @@ TEST_F(Sync, CertificateRefusedIn1970_WaitsAMinuteForTheClock_AndIsRetriedOnceIt
 }
 
 TEST_F(Sync, Fault_CountsOnlyAfterTheWaitForTheClock) {
-  status.wall.since_1970 = std::chrono::years(56);
   faults.set("hub", Json::Fields{{"code", "certificate_refused"}, {"before_sequence", next_sequence}});
   for (const auto at : {0s, 1s}) note(at);
   hub().link.wait = LinkWait::clock;
@@ -401,6 +404,14 @@ TEST_F(Sync, SpentBudget_IsNotWaitedFor_WhileUrgentRecordsAre) {
     hub().link.wait = LinkWait::none;
     EXPECT_EQ(gives_up(), state == UplinkState::closed);
   }
+}
+
+TEST_F(Sync, SpentBudgetIn1970_WaitsTenSecondsForTheTime) {
+  status.wall.since_1970 = 0s;
+  add_closed_uplink("sat", UplinkReason::budget_spent, 48h);
+  EXPECT_FALSE(gives_up());
+  note(14s);
+  EXPECT_TRUE(tracker->finished());
 }
 
 TEST_F(Sync, AllowanceOfAnUntrustedClock_IsWaitedForIfItComesInTime) {

@@ -172,7 +172,8 @@ TEST(Health, OutageAndFault_HaveTheSameWordEverywhere_AndTheSameExitStatus) {
         EXPECT_TRUE(answer["on_hold"].flag());
         const Json& alert = answer["attention"].list().at(0);
         EXPECT_EQ(alert["code"].text(), "target_on_hold");
-        EXPECT_EQ(alert["text"].text(), alert["problem"].text() + "; " + alert["action"].text());
+        EXPECT_EQ(alert["text"].text(), alert["problem"].text() + ". " + as_sentence(alert["safety"].text()) + ' ' +
+                                            as_sentence(alert["action"].text()));
       }
     }
   }
