@@ -282,6 +282,7 @@ class Simulation {
     times_.reset();
     for (SimulatedFileSystem* disk : {&world_.fs, history_.state_disk.get()}) {
       disk->clear_faults();
+      if (end != End::power_cut && disk->power_is_off()) disk->lose_power(Loss::keep_all);  // killed between two writes
       end == End::power_cut ? disk->lose_power(dice_.roll()) : disk->restart_without_power_loss();
     }
     if (end == End::power_cut) boot();

@@ -92,6 +92,7 @@ TEST_F(TimekeeperTest, SameBootId_IsNoProofOfTheSameBoot) {
   const std::vector<std::function<void()>> breaks{[&] { clock.reboot(); }, [&] { clock.set_wall(10s, false); },
                                                   [&] { ++run.number; }, [&] { --run.number; }, [&] { ++run.spool; }};
   for (const auto& happen : breaks) {
+    sequence += Sequence{1} << 32U;  // as at each start of a spool
     clock.set_wall(kTruth, false);
     start();
     learn();

@@ -334,8 +334,8 @@ TEST_F(RealDirectory, NoErrorNamesAKey) {
         [&]() -> Result<std::unique_ptr<FileSystem>> {
           return std::unique_ptr<FileSystem>(std::make_unique<FaultyFileSystem>(**fs, [&](std::string_view called,
                                                                                           std::string_view path) {
-            return called == verb ? std::optional(Error{ErrorKind::io, "cannot do " + std::string(path) + ": broken"})
-                                  : std::nullopt;
+            const Error broken{ErrorKind::io, "cannot do " + std::string(path) + ": broken", "", "broken"};
+            return called == verb ? std::optional(broken) : std::nullopt;
           }));
         },
         {});
