@@ -85,6 +85,7 @@ class Upstream : public Target {
 
  protected:
   History& history() const { return history_; }
+  virtual bool may_store_rejected() const { return false; }
 
  private:
   using Times = std::tuple<std::int64_t, std::int64_t, bool>;
@@ -99,7 +100,10 @@ class Upstream : public Target {
       refusal.not_stored = true;
       return refusal;
     }
-    if (mode == Mode::rejects_some && number % 3 == 0) return rejected(Reason::rejected);
+    if (mode == Mode::rejects_some && number % 3 == 0) {
+      if (may_store_rejected()) partly_stored_.emplace(number, times_of(record));
+      return rejected(Reason::rejected);
+    }
     if (!stored_.emplace(number, times_of(record)).second) {
       ++history_.tally.repeats;
     } else if (!history_.records.at(number).shown.trusted) {
@@ -117,7 +121,9 @@ class Upstream : public Target {
     require(record.key == truth.key, "has another key");
     require(record.envelope.origin.timestamp_ns == truth.stream_time.value_or(record.accepted_wall_ns),
             "has a wrong timestamp");
-    if (stored_.contains(number)) return require(stored_.at(number) == times_of(record), "has a second time");
+    for (const auto* seen : {&stored_, &partly_stored_}) {
+      if (seen->contains(number)) return require(seen->at(number) == times_of(record), "has a second time");
+    }
     const Nanoseconds time(record.accepted_wall_ns);
     if (record.clock_trusted) return require(std::chrono::abs(time - truth.accepted) <= 2s, "is trusted but wrong");
     require(time == truth.shown.since_1970, "is untrusted but was changed");
@@ -128,7 +134,7 @@ class Upstream : public Target {
   }
 
   History& history_;
-  std::map<std::uint64_t, Times> stored_;
+  std::map<std::uint64_t, Times> stored_, partly_stored_;
   std::map<int, Nanoseconds> reached_at_;  // by boot
 };
 
@@ -148,6 +154,8 @@ class GatewayUpstream : public Upstream, public TimeTellingTarget {
   }
 
  private:
+  bool may_store_rejected() const override { return true; }  // at another of its targets
+
   TimeListener* listener_ = nullptr;
 };
 
