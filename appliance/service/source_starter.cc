@@ -23,7 +23,10 @@ std::unique_ptr<SourceLoop> SourceStarter::start(const SourceConfig& source, Act
   auto open = [source, site = config_.appliance.site](SpoolGate& gate) -> Result<SourceLoop::Parts> {
     if (const std::string overlap = source.find_overlap ? source.find_overlap() : ""; !overlap.empty())
       return Error{ErrorKind::invalid, source.factory->address() + ' ' + overlap};
-    return SourceLoop::Parts{source.factory->create(source, gate), source.factory->create_dead_letters(site)};
+    SourceLoop::Parts parts;
+    parts.source = source.factory->create(source, gate);
+    parts.dead_letters = source.factory->create_dead_letters(site);
+    return parts;
   };
   SourceLoop::InputProbe probe;
   if (source.find_overlap) {

@@ -183,7 +183,10 @@ Result<Nanoseconds> Forwarder::advance() {
   }
   HOLDFAST_TRY(read(kReadsPerStep));
   HOLDFAST_TRY(make_plan());
-  if (plan_.first != nullptr && times_.needs_contact(*plan_.first)) HOLDFAST_TRY(contact_for_time());
+  // The gateway may have learned the time since the records began to wait for it.
+  const bool asks_again = plan_.reason == LinkWait::clock && times_.seeks_time() && link_.fits_time_request() &&
+                          (!blame_.is_down() || clock_.monotonic() >= blame_.pause().end(Urgency::ordinary));
+  if (asks_again || (plan_.first != nullptr && times_.needs_contact(*plan_.first))) HOLDFAST_TRY(contact_for_time());
   if (plan_.first != nullptr || plan_.probes) {
     // New records alone can keep it busy, and then the fault of earlier ones must stay visible.
     if (plan_.probes || plan_.first->parked || blame_.holds_new_records()) withdraw_fault();

@@ -160,7 +160,7 @@ TEST_F(FleetCommand, ChangedSetting_IsOnThePageInTheMetricsAndInTheLog) {
   const NatsServer server;
   configure(server.url());
   start_gateway();
-  configure(server.url(), "answer_within = '20s'");
+  configure(server.url(), "late_after = '2h'");
   for (const std::string code : {"config_changed", "restart_needed"}) {
     EXPECT_TRUE(
         eventually([&] { return file_text(directory / "log").find("raised code=" + code) != std::string::npos; }));
