@@ -227,6 +227,8 @@ TEST_F(TrueTimes, Gateway_TellsTheTimeOnlyIfItKnowsIt) {
 
 TEST_F(TrueTimes, Stick_CarriesCorrectedTimes_ButNoSecondTime) {
   const TemporaryDirectory lost, stick;
+  for (const std::string& path : {lost.path(), stick.path()})
+    ASSERT_EQ(run_program({holdfast_binary(), "carry", "prepare", path}).code, 0);
   start(gateway_target(""));
   post("early");
   ASSERT_EQ(run({"carry", "load", lost.path()}).code, 0);
