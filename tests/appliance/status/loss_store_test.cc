@@ -249,6 +249,20 @@ TEST(LossStore, FaultAtAnyStep_KeepsEachAlertThatWasShownAsSaved) {
   }
 }
 
+// A power loss seldom damages both slots, so this takes many attempts.
+TEST(LossStore, FaultAtAnyStepOfUnsyncedUpdates_KeepsTheSyncedAlert) {
+  const std::uint64_t seed = test_seed();
+  for (std::uint64_t attempt = 0; attempt < 1500; ++attempt) {
+    LossDevice device;
+    for (std::uint64_t update = 0; update < 3 + attempt % 2; ++update) {
+      ++device.hub().duplicates_unexpected;
+      device.alerts();
+    }
+    device.kill(seed + attempt);
+    ASSERT_EQ(device.alerts().size(), 1U) << "attempt " << attempt;
+  }
+}
+
 TEST(FaultList, Reload_KeepsEachStart_AndAlertsWhoseMeasurementsItDiscards) {
   ApplianceStatus status;
   status.monotonic = 1h;
