@@ -251,7 +251,7 @@ Result<void> Round::append() {
     last.assign(piece.end() - static_cast<std::ptrdiff_t>(std::min(kLastBytes, piece.size())), piece.end());
   }
   if (written > 0) {
-    if (const auto synced = (*file)->sync(); !synced.ok()) return Error{ErrorKind::io, synced.error().text};
+    if (const auto synced = (*file)->sync(); !synced.ok()) return with_kind(ErrorKind::io, synced.error());
     open.size = end_;
     open.last = std::move(last);
   }

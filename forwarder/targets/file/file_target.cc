@@ -271,7 +271,7 @@ Result<bool> Round::has_time(std::size_t place, const std::string& name, std::in
 Result<void> Round::skip(std::size_t place, const std::string& name) {
   const auto file = fs_.open(name, OpenMode::read);
   if (file.ok()) {
-    if (const auto synced = (*file)->sync(); !synced.ok()) return Error{ErrorKind::io, synced.error().text};
+    if (const auto synced = (*file)->sync(); !synced.ok()) return with_kind(ErrorKind::io, synced.error());
   } else if (file.error().kind == ErrorKind::not_found) {  // a reader has just removed it
     report_(place, retry("name_taken"));
     return {};
@@ -337,7 +337,7 @@ Result<void> Round::write_temporary(const std::string& name, ByteView bytes, std
   }
   if (syncs_whole_) return {};
   const Result<void> synced = (*file)->sync();
-  return synced.ok() ? synced : Result<void>(Error{ErrorKind::io, synced.error().text});
+  return synced.ok() ? synced : Result<void>(with_kind(ErrorKind::io, synced.error()));
 }
 
 Result<void> Round::sync_whole() {
