@@ -89,6 +89,7 @@ class CommandTable : public testing::Test {
 
 TEST_F(CommandTable, Service_RunsEachRow) {
   box_.start();
+  ASSERT_TRUE(eventually([&] { return box_.status()["sources"].list().at(0)["state"].text() == "flowing"; }));
   for (const Command& row : command_table()) {
     SCOPED_TRACE(row.name);
     EXPECT_EQ(&find_command(row.name), &row) << "two rows have this name";
