@@ -1,7 +1,7 @@
 // Preloaded into the program under test: a medium on which every sync takes its time, now and then stalls, or fails once.
 //
 //   SLOW_SYNC_MS      what each sync takes at least
-//   SLOW_SYNC_STALL   what every SLOW_SYNC_EVERYth takes
+//   SLOW_SYNC_STALL   what every SLOW_SYNC_EVERYth of a thread takes
 //   SLOW_SYNC_FAIL    the number of the sync that fails; the next one says that all is well, as the kernel does
 //   SLOW_SYNC_FAILS   the only function whose calls count there
 #define _GNU_SOURCE
@@ -18,9 +18,9 @@ static long setting(const char *name) {
 }
 
 static void be_slow(void) {
-  static atomic_long count;
+  static _Thread_local long count;  // with one count for all threads, every stall could miss the commits
   const long every = setting("SLOW_SYNC_EVERY");
-  const long number = atomic_fetch_add(&count, 1) + 1;
+  const long number = ++count;
   const long ms = every != 0 && number % every == 0 ? setting("SLOW_SYNC_STALL") : setting("SLOW_SYNC_MS");
   const struct timespec rest = {ms / 1000, ms % 1000 * 1000000};
   clock_nanosleep(CLOCK_MONOTONIC, 0, &rest, NULL);
