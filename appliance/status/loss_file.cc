@@ -9,7 +9,6 @@ namespace holdfast {
 namespace {
 
 constexpr std::string_view kLossMagic = "HFL1";
-constexpr std::size_t kLossSlotBytes = 8192, kLossFileBytes = 2 * kLossSlotBytes;
 
 Bytes encode_loss_slot(const LossFile::Content& content, std::uint64_t generation, std::size_t longest_text) {
   Bytes body, slot;
@@ -85,53 +84,33 @@ std::uint64_t decode_loss_slot(ByteView slot, LossFile::Content& content) {
 }  // namespace
 
 LossFile::Content LossFile::load() {
-  Content newest;
-  auto bytes = read_file(directory_, kLossFile, kLossFileBytes);
-  // One failed read looks like a bad block, which only writing the file anew repairs.
-  if (!bytes && bytes.error().kind == ErrorKind::corrupt) bytes = read_file(directory_, kLossFile, kLossFileBytes);
-  if (bytes) {
-    size_ = bytes->size();
-    for (std::size_t slot = 0; (slot + 1) * kLossSlotBytes <= bytes->size(); ++slot) {
-      Content content;
-      const auto generation =
-          decode_loss_slot(ByteView(*bytes).subspan(slot * kLossSlotBytes, kLossSlotBytes), content);
-      if (generation <= generation_) continue;
-      newest = std::move(content);
-      generation_ = generation;
-      spare_slot_ = 1 - slot;
-    }
-  } else if (bytes.error().kind == ErrorKind::io || bytes.error().kind == ErrorKind::unavailable) {
-    synced_ = bytes.error();  // forbids writing, because the next start may be able to read it
-  }
-  if (size_ < kLossFileBytes) (void)prepare();  // save() tries again
-  return newest;
+  const auto [newest, read] = slots_.load([](ByteView slot) {
+    Content ignored;
+    return decode_loss_slot(slot, ignored);
+  });
+  // The next start may be able to read it.
+  if (!read && (read.error().kind == ErrorKind::io || read.error().kind == ErrorKind::unavailable)) writable_ = read;
+  Content content;
+  generation_ = decode_loss_slot(newest, content);
+  if (!slots_.is_intact()) (void)save(content, FileSync::content);  // the next save tries again
+  return content;
 }
 
-// It also syncs a complete file, because a process that was killed may have left the newest slot in the page cache.
-Result<void> LossFile::prepare() {
-  if (prepared_) return {};
-  const Bytes rest(kLossFileBytes - static_cast<std::size_t>(size_));
-  HOLDFAST_TRY(write(rest, FileSync::content_and_name, size_ == 0 ? std::nullopt : std::optional(size_)));
-  prepared_ = true;
-  return {};
-}
-
-Result<void> LossFile::write(ByteView bytes, FileSync sync, std::optional<std::uint64_t> offset) {
-  HOLDFAST_TRY(synced_);
-  Result<void> written = overwrite_file(directory_, kLossFile, bytes, sync, offset);
-  if (!written && is_failed_sync(written.error())) synced_ = written;
-  return written;
+Result<void> LossFile::write(Bytes slot, FileSync sync) {
+  if (!has_synced_loaded_) HOLDFAST_TRY(slots_.sync_loaded());
+  has_synced_loaded_ = true;
+  return slots_.save(std::move(slot), sync);
 }
 
 Result<void> LossFile::save(const Content& content, FileSync sync) {
-  HOLDFAST_TRY(prepare());
+  HOLDFAST_TRY(writable_);
   ++generation_;
   for (std::size_t longest_text = kLossSlotBytes; longest_text > 0; longest_text /= 2) {
-    const Bytes slot = encode_loss_slot(content, generation_, longest_text);
+    Bytes slot = encode_loss_slot(content, generation_, longest_text);
     if (slot.size() > kLossSlotBytes) continue;
-    HOLDFAST_TRY(write(slot, sync, spare_slot_ * kLossSlotBytes));
-    if (sync != FileSync::none) spare_slot_ = 1 - spare_slot_;
-    return {};
+    Result<void> written = write(std::move(slot), sync);
+    if (!written && is_failed_sync(written.error())) writable_ = written;
+    return written;
   }
   return Error{ErrorKind::full, "there are too many loss alerts"};
 }

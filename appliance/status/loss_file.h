@@ -1,5 +1,4 @@
-// The file of a LossStore, <state_dir>/losses.state. It has two slots of 8 KiB, which are allocated before the first
-// loss and overwritten in place, so it works on a full disk. The slot that was synced last is never written to.
+// The file of a LossStore, <state_dir>/losses.state. It is a SlotFile, and is allocated before the first loss.
 //
 // A slot is little-endian, and each text or list follows its length as a u32:
 //   u32 CRC-32C of the body, u32 size of the body, then the body: "HFL1", u64 generation, i64 wall time in ns,
@@ -17,11 +16,12 @@
 
 #include "appliance/base/alert.h"
 #include "spool/base/clock.h"
-#include "spool/fs/state_file.h"
+#include "spool/fs/slot_file.h"
 
 namespace holdfast {
 
 inline constexpr const char* kLossFile = "losses.state";
+inline constexpr std::size_t kLossSlotBytes = 8192;
 
 // The losses of one code and subject.
 struct StoredLoss {
@@ -43,7 +43,7 @@ class LossFile {
   };
 
   // `directory` is the state directory, and outlives this.
-  explicit LossFile(FileSystem& directory) : directory_(directory) {}
+  explicit LossFile(FileSystem& directory) : slots_(directory, kLossFile, kLossSlotBytes) {}
 
   // Call it first. It creates a missing file. The result is empty if no slot is valid.
   Content load();
@@ -51,13 +51,12 @@ class LossFile {
   Result<void> save(const Content& content, FileSync sync);
 
  private:
-  Result<void> prepare();
-  Result<void> write(ByteView bytes, FileSync sync, std::optional<std::uint64_t> offset);
+  Result<void> write(Bytes slot, FileSync sync);
 
-  FileSystem& directory_;
-  std::uint64_t size_ = 0, generation_ = 0, spare_slot_ = 0;
-  bool prepared_ = false;
-  Result<void> synced_;
+  SlotFile slots_;
+  std::uint64_t generation_ = 0;
+  bool has_synced_loaded_ = false;
+  Result<void> writable_;
 };
 
 }  // namespace holdfast

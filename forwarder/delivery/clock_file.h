@@ -1,8 +1,9 @@
-// Reads and writes <state_dir>/clock.state. Its two copies are overwritten one after the other, so that a power loss
-// tears at most one, and a full disk stops neither. Threads: one at a time. The file system outlives it.
+// <state_dir>/clock.state, a SlotFile. Each save writes both slots, so that damage to one cannot bring back an older
+// state. Threads: one at a time. The file system outlives it.
 #pragma once
 
 #include "forwarder/delivery/clock_state.h"
+#include "spool/fs/slot_file.h"
 
 namespace holdfast {
 
@@ -10,7 +11,7 @@ inline constexpr const char* kClockFile = "clock.state";
 
 class ClockFile {
  public:
-  explicit ClockFile(FileSystem& files) : files_(files) {}
+  explicit ClockFile(FileSystem& files) : slots_(files, kClockFile, kClockCopyBytes) {}
 
   // Once, first. The result is durable. It is empty if the file is missing or damaged.
   Result<std::optional<ClockState>> load();
@@ -20,10 +21,7 @@ class ClockFile {
   Result<void> remove();
 
  private:
-  Result<void> write(Bytes copy);
-
-  FileSystem& files_;
-  std::optional<std::size_t> valid_at_;  // the offset of a valid copy, which is overwritten last
+  SlotFile slots_;
 };
 
 }  // namespace holdfast

@@ -5,12 +5,11 @@
 
 #include "crypto/digest.h"
 #include "spool/base/check.h"
-#include "spool/fs/state_file.h"
 
 namespace holdfast {
 namespace {
 
-constexpr std::size_t kSlotBytes = 4096, kSlots = 2, kChecksumBytes = 4;
+constexpr std::size_t kSlotBytes = 4096, kChecksumBytes = 4;
 constexpr std::string_view kSlotMagic = "HFU1";
 constexpr std::string_view kStatePrefix = "uplink-", kStateSuffix = ".state";
 
@@ -99,47 +98,37 @@ std::uint64_t decode_slot(ByteView slot, UplinkRecord& record) {
 }  // namespace
 
 UplinkStore::UplinkStore(FileSystem& files, const std::string& uplink)
-    : files_(files), path_(uplink_state_path(uplink)) {}
+    : files_(files), slots_(files, uplink_state_path(uplink), kSlotBytes) {}
 
 Result<std::optional<UplinkRecord>> UplinkStore::load() {
-  std::optional<UplinkRecord> newest;
-  const auto file = files_.open(path_, OpenMode::read);
-  if (!file && file.error().kind == ErrorKind::not_found) return newest;
-  if (!file) return file.error();
-  for (std::size_t number = 0; number < kSlots; ++number) {
-    Bytes slot(kSlotBytes);
-    UplinkRecord record;
-    const std::uint64_t generation = (*file)->read_at(number * kSlotBytes, slot) ? decode_slot(slot, record) : 0;
-    if (generation <= generation_) continue;
-    generation_ = generation;
-    newest = std::move(record);
-  }
-  if (!newest) return Error{ErrorKind::corrupt, path_ + " is damaged"};
-  return newest;
+  const auto [newest, read] = slots_.load([](ByteView slot) {
+    UplinkRecord ignored;
+    return decode_slot(slot, ignored);
+  });
+  std::optional<UplinkRecord> record;
+  if (!newest.empty()) generation_ = decode_slot(newest, record.emplace());
+  if (read && !record) return Error{ErrorKind::corrupt, path() + " is damaged"};
+  if (!record || (!read && read.error().kind == ErrorKind::unavailable)) HOLDFAST_TRY(unless_missing(read));
+  return record;
 }
 
 Result<void> UplinkStore::save(const UplinkRecord& record) {
-  const std::uint64_t generation = generation_ + 1;
-  const Bytes slot = encode_slot(record, generation);
-  if (generation_ > 0) {
-    HOLDFAST_TRY(overwrite_file(files_, path_, slot, FileSync::content, generation % kSlots * kSlotBytes));
+  const Bytes slot = encode_slot(record, generation_ + 1);
+  if (slots_.has_valid_slot()) {
+    HOLDFAST_TRY(slots_.save(slot, FileSync::content));
   } else {
-    // Not replace_file(): btrfs would need free space for each later save.
-    const std::string temporary = path_ + ".new";
-    Bytes slots;
-    while (slots.size() < kSlots * kSlotBytes) slots.insert(slots.end(), slot.begin(), slot.end());
-    HOLDFAST_TRY(overwrite_file(files_, temporary, slots, FileSync::content));
-    HOLDFAST_TRY(files_.rename(temporary, path_, Rename::replace));
-    HOLDFAST_TRY(files_.sync_directory(""));
+    // A half-created file would count as damaged. After replace_file(), btrfs would need free space for each save.
+    SlotFile created(files_, path() + ".new", kSlotBytes);
+    HOLDFAST_TRY(created.save(slot, FileSync::content));
+    HOLDFAST_TRY(created.rename(path(), Rename::replace));
+    slots_ = std::move(created);
   }
-  generation_ = generation;
+  ++generation_;
   return {};
 }
 
 Result<void> UplinkStore::rename(const std::string& uplink) {
-  HOLDFAST_TRY(files_.rename(path_, uplink_state_path(uplink), Rename::no_replace));
-  path_ = uplink_state_path(uplink);
-  return files_.sync_directory("");
+  return slots_.rename(uplink_state_path(uplink), Rename::no_replace);
 }
 
 std::vector<std::string> stored_uplinks(FileSystem& files) {

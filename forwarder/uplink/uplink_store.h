@@ -1,7 +1,6 @@
 // What an uplink remembers across restarts, and the file that holds it.
 //
-// The file has two slots of 4 KiB, which are overwritten in turn and synced. A power cut therefore leaves the previous
-// state or the new one, and a full disk does not prevent a save. A slot is, little-endian: the CRC-32C of the rest,
+// It is a SlotFile with slots of 4 KiB, and each save is synced. A slot is, little-endian: the CRC-32C of the rest,
 // "HFU1", a u64 generation, the fields in the order of visit_fields() in uplink_store.cc, and zeros.
 // Threads: one at a time. The file system outlives the store.
 #pragma once
@@ -14,7 +13,7 @@
 
 #include "forwarder/uplink/budget_renewal.h"
 #include "forwarder/uplink/clock_trust.h"
-#include "spool/fs/file_system.h"
+#include "spool/fs/slot_file.h"
 
 namespace holdfast {
 
@@ -47,7 +46,7 @@ class UplinkStore {
  public:
   UplinkStore(FileSystem& files, const std::string& uplink);
 
-  const std::string& path() const { return path_; }
+  const std::string& path() const { return slots_.path(); }
   // Empty if there is no file yet. `corrupt` if neither slot is valid; a save repairs that.
   Result<std::optional<UplinkRecord>> load();
   // Durable when it returns.
@@ -57,7 +56,7 @@ class UplinkStore {
 
  private:
   FileSystem& files_;
-  std::string path_;
+  SlotFile slots_;
   std::uint64_t generation_ = 0;  // of the newest valid slot; 0 if there is none
 };
 

@@ -23,7 +23,7 @@ std::vector<std::string> stored_uplinks(FileSystem&) {
   return {};
 }
 
-UplinkStore::UplinkStore(FileSystem& files, const std::string& uplink) : files_(files), path_(uplink) {}
+UplinkStore::UplinkStore(FileSystem& files, const std::string& uplink) : files_(files), slots_(files, uplink, 0) {}
 
 Result<std::optional<UplinkRecord>> UplinkStore::load() {
   return saved_uplink;
