@@ -176,7 +176,8 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
-  for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);
+  for (const Alert& loss : status.losses ? *status.losses : counted_losses(status))
+    out.push_back(status.losses ? loss : with_source_label(loss));
   look_at_records(status.spool, out);
   if (const auto alert = clock_alert(status.clock)) out.push_back(*alert);
   keep_through_reload(status, out);

@@ -45,11 +45,21 @@ std::vector<Alert> counted_losses(const ApplianceStatus& status) {
          "repair the target, or raise its backlog_records and backlog_bytes"});
   }
   for (const SourceView& source : status.sources) {
-    for (const Alert& alert : source.status.alerts) {
-      if (alert.is_loss()) losses.push_back(alert_of_source(source.status.name, alert));
-    }
+    for (Alert& alert : losses_of_source(source.status)) losses.push_back(std::move(alert));
   }
   return losses;
+}
+
+std::vector<Alert> losses_of_source(const SourceStatus& source) {
+  std::vector<Alert> losses;
+  for (const Alert& alert : source.alerts) {
+    if (alert.is_loss()) losses.emplace_back(alert).about = source.name;
+  }
+  return losses;
+}
+
+Alert with_source_label(const Alert& loss) {
+  return loss.code.type().group == AlertGroup::source ? alert_of_source(loss.about, loss) : loss;
 }
 
 }  // namespace holdfast

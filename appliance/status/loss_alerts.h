@@ -11,6 +11,9 @@ namespace holdfast {
 
 // An alert for each counter of losses that is not zero, however old they are. A LossStore decides which to show.
 std::vector<Alert> counted_losses(const ApplianceStatus& status);
+std::vector<Alert> losses_of_source(const SourceStatus& source);
+// A loss names its source only when it is shown, because the source can be renamed.
+Alert with_source_label(const Alert& loss);
 
 // Alert::safety for a loss of so many records.
 std::string lost_records_text(AlertCode code, std::uint64_t records);

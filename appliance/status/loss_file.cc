@@ -46,8 +46,9 @@ StoredLoss read_stored_loss(ByteReader& in) {
   alert.code = AlertCode::find(as_text(in.prefixed()));
   for (std::string* text : {&alert.about, &alert.tally.notice, &alert.problem, &alert.action, &alert.safety})
     *text = as_text(in.prefixed());
+  const bool needs_label = !alert.about.empty() && alert.code.type().group != AlertGroup::source;
   if (alert.problem.empty())
-    alert.problem = (alert.about.empty() ? "" : alert.about + ": ") + std::string(alert.code.type().phrase);
+    alert.problem = (needs_label ? alert.about + ": " : "") + std::string(alert.code.type().phrase);
   const std::uint8_t flags = in.u8();
   loss.active = (flags & 1) != 0;
   alert.on_hold = (flags & 2) != 0;

@@ -25,12 +25,12 @@ inline constexpr std::size_t kLossSlotBytes = 8192;
 
 // The losses of one code and subject.
 struct StoredLoss {
-  Alert alert;  // as last raised
+  Alert alert;  // as last raised, without a source's label
   bool active = false;
   std::uint64_t count = 0;  // since it became active
   Nanoseconds age{0};
   Nanoseconds quiet{0};                       // since the last loss, or since the last gateway confirmed it
-  std::vector<std::uint32_t> confirmed_by{};  // checksums of the names of gateway targets
+  std::vector<std::uint32_t> confirmed_by{};  // checksums of the names of the gateway targets that show it
   std::vector<std::uint32_t> carried_in{};    // checksums of the digests of bundles on sticks that report it
   Nanoseconds raised_at{0};                   // monotonic; not stored
 };

@@ -7,7 +7,6 @@
 
 #include "appliance/intake/loss_notice.h"
 #include "appliance/status/loss_alerts.h"
-#include "appliance/status/status_text.h"
 #include "crypto/digest.h"
 
 namespace holdfast {
@@ -58,7 +57,9 @@ LossStore::LossStore(FileSystem& directory, const Clock& clock, std::vector<std:
       tally.count = found->tally.count;
     }
   }
-  std::erase_if(losses_, [](const StoredLoss& loss) { return !loss.active && loss.alert.tally.series == 0; });
+  std::erase_if(losses_, [](const StoredLoss& loss) {
+    return !loss.active && loss.alert.tally.series == 0 && loss.confirmed_by.empty();
+  });
   update(counted, now_);
 }
 
@@ -81,18 +82,15 @@ std::vector<Alert> LossStore::update(const std::vector<Alert>& counted, Nanoseco
 }
 
 void LossStore::note_source(const SourceStatus& source) {
-  for (const Alert& alert : source.alerts) {
-    if (alert.is_loss()) update({alert_of_source(source.name, alert)}, clock_.monotonic());
-  }
+  if (const auto losses = losses_of_source(source); !losses.empty()) update(losses, clock_.monotonic());
 }
 
 void LossStore::follow_rename(Alert& alert) const {
   const std::string stored_id = alert.tally.source_id.empty() ? alert.about : alert.tally.source_id;
   for (const auto& [name, id] : source_ids_) {
     if (id != stored_id || name == alert.about) continue;
-    alert.problem.erase(0, alert_of_source(alert.about, {alert.code, "", ""}).problem.size());  // the former label
     alert.tally.source_id = id == name ? "" : id;
-    alert = alert_of_source(name, alert);
+    alert.about = name;
   }
 }
 
@@ -148,8 +146,11 @@ bool LossStore::is_reported(const StoredLoss& loss) const {
 
 bool LossStore::has_unreported(std::string_view gateway) {
   const std::lock_guard lock(mutex_);
-  return std::ranges::any_of(losses_, [name = crc32c(as_bytes(gateway))](const StoredLoss& loss) {
-    return loss.active && std::ranges::count(loss.confirmed_by, name) == 0;
+  return std::ranges::any_of(losses_, [this, name = crc32c(as_bytes(gateway))](const StoredLoss& loss) {
+    if (std::ranges::count(loss.confirmed_by, name) == 0) return loss.active;
+    // A report lists only codes.
+    return std::ranges::none_of(losses_,
+                                [&](const auto& one) { return one.active && one.alert.code == loss.alert.code; });
   });
 }
 
@@ -166,6 +167,8 @@ void LossStore::confirm(std::string_view gateway, const DeviceHealth& report) {
   advance();
   for (StoredLoss& loss : losses_) {
     if (is_in_report(loss, report)) add_confirmation(loss, gateway);
+    if (loss.active || std::ranges::count(report.holds, std::string_view(loss.alert.code)) > 0) continue;
+    if (std::erase(loss.confirmed_by, crc32c(as_bytes(gateway))) > 0) mark_unsaved(FileSync::none);
   }
   save();
 }
@@ -212,14 +215,14 @@ Result<std::vector<Alert>> LossStore::clear(std::string_view code) {
   return cleared;
 }
 
-// The reading stays, so that the same losses raise no new alert.
+// The reading stays, so that the same losses raise no new alert. So do the gateways that still show it.
 void LossStore::end(StoredLoss& loss) {
-  loss = {loss.alert};
+  loss = {.alert = loss.alert, .confirmed_by = loss.confirmed_by};
   mark_unsaved(FileSync::content);
 }
 
 Alert LossStore::shown(const StoredLoss& loss) const {
-  Alert alert = loss.alert;
+  Alert alert = with_source_label(loss.alert);
   alert.since = now_ - loss.age;
   if (alert.tally.series == 0) return alert;
   if (alert.code.type().group != AlertGroup::source && loss.count > 0)

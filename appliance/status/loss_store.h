@@ -38,7 +38,7 @@ class LossStore {
   // The same for one source's counters.
   void note_source(const SourceStatus& source);
 
-  // Whether there is an alert that the gateway has not confirmed.
+  // Whether the gateway has yet to confirm an alert, or the end of one.
   bool has_unreported(std::string_view gateway);
   // The gateway has confirmed a report of this run.
   void confirm(std::string_view gateway, const DeviceHealth& report);

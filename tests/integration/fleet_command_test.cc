@@ -152,6 +152,8 @@ TEST_F(FleetCommand, EvictionDuringAnOutage_OutlastsAKill_AndReachesTheHubBySync
   EXPECT_EQ(LossFile(**open_posix_file_system(truck.state())).load().losses.at(0).confirmed_by.size(), 1U);
   EXPECT_EQ(truck.command({"alert", "clear", "--code", "quarantine"}).code, 2);
   EXPECT_TRUE(truck.command({"alert", "clear"}).out.starts_with("1 loss alert cleared\n"));
+  EXPECT_EQ(truck.command({"sync"}).code, 0);
+  EXPECT_TRUE(eventually([&] { return json_text(row_of("truck")["holds"]) == "[]"; }, kPatience));
   truck.start();
   EXPECT_FALSE(is_shown());
 }

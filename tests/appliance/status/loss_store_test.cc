@@ -110,6 +110,25 @@ TEST(LossStore, Time_RunsOnlyAfterEachGatewayHasConfirmedThisAlert) {
   EXPECT_TRUE(device.alerts(1min).empty());
 }
 
+TEST(LossStore, EndOfAnAlert_IsUnreported_UntilEachGatewayThatShowsItHasConfirmedIt) {
+  LossDevice device({"hub", "other"});
+  LossNotice notice(*device.files, "in");
+  notice.add(".holdfast/1/a.jpg");
+  ASSERT_TRUE(notice.sync().ok());
+  report_lost_files(notice, device.source());
+  const DeviceHealth with_alert = device.report();
+  device.store->confirm("hub", with_alert);
+  EXPECT_FALSE(device.store->has_unreported("hub"));
+  EXPECT_EQ(device.store->clear("")->size(), 1U);
+  device.kill(test_seed());
+  device.store->confirm("hub", with_alert);
+  EXPECT_TRUE(device.store->has_unreported("hub"));
+  EXPECT_FALSE(device.store->has_unreported("other"));
+  device.store->confirm("hub", device.report());
+  device.restart();
+  EXPECT_FALSE(device.store->has_unreported("hub"));
+}
+
 TEST(LossStore, WrongClock_EndsNothing_AndShortRunsAddUp) {
   LossDevice device;
   device.status.spool.totals.evicted = 1;
@@ -221,7 +240,7 @@ TEST(LossStore, FiftyAlertsWithLongTexts_AreAllKept) {
     device.store->update({alert}, 0s);
   }
   device.restart();
-  EXPECT_EQ(device.alerts().at(49).problem, alert.about + ": QoS 0 messages were dropped");
+  EXPECT_EQ(device.alerts().at(49).problem, "source " + alert.about + ": QoS 0 messages were dropped");
 }
 
 TEST(LossStore, FaultAtAnyStep_KeepsEachAlertThatWasShownAsSaved) {
