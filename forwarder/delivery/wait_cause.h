@@ -17,6 +17,7 @@ struct WaitCause {
   bool relayed = false, partly_delivered = false;
   std::string hub_target{};  // empty if the gateway names none
   Nanoseconds seen_at{0}, since{0};
+  bool is_last_known = false;  // of a gateway that is now out of reach
 
   // What waits for it. A record can wait for several targets of a gateway.
   bool holds_all = false;

@@ -62,6 +62,19 @@ void complete_causes(WindowStatus& status, const Blame& blame, const WaitCauses&
   if (!causes.empty()) status.code = causes.front().code;
 }
 
+// An outage at the hub may have ended unnoticed, but a fault there still needs a person.
+void keep_hub_faults(WaitCauses& causes, const WaitCauses& before) {
+  if (causes.empty() || !causes.front().holds_all || std::ranges::any_of(causes, &WaitCause::relayed)) return;
+  for (const WaitCause& earlier : before) {
+    if (!earlier.relayed || is_outage(earlier.code)) continue;
+    WaitCause& kept = causes.emplace_back(earlier);
+    kept.is_last_known = true;
+    kept.holds_all = false;
+    kept.stuck = 0;
+    kept.first_failed = WaitCause().first_failed;
+  }
+}
+
 }  // namespace
 
 // A lane that has only failed together with the whole target is not reported by itself.
@@ -157,6 +170,7 @@ void continue_causes(WindowStatus& window, const WindowStatus& before, const Win
       window.lanes_held += cause.lanes;
     }
   }
+  keep_hub_faults(window.causes, before.causes);
 }
 
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now) {

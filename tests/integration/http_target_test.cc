@@ -156,6 +156,10 @@ TEST(HttpUpstream, RequestPassesThrough_AndATargetThatDropsItsQuerySaysSoOnce) {
   EXPECT_NE(status.out.find("{query}"), std::string::npos) << status.out;
   EXPECT_FALSE(box.log_has("precision"));
   EXPECT_EQ(pretty_json_text(box.target("faithful")).find("query_dropped"), std::string::npos);
+  for (int reload = 0; reload < 2; ++reload) {
+    ASSERT_EQ(box.command({"reload"}).code, 0);
+    EXPECT_TRUE(needs_attention(box, "query_dropped"));
+  }
 }
 
 TEST(HttpUpstream, CertifyWithATemplateAndBatchesOfLines_SaysThatRepeatsMustBeTolerated) {

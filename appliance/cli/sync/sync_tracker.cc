@@ -81,7 +81,8 @@ std::string hub_failures_text(const Json& causes) {
     const std::string &code = cause["code"].text(), &hub_target = cause["hub_target"].text();
     const std::string_view detail = cause["detail"].text();
     const std::uint64_t records = cause["records"].count();
-    text += fmt::format(". {} fails{} ({}): {}", hub_target.empty() ? "It also" : "The gateway's target " + hub_target,
+    const char* itself = &cause == &causes.list().front() ? "The gateway" : "It also";
+    text += fmt::format(". {} fails{} ({}): {}", hub_target.empty() ? itself : "The gateway's target " + hub_target,
                         records == 0 ? "" : " for " + records_text(records), code,
                         detail.empty() ? code_text(code) : detail);
   }

@@ -159,6 +159,27 @@ TEST_F(Scheduling, FailureBehindAGateway_IsNotBlamed_OnceTheLinkToTheGatewayFail
   }
 }
 
+TEST_F(Scheduling, FaultBehindAGateway_StaysListed_WhileTheLinkToTheGatewayFails) {
+  Outcome whole = at_hub_target(hold_target("credentials_refused"), "webhook");
+  whole.relayed = true;
+  for (const Outcome& hold : {whole, partly(whole, "webhook")}) {
+    answer(always, hold);
+    put(3, "a");
+    run_for(10s);
+    const Nanoseconds since = window().causes.at(0).since;
+    hub.refuses_connections = true;
+    run_for(10min);
+    EXPECT_TRUE(causes_text(window()).starts_with(":unreachable:all webhook:credentials_refused:"))
+        << causes_text(window());
+    EXPECT_TRUE(window().causes.at(1).is_last_known);
+    EXPECT_EQ(window().causes.at(1).since, since);
+    hub.refuses_connections = false;
+    heal();
+    run_for(10min);
+    EXPECT_EQ(causes_text(window()), "");
+  }
+}
+
 TEST_F(Scheduling, Reload_KeepsEachFailureAndItsStart_UntilTheTargetIsRepaired) {
   const auto reload = [&] {
     options.before_reload = forwarder->status();
