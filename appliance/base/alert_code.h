@@ -145,7 +145,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "record, and large records that the link keeps cutting."},
     {AlertGroup::target, "query_dropped", "records are delivered without their query",
      "Warning: a target has delivered a record without the query of the HTTP request that produced it. The alert "
-     "names the setting that keeps the query, and lasts until a restart or reload.",
+     "names the setting that keeps the query, and lasts until a restart, or a reload that changes the target.",
      DataEffect::risk},
     {AlertGroup::target, "record_exceeds_budget", "a record is larger than its budget",
      "A record is too large for the budget of the target's uplink, even after a renewal. Raise the budget, or use "

@@ -159,7 +159,8 @@ Json failing_record_fields(const FailingRecord& record, Nanoseconds now) {
 Json cause_fields(const WaitCause& cause, Nanoseconds now) {
   Json json = Json::Fields{{"code", cause.code}, {"detail", cause.detail}, {"for_s", seconds(now - cause.since)}};
   if (!cause.hub_target.empty()) json.set("hub_target", cause.hub_target);
-  if (!cause.holds_all) json.set("records", cause.records);
+  if (cause.is_last_known) json.set("last_known", true);
+  if (!cause.holds_all && !cause.is_last_known) json.set("records", cause.records);
   return json;
 }
 

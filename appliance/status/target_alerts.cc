@@ -133,7 +133,10 @@ class TargetAlerts {
     explained_.push_back(cause);
     alert.cause = cause.code;
     std::string place = name_ + (lacks_uplink(target_) ? " waits for its uplink. Its last failure" : "");
-    if (is_at_hub(cause)) {
+    if (cause.is_last_known) {
+      place = name_ + ": the hub also had a fault at the last contact. The gateway";
+      place += cause.hub_target.empty() ? " reported" : "'s target " + cause.hub_target + " failed";
+    } else if (is_at_hub(cause)) {
       place += lacks_uplink(target_) ? " was at the hub" : ": the fault is at the hub";
       if (!may_be_record) place += ", and nothing needs doing on this device";
       place +=
@@ -221,7 +224,7 @@ class TargetAlerts {
       const std::size_t stuck = has_all_stuck ? window_.stuck : cause.stuck;
       // Beside a held lane, a cause must not come and go with the target's state.
       const bool lasts = window_.lanes_held > 0 && (cause.relayed || status_.monotonic - cause.since >= kBlip);
-      if (stuck > 0 || (stopped && cause.holds_all) || (cause.lanes == 0 && (stopped || lasts)))
+      if (stuck > 0 || (stopped && cause.holds_all) || (cause.lanes == 0 && (stopped || lasts || cause.is_last_known)))
         add_failure(cause, stopped, stuck, &cause == &of_record ? record : nullptr);
     }
     if (!stopped || out_.size() > before) return;
@@ -236,7 +239,7 @@ class TargetAlerts {
   void add_failure(const WaitCause& cause, bool stopped, std::size_t stuck, const FailingRecord* record) {
     std::string effect =
         "has not accepted " + counted(cause.records, "record") + during(status_.monotonic - cause.since);
-    if (stopped && cause.holds_all) effect = "has accepted nothing" + during(silence());
+    if ((stopped && cause.holds_all) || cause.is_last_known) effect = "has accepted nothing" + during(silence());
     if (!stopped && stuck > 0)
       effect = "keeps failing on " + counted(stuck, "record") +
                (record && record->others_accepted ? " but accepts others" : "");
