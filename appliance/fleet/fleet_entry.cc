@@ -64,6 +64,7 @@ Json hold_json(const FleetHold& hold) {
                       {"records", hold.records},
                       {"at", format_time(hold.at.count())}};
   if (hold.last_on_stick != 0) fields.emplace_back("last_on_stick", hold.last_on_stick);
+  if (!hold.other_codes.empty()) fields.emplace_back("other_codes", json_list(hold.other_codes));
   return fields;
 }
 
@@ -74,6 +75,8 @@ void read_contact_fields(const Json& fields, FleetContact& contact) {
                              static_cast<std::uint16_t>(hold["subject"].count()),
                              std::min<std::uint64_t>(hold["records"].count(), UINT32_MAX),
                              fleet_time(hold["at"]).value_or(contact.at), hold["last_on_stick"].count()});
+    for (const Json& code : hold["other_codes"].list())
+      contact.holds.back().add_code(fleet_word(code, kLongestFleetCode));
   }
   contact.progress = {fleet_time(fields["report_at"]).value_or(Nanoseconds(0)), fields["settled"].count(),
                       fields["released"].flag(), fields["settled_bytes"].count(), fields["unloaded"].count()};
@@ -183,6 +186,11 @@ void append_health_fields(Json::Fields& fields, const std::optional<DeviceHealth
   add("budget_bytes", count_or_null(values.budget_bytes));
   add("budget_left_bytes", count_or_null(values.budget_left));
   add("next_contact_seconds", seconds_or_null(values.next_contact_in));
+}
+
+void FleetHold::add_code(std::string_view other) {
+  const bool is_new = !other.empty() && other != code && std::ranges::count(other_codes, other) == 0;
+  if (is_new && other_codes.size() < kMostOtherCodes) other_codes.emplace_back(other);
 }
 
 std::string fleet_key(const std::string& fingerprint, const FleetContact& contact) {

@@ -20,6 +20,7 @@ namespace holdfast {
 // In the stamp that a gateway derives from a stick's records if the report has none.
 inline constexpr std::uint32_t kUnknownSpool = 0;
 inline constexpr std::size_t kMostFleetHolds = 8;
+inline constexpr std::size_t kMostOtherCodes = 4;  // of a hold, so that a value stays below 4 KiB
 // By how much the clocks of gateways may differ.
 inline constexpr Nanoseconds kGatewayClockSkew = std::chrono::minutes(1);
 
@@ -31,6 +32,9 @@ struct FleetHold {
   Nanoseconds at{0};
   // If an `unload` has left them on a stick, their highest sequence; otherwise 0. Later records say nothing about them.
   std::uint64_t last_on_stick = 0;
+  std::vector<std::string> other_codes{};  // of further targets that lack them
+
+  void add_code(std::string_view other);
 };
 
 // What has happened at the gateways since a report.

@@ -52,7 +52,8 @@ struct SubjectOutcomes {
 // Returns whether that changes more than the hold's time and count.
 bool add_hold(std::vector<FleetHold>& holds, const FleetHold& hold) {
   const auto is_alike = [&](const FleetHold& other) {
-    return other.code == hold.code && (other.last_on_stick == 0) == (hold.last_on_stick == 0);
+    return other.code == hold.code && other.other_codes == hold.other_codes &&
+           (other.last_on_stick == 0) == (hold.last_on_stick == 0);
   };
   auto place = std::ranges::find(holds, hold.subject, &FleetHold::subject);
   if (place == holds.end() && holds.size() < kMostFleetHolds) {
@@ -169,6 +170,7 @@ FleetUpdater::Values FleetUpdater::outcomes(const FleetEvent& event, std::span<c
       first_sequence = std::min(first_sequence, outcome.sequence);
       if (!outcome.code.empty()) {
         if (hold.records++ == 0) hold.code = outcome.code;
+        for (const HubFault& fault : outcome.hub_faults) hold.add_code(fault.code);
         if (by_stick_) hold.last_on_stick = std::max({hold.last_on_stick, outcome.sequence, std::uint64_t{1}});
         continue;
       }

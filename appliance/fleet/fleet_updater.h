@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "appliance/fleet/report_order.h"
+#include "forwarder/outcome.h"
 
 namespace holdfast {
 
@@ -25,6 +26,7 @@ struct FleetOutcome {
   bool rejected = false;
   bool urgent = false;
   Nanoseconds accepted_at{0};  // by the device's clock; 0 for a record in parts
+  std::span<const HubFault> hub_faults{};
 };
 
 struct FleetEvent {

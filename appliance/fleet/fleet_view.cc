@@ -53,6 +53,9 @@ void add_holds(FleetRow& row, const FleetContact& contact, Nanoseconds silence) 
   for (const FleetHold& hold : contact.holds) {
     const auto add_to = [&](std::vector<std::string>& codes) {
       if (std::ranges::count(codes, hold.code) == 0) codes.push_back(hold.code);
+      for (const std::string& code : hold.other_codes) {
+        if (std::ranges::count(codes, code) == 0) codes.push_back(code);
+      }
     };
     const bool is_on_stick = hold.last_on_stick != 0;
     add_to(is_overdue && !is_on_stick && !is_gateway_code(hold.code) ? row.unconfirmed : row.refused);

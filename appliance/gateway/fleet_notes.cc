@@ -109,7 +109,7 @@ void note_concluded(FleetService& fleet, const AuthenticBundle& bundle, std::spa
     const bool is_rejected = outcome.kind == OutcomeKind::rejected, is_settled = is_accepted(outcome) || is_rejected;
     noted.push_back({record.envelope.subject, record.sequence, is_settled ? "" : outcome.state,
                      record.envelope.payload.size() + bundle.payload_in_parts, is_rejected, is_urgent(record),
-                     Nanoseconds(record.accepted_wall_ns)});
+                     Nanoseconds(record.accepted_wall_ns), outcome.hub_faults});
     if (!is_settled && noted.back().code.empty()) noted.back().code = "unknown_error";
   }
   fleet.note_outcomes(bundle.device.key, bundle.device.site, noted);

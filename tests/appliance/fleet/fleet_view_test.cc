@@ -653,6 +653,18 @@ TEST_F(FleetUpdates, Hold_LastsUntilItsSubjectIsSettled) {
   EXPECT_EQ(row().refused, (Texts{"unreachable", "no_stream"}));
 }
 
+TEST_F(FleetUpdates, RecordThatTwoTargetsLack_ShowsBothFaults_UntilEachEnds) {
+  contact(health_of(1));
+  const std::vector<HubFault> faults{{"db", "unreachable"}, {"webhook", "credentials_refused"}};
+  const FleetOutcome outcome{.subject = "a", .sequence = 1, .code = "credentials_refused", .hub_faults = faults};
+  keep(updater->outcomes(event(), {&outcome, 1}));
+  EXPECT_EQ(row().refused, (Texts{"credentials_refused", "unreachable"}));
+  conclude("a", 1, "credentials_refused");
+  EXPECT_EQ(row().refused, Texts{"credentials_refused"});
+  conclude("a", 1);
+  EXPECT_EQ(row().refused, Texts{});
+}
+
 TEST_F(FleetUpdates, Hold_EndsWhenAReportShowsThatItsRecordsAreGone) {
   conclude("photo", 1, "no_stream");
   now += 1h;
