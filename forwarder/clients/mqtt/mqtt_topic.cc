@@ -169,7 +169,7 @@ bool mqtt_filter_matches(std::string_view filter, std::string_view topic) {
     const std::string_view level = wanted.next();
     if (level == "#") return true;
     if (given.at_end()) return false;
-    if (const std::string_view found = given.next(); level != "+" && level != found) return false;
+    if (const std::string_view found = given.next(); found == "#" || (level != "+" && level != found)) return false;
   }
   return given.at_end();
 }
@@ -189,17 +189,7 @@ bool mqtt_filters_overlap(std::string_view a, std::string_view b) {
 }
 
 bool mqtt_filter_covers(std::string_view wide, std::string_view narrow) {
-  wide = without_share(wide);
-  narrow = without_share(narrow);
-  if (hides_system_topic(wide, narrow)) return false;
-  TopicParts given(narrow);
-  for (TopicParts wanted(wide); !wanted.at_end();) {
-    const std::string_view level = wanted.next();
-    if (level == "#") return true;
-    if (given.at_end()) return false;
-    if (const std::string_view found = given.next(); found == "#" || (level != "+" && level != found)) return false;
-  }
-  return given.at_end();
+  return mqtt_filter_matches(wide, without_share(narrow));
 }
 
 bool is_shared_subscription(std::string_view filter) {
