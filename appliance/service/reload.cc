@@ -109,7 +109,7 @@ std::string stamps_text(const std::vector<std::string>& files) {
 
 void note_source_settings(ServiceConfig& service) {
   const Config& config = service.config();
-  ConfigValues tables = config_values(service.text);
+  ConfigValues tables = config_values(service.text, "name");  // a source is identified by what it reads
   for (std::size_t index = 0; index < config.sources.size(); ++index) {
     const SourceConfig& source = config.sources[index];
     const std::string address = source.factory->address();

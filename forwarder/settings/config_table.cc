@@ -267,7 +267,7 @@ std::optional<Finding> ConfigTable::parse(std::string_view text, Findings& findi
   return std::nullopt;
 }
 
-ConfigValues config_values(std::string_view text) {
+ConfigValues config_values(std::string_view text, std::string_view ignored_key) {
   ConfigValues values;
   if (find_text_fault(text)) return values;
   const toml::parse_result parsed = toml::parse(shield_characters(text));
@@ -280,11 +280,11 @@ ConfigValues config_values(std::string_view text) {
     }
     std::size_t index = 0;
     for (const toml::node* entry : entries_of(node)) {
-      toml::table unnamed;
-      if (section.str() == "source" && entry->is_table()) {  // a source is identified by what it reads
-        unnamed = *entry->as_table();
-        unnamed.erase("name");
-        entry = &unnamed;
+      toml::table rest;
+      if (!ignored_key.empty() && entry->is_table()) {
+        rest = *entry->as_table();
+        rest.erase(ignored_key);
+        entry = &rest;
       }
       values[prefix + std::to_string(index++)] = comparable_text(*entry);
     }

@@ -9,8 +9,8 @@
 namespace holdfast {
 
 // By "section.key", or "list.N" for the whole Nth table of a list, from 0. A value is only good for comparisons, which
-// ignore comments, layout, the order of keys and the names of sources. Empty if the text is not valid TOML.
+// ignore comments, layout, the order of keys and `ignored_key` in such tables. Empty if the text is not valid TOML.
 using ConfigValues = std::map<std::string, std::string>;
-ConfigValues config_values(std::string_view text);
+ConfigValues config_values(std::string_view text, std::string_view ignored_key = {});
 
 }  // namespace holdfast
