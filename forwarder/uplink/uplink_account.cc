@@ -32,7 +32,7 @@ UplinkAccount::UplinkAccount(const UplinkConfig& config, const UplinkEnvironment
   if (saved) restore(*saved);
   if (!loaded && config_.budget)
     load_error_ = "its spending is unknown and counts from zero (" + loaded.error().text +
-                  "); set it with `holdfast uplink set-spent " + config_.name + " SIZE`";
+                  "). Set it with `holdfast uplink set-spent " + config_.name + " SIZE`";
   // If this fails, the next start finds the file under its former name again.
   if (!origin.former_name.empty()) (void)store_.rename(config_.name);
   record_.had_budget = record_.had_budget || config_.budget || record_.renewal.current;
@@ -180,7 +180,7 @@ Result<void> UplinkAccount::save() {
   save_error_.clear();
   if (result) return {};
   save_error_ = "its state cannot be saved and would be lost at a restart (" + result.error().text +
-                "); check the free space and the permissions of state_dir";
+                "). Check the free space and the permissions of state_dir";
   // Not `io`, which would mean that the spool has failed.
   return Error{ErrorKind::unavailable, "uplink " + config_.name + ": " + save_error_};
 }
