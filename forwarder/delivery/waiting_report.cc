@@ -63,8 +63,10 @@ void complete_causes(WindowStatus& status, const Blame& blame, const WaitCauses&
 }
 
 // An outage at the hub may have ended unnoticed, but a fault there still needs a person.
-void keep_hub_faults(WaitCauses& causes, const WaitCauses& before) {
-  if (causes.empty() || !causes.front().holds_all || std::ranges::any_of(causes, &WaitCause::relayed)) return;
+void keep_hub_faults(WindowStatus& window, const WaitCauses& before) {
+  WaitCauses& causes = window.causes;
+  if (causes.empty() || window.standing == StandingKind::good || std::ranges::any_of(causes, &WaitCause::relayed))
+    return;
   for (const WaitCause& earlier : before) {
     if (!earlier.relayed || is_outage(earlier.code)) continue;
     WaitCause& kept = causes.emplace_back(earlier);
@@ -170,7 +172,7 @@ void continue_causes(WindowStatus& window, const WindowStatus& before, const Win
       window.lanes_held += cause.lanes;
     }
   }
-  keep_hub_faults(window.causes, before.causes);
+  keep_hub_faults(window, before.causes);
 }
 
 LinkStatus describe_link(Backlog& backlog, const LinkGate& link, const Plan& plan, Nanoseconds now) {
