@@ -136,4 +136,7 @@ class CarryService {
   Nanoseconds part_file_used_at_{0};
 };
 
+// For so many large records of one target.
+Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records);
+
 }  // namespace holdfast

@@ -20,6 +20,8 @@ Json offer_state(const char* state) {
   return Json::Fields{{"state", state}};
 }
 
+}  // namespace
+
 Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records) {
   const std::string problem = fmt::format("target {} has {} that sticks have not delivered, such as {}", first.target,
                                           counted(records, "large record"), first.id.short_hex());
@@ -33,8 +35,6 @@ Alert not_carried_alert(const CarriedParts::Stuck& first, std::uint64_t records)
   return {
       kRecordNotCarried, first.target, cause, code.remedy, Health::attention, is_held, "the records stay in the spool"};
 }
-
-}  // namespace
 
 Result<Json> CarryService::run_parts_step(const Json& arguments) {
   const std::string& step = arguments["step"].text();

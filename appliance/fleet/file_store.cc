@@ -16,7 +16,7 @@ constexpr Nanoseconds kFileExchangeEvery = std::chrono::milliseconds(200), kFile
 FleetFileStore::FleetFileStore(const std::string& path, Log& log)
     : path_(path),
       file_(path),
-      problem_("fleet_file", "set `fleet_file` to a file that the gateway's user may write, or free disk space", log),
+      problem_("fleet_file", log),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
 void FleetFileStore::run(const std::stop_token& stop) {
@@ -42,9 +42,8 @@ bool FleetFileStore::exchange(bool must_write) {
     problem_.set("");
     return true;
   }
-  problem_.set(
-      fmt::format("cannot write the fleet file {} ({}), so `holdfast fleet` is out of date, but deliveries continue",
-                  path_, appended.error().text));
+  problem_.set(fmt::format("cannot write the fleet file {} ({}), so `holdfast fleet` is out of date", path_,
+                           appended.error().text));
   lock.lock();
   for (BucketWrite& write : writes) queue_.put_back(std::move(write));
   return false;

@@ -20,7 +20,7 @@ FleetMonitor::FleetMonitor(NatsOptions server, std::string bucket, bool alerts, 
     : server_(std::move(server)),
       bucket_(std::move(bucket)),
       alerts_(alerts),
-      problem_(kFleetBucketAlert, kFleetBucketAction, log),
+      problem_(kFleetBucketAlert, log),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
 void FleetMonitor::run(const std::stop_token& stop) {

@@ -21,7 +21,7 @@ constexpr BackoffOptions kWriteBackoff{.first = std::chrono::milliseconds(500), 
 FleetRecorder::FleetRecorder(NatsOptions server, std::string bucket, Log& log)
     : server_(std::move(server)),
       bucket_(std::move(bucket)),
-      problem_(kFleetBucketAlert, kFleetBucketAction, log),
+      problem_(kFleetBucketAlert, log),
       thread_([this](const std::stop_token& stop) { run(stop); }) {}
 
 FleetRecorder::~FleetRecorder() {

@@ -1,12 +1,12 @@
 #include "appliance/gateway/gateway.h"
 
-#include <fmt/format.h>
 #include <pthread.h>
 
 #include <algorithm>
 #include <map>
 #include <utility>
 
+#include "appliance/base/alert_texts.h"
 #include "appliance/gateway/fleet_notes.h"
 #include "forwarder/bundle/receipt.h"
 #include "forwarder/bundle/time_answer.h"
@@ -192,24 +192,14 @@ GatewayStatus Gateway::status() const {
   std::vector<Alert>& alerts = status.alerts;
   for (const RequestServer::State& transport : status.transports) {
     if (!transport.error.empty())
-      alerts.push_back({transport.alert, "", "the gateway cannot receive bundles: " + transport.error,
-                        "correct the cause, and the gateway retries by itself", Health::attention,
-                        !transport.receiving});
+      alerts.push_back(transport_alert(transport.alert, transport.error, transport.receiving));
   }
-  for (const std::string& text : authenticator_.alerts())
-    alerts.push_back({"file_unusable", "", text + ". Its previous content stays in use", "repair the file"});
-  if (status.bad_lines > 0)
-    alerts.push_back({"devices_file_bad_lines", "",
-                      fmt::format("the devices file has bad lines ({}), the first at line {}", status.bad_lines,
-                                  table->problems().front().line),
-                      "run `holdfast check`, and correct the lines that it lists"});
+  for (const std::string& text : authenticator_.alerts()) alerts.push_back(unusable_file_alert(text));
+  if (status.bad_lines > 0) alerts.push_back(bad_lines_alert(status.bad_lines, table->problems().front().line));
   if (auto alert = claims_.alert()) alerts.push_back(*std::move(alert));
   if (auto alert = parts_.alert()) alerts.push_back(*std::move(alert));
   for (Alert& alert : key_sites_.alerts(Progress::now())) alerts.push_back(std::move(alert));
-  if (status.devices == 0)
-    alerts.push_back({"no_devices", "", "the devices file lists no device, so all bundles are refused",
-                      "restore the file, or enrol a device with `holdfast gateway add`. `holdfast gateway pending` "
-                      "lists those that ask for it"});
+  if (status.devices == 0) alerts.push_back(no_devices_alert());
   if (std::optional<Alert> alert = fleet_.alert())
     alerts.push_back(fleet_store_alert(*std::move(alert), status.transports));
   return status;

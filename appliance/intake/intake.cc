@@ -1,11 +1,10 @@
 #include "appliance/intake/intake.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 #include <variant>
 
+#include "appliance/base/alert_texts.h"
 #include "spool/record/site_component.h"
 
 namespace holdfast {
@@ -226,10 +225,7 @@ void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
   status.own_output = own_output_;
   const std::lock_guard lock(tallies_mutex_);
   if (now >= loop_alert_until_.load() || loop_remedy_.empty()) return;
-  status.alerts.push_back(
-      {"source_loop", "",
-       fmt::format("holdfast's own output loops back into the source ({} skipped so far)", status.own_output),
-       loop_remedy_});
+  status.alerts.push_back(source_loop_alert(status.own_output, loop_remedy_));
 }
 
 // What is stored there is acknowledged at once, and has no part in the fate of its batch.

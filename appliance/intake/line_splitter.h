@@ -8,6 +8,7 @@
 #include <optional>
 #include <string_view>
 
+#include "appliance/base/alert.h"
 #include "crypto/bytes.h"
 #include "spool/base/result.h"
 #include "spool/base/text_encoding.h"
@@ -17,6 +18,12 @@ namespace holdfast {
 // For a line that still contains a CR. It is not split there, because CR also separates the parts of some messages.
 inline constexpr std::string_view kCarriageReturnProblem = "a line contains CR without LF, which does not end a line";
 inline constexpr std::string_view kCarriageReturnRemedy = "if CR was meant to end it, use LF or CRLF instead";
+
+inline Alert line_endings_alert() {
+  Alert alert{"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)};
+  alert.safety = "such a line is stored as one record";
+  return alert;
+}
 
 // Splits one input, which may arrive in pieces.
 class LineSplitter {

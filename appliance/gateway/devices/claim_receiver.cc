@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "appliance/base/alert_texts.h"
+
 namespace holdfast {
 namespace {
 
@@ -94,8 +96,7 @@ std::optional<Alert> ClaimReceiver::alert() const {
   const std::lock_guard lock(mutex_);
   for (const Collected* collected : {&with_token_, &plain_}) {
     if (!collected->error.empty() && std::chrono::steady_clock::now() < collected->next_write + kShownFor)
-      return Alert{"claims_not_stored", "", "`holdfast gateway pending` lacks some devices: " + collected->error,
-                   "check the state directory, or enrol those devices with `holdfast gateway add`"};
+      return unstored_claims_alert(collected->error);
   }
   return std::nullopt;
 }

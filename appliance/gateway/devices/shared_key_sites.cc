@@ -1,10 +1,9 @@
 #include "appliance/gateway/devices/shared_key_sites.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <set>
 
+#include "appliance/base/alert_texts.h"
 #include "spool/record/identity.h"
 #include "spool/record/site_component.h"
 
@@ -43,11 +42,7 @@ std::vector<Alert> SharedKeySites::alerts(Nanoseconds now) const {
   alerts_.clear();
   for (const auto& [key_site, sites] : senders) {
     if (sites.size() < 2 || alerts_.size() == kMostAlerts) continue;
-    alerts_.push_back({kSharedKeySite, "",
-                       fmt::format("{} devices, such as {} and {}, send idempotency keys of the same site {}",
-                                   sites.size(), *sites.begin(), *std::next(sites.begin()), key_site),
-                       "upgrade holdfast on these devices, which gives new records their own site", Health::attention,
-                       false, "a target may discard one device's records as duplicates of another's"});
+    alerts_.push_back(shared_key_site_alert(sites.size(), *sites.begin(), *std::next(sites.begin()), key_site));
   }
   return alerts_;
 }

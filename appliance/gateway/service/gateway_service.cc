@@ -11,6 +11,7 @@
 #include <mutex>
 #include <utility>
 
+#include "appliance/base/alert_texts.h"
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/quoting.h"
@@ -106,9 +107,7 @@ class GatewayProcess {
     GatewayStatus current = gateway_.status();
     if (file_values_ != values_)
       current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
-    if (!needs_restart_.empty())
-      current.alerts.push_back(
-          {"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
+    if (!needs_restart_.empty()) current.alerts.push_back(restart_needed_alert(needs_restart_));
     current = assess_gateway(std::move(current), fleet);
     add_starts(current.alerts, watch_.present(), current.uptime);
     log_alerts(watch_.look(current.uptime, current.alerts));

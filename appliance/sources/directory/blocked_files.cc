@@ -11,8 +11,8 @@ namespace {
 std::string remedy_for_file(ErrorKind kind) {
   if (kind == ErrorKind::invalid)
     return fmt::format(
-        "let the service's user read it and write to its directory; {}; another mount needs a source of its own",
-        kAclMaskAdvice);
+        "let the service's user read it and write to its directory. {} Another mount needs a source of its own",
+        as_sentence(kAclMaskAdvice));
   return kind == ErrorKind::full ? "free some space on its disk, or mount it writable" : "check its disk";
 }
 
@@ -20,7 +20,7 @@ std::string remedy_for_file(ErrorKind kind) {
 std::string remedy_for_large_file(const std::string& path) {
   std::string remedy = "raise that limit, or split or remove the file";
   if (!path.starts_with(fmt::format("{}/", kClaimsDirectory))) return remedy;
-  return remedy + ". It is claimed, so removing it raises source_file_lost; then clear that notice as its alert says";
+  return remedy + ". It is claimed, so removing it raises source_file_lost. `holdfast alert clear` ends that";
 }
 
 std::string and_others(std::size_t count) {

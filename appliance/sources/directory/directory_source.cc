@@ -286,9 +286,7 @@ void DirectorySource::publish_status() {
   if (catches_up_) assessed = assess_catch_up(status.alerts);
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
-  if (clock_.monotonic() < line_alert_until_)
-    status.alerts.push_back(
-        {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});
+  if (clock_.monotonic() < line_alert_until_) status.alerts.push_back(line_endings_alert());
 
   // A blocked file that is being tried again is also ready, or kept.
   const auto minus = [](std::uint64_t count, std::uint64_t part) { return count - std::min(count, part); };

@@ -252,9 +252,7 @@ SourceStatus HttpSource::status() const {
   status.counters = {
       {"responses_2xx", responses_2xx_}, {"responses_4xx", responses_4xx_}, {"responses_5xx", responses_5xx_}};
   const std::lock_guard lock(mutex_);
-  if (Progress::now() < line_alert_until_)
-    status.alerts.push_back(
-        {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});
+  if (Progress::now() < line_alert_until_) status.alerts.push_back(line_endings_alert());
   gate_.report(status);
   return status;
 }

@@ -37,7 +37,7 @@ std::span<const RefusalCause> http_refusal_causes() {
        RefusalAlerts::when_repeated},
       {"not_accepting", "the spool or the quarantine was full, or the token file was unreadable",
        "resolve that alert, and make the producer retry", RefusalAlerts::never},
-      {"", "the request is invalid", "repeat the request with curl; the response says what to correct"},
+      {"", "the request is invalid", "repeat the request with curl. The response says what to correct"},
   });
   return kCauses;
 }

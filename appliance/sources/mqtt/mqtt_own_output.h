@@ -29,7 +29,7 @@ class MqttOwnOutput final : public OwnOutput {
   bool would_loop(const Claim& claim, const Envelope& message, const Router& router) const override;
   bool remembers(const Claim& claim, const Envelope& message) const override;
   std::string_view remedy() const override {
-    return "check that the MQTT target's `url` does not lead to this device's listener, and give the target a `topic` "
+    return "check that the MQTT target's `url` does not lead to this device's listener. Give the target a `topic` "
            "that does not come back to this source";
   }
 

@@ -713,7 +713,8 @@ TEST(DirectorySource, OversizedClaim_AdviceAnnouncesTheNoticeThatItsRemovalRaise
   drop.after(30s);
   drop.append(drop.claims().at(0), std::string(5000, 'x'));
   for (int hour = 0; hour < 3; ++hour) drop.after(1h);
-  EXPECT_TRUE(has(drop.alerts(), "removing it raises source_file_lost; then clear that notice")) << drop.alerts();
+  EXPECT_TRUE(has(drop.alerts(), "removing it raises source_file_lost. `holdfast alert clear` ends that"))
+      << drop.alerts();
   drop.disk.erase(drop.claims().at(0));
   drop.after(2s);
   EXPECT_FALSE(has(drop.alerts(), "source_file_too_large")) << drop.alerts();
