@@ -1,34 +1,51 @@
-// Prints the alerts that are derived from a status, with sample values, and checks their form and the gateway's views.
+// Prints every alert with sample values, and checks their form and the gateway's views.
 #include <gtest/gtest.h>
 
 #include <iostream>
 #include <set>
 #include <sstream>
 
+#include "appliance/base/alert_texts.h"
+#include "appliance/carry/carry_service.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
 #include "appliance/gateway/status/gateway_web.h"
+#include "appliance/intake/line_splitter.h"
+#include "appliance/sources/directory/blocked_files.h"
+#include "appliance/sources/directory/unstored_claims.h"
+#include "appliance/sources/http/refusal_causes.h"
+#include "appliance/sources/mqtt/listener_client.h"
+#include "appliance/sources/mqtt/session_losses.h"
+#include "appliance/sources/mqtt/subscriber_health.h"
+#include "appliance/sources/nats/consumer_fit.h"
+#include "appliance/sources/nats/source_health.h"
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/watch.h"
+#include "appliance/web/health.h"
+#include "tests/support/sim/simulated_file_system.h"
+#include "tests/support/temporary_directory.h"
 
 namespace holdfast {
 namespace {
 
 using namespace std::chrono_literals;
 
-std::set<std::string_view> print_and_check(const std::vector<Alert>& alerts) {
+std::set<std::string_view> check_short_parts(const std::vector<Alert>& alerts) {
   std::set<std::string_view> codes;
   for (const Alert& alert : alerts) {
     codes.insert(alert.code);
-    std::cout << alert.code << ": " << alert.text() << '\n';
     for (const std::string& part : {alert.problem, alert.safety, alert.action})
       EXPECT_TRUE(!part.empty() && part.size() <= 130 && part.find(';') == std::string::npos) << alert.text();
   }
   return codes;
 }
 
-TEST(AlertText, DeviceAlerts_HaveThreeShortParts) {
+void add_samples(std::vector<Alert>& all, const std::vector<Alert>& more) {
+  all.insert(all.end(), more.begin(), more.end());
+}
+
+std::vector<Alert> device_samples() {
   ApplianceStatus status;
   SpoolStatus& spool = status.spool;
   status.config_changed = spool.slow_disk = spool.unsafe_file_system = spool.site_changed = true;
@@ -56,17 +73,97 @@ TEST(AlertText, DeviceAlerts_HaveThreeShortParts) {
   status.sources[1].shut_out = 3;
   status.uplinks.emplace_back().name = "satellite";
   status.uplinks[0].needs_clock = true;
-  std::set<std::string_view> codes = print_and_check(attentions(status));
+  std::vector<Alert> alerts = attentions(status);
   ApplianceStatus filling;
   filling.max_records = 100;
   filling.spool.in_custody = 90;
   filling.full_in = 3h;
-  codes.merge(print_and_check(attentions(filling)));
-  for (const char* code : {"source_differs", "target_left_behind"}) EXPECT_TRUE(codes.contains(code)) << code;
-  for (const AlertType& type : kAlertTypes) {
-    if (type.group != AlertGroup::spool || type.code == "status_stale") continue;  // the web server raises that one
-    EXPECT_TRUE(codes.contains(type.code)) << type.code;
+  add_samples(alerts, health_report(filling, 1min).issues);
+  return alerts;
+}
+
+void add_directory_samples(SourceStatus& source) {
+  BlockedFiles blocked;
+  blocked.note_too_large(".holdfast/1/video.mp4", 90'000'000);
+  blocked.note_error("b.jpg", "read", {ErrorKind::invalid, "Permission denied"});
+  add_samples(source.alerts, BlockedFiles::alerts({&blocked}, 16 << 20));
+  SimulatedFileSystem files;
+  UnstoredClaims claims(files, "in");
+  claims.add(".holdfast/1/a.jpg");
+  claims.note_vanished(".holdfast/1/a.jpg");
+  files.set_capacity(0, 0);
+  claims.save(0s);
+  claims.report(source);
+}
+
+void add_mqtt_samples(SourceStatus& source) {
+  SubscriberHealth health({"sensors/#"}, "truck-07");
+  health.note_suback(0, MqttReason::not_authorized);
+  health.note_disconnected({ErrorKind::unavailable, "closed"}, MqttReason::session_taken_over, 0s);
+  health.note_saved(Error{ErrorKind::full, "No space left on device"});
+  health.note_dropped(Qos0Loss::too_large, 0s);
+  health.report(source, 0s);
+  const TemporaryDirectory state;
+  SessionLosses sessions(state.path(), "in");
+  for (const auto loss : {SubscriberSession::Loss::forgotten, SubscriberSession::Loss::abandoned}) {
+    sessions.note(loss);
+    sessions.report(source);
+    std::string& action = source.alerts.back().action;
+    action.replace(action.find(state.path()), state.path().size(), "/var/lib/holdfast");
   }
+}
+
+void add_nats_samples(SourceStatus& source) {
+  NatsSourceOptions options;
+  StreamInfo stream;
+  stream.name = options.stream = "EDGE";
+  options.stall_after = 0s;
+  ConsumerInfo consumer;
+  consumer.pending = 25;
+  consumer.config.name = "holdfast";
+  consumer.config.inactive_threshold = 1h;
+  SourceHealth health(options);
+  health.note_bound(expiry_warning(consumer.config, stream, options.cli()), "give each site its own `consumer` name");
+  health.stall().observe(consumer, {});
+  add_samples(source.alerts, health.alerts("holdfast", consumer, true));
+  health.note_denial("$JS.ACK.EDGE");
+  source.alerts.push_back(health.alerts("holdfast", consumer, false).front());
+}
+
+std::vector<Alert> source_samples() {
+  ApplianceStatus status;
+  SourceStatus& source = status.sources.emplace_back().status;
+  source.name = "in";
+  source.alerts = {line_endings_alert(), source_loop_alert(25, "give the target another `subject`")};
+  add_directory_samples(source);
+  add_mqtt_samples(source);
+  add_nats_samples(source);
+  for (const auto causes : {http_refusal_causes(), listener_refusal_causes()}) {
+    RefusalTally tally(causes);
+    for (const RefusalCause& cause : causes) {
+      for (int request = 0; request < 25; ++request) tally.note({{"192.0.2.7"}, cause.code, 0, true}, 0s);
+    }
+    tally.report(source, 0s);
+  }
+  return attentions(status);
+}
+
+std::vector<Alert> uplink_and_stick_samples() {
+  ApplianceStatus status;
+  UplinkStatus& uplink = status.uplinks.emplace_back();
+  uplink.name = "satellite";
+  uplink.state_error = "an error of the uplink";
+  BudgetStatus& budget = uplink.budget.emplace();
+  budget.bytes = budget.spent = 5'000'000;
+  budget.wasted = 3'000'000;
+  budget.renews_in = 5h;
+  ForwarderStatus& target = status.targets.emplace_back().status;
+  target.target = "office";
+  target.state = ForwarderState::waiting;
+  target.link.uplinks = {uplink.name};
+  target.link.wait = LinkWait::budget;
+  status.carry_alerts = {not_carried_alert({"office", 1, {}, ""}, 2)};
+  return attentions(status);
 }
 
 ApplianceStatus with_failing_targets() {
@@ -83,6 +180,9 @@ ApplianceStatus with_failing_targets() {
   add("office", ForwarderState::flowing).window.causes = {
       {.code = "unreachable", .relayed = true, .partly_delivered = true, .hub_target = "db", .lanes = 1},
       {.code = "credentials_refused", .relayed = true, .partly_delivered = true, .hub_target = "webhook", .lanes = 1}};
+  add("depot", ForwarderState::holding).window.causes = {
+      {.code = "unreachable", .holds_all = true},
+      {.code = "credentials_refused", .relayed = true, .hub_target = "webhook", .is_last_known = true}};
   WindowStatus& rejecting = add("api", ForwarderState::holding).window;
   rejecting.code = kRejectedUnproven;
   rejecting.apart = 2;
@@ -98,23 +198,22 @@ ApplianceStatus with_failing_targets() {
   return status;
 }
 
-TEST(AlertText, TargetAlerts_HaveShortSentences) {
-  // The test above prints the first three. The others need a stick and a spent budget.
-  std::set<std::string_view> codes{"duplicate_unexpected", "target_gone", "target_left_behind", "record_not_carried",
-                                   "budget_wasted"};
-  for (const Alert& alert : attentions(with_failing_targets())) {
-    codes.insert(alert.code);
-    const std::string text = alert.text();
-    std::cout << alert.code << ": " << text << '\n';
-    EXPECT_TRUE(!alert.safety.empty() && text.find(';') == std::string::npos) << text;
-    std::istringstream sentences(text);
-    for (std::string sentence; std::getline(sentences, sentence, '.');) EXPECT_LE(sentence.size(), 130U) << text;
-  }
-  for (const AlertType& type : kAlertTypes)
-    EXPECT_TRUE(type.group != AlertGroup::target || codes.contains(type.code)) << type.code;
+std::vector<Alert> gateway_samples() {
+  GatewayStatus status;
+  status.alerts = {transport_alert("not_listening", "the address is in use", false),
+                   transport_alert("not_subscribed", "connection refused", false),
+                   unusable_file_alert("cannot read gateway.key"),
+                   bad_lines_alert(2, 17),
+                   no_devices_alert(),
+                   unstored_claims_alert("No space left on device"),
+                   restart_needed_alert("gateway.listen"),
+                   shared_key_site_alert(3, "truck-07", "truck-08", "image"),
+                   fleet_outdated_alert("fleet_file", "cannot write the fleet file"),
+                   fleet_outdated_alert("fleet_bucket", "cannot read the fleet bucket")};
+  return assess_gateway(status, {}).alerts;
 }
 
-TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
+GatewayStatus with_failing_relay() {
   GatewayStatus status;
   status.targets = {{"db", true}, {"webhook", false}};
   status.targets[0].code = "unreachable";
@@ -126,9 +225,46 @@ TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
   truck.state = FleetState::late;
   truck.refused = {"subject_forbidden", "unreachable"};
   truck.health.emplace().holds = {"records_evicted"};
+  return assess_gateway(status, fleet);
+}
+
+TEST(AlertText, EveryAlert_HasASample_InShortSentences) {
+  // They quote an error or a finding that ends in its remedy.
+  const std::set<std::string_view> quoting{"uplink_state", "query_dropped", "column_never_filled", "target_at_risk"};
+  std::set<std::string_view> codes;
+  for (const auto& samples : {device_samples(), source_samples(), attentions(with_failing_targets()),
+                              uplink_and_stick_samples(), gateway_samples(), with_failing_relay().alerts}) {
+    for (const Alert& alert : samples) {
+      codes.insert(alert.code);
+      const std::string text = alert.text();
+      std::cout << alert.code << ": " << text << '\n';
+      EXPECT_TRUE(!alert.safety.empty() && text.find(';') == std::string::npos) << text;
+      EXPECT_TRUE(!alert.action.empty() || quoting.contains(alert.code)) << text;
+      std::istringstream sentences(text);
+      for (std::string sentence; std::getline(sentences, sentence, '.');) EXPECT_LE(sentence.size(), 130U) << text;
+    }
+  }
+  for (const AlertType& type : kAlertTypes) EXPECT_TRUE(codes.contains(type.code)) << "add a sample of " << type.code;
+}
+
+TEST(AlertText, DeviceAlerts_HaveThreeShortParts) {
+  EXPECT_FALSE(check_short_parts(device_samples()).empty());
+}
+
+TEST(AlertText, LastKnownFaultOfAHub_NeedsAttention_BesideTheOutageOfTheLink) {
+  std::vector<Alert> alerts = attentions(with_failing_targets());
+  std::erase_if(alerts, [](const Alert& alert) { return alert.about != "depot"; });
+  ASSERT_EQ(alerts.size(), 2U);
+  EXPECT_EQ(alerts[0].severity, Health::waiting);
+  EXPECT_EQ(alerts[1].severity, Health::attention);
+  EXPECT_NE(alerts[1].problem.find("last contact. The gateway's target webhook failed"), std::string::npos);
+}
+
+TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
+  const GatewayStatus status = with_failing_relay();
   const std::set<std::string_view> expected{"unreachable",  "no_stream",    "server_error",          "devices_refused",
                                             "devices_held", "devices_late", "devices_need_attention"};
-  EXPECT_EQ(print_and_check(assess_gateway(status, fleet).alerts), expected);
+  EXPECT_EQ(check_short_parts(status.alerts), expected);
   EXPECT_EQ(relay_health(status.targets[0]), Health::attention);
 }
 
