@@ -41,7 +41,8 @@ void note_dropped_query(RetentionCheck& retention, const Envelope& envelope, con
   if (producer_query(envelope).empty() || payload_equals_query(envelope)) return;
   (void)retention.verify("dropped query", system_clock(), [remedy] {
     return std::vector<RetentionFinding>{
-        {Risk::weak, kQueryDropped, std::string("records are delivered without their request's query; ") + remedy}};
+        {Risk::weak, kQueryDropped,
+         std::string("records are delivered without their request's query. To keep it, ") + remedy}};
   });
 }
 

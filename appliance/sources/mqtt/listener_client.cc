@@ -60,8 +60,8 @@ std::span<const RefusalCause> listener_refusal_causes() {
       {"own_output", "holdfast has published the message itself", "resolve the alert for the loop",
        RefusalAlerts::never},
       {"own_target", "the client has the id of this holdfast's own MQTT target, so records would loop",
-       "give that target the url of its broker; if this is another client, give it its own id"},
-      {"malformed", "the packet is not valid MQTT", "check the client's protocol and port; WebSockets do not work"},
+       "give that target the url of its broker. If this is another client, give it its own id"},
+      {"malformed", "the packet is not valid MQTT", "check the client's protocol and port. WebSockets do not work"},
   });
   return kCauses;
 }

@@ -42,6 +42,7 @@ void SessionLosses::report(SourceStatus& status) const {
     alert.problem = session_loss_text(SubscriberSession::Loss::abandoned);
     alert.action = "to collect them, restore the previous settings for a while. ";
   }
+  alert.safety = "records that reached the spool before are safe";
   alert.action += notice_.how_to_clear();
   alert.tally = notice_.tally();
   status.alerts.push_back(std::move(alert));

@@ -119,8 +119,8 @@ void SubscriberHealth::report(SourceStatus& status, Nanoseconds now) const {
   if (subscribed_ && now - blocked_at_.value_or(now) >= kBlockedAcksHoldAfter) {
     status.state = SourceState::held;
     status.why =
-        "acknowledgements wait behind a message that is not stored yet, which stops the broker's deliveries; "
-        "make space in the quarantine or the spool";
+        "acknowledgements wait behind a message that is not stored yet, which stops the broker's deliveries. "
+        "Make space in the quarantine or the spool";
   }
   status.finds = finds_;
   status.last_find = last_find_;

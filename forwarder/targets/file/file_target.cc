@@ -479,7 +479,7 @@ Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report&
   check_file_system(**directory, retention());
   if (options_.format == FileFormat::raw) {
     for (const Delivery& delivery : window)
-      note_dropped_query(retention(), delivery.record->envelope, "to keep it, set format = \"json\"");
+      note_dropped_query(retention(), delivery.record->envelope, "set format = \"json\"");
   }
   if (!std::exchange(swept_, true)) sweep(**directory, options_.writer);
   const auto options = options_for_directory(**directory, options_, window);  // the disk may have been swapped

@@ -66,7 +66,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
                     "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
   for (const Delivery& one : records) {
     if (builder_.omits_query(one.record->envelope))
-      note_dropped_query(retention_, one.record->envelope, "to pass it on, end url with {query}");
+      note_dropped_query(retention_, one.record->envelope, "end url with {query}");
   }
 
   // One call can outlast many tokens.

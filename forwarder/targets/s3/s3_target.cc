@@ -130,7 +130,7 @@ void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
 S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
   if (Going* going = kept<Going>(place)) return *going;
   if (options_.naming.format == FileFormat::raw)
-    note_dropped_query(of_.retention(), delivery(place).record->envelope, "to keep it, set format = \"json\"");
+    note_dropped_query(of_.retention(), delivery(place).record->envelope, "set format = \"json\"");
   const bool checksum = of_.checksum_ != Checksum::refused;
   Going going{s3_object(delivery(place), options_.naming), first_step(), checksum};
   going.contested = !going.object.second_key.empty() && is_contested(place, going.object.key);

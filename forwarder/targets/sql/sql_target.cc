@@ -340,7 +340,7 @@ std::optional<SqlRow> SqlTarget::make_row(Lot& lot, std::size_t place) {
   const auto stores_query = [](const SqlColumn& column) { return equal_ignoring_case(column.header, kPathHeader); };
   if (std::ranges::none_of(lot.table.columns, stores_query))
     note_dropped_query(retention(), lot.round.window[place].record->envelope,
-                       "to keep it, add a column for \"header:Holdfast-Path\"");
+                       "add a column for \"header:Holdfast-Path\"");
   auto row = sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place, lot.layout.types);
   if (auto* refused = std::get_if<Outcome>(&row)) {
     if (std::holds_alternative<SqlRow>(sql_row(dialect_, lot.table, options_.site, lot.round.window[place], place))) {
