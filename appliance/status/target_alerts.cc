@@ -353,7 +353,7 @@ class TargetAlerts {
     std::string weak;
     for (const RetentionFinding& finding : target_.retention) {
       if (std::string_view(finding.code) == kQueryDropped) {
-        warn(kQueryDropped, finding.text, "records are delivered without their query");
+        warn(kQueryDropped, finding.text, "the payloads arrive, but the queries are lost");
       } else if (std::string_view(finding.code) == kColumnNeverFilled) {
         out_.push_back(unfilled_columns_alert(target_.target, finding.text));
       } else if (finding.risk == Risk::weak) {

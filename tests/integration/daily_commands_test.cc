@@ -283,6 +283,28 @@ TEST(CommandLine, HelpAndVersion_AreCommands) {
   EXPECT_EQ(run_holdfast({"version"}).out, run_holdfast({"--version"}).out);
 }
 
+TEST(CommandLine, EveryCommand_HasOneDescriptionInHelpAndCompletion_AndAnExample) {
+  std::vector<Words> pending{Words{"help"}};
+  std::size_t commands = 0;
+  for (; !pending.empty(); ++commands) {
+    const Words words = pending.back();
+    pending.pop_back();
+    const std::string help = run_holdfast(words).out;
+    Words typed = words;
+    typed.insert(typed.begin(), "__complete");
+    typed.emplace_back();
+    const std::string offered = run_holdfast(typed).out;
+    ASSERT_TRUE(offered.starts_with("words\n"));
+    EXPECT_TRUE(has(help, offered == "words\n" ? "Examples:" : "Usage:"));
+    std::istringstream lines(offered.substr(offered.find('\n') + 1));
+    for (std::string name, description; std::getline(lines, name, '\t') && std::getline(lines, description);) {
+      EXPECT_TRUE(has(help, description));
+      pending.emplace_back(words).push_back(name);
+    }
+  }
+  EXPECT_GT(commands, 60U);
+}
+
 TEST(CommandLine, Version_NamesTheReleaseOfTheChangelogAndTheCommit) {
   const Json fields = parse_json(run_holdfast({"version", "--json"}).out).value_or(Json());
   const std::string version = fields["version"].text();

@@ -23,6 +23,7 @@
 #include "appliance/status/appliance_status.h"
 #include "appliance/status/watch.h"
 #include "appliance/web/health.h"
+#include "forwarder/producer_request.h"
 #include "tests/support/sim/simulated_file_system.h"
 #include "tests/support/temporary_directory.h"
 
@@ -193,7 +194,12 @@ ApplianceStatus with_failing_targets() {
   }
   ForwarderStatus& paused = add("archive", ForwarderState::held_by_operator);
   paused.link.record_exceeds_budget = status.targets.back().hung = true;
-  for (const char* code : {"query_dropped", "column_never_filled", "storage", "replicas"})
+  RetentionCheck retention;
+  Envelope request;
+  request.headers.push_back({"Holdfast-Path", "/write?db=b"});
+  note_dropped_query(retention, request, "end url with {query}");
+  paused.retention = retention.findings();
+  for (const char* code : {"column_never_filled", "storage", "replicas"})
     paused.retention.push_back({Risk::weak, code, "a finding of the target"});
   return status;
 }
