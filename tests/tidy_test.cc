@@ -276,7 +276,7 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
       // They rename or remove a state file.
       "appliance/carry/carried_lists.cc", "forwarder/delivery/sent_records.cc", "forwarder/uplink/uplink_store.cc",
-      "forwarder/delivery/clock_file.cc",
+      "spool/fs/slot_file.cc",
       // Directories, keys, owners and installed files.
       "appliance/base/locked_file.cc", "appliance/cli/image_prepare.cc",
       "appliance/cli/key_rotate.cc", "appliance/cli/sync/sync_user.cc",
