@@ -36,11 +36,6 @@ inline bool is_urgent(const DueRecord& record) {
 struct Delivery {
   const DueRecord* record = nullptr;
   std::string wire_key;
-  const std::string* site = nullptr;  // that accepted it: a gateway's device, or this one before a rename
-
-  // `own` is the site in the target's configuration.
-  const std::string& site_or(const std::string& own) const { return site == nullptr ? own : *site; }
-  bool from_other_device() const { return site != nullptr && site != record->former_site; }
 };
 
 // What a target knows about this device, for example to tell a gateway.

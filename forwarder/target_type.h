@@ -111,7 +111,7 @@ class TargetFactory {
 
 // Valid only during TargetType::parse.
 struct TargetContext {
-  std::string site;    // as configured; see Delivery::site_or
+  std::string site;    // as configured; see DueRecord::site
   std::string name;    // of the target
   SourceList sources;  // all of them
 };

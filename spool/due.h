@@ -36,6 +36,17 @@ struct DueRecord {
   const std::string* former_site = nullptr;
   RunTime accepted_in{};  // the times above are as the frame has them, until a Timekeeper corrects them
   bool has_one_json_form = false;  // no release before 0.4.0 can have sent it; set by a Timekeeper
+
+  // Targets send only what these return. `sequence` and the times above are this spool's, for scheduling and ages.
+  bool from_other_device() const { return envelope.provenance.has_value(); }
+  Acceptance first_accepted() const {
+    return envelope.provenance ? envelope.provenance->accepted : Acceptance{sequence, accepted_wall_ns, clock_trusted};
+  }
+  // The site that first accepted it. `configured` is this appliance's.
+  const std::string& site(const std::string& configured) const {
+    if (envelope.provenance) return envelope.provenance->site;
+    return former_site == nullptr ? configured : *former_site;
+  }
 };
 
 enum class Fate : std::uint8_t { delivered, duplicate, duplicate_unexpected, rejected };

@@ -9,11 +9,12 @@ namespace {
 constexpr Nanoseconds kSmallestCorrection = std::chrono::milliseconds(250);
 
 // A message from a stream has the stream's time, and a dropped file, which begins with these headers, has its own.
+// A record with a provenance was received by another device's clock.
 bool has_time_of_receipt(const Envelope& envelope) {
   const std::vector<Header>& headers = envelope.headers;
   const bool is_file =
       headers.size() >= 2 && headers[0].name == "Holdfast-Path" && headers[1].name == "Holdfast-Modified";
-  return envelope.origin.stream.empty() && !is_file;
+  return envelope.origin.stream.empty() && !is_file && !envelope.provenance;
 }
 
 bool clock_was_set_before_commit(const WallTime& accepted, const Envelope& envelope) {

@@ -224,7 +224,7 @@ ContentDigest CarryService::digest_of(const DueRecord& record) const {
 }
 
 std::string CarryService::site_of(const DueRecord& record) const {
-  return accepting_site({&record, {}, record.former_site}, site_);
+  return accepting_site({&record, {}}, site_);
 }
 
 bool CarryService::is_marked(const std::string& target, const DueRecord& record) {

@@ -80,6 +80,24 @@ Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope en
   return arrival;
 }
 
+Arrival make_relayed_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, std::string key,
+                             Priority priority) {
+  CHECK(envelope.provenance.has_value() && priority < kPriorities);
+  Arrival arrival;
+  const auto routed = router.route(envelope);
+  if (const Routed* way = std::get_if<Routed>(&routed)) {
+    arrival.route = way->route;
+    if (encoded_size(key, envelope) > rules.max_record_bytes) arrival.refused = Reason::too_large;
+  } else {
+    arrival.refused = std::get<Reason>(routed);
+  }
+  arrival.identity = {std::move(key), Strategy::message_id};
+  arrival.priority = priority;
+  arrival.on_conflict = rules.on_conflict;
+  arrival.envelope = std::move(envelope);
+  return arrival;
+}
+
 Intake::Intake(Source& source, Spool& spool, const Router& router, DeadLetters& dead_letters, IntakeRules rules,
                Progress& progress)
     : source_(source), dead_letters_(dead_letters), progress_(progress) {
@@ -156,8 +174,14 @@ Result<IntakeRound> Intake::store(std::vector<Incoming> pulled, Nanoseconds now,
 void Intake::receive(std::vector<Incoming> pulled) {
   incoming_ = std::move(pulled);
   arrivals_.reserve(incoming_.size());
-  for (Incoming& one : incoming_)
-    arrivals_.push_back(make_arrival(rules_, *access_.router, std::move(one.envelope), one.unreadable, one.routed_as));
+  for (Incoming& one : incoming_) {
+    const Router& router = *access_.router;
+    if (one.envelope.provenance) {
+      arrivals_.push_back(make_relayed_arrival(rules_, router, std::move(one.envelope), one.key, one.priority));
+    } else {
+      arrivals_.push_back(make_arrival(rules_, router, std::move(one.envelope), one.unreadable, one.routed_as));
+    }
+  }
   count_hand();
   if (rules_.activity != nullptr) rules_.activity->note();
 }
@@ -355,9 +379,9 @@ std::size_t Intake::acknowledge(std::span<const Verdict> verdicts, Nanoseconds n
 
 // Once: a redelivery takes the place of the earlier delivery.
 void Intake::keep(Incoming message) {
-  const Origin& origin = message.envelope.origin;
-  const auto earlier =
-      std::ranges::find_if(shut_out_, [&](const Incoming& one) { return one.envelope.origin == origin; });
+  const auto earlier = std::ranges::find_if(shut_out_, [&](const Incoming& one) {
+    return one.envelope.origin == message.envelope.origin && one.envelope.provenance == message.envelope.provenance;
+  });
   if (earlier == shut_out_.end()) {
     shut_out_.push_back(std::move(message));
   } else {

@@ -57,6 +57,9 @@ using VerdictTallies = std::array<VerdictTally, kStrategies>;  // by strategy
 // the one that named it, or that was to.
 Arrival make_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, Reason unreadable,
                      std::string routed_as = {});
+// Likewise for an envelope with a provenance. It keeps its key and priority, even if it is quarantined.
+Arrival make_relayed_arrival(const IntakeRules& rules, const Router& router, Envelope envelope, std::string key,
+                             Priority priority);
 
 enum class IntakeRound : std::uint8_t {
   took,    // a batch was committed

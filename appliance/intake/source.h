@@ -35,6 +35,8 @@ struct Incoming {
   Verdict verdict{};
   std::string key{};
   std::string routed_as{};  // if set, this subject chooses the route instead of the message's own
+  // For an envelope with a provenance, the source sets this and `key`. No identity rule or route overrides them.
+  Priority priority = kNormalPriority;
 };
 
 enum class SourceState : std::uint8_t {

@@ -81,13 +81,14 @@ class ColumnWriter {
   void add(const DueRecord& record) {
     const Envelope& envelope = record.envelope;
     const std::size_t rule = key_rule_of(record, key_site_);
-    columns_[kFlagsColumn].number(record.priority | (record.clock_trusted ? kClockTrustedFlag : 0) |
+    const Acceptance accepted = record.first_accepted();
+    columns_[kFlagsColumn].number(record.priority | (accepted.clock_trusted ? kClockTrustedFlag : 0) |
                                   (envelope.payload_omitted ? kPayloadOmittedFlag : 0) | rule << kKeyRuleShift);
     add_name(kSubjectColumn, envelope.subject);
     add_name(kSourceColumn, envelope.source);
     add_name(kSourceColumn, envelope.origin.stream);
-    columns_[kSequenceColumn].delta(record.sequence, previous_.sequence);
-    columns_[kAcceptedColumn].delta(static_cast<std::uint64_t>(record.accepted_wall_ns), previous_.accepted);
+    columns_[kSequenceColumn].delta(accepted.sequence, previous_.sequence);
+    columns_[kAcceptedColumn].delta(static_cast<std::uint64_t>(accepted.wall_ns), previous_.accepted);
     columns_[kOriginSequenceColumn].delta(envelope.origin.sequence, previous_.origin_sequence);
     columns_[kOriginTimeColumn].delta(static_cast<std::uint64_t>(envelope.origin.timestamp_ns), previous_.origin_time);
     columns_[kHeaderNamesColumn].number(envelope.headers.size());
@@ -226,7 +227,7 @@ std::size_t bundled_size(const DueRecord& record) {
 
 std::string accepting_site(const Delivery& delivery, const std::string& own) {
   std::string site = site_named_by_key(delivery.record->key);
-  return site.empty() ? delivery.site_or(own) : site;
+  return site.empty() ? delivery.record->site(own) : site;
 }
 
 Bytes encode_bundle(const BundleOrigin& origin, std::span<const Delivery> records, bool compress) {

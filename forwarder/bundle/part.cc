@@ -19,12 +19,13 @@ constexpr std::uint64_t kContentPriorityMask = 15, kContentClockTrusted = 16, kC
 Bytes encode_other_fields(const DueRecord& record) {
   const Envelope& envelope = record.envelope;
   VarintWriter out;
-  out.number(record.priority | (record.clock_trusted ? kContentClockTrusted : 0) |
+  const Acceptance accepted = record.first_accepted();
+  out.number(record.priority | (accepted.clock_trusted ? kContentClockTrusted : 0) |
              (envelope.payload_omitted ? kContentPayloadOmitted : 0));
   out.text(envelope.source);
   out.text(envelope.origin.stream);
-  out.number(record.sequence);
-  out.number(static_cast<std::uint64_t>(record.accepted_wall_ns));
+  out.number(accepted.sequence);
+  out.number(static_cast<std::uint64_t>(accepted.wall_ns));
   out.number(envelope.origin.sequence);
   out.number(static_cast<std::uint64_t>(envelope.origin.timestamp_ns));
   out.number(envelope.original_size);

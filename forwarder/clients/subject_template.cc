@@ -59,7 +59,7 @@ std::string SubjectTemplate::shape() const {
   return made;
 }
 
-std::optional<std::string> SubjectTemplate::render(const Delivery& delivery, std::string_view site) const {
+std::optional<std::string> SubjectTemplate::render(const Delivery& delivery, const std::string& site) const {
   const Envelope& envelope = delivery.record->envelope;
   std::string made;
   for (const Part& part : parts_) {
@@ -72,7 +72,7 @@ std::optional<std::string> SubjectTemplate::render(const Delivery& delivery, std
         value = envelope.subject;
         break;
       case Variable::site:
-        value = delivery.site == nullptr ? site : *delivery.site;
+        value = delivery.record->site(site);
         break;
       case Variable::stream:
         value = envelope.origin.stream;

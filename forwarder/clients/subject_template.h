@@ -27,7 +27,7 @@ class SubjectTemplate {
   std::string shape() const;
 
   // Nothing when one of its variables has no value in this record (too few tokens, no stream).
-  std::optional<std::string> render(const Delivery& delivery, std::string_view site) const;
+  std::optional<std::string> render(const Delivery& delivery, const std::string& site) const;
 
  private:
   enum class Variable : std::uint8_t { none, subject, site, stream, key, token };

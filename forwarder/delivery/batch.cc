@@ -122,7 +122,7 @@ void Batch::add(TrackedRecord& pending, const FlightLimit::Slot& slot, Nanosecon
   limit_.sent(slot);
   backlog_.send(pending);
   entries_.push_back(entry);
-  deliveries_.push_back({&pending.record, wire_key(pending.record.key), pending.record.former_site});
+  deliveries_.push_back({&pending.record, wire_key(pending.record.key)});
 }
 
 TransferControl::Grant Batch::admit_part(std::size_t place, std::size_t least, std::size_t most, std::size_t left) {

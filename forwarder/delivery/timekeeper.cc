@@ -183,6 +183,7 @@ Result<void> Timekeeper::reserve(TargetNumber target, std::uint64_t position) {
 }
 
 Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
+  if (record.from_other_device()) return {};  // targets get its provenance, which is never corrected
   record.has_one_json_form = record.accepted_in.run >= known_since_run_;
   WallTime accepted{Nanoseconds(record.accepted_wall_ns), record.clock_trusted};
   if (!has_doubtful_times(accepted, record.envelope)) return {};
@@ -206,6 +207,7 @@ Result<void> Timekeeper::stamp(TargetNumber target, DueRecord& record) {
 }
 
 void Timekeeper::conclude(TargetNumber target, const DueRecord& record, Attempt attempt) {
+  if (record.from_other_device()) return;
   const std::lock_guard lock(mutex_);
   if (attempt == Attempt::delivered && Nanoseconds(record.accepted_wall_ns) < kEarliestTrueTime) {
     ++misdated_;

@@ -35,7 +35,8 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
   // The timestamp is the object's only time, and that of a file or a stream is never corrected.
-  const bool is_trusted = record.clock_trusted && Nanoseconds(envelope.origin.timestamp_ns) >= kEarliestTrueTime;
+  const bool is_trusted =
+      record.first_accepted().clock_trusted && Nanoseconds(envelope.origin.timestamp_ns) >= kEarliestTrueTime;
   if (form == JsonForm::current) append_text(out.append(","), "clock", is_trusted ? "trusted" : "untrusted");
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
   out.append("}\n");

@@ -172,7 +172,7 @@ Result<Verdict> Commit::decide_known(Prepared& prepared, const Found& found) {
       return verdict;
     }
     verdict.reason = Reason::duplicate;
-    key = duplicate_key(arrival.identity.key, arrival.envelope.origin);
+    key = duplicate_key(arrival.identity.key, local_origin(arrival.envelope));
   }
   const auto again = rename(prepared, std::move(key));
   if (!again) return again.error();
@@ -197,7 +197,7 @@ Result<SeenIn> Commit::rename(Prepared& prepared, std::string key) {
   prepared.id = storage_.keyring.namer().record_id(prepared.own_key);
   prepared.content = content_of(storage_.keyring.namer(), prepared.id, arrival.envelope);
   prepared.positional = false;
-  prepared.position = storage_.places.of_record(arrival.envelope.origin, false);
+  prepared.position = storage_.places.of_record(local_origin(arrival.envelope), false);
   prepared.frame_size = sealed_frame_size(encoded_size(prepared.own_key, arrival.envelope));
   const auto found = look_up(prepared);
   if (!found) return found.error();
@@ -209,7 +209,7 @@ Result<bool> Commit::is_redelivery(const Prepared& prepared) {
   if (prepared.positional) return true;
   if (!prepared.position) return false;
   if (const auto earlier = in_group_.find(prepared.id); earlier != in_group_.end())
-    return (*earlier)->arrival->envelope.origin == prepared.arrival->envelope.origin;
+    return local_origin((*earlier)->arrival->envelope) == local_origin(prepared.arrival->envelope);
   {
     const auto state = catalog_.lock_state();
     if (const JournalRecord* record = state->custody.records().find(prepared.id);

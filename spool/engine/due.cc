@@ -288,7 +288,8 @@ Result<std::vector<DueRecord>> Spool::due(TargetNumber target, Drain drain, DueC
       continue;
     }
     auto& [header, body] = std::get<OpenedBody>(opened);
-    const std::string* former_site = parts.storage.run.sites.former_site_of(place.sequence, body.key);
+    const std::string* former_site =
+        body.envelope.provenance ? nullptr : parts.storage.run.sites.former_site_of(place.sequence, body.key);
     due.push_back({place.sequence, place.id, place.priority, std::move(body.key), std::move(body.envelope),
                    header.accepted_wall_ns, header.clock_trusted, place.surely_unsent, size, former_site,
                    run_time_of(header)});

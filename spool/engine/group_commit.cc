@@ -28,12 +28,14 @@ void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::spa
     Prepared& one = prepared[i];
     one.arrival = &arrival;
     one.id = namer.record_id(arrival.identity.key);
-    one.former_ids = ids_under_former_sites(storage, arrival.identity.key);
+    const bool is_own = !arrival.envelope.provenance;
+    if (is_own) one.former_ids = ids_under_former_sites(storage, arrival.identity.key);
     one.content = content_of(namer, one.id, arrival.envelope);
-    one.positional = arrival.identity.strategy == Strategy::stream_sequence && arrival.refused == Reason::none;
-    const Origin& origin = arrival.envelope.origin;
+    one.positional =
+        is_own && arrival.identity.strategy == Strategy::stream_sequence && arrival.refused == Reason::none;
+    const Origin& origin = local_origin(arrival.envelope);
     const bool same_tag = tagged != nullptr && tagged->positional == one.positional &&
-                          tagged->arrival->envelope.origin.stream == origin.stream;
+                          local_origin(tagged->arrival->envelope).stream == origin.stream;
     if (!same_tag) {
       tag = storage.places.tag(origin.stream, one.positional);
       other_tag = storage.places.tag(origin.stream, !one.positional);

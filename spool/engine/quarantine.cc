@@ -151,7 +151,7 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
                       OpenedBody& opened) {
   LedgerEntry entry{id, {}, false, opened.header.content};
   RecordBody& body = opened.body;
-  if (identity && is_refused_key(body.key)) {
+  if (identity && !body.envelope.provenance && is_refused_key(body.key)) {
     const std::string* former_site = storage.run.sites.former_site_of(opened.header.sequence, body.key);
     body.key = former_site == nullptr ? identity->key : key_with_site(identity->key, *former_site);
     entry.id = storage.keyring.namer().record_id(body.key);

@@ -61,7 +61,7 @@ Result<void> Spool::remember_places(std::span<const Arrival* const> arrivals) {
   if (const auto error = parts.storage.life.over()) return *error;
   IndexChange change;
   for (const Arrival* arrival : arrivals) {
-    const Origin& origin = arrival->envelope.origin;
+    const Origin& origin = local_origin(arrival->envelope);
     change.remember.push_back({RecordId{}, parts.storage.places.of(origin, false), true, ContentDigest{}});
   }
   return parts.storage.life.checked(parts.catalog.apply(change, Durability::durable));
@@ -69,7 +69,7 @@ Result<void> Spool::remember_places(std::span<const Arrival* const> arrivals) {
 
 Result<bool> Spool::knows_place(const Arrival& arrival) {
   Parts& parts = *parts_;
-  const Origin& origin = arrival.envelope.origin;
+  const Origin& origin = local_origin(arrival.envelope);
   const auto index = parts.catalog.lock_index();
   for (const bool positional : {true, false}) {
     const StreamPosition place = parts.storage.places.of(origin, positional);

@@ -21,8 +21,9 @@ void StreamPlaces::note(ByteView frame, LedgerEntry& entry) const {
 void StreamPlaces::note(const RecordBody& body, LedgerEntry& entry) const {
   const auto of_place = identify({Strategy::stream_sequence, {}}, site_, body.envelope);
   const Identity* identity = std::get_if<Identity>(&of_place);
-  entry.positional = identity != nullptr && identity->key == key_with_site(body.key, site_);
-  entry.position = of_record(body.envelope.origin, entry.positional);
+  entry.positional =
+      !body.envelope.provenance && identity != nullptr && identity->key == key_with_site(body.key, site_);
+  entry.position = of_record(local_origin(body.envelope), entry.positional);
 }
 
 }  // namespace holdfast

@@ -12,11 +12,13 @@ namespace {
 
 constexpr std::uint8_t kBodyVersion = 1;
 constexpr std::uint8_t kFlagPayloadOmitted = 1u << 0;
-constexpr std::uint8_t kKnownFlags = kFlagPayloadOmitted;
+constexpr std::uint8_t kFlagProvenance = 1u << 1;
+constexpr std::uint8_t kKnownFlags = kFlagPayloadOmitted | kFlagProvenance;
 
 constexpr std::size_t kPrefix = 4;                               // u32 length before every text
 constexpr std::size_t kFixedSize = 2 + 5 * kPrefix + 3 * 8 + 4;  // version, flags; 5 texts; 3 numbers; header count
 constexpr std::size_t kSmallestHeader = 2 * kPrefix;
+constexpr std::size_t kFixedProvenanceSize = 2 * kPrefix + 4 * 8 + 1;  // 2 texts; 4 numbers; clock
 
 // Room for `more` bytes. Grows by doubling, so that many bodies appended to one buffer do not copy it each time.
 void make_room(Bytes& out, std::size_t more) {
@@ -26,6 +28,37 @@ void make_room(Bytes& out, std::size_t more) {
 
 std::string prefixed_text(ByteReader& in) {
   return std::string(as_text(in.prefixed()));
+}
+
+void write_origin(const Origin& origin, ByteWriter& out) {
+  out.prefixed(as_bytes(origin.stream));
+  out.u64(origin.sequence);
+  out.u64(static_cast<std::uint64_t>(origin.timestamp_ns));
+}
+
+void read_origin(ByteReader& in, Origin& origin) {
+  origin.stream = prefixed_text(in);
+  origin.sequence = in.u64();
+  origin.timestamp_ns = static_cast<std::int64_t>(in.u64());
+}
+
+void write_provenance(const Provenance& provenance, ByteWriter& out) {
+  CHECK(!provenance.site.empty());
+  out.prefixed(as_bytes(provenance.site));
+  out.u64(provenance.accepted.sequence);
+  out.u64(static_cast<std::uint64_t>(provenance.accepted.wall_ns));
+  out.u8(provenance.accepted.clock_trusted ? 1 : 0);
+  write_origin(provenance.via, out);
+}
+
+bool read_provenance(ByteReader& in, Provenance& provenance) {
+  provenance.site = prefixed_text(in);
+  provenance.accepted.sequence = in.u64();
+  provenance.accepted.wall_ns = static_cast<std::int64_t>(in.u64());
+  const std::uint8_t clock = in.u8();
+  provenance.accepted.clock_trusted = clock == 1;
+  read_origin(in, provenance.via);
+  return clock <= 1 && !provenance.site.empty();
 }
 
 // Decimal digits, white space around them forgiven; no sign, nothing else.
@@ -42,6 +75,8 @@ std::size_t encoded_size(const std::string& key, const Envelope& envelope) {
   std::size_t size = kFixedSize + key.size() + envelope.source.size() + envelope.subject.size() +
                      envelope.origin.stream.size() + envelope.payload.size();
   for (const Header& header : envelope.headers) size += kSmallestHeader + header.name.size() + header.value.size();
+  if (const auto& provenance = envelope.provenance)
+    size += kFixedProvenanceSize + provenance->site.size() + provenance->via.stream.size();
   return size;
 }
 
@@ -52,13 +87,13 @@ void encode_body(const std::string& key, const Envelope& envelope, Bytes& out) {
   make_room(out, size);
   ByteWriter writer(out);
   writer.u8(kBodyVersion);
-  writer.u8(envelope.payload_omitted ? kFlagPayloadOmitted : 0);
+  writer.u8(static_cast<std::uint8_t>((envelope.payload_omitted ? kFlagPayloadOmitted : 0) |
+                                      (envelope.provenance ? kFlagProvenance : 0)));
   writer.prefixed(as_bytes(key));
   writer.prefixed(as_bytes(envelope.source));
   writer.prefixed(as_bytes(envelope.subject));
-  writer.prefixed(as_bytes(envelope.origin.stream));
-  writer.u64(envelope.origin.sequence);
-  writer.u64(static_cast<std::uint64_t>(envelope.origin.timestamp_ns));
+  write_origin(envelope.origin, writer);
+  if (envelope.provenance) write_provenance(*envelope.provenance, writer);
   writer.u64(envelope.original_size);
   writer.u32(static_cast<std::uint32_t>(envelope.headers.size()));
   for (const Header& header : envelope.headers) {
@@ -79,9 +114,8 @@ std::optional<RecordBody> decode_body(ByteView bytes) {
   body.key = prefixed_text(in);
   envelope.source = prefixed_text(in);
   envelope.subject = prefixed_text(in);
-  envelope.origin.stream = prefixed_text(in);
-  envelope.origin.sequence = in.u64();
-  envelope.origin.timestamp_ns = static_cast<std::int64_t>(in.u64());
+  read_origin(in, envelope.origin);
+  if ((flags & kFlagProvenance) != 0 && !read_provenance(in, envelope.provenance.emplace())) return std::nullopt;
   envelope.original_size = in.u64();
   const std::uint32_t headers = in.u32();
   // So that a lying count cannot make us reserve more than the bytes that are there could hold.

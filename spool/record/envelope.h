@@ -26,6 +26,24 @@ struct Origin {
   bool operator==(const Origin&) const = default;
 };
 
+// When a spool accepted a record, and as which.
+struct Acceptance {
+  std::uint64_t sequence = 0;
+  std::int64_t wall_ns = 0;
+  bool clock_trusted = false;
+  bool operator==(const Acceptance&) const = default;
+};
+
+// Marks a record that another device accepted first. Its key, priority and envelope, including `source` and `origin`,
+// are that device's, and nothing here changes them. Only an authentic bundle and a NATS source with `provenance = true`
+// may set one.
+struct Provenance {
+  std::string site;  // never empty
+  Acceptance accepted;
+  Origin via{};  // the position in the stream that brought it here; empty for a bundle
+  bool operator==(const Provenance&) const = default;
+};
+
 struct Envelope {
   std::string source;  // the name of the source in the configuration
   std::string subject;
@@ -36,8 +54,14 @@ struct Envelope {
   // (Nats-Msg-Size: a valid non-negative integer, and no body.)
   bool payload_omitted = false;
   std::uint64_t original_size = 0;
+  std::optional<Provenance> provenance{};
   bool operator==(const Envelope&) const = default;
 };
+
+// The position at this appliance's own source. The ledger sees no other, because devices share stream names.
+inline const Origin& local_origin(const Envelope& envelope) {
+  return envelope.provenance ? envelope.provenance->via : envelope.origin;
+}
 
 // What is sealed: the message and the canonical key it is known by.
 struct RecordBody {

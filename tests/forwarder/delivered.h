@@ -43,6 +43,12 @@ inline DueRecord made_record(std::uint64_t number, std::string_view payload, std
   return record;
 }
 
+// The record as a gateway has it from the device `site`.
+inline DueRecord relayed_from(std::string site, DueRecord record) {
+  record.envelope.provenance = Provenance{std::move(site), record.first_accepted()};
+  return record;
+}
+
 // One delivery of the records, each under its own wire key. A report that comes twice, or after deliver has returned,
 // is a failure of the test.
 inline Delivered deliver(Target& target, const std::vector<DueRecord>& records) {

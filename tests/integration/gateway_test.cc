@@ -502,7 +502,8 @@ TEST(GatewayLeafNodes, StreamOfADevice_NeverConfirmsARelayedRecord) {
       options.progress_limit = 300ms;
       DueRecord record = device.records({kSubject}).at(0);
       record.envelope.origin.stream = origin;
-      const std::vector<Delivery> window{{&record, record.key, &device.site}};
+      record.envelope.provenance = Provenance{device.site, record.first_accepted()};
+      const std::vector<Delivery> window{{&record, record.key}};
       std::vector<Outcome> outcomes;
       // The short limit can expire on a busy machine.
       const auto answers = [&] {

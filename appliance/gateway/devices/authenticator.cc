@@ -230,6 +230,7 @@ OpenedBundle Authenticator::open(ByteView message, std::size_t most_bytes) const
     bundle->bytes += record.bytes + kRecordBookkeeping;
     // Only the device knows. A target that can tell a harmless duplicate by its content must therefore always do so.
     record.surely_unsent = true;
+    record.envelope.provenance = Provenance{bundle->site(), record.first_accepted()};
   }
   return bundle;
 }

@@ -64,6 +64,7 @@ PartReceiver::Joined PartReceiver::join(const AuthenticPart& request) const {
   joined.bundle->is_joined = true;
   record.bytes = std::min(record.bytes, kMostWindowCost);
   record.surely_unsent = true;  // as in a bundle
+  record.envelope.provenance = Provenance{joined.bundle->site(), record.first_accepted()};
   return joined;
 }
 

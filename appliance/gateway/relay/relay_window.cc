@@ -65,7 +65,7 @@ void RelayWindow::admit(Sender& sender, Nanoseconds now) {
         runs_.push_back({sender.waiting.front(), &sender, deliveries_.size(), sender.next_item, 0, 0, now});
         ++sender.runs;
       }
-      deliveries_.push_back({&record, wire_key(record.key), &work.bundle->site()});
+      deliveries_.push_back({&record, wire_key(record.key)});
       run_of_.push_back(runs_.size() - 1);
       open_keys_.insert(record.key);
       ++runs_.back().size;
@@ -135,7 +135,6 @@ void RelayWindow::release_finished() {
     Run& run = runs_[number];
     for (Delivery& delivery : std::span(deliveries_).subspan(run.first_place, run.size)) {
       delivery.record = &released;
-      delivery.site = nullptr;
     }
     run.work.reset();
     if (--run.sender->runs == 0 && run.sender->waiting.empty()) forget(*run.sender);

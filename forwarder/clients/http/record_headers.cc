@@ -18,10 +18,11 @@ std::string prefixed_header_name(std::string_view text) {
 
 void append_custody_headers(const Delivery& delivery, const std::string& site, std::vector<Header>& headers) {
   const DueRecord& record = *delivery.record;
-  headers.push_back({"Holdfast-Site", delivery.site_or(site)});
-  if (record.sequence > 0) headers.push_back({"Holdfast-Spool-Sequence", std::to_string(record.sequence)});
-  headers.push_back({"Holdfast-Accepted-At", format_time(record.accepted_wall_ns)});
-  headers.push_back({"Holdfast-Clock", record.clock_trusted ? "trusted" : "untrusted"});
+  headers.push_back({"Holdfast-Site", delivery.record->site(site)});
+  const Acceptance accepted = record.first_accepted();
+  if (accepted.sequence > 0) headers.push_back({"Holdfast-Spool-Sequence", std::to_string(accepted.sequence)});
+  headers.push_back({"Holdfast-Accepted-At", format_time(accepted.wall_ns)});
+  headers.push_back({"Holdfast-Clock", accepted.clock_trusted ? "trusted" : "untrusted"});
 }
 
 void append_message_headers(const Envelope& envelope, std::span<const Header> kept, std::vector<Header>& headers) {

@@ -140,7 +140,7 @@ std::string UrlTemplate::example() const {
   return url;
 }
 
-std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, std::string_view site) const {
+std::optional<std::string> UrlTemplate::expand(const Delivery& delivery, const std::string& site) const {
   if (!has_variables_) return origin_;
   const Envelope& envelope = delivery.record->envelope;
   const auto append_value = [&](std::string& out, const Part& part) {

@@ -25,7 +25,7 @@ class UrlTemplate {
   // The URL with a letter for each variable.
   std::string example() const;
   // Nothing if a variable has no value in this record, or if the path would have a dot segment.
-  std::optional<std::string> expand(const Delivery& delivery, std::string_view site) const;
+  std::optional<std::string> expand(const Delivery& delivery, const std::string& site) const;
 
   bool has_variables() const { return has_variables_; }
   bool has_query_variable() const { return has_query_variable_; }

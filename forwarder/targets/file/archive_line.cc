@@ -53,10 +53,10 @@ ArchiveLine make_archive_line(const DueRecord& record, std::string_view wire_key
   std::string text(as_text(content.bytes()));
   text.resize(text.size() - std::string_view("}\n").size());
   ArchiveLine line;
-  const auto mark = mark_of(text, record.sequence);
+  const auto mark = mark_of(text, record.first_accepted().sequence);
   CHECK(mark);
   line.mark = *mark;
-  text += fmt::format("{}{}{}{}", kSequence, record.sequence, kWindow, window_at);
+  text += fmt::format("{}{}{}{}", kSequence, record.first_accepted().sequence, kWindow, window_at);
   text += fmt::format("{}{}{}\n", kChecksum, checksum(text), kEnd);
   line.bytes.assign(text.begin(), text.end());
   return line;

@@ -189,7 +189,7 @@ Result<void> Round::sort_out() {
   for (std::size_t place = 0; place < window_.size(); ++place) {
     if (interrupted_.exchange(false)) return Error{ErrorKind::unavailable, "interrupted"};
     const Delivery& delivery = window_[place];
-    const std::string& site = delivery.site_or(archive_.site());
+    const std::string& site = delivery.record->site(archive_.site());
     ArchiveLine line = make_archive_line(*delivery.record, delivery.wire_key, window_at, site);
     const ArchiveMark& mark = line.mark;
     const auto there = find(mark);

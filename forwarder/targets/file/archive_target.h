@@ -38,7 +38,7 @@ struct ArchiveOptions {
   Nanoseconds rotate_after = std::chrono::hours(1);
   const Clock* clock = &system_clock();
   bool skips_other_content = false;  // a known key is a duplicate, whatever its line holds
-  std::string site{};                // see Delivery::site_or
+  std::string site{};                // see DueRecord::site
 };
 
 // What is known of the archive between two windows.

@@ -40,7 +40,7 @@ std::optional<Destination> destination_of(const Delivery& delivery, const FileTa
   };
   if (options.layout != FileLayout::path) return by_key(record_directory(options.layout, envelope, options.keep_case));
   const auto file =
-      dropped_file_of(envelope, delivery.site_or(options.site), delivery.wire_key, suffix, options.name_bytes);
+      dropped_file_of(envelope, delivery.record->site(options.site), delivery.wire_key, suffix, options.name_bytes);
   if (!file) return std::nullopt;
   if (file->name.empty()) return by_key(file->directory);
   return Destination{file->directory, file->name, file->second_name, file->modified_ns};
@@ -155,7 +155,7 @@ Result<void> Round::write_one(std::size_t place) {
     report_(place, hold_lane("directory_taken"));
     return {};
   }
-  const FileContent content(*delivery.record, delivery.wire_key, options_.format, delivery.site_or(options_.site));
+  const FileContent content(*delivery.record, delivery.wire_key, options_.format, delivery.record->site(options_.site));
   const Result<std::string> name = choose_name(place, *destination, content);
   if (!name.ok()) return name.error();
   Bytes existing;

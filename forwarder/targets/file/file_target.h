@@ -41,7 +41,7 @@ struct FileTargetOptions {
   Compression compression = Compression::none;
   OnExisting on_existing = OnExisting::fail;
   bool keep_case = false;  // see record_directory()
-  std::string site{};      // see Delivery::site_or
+  std::string site{};      // see DueRecord::site
   // These two are for the layout `path`, which needs a file system with FileTimes.
   bool keeps_both = false;  // of two different files with one path
   NameBytes name_bytes = NameBytes::any;

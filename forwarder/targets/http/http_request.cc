@@ -23,7 +23,7 @@ Bytes http_envelopes(std::span<const Delivery> records, const std::string& site,
   Bytes lines;
   if (records.size() > 1) lines.reserve(expected);
   for (const Delivery& delivery : records) {
-    FileContent line(*delivery.record, delivery.wire_key, FileFormat::json, delivery.site_or(site), form);
+    FileContent line(*delivery.record, delivery.wire_key, FileFormat::json, delivery.record->site(site), form);
     if (records.size() == 1) return std::move(line).take_bytes();
     lines.insert(lines.end(), line.bytes().begin(), line.bytes().end());
   }

@@ -119,7 +119,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
 bool HttpTarget::Round::may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const {
   const Delivery& first = delivery(places.front());
   return options_.body == HttpBody::envelope && (response.status == 409 || response.status == 422) &&
-         (!first.record->surely_unsent || first.from_other_device()) && !first.record->has_one_json_form &&
+         (!first.record->surely_unsent || first.record->from_other_device()) && !first.record->has_one_json_form &&
          form_at(places.front()) != JsonForm::without_site;
 }
 

@@ -100,7 +100,7 @@ std::optional<std::string> RequestBuilder::batch_key(const Delivery& delivery) c
   std::vector<Header> kept = kept_headers(envelope);
   for (Header& header : kept) header.name = in_lower_case(header.name);
   std::ranges::stable_sort(kept, {}, &Header::name);
-  std::string key = *url + '\n' + delivery.site_or(options_.site);  // a request has one Holdfast-Site
+  std::string key = *url + '\n' + delivery.record->site(options_.site);  // a request has one Holdfast-Site
   for (const Header& header : kept) key.append("\n").append(header.name).append(":").append(header.value);
   return key;
 }
@@ -109,7 +109,7 @@ std::vector<Header> RequestBuilder::record_headers(std::span<const Delivery> rec
   const Delivery& first = records.front();
   std::vector<Header> headers = kept_headers(first.record->envelope);
   if (records.size() > 1) {
-    headers.push_back({"Holdfast-Site", first.site_or(options_.site)});
+    headers.push_back({"Holdfast-Site", first.record->site(options_.site)});
     return headers;
   }
   const HttpBody body = form == Form::line || form == Form::envelope ? options_.body : HttpBody::raw;

@@ -19,8 +19,8 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   head_.qos = 1;
   payload_ = delivery.record->envelope.payload;
   if (options.sends_envelope) {
-    envelope_ =
-        FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.site_or(options.site)).take_bytes();
+    envelope_ = FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.record->site(options.site))
+                    .take_bytes();
     payload_ = envelope_;
   }
   return true;
@@ -43,7 +43,7 @@ bool MqttMessage::assign_properties(const Delivery& delivery, const MqttTargetOp
     append_message_headers(envelope, has_type ? std::span(&*type, 1) : std::span<const Header>(), properties.user);
   }
   // The names and the other values are escaped or generated, so only their size can be wrong.
-  return is_mqtt_text(delivery.wire_key) && is_mqtt_text(delivery.site_or(options.site)) &&
+  return is_mqtt_text(delivery.wire_key) && is_mqtt_text(delivery.record->site(options.site)) &&
          std::ranges::all_of(properties.user, [](const Header& property) {
            return std::max(property.name.size(), property.value.size()) <= kMqttMaxString;
          });

@@ -5,7 +5,7 @@
 namespace holdfast {
 
 std::string SuspectRecords::lane_of(const Delivery& delivery) {
-  return delivery.site_or({}) + ' ' + delivery.record->envelope.subject;
+  return delivery.record->site("") + ' ' + delivery.record->envelope.subject;
 }
 
 bool SuspectRecords::contains(const Delivery& delivery) const {

@@ -498,7 +498,7 @@ Result<void> NatsTarget::deliver(std::span<const Delivery> window, const Report&
   if (!connected.ok()) return connected.error();
   const std::shared_ptr<Link> link = link_;
   Round round(window, report, *link, *this);
-  Result<void> result = upstream_->begin_batch(window.front().from_other_device());
+  Result<void> result = upstream_->begin_batch(window.front().record->from_other_device());
   if (result.ok()) result = drain(round);
   if (result.ok()) result = publish(round);
   if (result.ok()) result = collect(round);

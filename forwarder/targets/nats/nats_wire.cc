@@ -131,14 +131,15 @@ void wire_headers(const Delivery& delivery, const std::string& site, const Wire&
   if (!wire.stream.empty()) headers.add(kStreamHeader, wire.stream);
   if (wire.expected_last) add_number(kLastHeader, *wire.expected_last);
   if (wire.subject != envelope.subject) headers.add("Holdfast-Subject", envelope.subject);
-  headers.add("Holdfast-Site", delivery.site_or(site));
+  headers.add("Holdfast-Site", delivery.record->site(site));
   if (!envelope.origin.stream.empty()) {
     headers.add("Holdfast-Stream", envelope.origin.stream);
     add_number("Holdfast-Sequence", envelope.origin.sequence);
   }
-  if (record.sequence > 0) add_number("Holdfast-Spool-Sequence", record.sequence);
-  headers.add_generated("Holdfast-Accepted-At", format_time(record.accepted_wall_ns));
-  headers.add_generated("Holdfast-Clock", record.clock_trusted ? "trusted" : "untrusted");
+  const Acceptance accepted = record.first_accepted();
+  if (accepted.sequence > 0) add_number("Holdfast-Spool-Sequence", accepted.sequence);
+  headers.add_generated("Holdfast-Accepted-At", format_time(accepted.wall_ns));
+  headers.add_generated("Holdfast-Clock", accepted.clock_trusted ? "trusted" : "untrusted");
   for (const Header& header : envelope.headers) {
     if (wire.bucket && equal_ignoring_case(header.name, kBucketOperation)) {
       headers.add(std::string(kOurPrefix).append(header.name), header.value);

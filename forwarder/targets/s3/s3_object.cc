@@ -53,15 +53,16 @@ std::vector<Header> metadata_of(const Delivery& delivery, std::string digest, co
   add("key", key_text(delivery.wire_key));
   add("digest", std::move(digest));
   add("subject", encoded(envelope.subject));
-  add("site", encoded(delivery.site_or(site)));
+  add("site", encoded(delivery.record->site(site)));
   if (!envelope.origin.stream.empty()) {
     add("stream", encoded(envelope.origin.stream));
     add("sequence", std::to_string(envelope.origin.sequence));
   }
   add("timestamp", std::to_string(envelope.origin.timestamp_ns));
-  if (record.sequence > 0) add("spool-sequence", std::to_string(record.sequence));
-  add("accepted-at", format_time(record.accepted_wall_ns));
-  add("clock", record.clock_trusted ? "trusted" : "untrusted");
+  const Acceptance accepted = record.first_accepted();
+  if (accepted.sequence > 0) add("spool-sequence", std::to_string(accepted.sequence));
+  add("accepted-at", format_time(accepted.wall_ns));
+  add("clock", accepted.clock_trusted ? "trusted" : "untrusted");
   if (envelope.payload_omitted) add("payload-omitted", std::to_string(envelope.original_size));
   return headers;
 }
@@ -73,7 +74,7 @@ std::string seconds_text(std::int64_t ns) {
 }
 
 void name_by_path(const Delivery& delivery, const S3Naming& naming, S3Object& object) {
-  const auto file = dropped_file_of(delivery.record->envelope, delivery.site_or(naming.site), delivery.wire_key,
+  const auto file = dropped_file_of(delivery.record->envelope, delivery.record->site(naming.site), delivery.wire_key,
                                     naming.suffix, NameBytes::utf8);
   if (!file) return;
   const std::string directory = naming.prefix + file->directory + '/';
@@ -112,7 +113,7 @@ std::string s3_object_key(std::string_view prefix, std::string_view wire_key, st
 
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
   S3Object object;
-  const std::string& site = delivery.site_or(naming.site);
+  const std::string& site = delivery.record->site(naming.site);
   const bool as_it_is = naming.compression == Compression::none;
   if (naming.format == FileFormat::raw) {
     object.content = compress(delivery.record->envelope.payload, naming.compression);

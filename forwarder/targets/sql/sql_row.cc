@@ -84,7 +84,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
       return text ? text_value(*text) : Value(sql_null());
     }
     case ColumnSource::site:
-      return text_value(delivery.site_or(site));
+      return text_value(delivery.record->site(site));
     case ColumnSource::source:
       return text_value(envelope.source);
     case ColumnSource::stream:
@@ -93,11 +93,11 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::timestamp_ns:
       return origin_value(dialect, column.source, envelope.origin);
     case ColumnSource::spool_sequence:
-      return sql_text(std::to_string(record.sequence));
+      return sql_text(std::to_string(record.first_accepted().sequence));
     case ColumnSource::accepted_at:
-      return sql_text(dialect.timestamp_text(record.accepted_wall_ns));
+      return sql_text(dialect.timestamp_text(record.first_accepted().wall_ns));
     case ColumnSource::clock:
-      return sql_text(record.clock_trusted ? "trusted" : "untrusted");
+      return sql_text(record.first_accepted().clock_trusted ? "trusted" : "untrusted");
     case ColumnSource::priority:
       return sql_text(std::to_string(record.priority));
   }
@@ -180,7 +180,7 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   if (table.effect_key) {
     row.effect = delivery.wire_key;
     if (const EffectKey& own = *table.effect_key) {
-      auto identity = identify(*own, delivery.site_or(site), envelope);
+      auto identity = identify(*own, delivery.record->site(site), envelope);
       if (const Reason* why = std::get_if<Reason>(&identity))
         return refused_field(*why, table.effect_column, own->field, envelope);
       row.effect = wire_key(std::get<Identity>(identity).key);

@@ -35,16 +35,15 @@ RetentionFinding sequence_went_back(const SqlTable& table, const std::string& si
 bool SqlSequenceWatch::went_back(std::string_view table, std::string_view key, const Delivery& delivery,
                                  Sequence stored, Nanoseconds now) {
   const DueRecord& record = *delivery.record;
-  if (next_sequence_) return stored >= next_sequence_();
-  if (delivery.site == nullptr) return false;  // a test record of `certify`
+  if (!record.from_other_device()) return next_sequence_ && stored >= next_sequence_();  // `certify` has no spool
 
   const std::size_t row = std::hash<std::string>()(fmt::format("{} {}", table, key));
   if (versions_.size() >= kMaxRows && !versions_.contains(row)) versions_.erase(versions_.begin());
   Version& known = versions_[row];
-  const Nanoseconds accepted(record.accepted_wall_ns);
-  if (stored <= record.sequence) {
+  const Nanoseconds accepted(record.first_accepted().wall_ns);
+  if (stored <= record.first_accepted().sequence) {
     // The device's clock may have been behind, so its own time is not enough.
-    known = {record.sequence, std::max(accepted, now)};
+    known = {record.first_accepted().sequence, std::max(accepted, now)};
     return false;
   }
   if (known.sequence != stored) {

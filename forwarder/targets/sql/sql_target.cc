@@ -405,7 +405,7 @@ void SqlTarget::watch_sequences(const Lot& lot, std::span<const SqlRow> rows, st
   for (std::size_t i = 0; i < rows.size(); ++i) {
     const Delivery& delivery = lot.round.window[rows[i].place];
     if (!sequences_.went_back(lot.table.name, rows[i].effect, delivery, stored.empty() ? 0 : stored[i], now)) continue;
-    const std::string& site = delivery.site_or(options_.site);
+    const std::string& site = delivery.record->site(options_.site);
     (void)retention().verify("sequence " + lot.table.name + ' ' + site, system_clock(),
                              [&] { return std::vector{sequence_went_back(lot.table, site)}; });
   }

@@ -300,7 +300,7 @@ TEST_F(Hub, FormerSite_IsRefusedUntilGranted_AndThenStoredUnderThatSite) {
   start(target_table("one"));
   std::string site;
   targets[0]->script([&](const Delivery& delivery) {
-    site = delivery.site_or("gateway");
+    site = delivery.record->site("gateway");
     return accepted();
   });
   const auto site_of = [&](const Bytes& message) {
@@ -376,7 +376,7 @@ TEST_F(Hub, ForbiddenAndUnroutedSubjects_HoldOnlyTheirRecords) {
         route_table("\"t.1\", \"t.2\", \"x\"", "\"two\""));
   std::string site;
   targets[0]->script([&](const Delivery& delivery) {
-    site = delivery.site_or("gateway");
+    site = delivery.record->site("gateway");
     return std::nullopt;
   });
   EXPECT_EQ(deliver(a, {"t.1", "x", "t.3", "t.2"}),
@@ -426,7 +426,7 @@ TEST_F(Hub, RejectionByTargetOfSomeRoutes_CountsOnceThatTargetAcceptsAnotherReco
     EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
   }
   targets[0]->script([](const Delivery& delivery) {
-    return delivery.site_or("") == "a" ? rejected(Reason::rejected, "400") : accepted();
+    return delivery.record->site("") == "a" ? rejected(Reason::rejected, "400") : accepted();
   });
   EXPECT_EQ(deliver(b, {"t.alarm"}), "delivered");
   for (int round = 0; round < 2; ++round) EXPECT_EQ(relay->deliver(alarm).at(0).words, "400");

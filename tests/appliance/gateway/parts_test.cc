@@ -180,7 +180,9 @@ TEST_F(PartsAtAGateway, PartsInAnyOrder_OverlappingAndTwice_GiveTheRecordWithAll
   const PartReceiver::Joined joined = join(record);
   ASSERT_NE(joined.bundle, nullptr);
   const DueRecord& got = joined.bundle->content.records.at(0);
-  EXPECT_TRUE(got.envelope == record.envelope);
+  Envelope expected = record.envelope;
+  expected.provenance = Provenance{"truck-07", record.first_accepted()};
+  EXPECT_TRUE(got.envelope == expected);
   EXPECT_EQ(std::tie(got.key, got.sequence, got.priority, got.accepted_wall_ns, got.clock_trusted),
             std::tie(record.key, record.sequence, record.priority, record.accepted_wall_ns, record.clock_trusted));
   EXPECT_EQ(joined.bundle->site(), "truck-07");
@@ -227,7 +229,9 @@ TEST_F(PartsAtAGateway, TornAlteredOrExchangedFile_CostsOnlyThatPart) {
   }
   const PartReceiver::Joined joined = join(record);
   ASSERT_NE(joined.bundle, nullptr);
-  EXPECT_TRUE(joined.bundle->content.records.at(0).envelope == record.envelope);
+  Envelope expected = record.envelope;
+  expected.provenance = Provenance{"truck-07", record.first_accepted()};
+  EXPECT_TRUE(joined.bundle->content.records.at(0).envelope == expected);
   EXPECT_FALSE(is_complete(send(other, record))) << "another device's parts do not count";
 }
 

@@ -130,10 +130,9 @@ TEST(HttpTarget, EnvelopeThatAnEarlierReleaseSent_IsADuplicate_AtAnEndpointThatC
   EXPECT_EQ(stub.requests(), 8);
 
   // As a gateway passes it on.
-  DueRecord relayed = made_record(1, "hi");
+  DueRecord relayed = relayed_from("truck-08", made_record(1, "hi"));
   relayed.surely_unsent = true;
-  const std::string site = "truck-08";
-  const std::vector<Delivery> window{{&relayed, "msg:1", &site}};
+  const std::vector<Delivery> window{{&relayed, "msg:1"}};
   Kinds kinds;
   EXPECT_TRUE(target.deliver(window, [&](std::size_t, const Outcome& outcome) { kinds.push_back(outcome.kind); }).ok());
   EXPECT_EQ(kinds, Kinds{OutcomeKind::duplicate});

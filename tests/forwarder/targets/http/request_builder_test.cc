@@ -21,9 +21,10 @@ DueRecord posted(const std::string& target, std::string_view payload, std::vecto
   return record;
 }
 
-std::string expanded(const char* text, const DueRecord& record, const std::string* site = nullptr) {
+std::string expanded(const char* text, DueRecord record, const std::string* site = nullptr) {
+  if (site != nullptr) record.envelope.provenance = Provenance{*site, {}};
   const auto parsed = UrlTemplate::parse(text);
-  return parsed ? parsed->expand({&record, "msg:1", site}, "truck-07").value_or("none") : parsed.error().text;
+  return parsed ? parsed->expand({&record, "msg:1"}, "truck-07").value_or("none") : parsed.error().text;
 }
 
 TEST(UrlTemplate, PathAndQuery_ArePassedOnAsTheyCame) {

@@ -464,8 +464,8 @@ TEST(SuspectRecords, BeyondTheFirst_NeedASecondLoss_AndEndWithAResponse) {
   EXPECT_FALSE(suspects.blame(window.front()));
   EXPECT_FALSE(suspects.blame(window.front()));
   EXPECT_TRUE(suspects.contains(window.back())) << "the same subject";
-  const std::string other_site = "truck-08";
-  EXPECT_FALSE(suspects.contains({&records.back(), "other", &other_site}));
+  const DueRecord of_other_site = relayed_from("truck-08", records.back());
+  EXPECT_FALSE(suspects.contains({&of_other_site, "other"}));
 }
 
 // --- Flow control

@@ -155,8 +155,8 @@ class SqlSequences : public SqlTargetTest {
     return record;
   }
   static void relay(Target& target, const DueRecord& record) {
-    const std::string site = "truck-09";
-    const Delivery delivery{&record, wire_key(record.key), &site};
+    const DueRecord relayed = relayed_from("truck-09", record);
+    const Delivery delivery{&relayed, wire_key(record.key)};
     const auto report = [](std::size_t, const Outcome& outcome) { EXPECT_EQ(outcome.kind, delivered); };
     EXPECT_TRUE(target.deliver({&delivery, 1}, report).ok());
   }
@@ -210,7 +210,8 @@ TEST(SqlSequenceWatch, AtAGateway_WrongClocksRaiseNoAlert_AndARestartOnlyDelaysI
   const auto went_back = [&](Sequence sequence, Nanoseconds accepted, Sequence stored, Nanoseconds now) {
     DueRecord record = made_record(sequence, "");
     record.accepted_wall_ns = accepted.count();
-    return watch.went_back("state", "d", {&record, "", &site}, stored, now);
+    record = relayed_from(site, record);
+    return watch.went_back("state", "d", {&record, ""}, stored, now);
   };
   EXPECT_FALSE(went_back(9, 5s, 0, kNow));
   EXPECT_FALSE(went_back(8, kNow - 1h, 9, kNow + 1s)) << "the device restarted in 1970";
