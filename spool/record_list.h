@@ -6,6 +6,7 @@
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -38,6 +39,7 @@ struct OpenedRecord {
   std::string words;
   bool readable = true;  // false: a quarantined record cannot be decrypted, and `body` is empty
   bool clock_trusted = false;
+  std::string site{};  // that first accepted it
 };
 
 // Why a record from a list could not be read.
@@ -79,13 +81,16 @@ struct RecordFilter {
   std::optional<Sequence> through{};  // excludes records with a higher sequence
   // Only for drop_quarantined(): if more records match, nothing is deleted and the result is `unavailable`.
   std::optional<std::uint64_t> at_most{};
+  std::optional<std::string> site{};  // that first accepted it; records are opened to find out
 
-  bool is_narrow() const { return target || id_prefix || subject || sequence || reason; }
+  bool is_narrow() const { return target || id_prefix || subject || sequence || reason || site; }
+  bool needs_body() const { return subject || site; }
+  bool matches_body(std::string_view of_subject, std::string_view of_site) const;
   // One that is not there is then a mistake, not an empty answer.
   bool names_one() const { return id_prefix || sequence; }
   // As far as it can be told without the subject, the target and the reason.
   bool may_match(Sequence of_sequence, const RecordId& id) const;
-  // Every condition but the subject.
+  // Every condition but those of matches_body().
   bool may_match(const RecordSummary& record) const;
   bool may_match(const QuarantinedRecord& record) const;
 };

@@ -60,6 +60,8 @@ class Spool {
   const std::string& site() const;  // the one in the keys of new records
   // The names under which a repeated message is still recognised, newest first.
   const std::vector<std::string>& former_sites() const;
+  // Whether it has ever been given a record with a provenance.
+  bool serves_other_devices() const;
 
   struct Run {
     std::uint64_t spool = 0;   // differs between spools

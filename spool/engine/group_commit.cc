@@ -28,7 +28,7 @@ void prepare(const Storage& storage, std::span<const Arrival> arrivals, std::spa
     Prepared& one = prepared[i];
     one.arrival = &arrival;
     one.id = namer.record_id(arrival.identity.key);
-    const bool is_own = !arrival.envelope.provenance;
+    const bool is_own = !arrival.envelope.provenance;  // (R171)
     if (is_own) one.former_ids = ids_under_former_sites(storage, arrival.identity.key);
     one.content = content_of(namer, one.id, arrival.envelope);
     one.positional =

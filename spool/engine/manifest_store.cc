@@ -50,10 +50,10 @@ Result<RouteNumber> ManifestStore::number_of_route(const Route& route, Nanosecon
   return static_cast<RouteNumber>(manifest_.routes.size());
 }
 
-Result<void> ManifestStore::allow_packs() {
-  if (manifest_.version != FormatVersion::v1) return {};
+Result<void> ManifestStore::raise_version(FormatVersion version) {
+  if (manifest_.version >= version) return {};
   Manifest changed = manifest_;
-  changed.version = FormatVersion::v2;
+  changed.version = version;
   return save(std::move(changed));
 }
 

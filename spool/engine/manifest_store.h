@@ -22,8 +22,9 @@ class ManifestStore {
   // Both add a table entry if there is none.
   Result<TargetNumber> target_number(const std::string& name);
   Result<RouteNumber> number_of_route(const Route& route, Nanoseconds expire_after);
-  Result<void> allow_packs();  // raises the format version, so that an older release refuses the spool (R96)
-  Result<void> raise_floor_and_rotate(const CommitLock&);  // each only when it is due
+  Result<void> raise_version(FormatVersion version);                       // so that an older release refuses the spool
+  Result<void> allow_packs() { return raise_version(FormatVersion::v2); }  // (R96)
+  Result<void> raise_floor_and_rotate(const CommitLock&);                  // each only when it is due
   Result<void> save_key_usage(const CommitLock&);
 
  private:

@@ -45,13 +45,13 @@ Result<Bytes> frame_of(Storage& storage, Catalog& catalog, const RecordSummary& 
 
 Result<bool> matches(Storage& storage, Catalog& catalog, const RecordFilter& filter, const RecordSummary& summary) {
   if (!filter.may_match(summary)) return false;
-  if (!filter.subject) return true;
+  if (!filter.needs_body()) return true;
   auto frame = frame_of(storage, catalog, summary);
   if (!frame && frame.error().kind == ErrorKind::io) return frame.error();
   if (!frame) return false;
   const auto opened = open_record(*frame, storage.keyring);
   const OpenedBody* whole = std::get_if<OpenedBody>(&opened);
-  return whole != nullptr && subject_matches(*filter.subject, whole->body.envelope.subject);
+  return whole != nullptr && filter.matches_body(whole->body.envelope.subject, first_site_of(storage, *whole));
 }
 
 ReadFailure failure_of(Reason reason) {
@@ -268,6 +268,10 @@ bool RecordFilter::may_match(Sequence of_sequence, const RecordId& id) const {
   if (!is_narrow()) return everything;
   if (sequence && *sequence != of_sequence) return false;
   return !id_prefix || (!id_prefix->empty() && id.hex().starts_with(*id_prefix));
+}
+
+bool RecordFilter::matches_body(std::string_view of_subject, std::string_view of_site) const {
+  return (!subject || subject_matches(*subject, of_subject)) && (!site || *site == of_site);
 }
 
 bool RecordFilter::may_match(const RecordSummary& record) const {

@@ -4,6 +4,7 @@
 // themselves: nothing is locked meanwhile.
 #pragma once
 
+#include <atomic>
 #include <memory>
 
 #include "spool/engine/group_commit.h"
@@ -26,6 +27,7 @@ struct Spool::Parts {
   Crew crew{storage.options.helpers};
   GuardedUpkeep upkeep;
   Committer committer{storage, catalog, crew, [this] { return upkeep.lock()->flusher.free_a_segment(); }};
+  std::atomic<bool> allows_provenance{opened_.saved.manifest.version >= FormatVersion::v4};
 
   // Files that wait to be unlinked. These counters are atomic, so reading them does not wait for the upkeep lock.
   std::uint64_t leaving_files() const { return leaving_.files(); }

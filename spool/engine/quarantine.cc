@@ -12,7 +12,6 @@
 #include "spool/fs/reserve.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/site_component.h"
-#include "spool/record/subject.h"
 #include "spool/sizing.h"
 
 namespace holdfast {
@@ -130,11 +129,12 @@ Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const 
       after = record.sequence;
       if (progress) progress(1);
       bool wanted = filter.may_match(record);
-      if (wanted && filter.subject) {
+      if (wanted && filter.needs_body()) {
         auto bytes = storage.files.read_quarantined(record.id, record.sequence);
         if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
         const Opened opened = bytes ? open_quarantined(*bytes, storage.keyring) : Opened{};
-        wanted = opened.record && subject_matches(*filter.subject, opened.record->body.envelope.subject);
+        wanted = opened.record &&
+                 filter.matches_body(opened.record->body.envelope.subject, first_site_of(storage, *opened.record));
       }
       if (!wanted) continue;
       auto done = act(record);

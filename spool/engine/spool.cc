@@ -2,6 +2,7 @@
 
 #include "spool/spool.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "spool/engine/parts.h"
@@ -27,6 +28,17 @@ void evict_until_resumed(Spool::Parts& parts, std::span<const Arrival> refused) 
     const auto more = parts.storage.life.checked(evict_some(parts.storage, parts.catalog, upkeep));
     if (!more || !*more) return;
   }
+}
+
+// An older release would quarantine such records as undecodable, so it must refuse the spool first (R170).
+Result<void> allow_provenance_of(Spool::Parts& parts, std::span<const Arrival> arrivals) {
+  const auto has_provenance = [](const Arrival& arrival) { return arrival.envelope.provenance.has_value(); };
+  if (parts.allows_provenance || std::ranges::none_of(arrivals, has_provenance)) return {};
+  const auto upkeep = parts.upkeep.lock();
+  if (const auto error = parts.storage.life.over()) return *error;
+  HOLDFAST_TRY(parts.storage.life.checked(upkeep->manifest.raise_version(FormatVersion::v4)));
+  parts.allows_provenance = true;
+  return {};
 }
 
 }  // namespace
@@ -73,11 +85,16 @@ const std::vector<std::string>& Spool::former_sites() const {
   return parts_->storage.run.sites.former();
 }
 
+bool Spool::serves_other_devices() const {
+  return parts_->allows_provenance;
+}
+
 void Spool::on_due(std::function<void()> wake) {
   parts_->catalog.lock_state()->wake = std::move(wake);
 }
 
 Result<std::vector<Verdict>> Spool::put_batch(std::span<const Arrival> arrivals) {
+  HOLDFAST_TRY(allow_provenance_of(*parts_, arrivals));
   if (parts_->storage.options.evict.empty()) return parts_->committer.put_batch(arrivals);
   evict_until_resumed(*parts_, {});
   auto verdicts = parts_->committer.put_batch(arrivals);

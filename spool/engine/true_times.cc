@@ -31,7 +31,14 @@ std::optional<FrameHeader> read_queued_header(Storage& storage, Catalog& catalog
 
 }  // namespace
 
+const std::string& first_site_of(const Storage& storage, const OpenedBody& opened) {
+  if (const auto& provenance = opened.body.envelope.provenance) return provenance->site;
+  const std::string* former = storage.run.sites.former_site_of(opened.header.sequence, opened.body.key);
+  return former == nullptr ? storage.run.sites.current() : *former;
+}
+
 void show_opened(const Storage& storage, OpenedBody opened, OpenedRecord& shown) {
+  shown.site = first_site_of(storage, opened);
   shown.body = std::move(opened.body);
   const WallTime accepted = corrected_acceptance(storage, opened.header, shown.body.envelope);
   shown.summary.accepted_wall_ns = accepted.since_1970.count();

@@ -10,7 +10,9 @@ inline RunTime run_time_of(const FrameHeader& header) {
   return {header.boot, Nanoseconds(static_cast<std::int64_t>(header.accepted_mono_ns))};
 }
 
-// Fills in the record's body and its corrected times.
+// The site that first accepted the record.
+const std::string& first_site_of(const Storage& storage, const OpenedBody& opened);
+// Fills in the record's body, its site and its corrected times.
 void show_opened(const Storage& storage, OpenedBody opened, OpenedRecord& shown);
 // Corrects the time of the target's oldest record, and adds its age.
 void correct_oldest(Storage& storage, Catalog& catalog, TargetStatus& target);

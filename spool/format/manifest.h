@@ -21,9 +21,9 @@
 
 namespace holdfast {
 
-// Version 2 allows packs and routes that expire, and version 3 a change of site. A spool keeps the lowest version that
-// it needs.
-enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3 };
+// Version 2 allows packs and routes that expire, version 3 a change of site, and version 4 records with a provenance. A
+// spool keeps the lowest version that it needs.
+enum class FormatVersion : std::uint8_t { v1 = 1, v2 = 2, v3 = 3, v4 = 4 };
 
 // The site under which records were accepted from a sequence on.
 struct SitePeriod {

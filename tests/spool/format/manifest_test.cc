@@ -180,9 +180,18 @@ TEST(ManifestBytes, OfVersionThree_AreThoseOfTheDocument_AndKeepTheRenamesInOrde
   EXPECT_EQ(decode_manifest(encode_manifest(manifest, 7)).error().kind, ErrorKind::corrupt);
 }
 
+TEST(ManifestBytes, OfVersionFour_AreThoseOfTheDocument) {
+  Manifest manifest = document_manifest();
+  manifest.version = FormatVersion::v4;
+  manifest.renames = {{1ull << 32, "truck-12"}};
+  const Bytes bytes = encode_manifest(manifest, 7);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "manifest-4"));
+  EXPECT_EQ(decode_manifest(bytes)->manifest.version, FormatVersion::v4);
+}
+
 TEST(ManifestBytes, OfANewerVersion_AreInvalidAndNotCorrupt) {
   Bytes bytes = encode_manifest(document_manifest(), 7);
-  bytes[4] = 4;
+  bytes[4] = 5;
   rechecksum(bytes);
   const auto decoded = decode_manifest(bytes);
   ASSERT_FALSE(decoded.ok());
@@ -442,7 +451,7 @@ TEST(LoadManifest, WithACopyOfANewerRelease_IsInvalid_AndTouchesNothing) {
     SimulatedFileSystem fs;
     save(fs, facts(1), 0);
     Bytes newer = encode_manifest(facts(2), 2);
-    newer[4] = 4;
+    newer[4] = 5;
     rechecksum(newer);
     fs.plant(name, newer);
     const std::uint64_t steps = fs.steps();

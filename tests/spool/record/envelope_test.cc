@@ -59,6 +59,24 @@ TEST(RecordBody, IsLaidOutAsTheDocumentSays) {
             document_block("spool/FORMAT.md", "record-body"));
 }
 
+TEST(RecordBody, WithAProvenance_IsLaidOutAsTheDocumentSays_AndIsDecodedStrictly) {
+  RecordBody body{"seq:truck-07:TELEMETRY:42:1700000000123456789", small_envelope()};
+  body.envelope.provenance = Provenance{"truck-07", {7, 1700000001000000000, true}, {"FLEET", 9, 1700000002000000000}};
+  const Bytes bytes = encoded(body.key, body.envelope);
+  EXPECT_EQ(to_hex(bytes), document_block("spool/FORMAT.md", "record-body-provenance"));
+  EXPECT_EQ(bytes.size(), encoded_size(body.key, body.envelope));
+  EXPECT_EQ(decode_body(bytes), body);
+  for (std::size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(decode_body(ByteView(bytes).first(size)));
+
+  constexpr int kSiteAt = 111;
+  Bytes bad_clock = bytes, no_site = bytes;
+  bad_clock[kSiteAt + 3 * 8] = 2;
+  EXPECT_FALSE(decode_body(bad_clock));
+  no_site[kSiteAt - 4] = 0;
+  no_site.erase(no_site.begin() + kSiteAt, no_site.begin() + kSiteAt + 8);
+  EXPECT_FALSE(decode_body(no_site));
+}
+
 TEST(RecordBody, ComesBackAsItWas) {
   for (std::uint64_t seed = 0; seed < 20'000; ++seed) {
     Dice dice(seed);
