@@ -113,8 +113,8 @@ void CommandLine::add_row(const Command& row) {
 }
 
 CLI::Option* CommandLine::add_filter(const Command& row, CLI::App* command) {
-  const std::string help = std::string("target=NAME, id=HEX, subject=PATTERN, sequence=N") +
-                           (row.area == SpoolArea::quarantine ? ",\nreason=REASON" : "") +
+  const std::string help = std::string("target=NAME, id=HEX, subject=PATTERN, sequence=N,\nsite=NAME") +
+                           (row.area == SpoolArea::quarantine ? ", reason=REASON" : "") +
                            ";\na record must match every condition given.\nUse \"all\" to select every record";
   return command->add_option("filter", filter_, help)->type_name(kFilterType);
 }

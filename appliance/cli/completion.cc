@@ -163,7 +163,7 @@ class Completer {
       return;
     }
     if (typed_.find('=') != std::string::npos) return;
-    for (const char* word : {"all", "id=", "sequence=", "subject=", "target="}) offer(word);
+    for (const char* word : {"all", "id=", "sequence=", "site=", "subject=", "target="}) offer(word);
     if (has_reasons) offer("reason=");
   }
 

@@ -113,8 +113,10 @@ bool may_decrypt(const Respondent& respondent, const Config& config) {
 Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
                           const Json& arguments, bool json) {
   const std::string search = find_command(command).area == SpoolArea::custody ? "spool search" : "quarantine search";
-  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
-  if (std::ranges::any_of(arguments["filter"].list(), is_subject))
+  const auto needs_body = [](const Json& word) {
+    return word.text().starts_with("subject=") || word.text().starts_with("site=");
+  };
+  if (std::ranges::any_of(arguments["filter"].list(), needs_body))
     return ask_with_progress(respondent, search, arguments);
   if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
   Result<Json> answer = respondent.ask(search, arguments);

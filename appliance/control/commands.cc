@@ -393,7 +393,8 @@ std::string about(const Json& arguments) {
     const std::string name = condition.substr(0, condition.find('='));
     if (name == "subject") {
       add("subject=(a pattern)");
-    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason") {
+    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason" ||
+               name == "site") {
       add(condition);
     }
   }

@@ -44,6 +44,9 @@ Result<void> add_condition(RecordFilter& filter, const std::string& word, const 
   } else if (name == "subject") {
     if (!valid_pattern(value)) return invalid_filter("subject= must be a pattern such as telemetry.>");
     filter.subject = value;
+  } else if (name == "site") {
+    if (value.empty()) return invalid_filter("site= must be the site of a device, such as truck-07");
+    filter.site = value;
   } else if (name == "sequence") {
     filter.sequence = parse_decimal<Sequence>(value);
     if (!filter.sequence) return invalid_filter("sequence= must be a spool sequence number");
@@ -53,7 +56,7 @@ Result<void> add_condition(RecordFilter& filter, const std::string& word, const 
   } else if (name == "reason") {
     return invalid_filter("reason= applies only to `holdfast quarantine` commands");
   } else {
-    return invalid_filter(fmt::format("expected target=NAME, id=HEX, subject=PATTERN, sequence=N, {}or all",
+    return invalid_filter(fmt::format("expected target=NAME, id=HEX, subject=PATTERN, site=NAME, sequence=N, {}or all",
                                       place == SpoolArea::quarantine ? "reason=REASON, " : ""));
   }
   return {};

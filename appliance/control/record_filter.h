@@ -13,8 +13,8 @@ namespace holdfast {
 
 enum class SpoolArea : std::uint8_t { custody, quarantine };  // only quarantined records have a reason
 
-// "target=hub", "id=1f2e" or just "1f2e", "subject=a.>", "sequence=17", "reason=no_route", "all". A record must match
-// every word. An empty list is an error.
+// "target=hub", "id=1f2e" or just "1f2e", "subject=a.>", "site=truck-07", "sequence=17", "reason=no_route", "all". A
+// record must match every word. An empty list is an error.
 Result<RecordFilter> parse_filter(const Json& words, const Spool& spool, SpoolArea place);
 
 // "id=1f2e" for a bare id; any other word as it is.

@@ -9,7 +9,6 @@
 #include "appliance/control/rejections.h"
 #include "appliance/status/status_answer.h"
 #include "spool/record/payload_field.h"
-#include "spool/record/subject.h"
 
 namespace holdfast {
 namespace {
@@ -76,8 +75,8 @@ const char* read_failure_text(ReadFailure failure) {
   return "damaged";
 }
 
-bool has_wanted_subject(const RecordFilter& filter, const OpenedRecord& record) {
-  return !filter.subject || subject_matches(*filter.subject, record.body.envelope.subject);
+bool has_wanted_body(const RecordFilter& filter, const OpenedRecord& record) {
+  return filter.matches_body(record.body.envelope.subject, record.site);
 }
 
 struct ScannedPage {
@@ -85,7 +84,7 @@ struct ScannedPage {
   std::uint64_t examined = 0;
 };
 
-// Calls `visit` for the records that match the filter, apart from its subject, until `full` returns true.
+// Calls `visit` for the records that match the filter, apart from its subject and site, until `full` returns true.
 template <typename Record>
 Result<ScannedPage> scan_records(const Result<std::vector<Record>>& records, std::size_t limit,
                                  const RecordFilter& filter, const auto& visit, const auto& full) {
@@ -109,29 +108,33 @@ Result<ScannedPage> scan_page(Spool& spool, SpoolArea place, Sequence after, std
   return scan_records(spool.list_quarantine(after, limit), limit, filter, visit, full);
 }
 
-// Decrypts nothing unless the filter has a subject or `bytes_for_subjects` allows it.
+// Without `may_decrypt`, no row shows a subject or a target's text. A hub still opens records to show their sites.
 Result<Json> matching_rows(const Premises& premises, const Json& arguments, SpoolArea place, const RecordFilter& filter,
-                           std::uint64_t bytes_for_subjects) {
+                           bool may_decrypt) {
   const std::size_t limit = limit_of(arguments);
   Spool& spool = premises.spool;
+  const bool shows_sites = spool.serves_other_devices() || filter.site;
+  std::uint64_t bytes_for_subjects = may_decrypt || shows_sites ? kBytesReadForSubjects : 0;
   Json::List rows;
-  const auto add_row = [&, may_decrypt = bytes_for_subjects > 0]<typename Record>(const Record& record) -> Json& {
+  const auto add_row = [&]<typename Record>(const Record& record) -> Json& {
     Json& row = rows.emplace_back(row_answer(record, spool));
     if constexpr (std::is_same_v<Record, RecordSummary>) add_rejections(row, premises, record, may_decrypt);
     return row;
   };
   const auto add = [&](const auto& record) -> Result<void> {
-    if (!filter.subject && record.size >= bytes_for_subjects) {
+    if (!filter.needs_body() && record.size >= bytes_for_subjects) {
       add_row(record);
       return {};
     }
-    if (!filter.subject) bytes_for_subjects -= record.size;
+    if (!filter.needs_body()) bytes_for_subjects -= record.size;
     const auto read = spool.read(record);
-    // Without a subject filter, a record that cannot be read is still listed.
-    if (!read && filter.subject) return read.error();
+    // Without such a filter, a record that cannot be read is still listed.
+    if (!read && filter.needs_body()) return read.error();
     const OpenedRecord* opened = read ? std::get_if<OpenedRecord>(&*read) : nullptr;
-    if (filter.subject && (opened == nullptr || !has_wanted_subject(filter, *opened))) return {};
+    if (filter.needs_body() && (opened == nullptr || !has_wanted_body(filter, *opened))) return {};
     Json& row = add_row(record);
+    if (opened != nullptr && opened->readable && shows_sites) row.set("site", opened->site);
+    if (!may_decrypt) return {};
     if (opened != nullptr && opened->readable) row.set("subject", opened->body.envelope.subject);
     if (opened != nullptr && !opened->words.empty()) row.set("target_said", opened->words);
     return {};
@@ -171,14 +174,15 @@ Sequence through_of(const Json& arguments, const Spool& spool) {
 Result<Json> list_records(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
-  if (filter->subject) return Error{ErrorKind::invalid, "subject= decrypts records; use the command `search`"};
-  return matching_rows(premises, arguments, place, *filter, 0);
+  if (filter->needs_body())
+    return Error{ErrorKind::invalid, "subject= and site= decrypt records; use the command `search`"};
+  return matching_rows(premises, arguments, place, *filter, /*may_decrypt=*/false);
 }
 
 Result<Json> search_records(const Premises& premises, const Json& arguments, SpoolArea place) {
   const auto filter = optional_filter(arguments, premises.spool, place);
   if (!filter) return filter.error();
-  return matching_rows(premises, arguments, place, *filter, kBytesReadForSubjects);
+  return matching_rows(premises, arguments, place, *filter, /*may_decrypt=*/true);
 }
 
 Result<Json> show_record(const Premises& premises, const Json& arguments, SpoolArea place) {
@@ -215,7 +219,7 @@ Result<Json> export_records(const Premises& premises, const Json& arguments, Spo
     const auto read = spool.read(record);
     if (!read) return read.error();
     if (const auto* opened = std::get_if<OpenedRecord>(&*read)) {
-      if (!has_wanted_subject(*filter, *opened)) return {};
+      if (!has_wanted_body(*filter, *opened)) return {};
       records.push_back(opened_answer(*opened, names_of(spool), PayloadForm::compact));
       bytes += record.size;
     } else if (const ReadFailure failure = std::get<ReadFailure>(*read); failure != ReadFailure::gone) {

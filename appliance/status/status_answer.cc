@@ -422,6 +422,14 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
   if (!record.readable) json.set("unreadable", true);
   add_exact_text(json, "key", record.body.key);
   const Envelope& envelope = record.body.envelope;
+  json.set("site", record.site);
+  if (envelope.provenance) {
+    const Acceptance& first = envelope.provenance->accepted;
+    json.set("provenance", Json::Fields{{"sequence", first.sequence},
+                                        {"accepted", wall_text(first.wall_ns)},
+                                        {"accepted_ns", first.wall_ns},
+                                        {"clock", first.clock_trusted ? "trusted" : "untrusted"}});
+  }
   json.set("source", envelope.source);
   json.set("stream", envelope.origin.stream);
   // Without a stream, the sequence is only a random number that keeps keys unique.

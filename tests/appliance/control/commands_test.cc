@@ -375,6 +375,33 @@ TEST_F(Commands, FilteredList_FindsEveryMatchAcrossPages) {
   EXPECT_EQ(bad("spool list", R"({"filter":"all"})").kind, ErrorKind::invalid);
 }
 
+TEST_F(Commands, RecordsOfOtherDevices_AreListedAndSelectedBySite) {
+  for (std::uint64_t number = 1; number <= 4; ++number) {
+    Arrival arrival = world_.message(number);
+    arrival.envelope.provenance = Provenance{number % 2 == 1 ? "boat-1" : "boat-2", {77, 88, true}};
+    if (number > 2) arrival.refused = Reason::no_route;
+    ASSERT_TRUE(world_.spool->put_batch({&arrival, 1}).ok());
+  }
+  const std::string second = R"({"filter":["site=boat-2"]})";
+  for (const std::string group : {"spool", "quarantine"}) {
+    const Json listed = good(group + " list");
+    EXPECT_EQ(listed["records"].list().at(1)["site"].text(), "boat-2");
+    EXPECT_EQ(json_text(listed).find(kMarker), std::string::npos);
+    EXPECT_EQ(ids_of(group + " search", second).size(), 1u);
+    EXPECT_EQ(bad(group + " list", second).kind, ErrorKind::invalid);
+    const Json::List exported = good(group + " export", second)["records"].list();
+    ASSERT_EQ(exported.size(), 1u);
+    EXPECT_EQ(exported[0]["site"].text(), "boat-2");
+    EXPECT_EQ(exported[0]["provenance"]["sequence"].count(), 77u);
+    EXPECT_EQ(json_text(exported[0]["provenance"]["accepted_ns"]), "88");
+  }
+  EXPECT_EQ(good("quarantine requeue", second)["changed"].count(), 1u);
+  EXPECT_EQ(good("spool discard", R"({"reason":"x","filter":["site=boat-2"]})")["changed"].count(), 2u);
+  ASSERT_TRUE(world_.put(5, 1));
+  EXPECT_EQ(ids_of("spool search", R"({"filter":["site=truck-07"]})").size(), 1u);
+  EXPECT_EQ(bad("spool search", R"({"filter":["site="]})").kind, ErrorKind::invalid);
+}
+
 TEST_F(Commands, OnlySearch_ShowsSubjects) {
   ASSERT_TRUE(world_.put(1, 1));
   refuse(2, Reason::no_route);
