@@ -23,6 +23,7 @@ constexpr auto kReasons = std::to_array<std::pair<Reason, std::string_view>>({
     {Reason::identity_too_long, "identity_too_long"},
     {Reason::field_absurd_number, "field_absurd_number"},
     {Reason::field_repeated, "field_repeated"},
+    {Reason::no_provenance, "no_provenance"},
     {Reason::conflict, "conflict"},
     {Reason::duplicate_record, "duplicate_record"},
     {Reason::duplicate, "duplicate"},

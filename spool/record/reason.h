@@ -25,6 +25,8 @@ enum class Reason : std::uint16_t {
   identity_too_long = 12,    // a string of more than 1 MiB (a message id, too)
   field_absurd_number = 13,  // a number of more than 100 characters when it is written out
   field_repeated = 14,       // an object on the way to it has the same key twice
+  // the source has `provenance = true`
+  no_provenance = 15,  // the message does not begin with a valid Holdfast-Provenance header
   // found in custody
   conflict = 20,          // same identity as an earlier record, other content
   duplicate_record = 21,  // of 0.1.0: same identity and content as an earlier record

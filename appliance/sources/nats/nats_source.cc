@@ -11,6 +11,7 @@
 #include "crypto/text.h"
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/backoff.h"
+#include "forwarder/targets/nats/provenance_header.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -535,6 +536,14 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   }
   incoming.receipt = make_receipt(incarnation, message.reply());
   incoming.deliveries = ack.deliveries;
+  if (options_.provenance && incoming.unreadable == Reason::none) {
+    if (auto restored = restore_from_provenance(envelope)) {
+      incoming.key = std::move(restored->key);
+      incoming.priority = restored->priority;
+    } else {
+      incoming.unreadable = Reason::no_provenance;
+    }
+  }
 
   const Moment now = steady_clock::now();
   const std::lock_guard lock(mutex_);
@@ -544,7 +553,7 @@ void NatsSource::delivered(const NatsMessage& message, const AckSubject& ack, st
   active_at_ = now;
   set_idle(false, now);
   pull_size_.note(payload.size());
-  if (!asked_for(options_.consumer.subjects, envelope.subject)) {  // never acknowledged, nor kept alive
+  if (!asked_for(options_.consumer.subjects, message.subject())) {  // never acknowledged, nor kept alive
     foreign_ = rebind_ = true;
     attention_.notify_all();
     return;

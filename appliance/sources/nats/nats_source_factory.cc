@@ -176,8 +176,12 @@ NatsSourceFactory::NatsSourceFactory(ConfigTable& in, SourceTraits& traits) : co
   in.required_text("stream", options_.stream, nats_name_rule);
   read_consumer(in, options_);
   in.text("dead_letter", dead_letter_, subject_rule);
+  in.flag("provenance", options_.provenance);
+  if (options_.provenance && options_.consumer.headers_only)
+    in.complain("headers_only", "cannot be combined with provenance", "provenance");
 
-  traits.subjects = options_.consumer.subjects;
+  // Routes see the subjects of restored records, which need not be those of the stream.
+  if (!options_.provenance) traits.subjects = options_.consumer.subjects;
   traits.stream = options_.stream;
   if (options_.consumer.headers_only) traits.payload_omitted_by = "headers_only";
   traits.origin = SourceStream{options_.nats, {options_.stream, options_.domain}};
@@ -269,6 +273,8 @@ Result<SourceBacklog> NatsSourceFactory::count_waiting(const std::string& site, 
 }
 
 Result<std::unique_ptr<Sender>> NatsSourceFactory::create_sender() const {
+  if (options_.provenance)
+    return Error{ErrorKind::invalid, "a source with provenance accepts only forwarded records; send from a device"};
   return make_nats_sender(options_);
 }
 

@@ -29,6 +29,8 @@ struct NatsSourceOptions {
   // See low_wear.h. Unset: off, and the status recommends it.
   std::optional<bool> low_wear{};
   Nanoseconds low_wear_delay = std::chrono::seconds(30);  // of an acknowledgement
+  // Restores each record from its Holdfast-Provenance header.
+  bool provenance = false;
 
   NatsCli cli() const { return {nats.url, domain}; }
 };

@@ -39,6 +39,7 @@ void NatsOwnOutput::note(const DueRecord& record) {
 
 // Each appliance puts its headers in front of those it received, and its Holdfast-Subject before its Holdfast-Site.
 std::optional<OwnOutput::Claim> NatsOwnOutput::claim(const Envelope& message) const {
+  if (message.provenance) return std::nullopt;  // it keeps its key, so the ledger ends a loop
   const auto& headers = message.headers;
   const auto site = std::ranges::find(headers, kSiteHeader, &Header::name);
   if (site == headers.end() || !names_this_device(*site)) return std::nullopt;

@@ -56,7 +56,7 @@ std::optional<NatsBucket> read_bucket(ConfigTable& in, std::string& key_template
   for (const char* key : {"existing", "on_existing"}) read_on_existing(in, bucket.existing, key);
   if (in.has("existing") && in.has("on_existing"))
     in.complain("existing", "is another name for on_existing; remove one of them", "on_existing");
-  for (const char* key : {"stream", "subject", "domain"}) {
+  for (const char* key : {"stream", "subject", "domain", "provenance"}) {
     if (in.has("bucket") && in.has(key)) in.complain(key, "cannot be combined with bucket", "bucket");
   }
   for (const char* key : {"key", "existing", "on_existing"}) {
@@ -99,6 +99,7 @@ NatsTargetFactory::NatsTargetFactory(ConfigTable& in, const TargetContext& conte
   options_.nats = read_address(in, context.name);
   in.text("stream", options_.to.stream, nats_name_rule);
   in.text("domain", options_.to.domain, nats_name_rule);
+  in.flag("provenance", options_.to.provenance);
   std::string subject;
   in.text("subject", subject, subject_template_rule);
   options_.to.subject = SubjectTemplate::parse(subject);  // nothing of an empty one

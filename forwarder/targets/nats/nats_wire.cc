@@ -8,6 +8,7 @@
 #include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/clients/nats/nats_messages.h"
 #include "forwarder/encoding/utc_time.h"
+#include "forwarder/targets/nats/provenance_header.h"
 #include "spool/base/ascii.h"
 
 namespace holdfast {
@@ -99,6 +100,7 @@ Outcome outcome_of_error(ApiError error) {
 std::optional<Wire> wire_for(const Delivery& delivery, const NatsDestination& to, const std::string& site) {
   Wire wire;
   wire.stream = to.stream;
+  wire.provenance = to.provenance;
   if (to.bucket) {
     const auto name = to.bucket->key ? to.bucket->key->render(delivery, site) : delivery.wire_key;
     auto subject = name ? bucket_subject(to.bucket->name, *name) : std::nullopt;
@@ -127,6 +129,7 @@ void wire_headers(const Delivery& delivery, const std::string& site, const Wire&
     headers.add_generated(name, {digits.data(), digits.size()});
   };
   headers.clear();
+  if (wire.provenance) headers.add_generated(kProvenanceHeader, provenance_header(record, site));
   headers.add(kIdHeader, delivery.wire_key);
   if (!wire.stream.empty()) headers.add(kStreamHeader, wire.stream);
   if (wire.expected_last) add_number(kLastHeader, *wire.expected_last);
@@ -141,6 +144,7 @@ void wire_headers(const Delivery& delivery, const std::string& site, const Wire&
   headers.add_generated("Holdfast-Accepted-At", format_time(accepted.wall_ns));
   headers.add_generated("Holdfast-Clock", accepted.clock_trusted ? "trusted" : "untrusted");
   for (const Header& header : envelope.headers) {
+    if (wire.provenance && !valid_header(header.name, header.value)) continue;  // the provenance carries it
     if (wire.bucket && equal_ignoring_case(header.name, kBucketOperation)) {
       headers.add(std::string(kOurPrefix).append(header.name), header.value);
     } else if (!is_instruction(header.name)) {

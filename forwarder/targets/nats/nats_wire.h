@@ -27,6 +27,7 @@ struct NatsDestination {
   std::optional<SubjectTemplate> subject;  // none: that of the record
   std::optional<NatsBucket> bucket;        // a key-value bucket, in place of stream and subject
   std::string domain = {};                 // the JetStream domain of the stream; empty: found out
+  bool provenance = false;                 // adds the header of provenance_header.h
 };
 
 // What is true of one publish and not of the record.
@@ -35,6 +36,7 @@ struct Wire {
   std::string stream{};                          // empty: whichever takes it
   bool bucket = false;                           // a value of a key, so that no header may make it a deletion
   std::optional<std::uint64_t> expected_last{};  // the subject's last message; 0: there is none
+  bool provenance = false;
 };
 
 // Nothing: the template makes no subject or key of it that can be sent.

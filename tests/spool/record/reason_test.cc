@@ -28,7 +28,7 @@ TEST(Reason, EveryOne_HasATextOfItsOwn_ThatLeadsBackToIt) {
     EXPECT_TRUE(texts.insert(std::string(text)).second) << text << " twice";
     EXPECT_EQ(reason_from_text(text), reason) << text;
   }
-  EXPECT_EQ(texts.size(), 28U);
+  EXPECT_EQ(texts.size(), 29U);
 }
 
 TEST(Reason, Texts_AreSnakeCase) {
@@ -55,6 +55,7 @@ TEST(Reason, Numbers_StayWhatTheyWere) {
       {12, "identity_too_long"},
       {13, "field_absurd_number"},
       {14, "field_repeated"},
+      {15, "no_provenance"},
       {20, "conflict"},
       {21, "duplicate_record"},
       {22, "damaged"},
