@@ -30,7 +30,7 @@ void add_ours(const DeadLetter& letter, std::vector<Header>& headers) {
 }  // namespace
 
 bool DeadLetters::takes(const Arrival& arrival) const {
-  if (!target_ || !is_the_messages_own(arrival.refused)) return false;
+  if (!target_ || arrival.envelope.provenance || !is_the_messages_own(arrival.refused)) return false;
   return std::ranges::none_of(arrival.envelope.headers,
                               [](const Header& header) { return equal_ignoring_case(header.name, kErrorHeader); });
 }

@@ -44,6 +44,7 @@ Result<void> ClockGate::refresh(Purpose purpose) {
 
 bool ClockGate::would_gain(const TrackedRecord& pending) const {
   const DueRecord& record = pending.record;
+  if (record.from_other_device()) return false;  // its times are final
   return !is_urgent(record) && is_of_this_boot(record) && clock_.monotonic() < pending.send_by;
 }
 
