@@ -174,6 +174,7 @@ std::string_view reason_phrase(Reason reason) {
       {Reason::identity_too_long, "with an overlong id"},
       {Reason::field_absurd_number, "with an overlong number as the id"},
       {Reason::field_repeated, "with a repeated id field"},
+      {Reason::no_provenance, "without a provenance"},
       {Reason::conflict, "with the id of a different record"},
       {Reason::duplicate_record, "stored before"},
       {Reason::duplicate, "received before"},
