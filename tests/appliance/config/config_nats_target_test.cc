@@ -119,5 +119,13 @@ TEST(ConfigNatsTarget, ThatDeliversToWhereItsRecordsComeFrom_IsWarnedOf) {
   EXPECT_EQ(warnings(there, elsewhere), "");
 }
 
+TEST(ConfigNatsTarget, Provenance_NeedsAStreamAndPayloads) {
+  const std::string reader =
+      "[[source]]\nname = \"in\"\ntype = \"nats\"\nurl = \"nats://localhost\"\nstream = \"S\"\nprovenance = true\n";
+  EXPECT_EQ(errors_of("provenance = true\n" + reader), "");
+  EXPECT_NE(errors_of("provenance = true\nbucket = \"B\"\n").find("combined with bucket"), std::string::npos);
+  EXPECT_NE(errors_of(reader + "headers_only = true\n").find("combined with provenance"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace holdfast

@@ -534,5 +534,26 @@ TEST(MakeArrival, ARouteWithAnIdentity_OverridesThatOfTheSource) {
   EXPECT_EQ(refused.identity.strategy, Strategy::payload_field);
 }
 
+TEST_F(IntakeTest, RecordWithAProvenance_KeepsItsKeyAndPriority_AlsoWithoutARoute) {
+  for (const std::uint64_t number : {1u, 2u, 1u, 2u}) {
+    Incoming& one = source_.waiting.emplace_back(incoming(number));
+    one.envelope.provenance = Provenance{"boat-1", {number, 5, true}};
+    one.envelope.headers.push_back({"Holdfast-Priority", "low"});
+    if (number == 2) one.envelope.subject = "unrouted";
+    one.key = fmt::format("msg:{}", number);
+    one.priority = 1;
+  }
+  EXPECT_EQ(step(), IntakeRound::took);
+  EXPECT_EQ(source_.acknowledged.size(), 4u);
+  ASSERT_EQ(due(), 1u);
+  ASSERT_EQ(quarantined(), std::multiset{Reason::no_route});
+  const RecordSummary queued = world_.spool->list(0, 1)->at(0);
+  const QuarantinedRecord unrouted = world_.spool->list_quarantine(0, 1)->at(0);
+  EXPECT_EQ(queued.priority, 1);
+  EXPECT_EQ(unrouted.priority, 1);
+  EXPECT_EQ(world_.spool->show(queued.id.hex())->body.key, "msg:1");
+  EXPECT_EQ(world_.spool->show_quarantined(unrouted.id.hex())->body.key, "msg:2");
+}
+
 }  // namespace
 }  // namespace holdfast

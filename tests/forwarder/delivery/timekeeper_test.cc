@@ -46,6 +46,24 @@ class TimekeeperTest : public testing::Test {
   std::shared_ptr<Timekeeper> keeper;
 };
 
+TEST_F(TimekeeperTest, RecordOfAnotherDevice_KeepsItsTimes_AndCostsNoWrite) {
+  start();
+  DueRecord record = accept();
+  record.envelope.provenance = Provenance{"boat-1", {3, 4, false}};
+  const std::uint64_t steps = disk.steps();
+  send(record);
+  EXPECT_EQ(disk.steps(), steps);
+  learn();
+  EXPECT_EQ(send(record).envelope, record.envelope);
+  EXPECT_EQ(keeper->age_of(record), Nanoseconds(0));
+
+  Envelope shown = record.envelope;  // as for an export
+  WallTime accepted{10s, false};
+  correct_times(kTruth, accepted, shown);
+  EXPECT_EQ(accepted.since_1970, kTruth);
+  EXPECT_EQ(shown, record.envelope);
+}
+
 TEST_F(TimekeeperTest, DamagedFile_LosesItsFixesOnlyWithBothCopies) {
   start();
   const DueRecord record = accept();

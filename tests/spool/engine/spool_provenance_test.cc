@@ -1,0 +1,142 @@
+// A spool that stores the records of other devices: their keys, the format version, and power loss.
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include "spool/format/manifest.h"
+#include "tests/support/sim/spool_world.h"
+
+namespace holdfast {
+namespace {
+
+struct HubSpool : SpoolWorld {
+  HubSpool() { EXPECT_TRUE(open()) << last_error; }
+
+  Arrival from(const std::string& site, std::uint64_t number, const std::string& content = "") const {
+    Arrival arrival = message(number, content);
+    arrival.identity = std::get<Identity>(identify({}, site, arrival.envelope));
+    arrival.envelope.provenance = Provenance{site, {number + 70, 12'345, number % 2 == 0}};
+    arrival.priority = 1;
+    return arrival;
+  }
+  VerdictKind store(const Arrival& arrival) const { return spool->put_batch({&arrival, 1})->front().kind; }
+  bool requeue_all() const {
+    RecordFilter all;
+    all.everything = true;
+    return spool->requeue(all, [&](const Envelope&) { return NewWay(route, Identity{"msg:of-the-hub"}); }).ok();
+  }
+  std::map<std::string, DueRecord> due_by_key() const {
+    DueCursor cursor;
+    const auto due = spool->due(hub, Drain::fifo, cursor, 1000, 1U << 20U);
+    std::map<std::string, DueRecord> records;
+    for (const DueRecord& record : *due) EXPECT_TRUE(records.emplace(record.key, record).second) << record.key;
+    return records;
+  }
+  bool knows_stream(const std::string& stream) const { return !spool->last_committed(stream, 1000)->empty(); }
+  FormatVersion version() { return load_manifest(fs)->manifest.version; }
+};
+
+TEST(SpoolProvenance, OnlySuchARecord_RaisesTheVersion_AndARenameDoesNotLowerIt) {
+  HubSpool world;
+  ASSERT_TRUE(world.put(1, 3));
+  EXPECT_EQ(world.version(), FormatVersion::v1);
+  EXPECT_FALSE(world.spool->serves_other_devices());
+  EXPECT_EQ(world.store(world.from("boat-1", 1)), VerdictKind::accepted);
+  EXPECT_EQ(world.version(), FormatVersion::v4);
+  world.forget();
+  world.options.site = "office";
+  ASSERT_TRUE(world.open());
+  EXPECT_EQ(world.version(), FormatVersion::v4);
+  EXPECT_TRUE(world.spool->serves_other_devices());
+  EXPECT_EQ(world.store(world.from("boat-2", 2)), VerdictKind::accepted) << "not a repeat of the former site's record";
+}
+
+TEST(SpoolProvenance, DevicesWithEqualStreamPositions_AreKeptApart_AndResendsAreDropped) {
+  HubSpool world;
+  // The last has the spool's own site.
+  const std::vector arrivals{world.from("boat-1", 1), world.from("boat-2", 1), world.from("truck-07", 1)};
+  for (const Arrival& arrival : arrivals) {
+    EXPECT_EQ(world.store(arrival), VerdictKind::accepted);
+    EXPECT_EQ(world.store(arrival), VerdictKind::duplicate);
+    world.forget();
+    ASSERT_TRUE(world.open() && world.close() && world.open() && world.settle_down());
+  }
+  ASSERT_EQ(world.deliver(world.hub), 3);
+  ASSERT_TRUE(world.close() && world.open() && world.settle_down());
+  for (const Arrival& arrival : arrivals) EXPECT_EQ(world.store(arrival), VerdictKind::duplicate);
+  EXPECT_FALSE(world.knows_stream("TELEMETRY"));
+}
+
+TEST(SpoolProvenance, OtherContentUnderAKnownKey_IsQuarantinedOnce) {
+  HubSpool world;
+  world.store(world.from("boat-1", 1));
+  const Arrival of_clone = world.from("boat-1", 1, "other");
+  EXPECT_EQ(world.store(of_clone), VerdictKind::conflict);
+  EXPECT_EQ(world.store(of_clone), VerdictKind::duplicate);
+  const auto quarantined = world.spool->list_quarantine(0, 10);
+  ASSERT_EQ(quarantined->size(), 1U);
+  EXPECT_EQ(quarantined->front().reason, Reason::conflict);
+  EXPECT_EQ(world.spool->show_quarantined(quarantined->front().id.hex())->body.envelope, of_clone.envelope);
+}
+
+// The NATS source detects a rollback of its stream by these positions.
+TEST(SpoolProvenance, PositionInTheStreamThatBroughtIt_IsRemembered_AlsoOfAResend) {
+  HubSpool world;
+  Arrival arrival = world.from("boat-1", 1);
+  for (const std::uint64_t position : {5U, 6U}) {
+    arrival.envelope.provenance = Provenance{"boat-1", {}, {"FLEET", position, 9}};
+    EXPECT_EQ(world.store(arrival), position == 5 ? VerdictKind::accepted : VerdictKind::duplicate);
+    world.forget();
+    ASSERT_TRUE(world.open());
+    EXPECT_EQ(world.spool->last_committed("FLEET", 1000)->at(0).sequence, position);
+  }
+}
+
+// One for each way to the disk: the journal, the quarantine, and a file of its own. `first` comes first.
+std::vector<Arrival> arrivals_of_each_kind(const HubSpool& world, int first) {
+  std::vector arrivals{world.from("boat-1", 1), world.from("boat-1", 2), world.from("boat-1", 3),
+                       world.from("boat-2", 1)};
+  arrivals[1].refused = Reason::no_route;
+  arrivals[1].identity.key = refused_key("boat-1", arrivals[1].envelope);  // a device can requeue under such a key
+  arrivals[2].envelope.payload.resize(70'000);
+  std::rotate(arrivals.begin(), arrivals.begin() + first, arrivals.end());
+  return arrivals;
+}
+
+void expect_kept_after_power_loss(HubSpool& world, std::span<const Arrival> arrivals, std::size_t acknowledged) {
+  ASSERT_TRUE(world.open()) << world.last_error;
+  ASSERT_FALSE(world.knows_stream("TELEMETRY"));
+  ASSERT_TRUE(world.settle_down() && world.requeue_all()) << world.last_error;
+  const auto due = world.due_by_key();
+  ASSERT_TRUE(due.empty() || world.version() == FormatVersion::v4);
+  for (std::size_t i = 0; i < arrivals.size(); ++i) {
+    const auto found = due.find(arrivals[i].identity.key);
+    ASSERT_TRUE(found != due.end() || i >= acknowledged) << "record " << i << " is lost";
+    if (found == due.end()) continue;
+    ASSERT_EQ(found->second.envelope, arrivals[i].envelope);
+    ASSERT_EQ(found->second.priority, arrivals[i].priority);
+    ASSERT_EQ(world.store(arrivals[i]), VerdictKind::duplicate);
+  }
+}
+
+TEST(SpoolProvenance, PowerLossAtEveryStep_NoAcknowledgedRecordIsLostOrChanged) {
+  for (const auto& scenario : {std::pair(Loss::drop_all, 0), {Loss::keep_names, 1}, {Loss::random, 2}}) {
+    bool finished = false;
+    for (std::uint64_t step = 1; !finished; ++step) {
+      SCOPED_TRACE(fmt::format("step {}, scenario {}", step, scenario.second));
+      HubSpool world;
+      const std::vector<Arrival> arrivals = arrivals_of_each_kind(world, scenario.second);
+      world.fs.fail_at(world.fs.steps() + step, {});
+      std::size_t acknowledged = 0;
+      while (acknowledged < arrivals.size() && world.spool->put_batch({&arrivals[acknowledged], 1}).ok())
+        ++acknowledged;
+      finished = acknowledged == arrivals.size() && world.requeue_all() && world.close();
+      world.forget();
+      world.fs.clear_faults();
+      world.fs.lose_power(scenario.first);
+      ASSERT_NO_FATAL_FAILURE(expect_kept_after_power_loss(world, arrivals, acknowledged));
+    }
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
