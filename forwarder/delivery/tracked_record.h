@@ -16,6 +16,10 @@ struct WindowOptions {
   Drain drain = Drain::fifo;
   BackoffOptions backoff{};
   bool keep_order = false;
+  std::size_t least_in_flight = 0;  // records that FlightLimit always admits
+  Nanoseconds gather{0};            // on any link (D6)
+  // Above zero, each call of Target::deliver is one object of at most so many records, and does not grow (D6).
+  std::size_t object_records = 0;
 };
 
 // Enough to read a record again.
