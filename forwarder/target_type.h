@@ -64,6 +64,8 @@ struct TargetConfig {
   LagLimit backlog{8192, 64u << 20};  // of an optional one
   std::vector<std::string> uplinks;   // in order of preference; empty: it may always send
   double fresh_share = 0;             // of the link, from 0 to 1, for new records while a backlog drains
+  Nanoseconds gather{0};              // records wait until the oldest has this age
+  bool has_fast_link = false;         // at a hub: TargetFactory::records_at_once() may always be in flight
   std::shared_ptr<const TargetFactory> factory;
   KeyLines lines;
 };
@@ -72,6 +74,12 @@ struct TargetConfig {
 // the patterns in `except`.
 using ReachesBoth =
     std::function<bool(std::string_view first, std::string_view second, const std::vector<std::string>& except)>;
+
+// For the keys of TargetConfig that the file does not set.
+struct TargetDefaults {
+  std::size_t window = TargetConfig().window;
+  Nanoseconds gather{0};
+};
 
 // The type-specific keys of one [[target]]. Immutable. If the configuration has errors, only the validations are
 // called.
@@ -107,6 +115,12 @@ class TargetFactory {
   virtual bool compresses() const { return false; }
   // Whether a delivered record can come back through one of this appliance's sources.
   virtual bool may_loop_back() const { return false; }
+  virtual TargetDefaults defaults() const { return {}; }
+  // The records of `in_flight` requests or of one batch; zero if the type has neither key.
+  virtual std::size_t records_at_once() const { return 0; }
+  // Above zero, the records of one Target::deliver succeed or fail together, as one object. A call then gets all that
+  // have gathered, up to this number, and does not grow. After two cuts it gets half as many.
+  virtual std::size_t records_per_object() const { return 0; }
 };
 
 // Valid only during TargetType::parse.

@@ -260,6 +260,7 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
   in.share("fresh_share", target.fresh_share);
   in.choice<Drain>("order", target.order, {{"fifo", Drain::fifo}, {"priority", Drain::priority}});
   in.flag("keep_order", target.keep_order);
+  in.duration("gather", target.gather, Nanoseconds(0), std::chrono::days(7));
   in.count("backlog_records", target.backlog.records, 0, 65536);
   in.bytes("backlog_bytes", target.backlog.bytes, 0, 16 * kGiB);
   for (const char* key : {"backlog_records", "backlog_bytes"}) {
@@ -274,6 +275,8 @@ TargetConfig read_target(ConfigTable& in, const Config& config) {
       stateful->set_state(target_state_file(config.appliance.state_dir, target.name));
     target.factory = std::move(factory);
   });
+  if (!in.has("window")) target.window = target.factory->defaults().window;
+  if (!in.has("gather")) target.gather = target.factory->defaults().gather;
   // Several bundles must be in flight, each large enough to compress well.
   if (target.factory->bundle_settings() != nullptr && !in.has("window")) target.window = 4096;
   if (!target.uplinks.empty() && !target.factory->uses_network())

@@ -146,6 +146,7 @@ void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWrit
   refuse_keys(in, {"keep_order"},
               "does not apply to a gateway, which stores nothing and so cannot hold a record back; set it in each "
               "device's target of type gateway instead");
+  refuse_keys(in, {"gather"}, "needs a [spool] in which records can wait; add one, or remove this key");
   const auto writer = claim ? claim(config.appliance.site, in.written("name")) : nullptr;
   Config context;
   context.appliance.site = writer ? writer->text() : config.appliance.site;

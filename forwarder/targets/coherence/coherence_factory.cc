@@ -87,6 +87,7 @@ class CoherenceTargetFactory final : public TargetFactory {
     check_secret(options_.proxy_login_file, "proxy_login_file", lines, findings, SecretKind::password);
   }
 
+  std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override { return std::make_unique<CoherenceTarget>(options_); }
 
   CertifiedTarget for_certification(const std::string& /*subject*/) const override {

@@ -165,7 +165,8 @@ TEST(Example, NamesEveryKey) {
       known[section.type()].merge(known_in(sections, section, "[[target.table]]"));
   }
   const std::set<std::string> of_all_targets{"required",     "allow_discard", "order",      "window",
-                                             "window_bytes", "uplinks",       "fresh_share", "keep_order"},
+                                             "window_bytes", "uplinks",       "fresh_share", "keep_order",
+                                             "gather"},
       of_optional_ones{"backlog_records", "backlog_bytes"};
   for (const auto& [type, keys] : known) {
     EXPECT_GE(keys.size(), 1u) << type;

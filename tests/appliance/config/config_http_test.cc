@@ -260,7 +260,7 @@ const Bad kBad[] = {
      "h.toml:16: target.directory: unknown key in [target]; valid keys: allow_discard, allow_plain_http, "
      "backlog_bytes, backlog_records, "
      "basic_file, batch, bearer_file, body, compression, connect_timeout, content_type, duplicate_on, expect, "
-     "fresh_share, "
+     "fresh_share, gather, "
      "header_files, headers, in_flight, keep_headers, keep_order, key_header, method, name, oauth2, order, proxy, "
      "proxy_login_file, "
      "reject_on, required, "
