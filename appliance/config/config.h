@@ -60,6 +60,8 @@ struct Config {
   std::vector<RouteConfig> routes;  // none were written: one that sends everything everywhere
   ControlConfig control;
   WebConfig web;
+  // It is a gateway's, with [spool]. appliance.state_dir is then "custody" in the configured directory.
+  bool takes_custody = false;
 };
 
 inline std::string spool_directory(const Config& config) {

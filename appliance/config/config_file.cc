@@ -69,38 +69,6 @@ void read_appliance(ConfigTable& in, Config& config) {
   config.spool.site = appliance.site;
 }
 
-void read_spool(ConfigTable& in, Config& config) {
-  SpoolOptions& spool = config.spool;
-  config.spool_lines = in.lines();
-  in.text("key_file", config.key.file, path_rule);
-  in.text("credential", config.key.credential, credential_rule);
-  if (!in.has("key_file") && !in.has("credential"))
-    in.complain("key_file", "is missing; set it to a file from `holdfast keygen`, or set credential");
-  if (in.has("key_file") && in.has("credential"))
-    in.complain("credential", "conflicts with key_file; keep one of them", "key_file");
-
-  in.bytes("journal_bytes", spool.journal_bytes, kSmallestJournal, 4 * kGiB);
-  spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
-  const std::uint64_t least_journal = in.has("journal_bytes") ? spool.journal_bytes : kSmallestJournal;
-  in.bytes("max_bytes", spool.limits.max_bytes, std::max(kSmallestSpool, least_journal + kSpaceBesideJournal),
-           1024 * kTiB,
-           "it includes journal_bytes and at least 16 MiB for records");
-  in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
-  in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
-  in.bytes("min_free_bytes", spool.limits.min_free_bytes, 0, 1024 * kTiB);
-  in.percent("min_free_inodes", spool.limits.min_free_inodes_percent);
-  in.bytes("quarantine_max_bytes", spool.limits.quarantine_max_bytes, kMiB, 1024 * kTiB);
-  in.duration("linger", spool.linger, 0ns, 1h);
-  if (in.has("linger")) spool.pack_wait = 0ns;
-  in.flag("pack", spool.pack);
-  in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
-  read_evict(in, spool.evict);
-  in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
-  in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
-  in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
-  scale_defaults(spool, explicit_limits(config), {});
-}
-
 // Of a source, or of a route in its place; `identity` is the default.
 IdentityRule read_identity(ConfigTable& in, IdentityRule identity) {
   if (in.inner("identity", [&](ConfigTable& table) { table.field_path("payload_field", identity.field); })) {
@@ -232,6 +200,38 @@ void read_logging(ConfigTable& in, ApplianceConfig& appliance) {
                        {"error", LogLevel::error}});
   in.choice<LogFormat>("log_format", appliance.log_format,
                        {{"auto", LogFormat::automatic}, {"text", LogFormat::text}, {"json", LogFormat::json}});
+}
+
+void read_spool(ConfigTable& in, Config& config) {
+  SpoolOptions& spool = config.spool;
+  config.spool_lines = in.lines();
+  in.text("key_file", config.key.file, path_rule);
+  in.text("credential", config.key.credential, credential_rule);
+  if (!in.has("key_file") && !in.has("credential"))
+    in.complain("key_file", "is missing; set it to a file from `holdfast keygen`, or set credential");
+  if (in.has("key_file") && in.has("credential"))
+    in.complain("credential", "conflicts with key_file; keep one of them", "key_file");
+
+  in.bytes("journal_bytes", spool.journal_bytes, kSmallestJournal, 4 * kGiB);
+  spool.journal_bytes -= spool.journal_bytes % (16 * kKiB);  // four segments of whole 4 KiB blocks
+  const std::uint64_t least_journal = in.has("journal_bytes") ? spool.journal_bytes : kSmallestJournal;
+  in.bytes("max_bytes", spool.limits.max_bytes, std::max(kSmallestSpool, least_journal + kSpaceBesideJournal),
+           1024 * kTiB,
+           "it includes journal_bytes and at least 16 MiB for records");
+  in.count("max_records", spool.limits.max_records, 1, 1'000'000'000);
+  in.bytes("max_record_bytes", spool.limits.max_record_bytes, kKiB, 128 * kMiB);
+  in.bytes("min_free_bytes", spool.limits.min_free_bytes, 0, 1024 * kTiB);
+  in.percent("min_free_inodes", spool.limits.min_free_inodes_percent);
+  in.bytes("quarantine_max_bytes", spool.limits.quarantine_max_bytes, kMiB, 1024 * kTiB);
+  in.duration("linger", spool.linger, 0ns, 1h);
+  if (in.has("linger")) spool.pack_wait = 0ns;
+  in.flag("pack", spool.pack);
+  in.choice<SyncMode>("sync", spool.sync, {{"auto", SyncMode::automatic}, {"files", SyncMode::files}});
+  read_evict(in, spool.evict);
+  in.flag("allow_unsafe_fs", spool.allow_unsafe_fs);
+  in.duration("ledger_window", spool.ledger_window, 1s, 10 * kYear);
+  in.count("ledger_max", spool.ledger_max, 1000, 1'000'000'000);
+  scale_defaults(spool, explicit_limits(config), {});
 }
 
 void read_control(ConfigTable& in, ControlConfig& control) {

@@ -196,7 +196,7 @@ void check_keep_order(const TargetConfig& target, Findings& findings) {
   if (target.factory->uses_network()) {
     findings.warning(target.lines, "keep_order",
                      "holds only over the network; records that `holdfast carry load` puts on a stick can arrive in "
-                     "any order");
+                     "any order. If the gateway has a [spool], set keep_order on its targets too");
   } else {
     findings.error(target.lines, "keep_order",
                    "requires url, because records on a stick can arrive in any order; set url or remove keep_order");
@@ -231,6 +231,10 @@ void check_gateway_rules(const Config& config, Findings& findings) {
   for (const RouteConfig& route : config.routes) check_route_targets(config, route, findings);
   check_required_target(config, findings);
   warn_of_unreachable_routes(config, findings);
+  if (!config.takes_custody) return;
+  for (const TargetConfig& target : config.targets) check_keep_order(target, findings);
+  check_spool(config, findings);
+  check_optional_backlogs(config, findings);
 }
 
 void check_rules(const Config& config, Findings& findings) {

@@ -20,6 +20,7 @@ Result<ConfigText> read_config_text(const std::string& path);
 
 const char* site_rule(std::string_view value);
 void read_logging(ConfigTable& in, ApplianceConfig& appliance);
+void read_spool(ConfigTable& in, Config& config);
 void read_control(ConfigTable& in, ControlConfig& control);
 // Uses the site, the state directory and the sources of `config`.
 TargetConfig read_target(ConfigTable& in, const Config& config);

@@ -1,12 +1,19 @@
 #include "appliance/config/gateway_config.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
+#include <filesystem>
 #include <initializer_list>
 #include <utility>
 
 #include "appliance/config/config_rules.h"
 #include "appliance/config/config_sections.h"
+#include "appliance/config/disk_limits.h"
+#include "appliance/config/installation.h"
 #include "appliance/config/writer_name.h"
+#include "crypto/key_pair.h"
+#include "crypto/text.h"
 #include "forwarder/clients/nats/nats_config.h"
 #include "forwarder/settings/quantity.h"
 
@@ -17,6 +24,8 @@ constexpr std::size_t kMostGatewayKeys = 8;  // each takes locked memory; a rota
 // One device gets at most half of the window, which is then what it has in direct delivery.
 constexpr std::size_t kGatewayWindow = 2048;
 constexpr std::uint64_t kGatewayBacklogBytes = std::uint64_t{16} << 20;  // an optional target's backlog is in memory
+
+constexpr std::uint64_t kGatewayRecordBytes = std::uint64_t{128} << 20;  // the most that a device can be set to accept
 
 const char* fleet_bucket_rule(std::string_view value) {
   constexpr std::size_t kLongestBucket = 200;
@@ -135,16 +144,41 @@ void read_gateway_section(ConfigTable& in, GatewayConfig& config) {
 void read_gateway_appliance(ConfigTable& in, GatewayConfig& config) {
   ApplianceConfig& appliance = config.appliance;
   appliance.lines = in.lines();
-  in.text("site", appliance.site, site_rule);
+  if (config.takes_custody) {
+    read_gateway_site(in, appliance);
+    in.duration("clock_wait", appliance.clock_wait, Nanoseconds(0), std::chrono::hours(24));
+  } else {
+    in.text("site", appliance.site, site_rule);
+  }
   read_logging(in, appliance);
   in.flag("trust_clock", appliance.trust_clock);
   in.text("state_dir", config.state_dir, path_rule);
 }
 
-void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
-  refuse_device_keys(in, {"uplinks", "order", "fresh_share"}, "where each device decides what to send and when");
+void read_gateway_spool(ConfigTable& top, GatewayConfig& config, Findings& findings) {
+  config.appliance.state_dir = custody_directory(config);
+  check_gateway_installation(top, config.appliance, findings);
+  config.spool.site = config.appliance.site;
+  config.spool.limits.max_record_bytes = kGatewayRecordBytes;
+  top.section("spool", true, [&](ConfigTable& in) { read_spool(in, config); });
+}
+
+// The spool's lock admits one writer, so its path makes the name unique, and the service and `sync` share it.
+TargetConfig read_custody_target(ConfigTable& in, const GatewayConfig& config) {
+  Config context;
+  context.appliance.state_dir = config.appliance.state_dir;
+  context.appliance.site =
+      fmt::format("{}-{:.8}", config.appliance.site, to_hex(short_digest(as_bytes(config.appliance.state_dir))));
+  TargetConfig target = read_target(in, context);
+  if (!in.has("order")) target.order = Drain::priority;  // C6
+  target.has_fast_link = true;
+  return target;
+}
+
+TargetConfig read_relay_target(ConfigTable& in, GatewayConfig& config, const ClaimWriter& claim) {
+  refuse_device_keys(in, {"order", "fresh_share"}, "unless it has a [spool]");
   refuse_keys(in, {"keep_order"},
-              "does not apply to a gateway, which stores nothing and so cannot hold a record back; set it in each "
+              "does not apply to a gateway without [spool], which cannot hold a record back; set it in each "
               "device's target of type gateway instead");
   refuse_keys(in, {"gather"}, "needs a [spool] in which records can wait; add one, or remove this key");
   const auto writer = claim ? claim(config.appliance.site, in.written("name")) : nullptr;
@@ -152,6 +186,15 @@ void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWrit
   context.appliance.site = writer ? writer->text() : config.appliance.site;
   context.appliance.state_dir = config.state_dir;
   TargetConfig target = read_target(in, context);
+  if (!in.has("window")) target.window = kGatewayWindow;
+  if (!in.has("backlog_bytes")) target.backlog.bytes = kGatewayBacklogBytes;
+  config.writers.push_back(writer);
+  return target;
+}
+
+void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
+  refuse_device_keys(in, {"uplinks"}, "where each device decides what to send and when");
+  TargetConfig target = config.takes_custody ? read_custody_target(in, config) : read_relay_target(in, config, claim);
   if (target.factory->bundle_settings() != nullptr)
     in.complain("type", "a gateway cannot deliver to another gateway; name the final destination");
   // An archive skips its indexes by their range of spool sequences, and the ranges of devices overlap.
@@ -159,17 +202,16 @@ void read_gateway_target(ConfigTable& in, GatewayConfig& config, const ClaimWrit
     findings.warning(target.lines, "format",
                      "at a gateway, an archive searches nearly all its .keys files for each record; move closed "
                      "segments and their .keys files away regularly, or use another format");
-  if (!in.has("window")) target.window = kGatewayWindow;
-  if (!in.has("backlog_bytes")) target.backlog.bytes = kGatewayBacklogBytes;
-  config.writers.push_back(writer);
   config.targets.push_back(std::move(target));
 }
 
 void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWriter& claim, Findings& findings) {
   config.appliance.site = default_gateway_name();
-  refuse_device_keys(top, {"spool", "source", "uplink"}, "which only passes on what devices send");
-  top.section("gateway", true, [&](ConfigTable& in) { read_gateway_section(in, config); });
+  config.takes_custody = top.has("spool");
+  refuse_device_keys(top, {"source", "uplink"}, "which only passes on what devices send");
   top.section("appliance", false, [&](ConfigTable& in) { read_gateway_appliance(in, config); });
+  if (config.takes_custody) read_gateway_spool(top, config, findings);
+  top.section("gateway", true, [&](ConfigTable& in) { read_gateway_section(in, config); });
   if (config.fleet.file.empty() && !config.nats) config.fleet.file = config.state_dir + "/fleet.db";
   if (config.parts.directory.empty()) config.parts.directory = config.state_dir + "/parts";
   config.control.socket.clear();
@@ -177,7 +219,8 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   top.section("web", false, [&](ConfigTable& in) { read_web(in, config.web); });
   top.each("target", [&](ConfigTable& in) { read_gateway_target(in, config, claim, findings); });
   top.each("route", [&](ConfigTable& in) {
-    refuse_device_keys(in, {"priority", "expire_after", "identity"}, "because the device's routes decide it");
+    refuse_device_keys(in, {"priority", "identity"}, "because the device's routes decide it");
+    if (!config.takes_custody) refuse_device_keys(in, {"expire_after"}, "unless it has a [spool]");
     config.routes.push_back(read_route(in));
   });
 }
@@ -186,6 +229,16 @@ LoadedGatewayConfig unusable_gateway_file(int line, std::string text) {
   LoadedGatewayConfig loaded;
   loaded.errors.push_back({line, "", std::move(text)});
   return loaded;
+}
+
+// Empty unless the file is valid TOML.
+KeyLines top_keys_of(const std::string& path) {
+  const auto file = read_config_text(path);
+  if (!file || file->text.size() > kMaxConfigBytes) return {};
+  KeyLines lines;
+  Findings ignored;
+  const auto look = [&](ConfigTable& top) { lines = top.lines(); };
+  return ConfigTable::parse(file->text, ignored, look) ? KeyLines() : lines;
 }
 
 }  // namespace
@@ -223,23 +276,56 @@ LoadedGatewayConfig parse_gateway_config(std::string_view text, const std::strin
 
 LoadedGatewayConfig load_gateway_config(const std::string& path) {
   const auto file = read_config_text(path);
-  return file ? parse_gateway_config(file->text, file->directory) : unusable_gateway_file(1, file.error().text);
+  if (!file) return unusable_gateway_file(1, file.error().text);
+  LoadedGatewayConfig loaded = parse_gateway_config(file->text, file->directory);
+  GatewayConfig& config = loaded.config;
+  if (config.takes_custody && config.control.socket.empty()) config.control.socket = default_gateway_socket(path);
+  if (config.takes_custody && loaded.ok()) fit_limits_to_disk(config);
+  return loaded;
 }
 
 bool is_gateway_config(const std::string& path) {
-  const auto file = read_config_text(path);
-  if (!file || file->text.size() > kMaxConfigBytes) return false;
-  bool found = false;
-  Findings ignored;
-  const auto look = [&](ConfigTable& top) { found = top.lines().keys.contains("gateway"); };
-  return !ConfigTable::parse(file->text, ignored, look) && found;
+  return top_keys_of(path).keys.contains("gateway");
+}
+
+bool is_custody_gateway_config(const std::string& path) {
+  const KeyLines top = top_keys_of(path);
+  return top.keys.contains("gateway") && top.keys.contains("spool");
+}
+
+LoadedConfig common_part(const LoadedGatewayConfig& loaded) {
+  const Config& shared = loaded.config;
+  return {shared, loaded.errors, loaded.warnings, loaded.errors_left_out};
 }
 
 LoadedConfig load_any_config(const std::string& path, std::optional<GatewayConfig>& gateway) {
   if (!is_gateway_config(path)) return load_config(path);
-  LoadedGatewayConfig loaded = load_gateway_config(path);
-  const Config& shared = gateway.emplace(std::move(loaded.config));
-  return {shared, std::move(loaded.errors), std::move(loaded.warnings), loaded.errors_left_out};
+  const LoadedGatewayConfig loaded = load_gateway_config(path);
+  gateway = loaded.config;
+  return common_part(loaded);
+}
+
+LoadedConfig load_spool_config(const std::string& path) {
+  const KeyLines top = top_keys_of(path);
+  if (!top.keys.contains("gateway")) return load_config(path);
+  if (top.keys.contains("spool")) return common_part(load_gateway_config(path));
+  return common_part(unusable_gateway_file(top.of("gateway"),
+                                           "this gateway has no [spool], so its devices keep all undelivered records; "
+                                           "run the command on a device, or add [spool] and restart the gateway"));
+}
+
+std::string custody_directory(const GatewayConfig& config) {
+  return std::filesystem::path(config.state_dir) / "custody";
+}
+
+std::string default_gateway_socket(const std::string& config_file) {
+  // The file itself may be a link that is replaced while the gateway runs.
+  std::error_code ignored;
+  const std::filesystem::path absolute = std::filesystem::absolute(config_file, ignored);
+  const std::string file = std::filesystem::weakly_canonical(absolute.parent_path(), ignored) / absolute.filename();
+  if (!file.starts_with("/etc/") && !file.starts_with("/usr/")) return file + ".sock";
+  if (file == "/etc/holdfast/gateway.toml") return "/run/holdfast-gateway/control.sock";
+  return fmt::format("/run/holdfast-gateway/control-{:.16}.sock", to_hex(short_digest(as_bytes(file))));
 }
 
 }  // namespace holdfast

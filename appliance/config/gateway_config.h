@@ -41,7 +41,8 @@ struct FleetConfig {
 };
 
 // Of Config it uses `targets`, `routes` (empty: every subject goes to every target), `web`, the log settings and
-// `control`, whose socket is empty unless the file names one.
+// `control`, whose socket is empty unless the file names one. With `takes_custody`, it uses all but `sources` and
+// `uplinks`, and load_gateway_config() also sets the socket and fits the spool's limits to the disk.
 struct GatewayConfig : Config {
   std::optional<NatsOptions> nats;          // empty without `url`
   std::optional<GatewayListener> listener;  // empty without `listen`; with neither, only `carry unload` works
@@ -80,7 +81,18 @@ LoadedGatewayConfig load_gateway_config(const std::string& path);
 
 // Whether the file is valid TOML with a [gateway] section.
 bool is_gateway_config(const std::string& path);
+// Whether it also has [spool].
+bool is_custody_gateway_config(const std::string& path);
 // For commands that work with both kinds. Sets `gateway` if the file is a gateway's.
 LoadedConfig load_any_config(const std::string& path, std::optional<GatewayConfig>& gateway);
+// For commands on a spool. The file of a gateway without one yields an error that says so.
+LoadedConfig load_spool_config(const std::string& path);
+LoadedConfig common_part(const LoadedGatewayConfig& loaded);
+
+// Where the spool and its state are, or would be.
+std::string custody_directory(const GatewayConfig& config);
+// FILE.sock, or a name in /run/holdfast-gateway for a file below /etc or /usr. It follows from the path alone, so
+// gateways with different files never share one, and a command finds it even if the file has errors.
+std::string default_gateway_socket(const std::string& config_file);
 
 }  // namespace holdfast

@@ -84,6 +84,17 @@ void read_site_file(ConfigTable& in, ApplianceConfig& appliance, TextRule rule) 
 
 }  // namespace
 
+void read_gateway_site(ConfigTable& in, ApplianceConfig& appliance) {
+  if (in.has("site_file")) return read_site_file(in, appliance, site_rule);
+  in.text("site", appliance.site, site_rule);
+}
+
+void check_gateway_installation(ConfigTable& top, const ApplianceConfig& appliance, Findings& findings) {
+  if (const auto why = why_transient(appliance.state_dir))
+    findings.error(appliance.lines, "state_dir", appliance.state_dir + ' ' + *why + "; choose a lasting directory");
+  if (holds_spool(appliance.state_dir)) top.keep_unset_variables();
+}
+
 std::string site_file_of(const std::string& config_file) {
   std::string path;
   const auto file = read_config_text(config_file);

@@ -12,6 +12,10 @@ namespace holdfast {
 // warnings. Looks at the disk and changes nothing.
 void read_installation(ConfigTable& in, ApplianceConfig& appliance, TextRule site_rule);
 
+// The same for a gateway with a spool, whose name is optional and appears in no record.
+void read_gateway_site(ConfigTable& in, ApplianceConfig& appliance);
+void check_gateway_installation(ConfigTable& top, const ApplianceConfig& appliance, Findings& findings);
+
 // The absolute path that `site_file` names, whether or not that file exists. Empty if the key is not set or unusable.
 std::string site_file_of(const std::string& config_file);
 

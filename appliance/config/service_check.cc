@@ -220,7 +220,7 @@ std::string check_as_service(const ServiceUnit& unit, const std::string& config_
   paths.push_back({"", 1, absolute.string(), true});
   // --key-file may have replaced the configured key.
   std::erase_if(paths, [](const ConfiguredPath& path) { return path.key == "spool.key_file"; });
-  if (gateway == nullptr && !config.key.file.empty())
+  if (!config.key.file.empty())
     paths.push_back({"spool.key_file", std::max(config.spool_lines.of("key_file"), 1),
                      std::filesystem::absolute(config.key.file, ignored).string(), true});
   check_unit_credential(unit, absolute.parent_path(), config, findings);

@@ -35,7 +35,8 @@ std::optional<std::string> why_not_creatable(std::string directory) {
 }
 
 void check_directories(const Config& config, Findings& findings) {
-  if (const auto why = why_not_creatable(config.appliance.state_dir))
+  const std::string& state_dir = config.appliance.state_dir;
+  if (const auto why = why_not_creatable(config.takes_custody ? parent_path(state_dir) : state_dir))
     findings.error(config.appliance.lines, "state_dir", *why);
   const std::string directory = parent_path(config.control.socket);
   if (parent_path(directory) == config.appliance.state_dir) return;

@@ -37,7 +37,10 @@ Json with_sticks(const Premises& premises, Json answer) {
 }
 
 Result<Json> status(const Premises& premises, const Json&) {
-  return with_sticks(premises, status_answer(premises.status()));
+  const ApplianceStatus current = premises.status();
+  Json answer = status_answer(current);
+  if (premises.add_status_fields) premises.add_status_fields(current, answer);
+  return with_sticks(premises, std::move(answer));
 }
 
 Result<Json> begin_catch_up(const Premises& premises, const Json&) {

@@ -53,6 +53,7 @@ struct Premises {
   Rejections* rejections = nullptr;
   std::set<std::string> targets_on_sticks{};
   LossStore* losses = nullptr;
+  std::function<void(const ApplianceStatus&, Json& answer)> add_status_fields{};  // of a gateway
 };
 
 // In rising order. All but `reads` need Right::change. The first two only view a stopped spool. A deletion has a dry

@@ -1,5 +1,6 @@
 #include "appliance/control/control_socket.h"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/un.h>
@@ -20,9 +21,14 @@ Error failure(ErrorKind kind, const std::string& tried, const std::string& path)
   return {kind, "cannot " + tried + " control socket " + path + ": " + std::strerror(errno)};
 }
 
-Result<sockaddr_un> address_of(const std::string& path) {
+// An address has at most 107 bytes. A longer path gets a short name, which is valid while `directory` stays open.
+Result<sockaddr_un> address_of(std::string path, Descriptor& directory) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
+  if (path.size() >= sizeof address.sun_path) {
+    directory = Descriptor(::open(parent_path(path).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    if (directory) path = "/proc/self/fd/" + std::to_string(directory.get()) + '/' + path.substr(path.rfind('/') + 1);
+  }
   if (path.size() >= sizeof address.sun_path)
     return Error{ErrorKind::invalid, "the control socket path is too long; shorten control.socket"};
   std::memcpy(address.sun_path, path.data(), path.size());
@@ -55,7 +61,8 @@ Result<void> clear_away(const std::string& path) {
 }  // namespace
 
 Result<int> listen_at(const std::string& path) {
-  const auto address = address_of(path);
+  Descriptor directory;
+  const auto address = address_of(path, directory);
   if (!address) return address.error();
   if (::mkdir(parent_path(path).c_str(), 0750) == 0) {
     if (::chmod(parent_path(path).c_str(), 0750) != 0)
@@ -72,7 +79,8 @@ Result<int> listen_at(const std::string& path) {
 }
 
 Result<int> connect_to(const std::string& path) {
-  const auto address = address_of(path);
+  Descriptor directory;
+  const auto address = address_of(path, directory);
   if (!address) return address.error();
   Descriptor fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (!fd) return failure(ErrorKind::unavailable, "create", path);

@@ -16,9 +16,7 @@ namespace {
 
 constexpr std::size_t kReceivedBookkeeping = 512;  // its entries in the queue and in the request server
 constexpr Nanoseconds kOpenBound = std::chrono::minutes(1);
-// Together they stay below the unit's TimeoutStopSec.
-constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5), kFinishOptionalLimit = std::chrono::seconds(2),
-                      kInterruptTargetsLimit = std::chrono::seconds(10);
+constexpr Nanoseconds kFinishBundlesLimit = std::chrono::seconds(5);
 
 // Empty unless the bundle asks for the time, and the gateway knows it.
 std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& clock, bool is_busy) {
@@ -31,8 +29,8 @@ std::optional<Bytes> time_answer_to(const AuthenticBundle& bundle, const Clock& 
 
 }  // namespace
 
-Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
-                 const Relay::MakeTarget& make)
+Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink,
+                 Log& log)
     : authenticator_(authenticator),
       fleet_config_(config.fleet),
       clock_(system_clock(config.appliance.trust_clock)),
@@ -42,11 +40,11 @@ Gateway::Gateway(const GatewayConfig& config, const Authenticator& authenticator
       requests_(
           config, sender_check(), readiness_, uploads_,
           [this](std::uint64_t request, ByteView message) { receive(request, message); }, log),
-      relay_(config, RelayMode::live, make),
-      parts_(config, authenticator, part_queue_, relay_, part_hooks()),
+      sink_(std::move(sink)),
+      parts_(config, authenticator, part_queue_, *sink_, part_hooks()),
       opener_([this] { open_bundles(); }) {
   (void)::pthread_setname_np(opener_.native_handle(), "open bundles");
-  readiness_.test_targets_with([this] { return !stopping_ && !relay_.has_failing_target(); });
+  readiness_.test_targets_with([this] { return !stopping_ && sink_->is_ready(); });
 }
 
 Gateway::~Gateway() {
@@ -58,13 +56,7 @@ Gateway::~Gateway() {
 
 bool Gateway::stop() {
   stopping_ = true;
-  if (requests_.finish_requests(kFinishBundlesLimit)) relay_.drain(kFinishOptionalLimit);
-  relay_.stop();
-  return relay_.stopped_within(kInterruptTargetsLimit);
-}
-
-void Gateway::reconfigure(const Config& config, const std::set<std::string>& unchanged_targets) {
-  relay_.reconfigure(config, unchanged_targets, kFinishBundlesLimit);
+  return requests_.finish_requests(kFinishBundlesLimit);
 }
 
 void Gateway::refuse(std::uint64_t request, RefusedBundle refused) {
@@ -112,17 +104,17 @@ void Gateway::open(ReceivedBundle received) {
   if (!received.memory->resize(bundle->bytes))
     return refuse(request, {Refusal::gateway_busy, true, bundle->refusal(Refusal::gateway_busy), received.device,
                             bundle->device.site});
-  if (bundle->content.records.empty() && probes_.refuses(received.device, relay_.outage()))
+  if (bundle->content.records.empty() && probes_.refuses(received.device, sink_->outage_for(bundle->device)))
     return requests_.reply(request,
                            time_answer_to(*bundle, clock_, true).value_or(bundle->refusal(Refusal::gateway_busy)));
   ++bundles_;
   bundle_bytes_ += received.message.size();
   records_ += bundle->content.records.size();
-  // The relay keeps the function, and so the lease, for as long as a required target refers to the bundle.
+  // The sink keeps the function, and so the lease, for as long as it needs the bundle.
   auto done = [this, request, bundle, memory = std::move(received.memory)](std::vector<Outcome> outcomes) {
     complete(request, *bundle, std::move(outcomes));
   };
-  requests_.set_early_reply(request, [bundle, interim = relay_.submit(bundle, std::move(done))] {
+  requests_.set_early_reply(request, [bundle, interim = sink_->submit(bundle, std::move(done))] {
     auto outcomes = interim();
     return outcomes ? bundle->receipt(*std::move(outcomes)) : Bytes();
   });
@@ -170,7 +162,7 @@ PartService::Hooks Gateway::part_hooks() {
 }
 
 bool Gateway::is_hung() const {
-  return opening_.overdue(Progress::now()) || relay_.longest_silence() > kSyncBound;
+  return opening_.overdue(Progress::now());
 }
 
 GatewayStatus Gateway::status() const {
@@ -187,7 +179,6 @@ GatewayStatus Gateway::status() const {
   status.records = records_;
   status.memory_bytes = memory_.used();
   status.refusals = refusals_.counts();
-  status.targets = relay_.status();
 
   std::vector<Alert>& alerts = status.alerts;
   for (const RequestServer::State& transport : status.transports) {

@@ -1,4 +1,4 @@
-// A running gateway: it receives bundles, opens them on one thread, relays their records, and replies with
+// A running gateway: it receives bundles, opens them on one thread, submits them to a sink, and replies with
 // receipts. It keeps nothing that a crash could lose: a device resends whatever has no receipt.
 //
 // Threads: any, except for stop() and the destructor.
@@ -21,6 +21,7 @@
 #include "appliance/gateway/refusal_log.h"
 #include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/transport/bundle_queue.h"
+#include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_servers.h"
 
@@ -30,6 +31,7 @@ struct GatewayStatus {
   std::vector<RequestServer::State> transports;
   RequestServer::State requests;  // of all transports together
   bool stopping = false;
+  bool has_custody = false, is_full = false;  // it has a spool; that accepts no records
   Nanoseconds uptime{0};
   std::uint64_t devices = 0, bad_lines = 0;
   std::uint64_t bundles = 0, bundle_bytes = 0, records = 0;  // authentic ones; bytes as received
@@ -38,7 +40,7 @@ struct GatewayStatus {
   std::vector<RelayTargetStatus> targets;
   std::vector<Alert> alerts;  // complete only after assess_gateway(); `since` is an uptime
 
-  bool is_ready() const { return requests.receiving && !stopping; }
+  bool is_ready() const { return requests.receiving && !stopping && !is_full; }
 };
 
 // What only the page shows.
@@ -52,21 +54,17 @@ struct GatewayDetails {
 
 class Gateway {
  public:
-  // `authenticator` and `log` outlive it.
-  Gateway(const GatewayConfig& config, const Authenticator& authenticator, Log& log,
-          const Relay::MakeTarget& make = make_target);
+  // `authenticator` and `log` outlive it. A sink that outlives it must have answered all bundles by then.
+  Gateway(const GatewayConfig& config, const Authenticator& authenticator, std::shared_ptr<BundleSink> sink, Log& log);
   ~Gateway();
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;
 
-  // Refuses new bundles, and gives those in progress a few seconds. If it returns false, a target hangs, and so would
-  // the destructor.
+  // Refuses new bundles, and gives those in progress a few seconds. Returns whether all have their replies.
   bool stop();
 
-  // See Relay::reconfigure(). Takes up to seven seconds.
-  void reconfigure(const Config& config, const std::set<std::string>& unchanged_targets);
-
   bool is_hung() const;
+  // Without `targets`.
   GatewayStatus status() const;
   FleetView fleet_view() const;
   std::vector<RecentRefusal> recent_refusals() const { return refusals_.recent(); }
@@ -98,7 +96,7 @@ class Gateway {
   FleetService fleet_;
   GatewayReadiness readiness_{authenticator_};
   RequestServers requests_;
-  Relay relay_;
+  const std::shared_ptr<BundleSink> sink_;
   PartService parts_;
   std::thread opener_;
 };

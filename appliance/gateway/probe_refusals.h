@@ -17,7 +17,8 @@ namespace holdfast {
 class ProbeRefusals {
  public:
   void note(const AuthenticBundle& bundle, std::span<const Outcome> outcomes);
-  // `outage` is Relay::outage(). When its cause changes, a probe passes, so that the device learns the new one.
+  // `outage` is BundleSink::outage_for(). When its cause changes, a probe passes, so that the device learns the new
+  // one.
   bool refuses(const KeyId& device, const std::optional<Outcome>& outage);
 
  private:

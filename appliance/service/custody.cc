@@ -194,6 +194,7 @@ Result<void> apply_config(const Config& config, const SecretKey& key, Custody& c
 
 Result<Custody> open_custody(const Config& config, const SecretKey& key) {
   NewDirectories directories;
+  if (config.takes_custody) HOLDFAST_TRY(directories.make(directory_of_file(config.appliance.state_dir)));
   HOLDFAST_TRY(directories.make(config.appliance.state_dir));
   HOLDFAST_TRY(directories.make(spool_directory(config)));
   HOLDFAST_TRY(check_writable(spool_directory(config)));
@@ -240,6 +241,7 @@ ApplianceStatus idle_status(const Config& config, const Custody& custody) {
   const Spool& spool = *custody.spool;
   ApplianceStatus status;
   status.version = HOLDFAST_VERSION;
+  status.is_gateway = config.takes_custody;
   status.site = spool.site();
   status.configured_site = config.appliance.site;
   status.wall = system_clock().wall();

@@ -109,6 +109,11 @@ std::string stamps_text(const std::vector<std::string>& files) {
 
 void note_source_settings(ServiceConfig& service) {
   const Config& config = service.config();
+  // A gateway's source must never be replaced, not even if a time limit below passes.
+  if (service.extension != nullptr) {
+    service.source_settings[config.sources.front().id] = "";
+    return;
+  }
   ConfigValues tables = config_values(service.text);
   for (std::size_t index = 0; index < config.sources.size(); ++index) {
     const SourceConfig& source = config.sources[index];
@@ -149,11 +154,13 @@ std::optional<std::string> ServiceConfig::settings_of(const std::string& source_
   return found == source_settings.end() ? std::nullopt : std::optional(found->second);
 }
 
-ServiceConfig load_service_config(const std::string& file, const std::string& key_file) {
+ServiceConfig load_service_config(const std::string& file, const std::string& key_file, ServiceExtension* extension) {
   std::error_code failed;
   const std::string absolute = std::filesystem::absolute(file, failed);
   // The text is read first: an edit in between then raises an alert instead of going unnoticed.
-  ServiceConfig service{failed ? file : absolute, key_file, config_file_text(file), load_config(file)};
+  ServiceConfig service{failed ? file : absolute, key_file, config_file_text(file),
+                        extension != nullptr ? extension->load(file) : load_config(file)};
+  service.extension = extension;
   if (!key_file.empty()) service.loaded.config.key = {key_file, ""};
   check_drop_links(service.loaded);
   if (service.loaded.ok()) note_source_settings(service);
@@ -161,7 +168,7 @@ ServiceConfig load_service_config(const std::string& file, const std::string& ke
 }
 
 ReloadCandidate prepare_reload(const ServiceConfig& running, const SecretKey& key) {
-  ReloadCandidate candidate{load_service_config(running.file, running.key_file), {}, {}};
+  ReloadCandidate candidate{load_service_config(running.file, running.key_file, running.extension), {}, {}};
   const auto add = [&](const std::vector<Finding>& findings, std::vector<std::string>& lines) {
     for (const Finding& finding : findings) lines.push_back(finding_text(running.file, finding));
   };

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "appliance/config/config_file.h"
+#include "appliance/service/service_extension.h"
 #include "crypto/secret.h"
 
 namespace holdfast {
@@ -17,6 +18,7 @@ struct ServiceConfig {
   std::string text;      // of the file, when it was loaded
   LoadedConfig loaded;
   std::map<std::string, std::string> source_settings{};  // by id
+  ServiceExtension* extension = nullptr;                 // of a gateway
 
   const Config& config() const { return loaded.config; }
   bool file_has_changed() const;
@@ -24,7 +26,8 @@ struct ServiceConfig {
   std::optional<std::string> settings_of(const std::string& source_id) const;
 };
 
-ServiceConfig load_service_config(const std::string& file, const std::string& key_file);
+ServiceConfig load_service_config(const std::string& file, const std::string& key_file,
+                                  ServiceExtension* extension = nullptr);
 
 struct ReloadCandidate {
   ServiceConfig next;

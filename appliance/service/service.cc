@@ -79,7 +79,7 @@ Service::Service(std::shared_ptr<const ServiceConfig> config, Custody custody, c
       forecaster_(config_.spool.limits, total_inodes(*custody_.files)) {
   start_loops(paused, sources, before_reload);
   const auto live = [this] { return !stopping_ && loops_run(loops_seen(Progress::now())); };
-  web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_}, log_);
+  web_ = start_web_service(config_, {[this] { return view(); }, live, &activity_, service_config_->extension}, log_);
 }
 
 void Service::start_loops(const std::set<std::string>& paused, RunningSources& sources,
@@ -239,6 +239,7 @@ ApplianceStatus Service::view() const {
   for (const auto& target : deliveries_->targets()) status.targets.push_back(target->view());
   add_endpoints(status, config_);
   update_losses(custody_, status);
+  if (ServiceExtension* gateway = service_config_->extension) status.gateway_alerts = gateway->alerts(status);
   status.earlier_alerts = watch_.present();
   status.config_changed = service_config_->file_has_changed();
   const auto on_sticks = custody_.carry ? custody_.carry->targets_on_sticks() : std::set<std::string>();
@@ -253,6 +254,8 @@ Result<Json> Service::answer(const CommandCall& call, const Peer& peer) {
   Premises premises{spool_, custody_.router, config_.sources, [this] { return view(); },
                     [this](const std::string& name, TargetOrder what) { return order(name, what); },
                     custody_.uplinks.get(), carry_commands(custody_), custody_.sent};
+  if (const ServiceExtension* gateway = service_config_->extension)
+    premises.add_status_fields = std::bind_front(&ServiceExtension::add_status_fields, gateway);
   premises.losses = custody_.losses.get();
   premises.rejections = custody_.rejections.get();
   premises.begin_catch_up = [this](std::size_t source) { sources_.at(source)->begin_catch_up(); };

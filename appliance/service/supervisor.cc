@@ -75,6 +75,7 @@ class Supervisor {
   void serve_control(int listening, const std::string& path);
 
   std::shared_ptr<const ServiceConfig> config_;
+  ServiceExtension* const extension_ = config_->extension;  // may be null
   const SecretKey& key_;
   Log& log_;
   Watch watch_;
@@ -108,6 +109,7 @@ int Supervisor::run(Custody custody) {
   } else {
     log_.error("cannot open the control socket", {{"error", listening.error()}});
   }
+  if (extension_ != nullptr) extension_->start(log_);
   const Spool& spool = *custody.spool;
   service_ = std::make_unique<Service>(config_, std::move(custody), std::set<std::string>(), sources_, log_, watch_);
   reloader_ = std::make_unique<Worker>("reload", [this] { return serve_reloads(); });
@@ -138,6 +140,7 @@ void Supervisor::on_signal(int signal) {
 
 void Supervisor::tick() {
   if (reload_progress_.overdue(Progress::now())) exit_for_restart(log_, "the reload is hung");
+  if (extension_ != nullptr && extension_->is_hung()) exit_for_restart(log_, "a thread of the gateway is hung");
   if (const std::lock_guard lock(mutex_); !suspended_ && service_) service_->exit_if_hung();
   notify_watchdog();
 }
@@ -161,6 +164,7 @@ int Supervisor::stop() {
     for (auto& request : std::exchange(reload_requests_, {})) request.set_value(stopping_error());
   }
   const Nanoseconds began = Progress::now();
+  if (extension_ != nullptr) extension_->stop();
   sources_.stop();
   bool ended = !service_ || service_->stop_loops(began, kStopLimits);
   ended = sources_.ended_by(began + kStopLimits.loops) && ended;
@@ -172,6 +176,7 @@ int Supervisor::stop() {
   log_.info("stopped", {{"took", Progress::now() - signalled}, {"everything_ended", ended}});
   const int code = closed.spool_failed ? kExitTemporary : kExitGood;
   if (!ended) ::_exit(code);
+  if (extension_ != nullptr) extension_->finish();
   return code;
 }
 
@@ -252,8 +257,10 @@ Result<Json> Supervisor::reload() {
   if (!replaced) return stopping_ ? stopping_error() : refuse_reload(replaced.error().kind, {replaced.error().text});
 
   for (const std::string& warning : candidate.warnings) log_.warning("configuration", {{"what", OwnWords{warning}}});
+  Json answer = Json::Fields{{"reloaded", true}, {"config", next->file}, {"warnings", json_list(candidate.warnings)}};
+  if (extension_ != nullptr) extension_->reloaded(answer);
   log_.info("reloaded", {{"file", ConfigName{next->file}}, {"took", Progress::now() - began}});
-  return Json(Json::Fields{{"reloaded", true}, {"config", next->file}, {"warnings", json_list(candidate.warnings)}});
+  return answer;
 }
 
 Error Supervisor::refuse_reload(ErrorKind kind, const std::vector<std::string>& reasons) {
@@ -262,6 +269,7 @@ Error Supervisor::refuse_reload(ErrorKind kind, const std::vector<std::string>& 
     log_.error("reload failed; keeping the previous configuration", {{"what", OwnWords{reason}}});
     error.text += '\n' + reason;
   }
+  if (extension_ != nullptr) extension_->reload_refused();
   return error;
 }
 

@@ -65,7 +65,7 @@ struct PartService::Whole {
   std::shared_ptr<MemoryBudget::Lease> memory;
   std::vector<Waiter> waiters{};
   bool is_started = false;
-  std::uint64_t generation = 0;           // of the relay, when it got the record
+  std::uint64_t generation = 0;           // of the sink, when it got the record
   PartReceiver::Joined joined{};          // without the bundle
   std::optional<Outcome> relayed{};       // until `answer` has it
   std::optional<Nanoseconds> ended_at{};  // `answer` is final
@@ -91,10 +91,10 @@ struct PartService::Shared {
 };
 
 PartService::PartService(const GatewayConfig& config, const Authenticator& authenticator, BundleQueue& queue,
-                         Relay& relay, Hooks hooks)
+                         BundleSink& sink, Hooks hooks)
     : authenticator_(authenticator),
       queue_(queue),
-      relay_(relay),
+      sink_(sink),
       hooks_(std::move(hooks)),
       receiver_(config.parts),
       longest_wait_(config.listener ? std::min(kLongestOfferWait, config.listener->answer_within / 2)
@@ -142,7 +142,7 @@ void PartService::receive(ReceivedBundle received) {
   if (asks && wait_for_whole(part, received, nullptr)) return;
   if (answer_if_accepted(part, request)) return;
   // A part is kept even if its target has failed meanwhile: it has crossed the link.
-  auto hold = asks ? relay_.hold_for(part.sender.device, part.part.offer.subject) : std::nullopt;
+  auto hold = asks ? sink_.hold_for(part.sender.device, part.part.offer.subject) : std::nullopt;
   const PartAnswer answer = receiver_.receive(part, received.message, PartsBy::link, std::move(hold));
   note_outcome(part, answer.outcome);
   if (asks && is_complete(answer) && wait_for_whole(part, received, &answer)) return;
@@ -151,7 +151,7 @@ void PartService::receive(ReceivedBundle received) {
 
 bool PartService::answer_if_accepted(const AuthenticPart& part, std::uint64_t request) {
   const TransferId transfer = transfer_of(part);
-  const std::uint64_t generation = relay_.generation();
+  const std::uint64_t generation = sink_.generation();
   std::unique_lock lock(shared_->mutex);
   if (part.part.is_finished) shared_->accepted.erase(transfer);
   const auto* known = shared_->accepted.find(transfer);
@@ -240,13 +240,13 @@ void PartService::start(const std::shared_ptr<Whole>& whole) {
   }
   if (!bundle) return;
   hooks_.joined();
-  whole->generation = relay_.generation();
+  whole->generation = sink_.generation();
   const std::size_t size = whole->offer.part.offer.size;
   shared_->in_memory.add(size);
-  // The relay keeps the function for as long as a required target refers to the record.
+  // The sink keeps the function for as long as it needs the record.
   std::shared_ptr<void> memory(nullptr, [shared = shared_, size](void*) { shared->in_memory.remove(size); });
-  (void)relay_.submit(bundle, [shared = shared_, weak = std::weak_ptr(whole),
-                               memory = std::move(memory)](std::vector<Outcome> outcomes) {
+  (void)sink_.submit(bundle, [shared = shared_, weak = std::weak_ptr(whole),
+                              memory = std::move(memory)](std::vector<Outcome> outcomes) {
     const std::lock_guard lock(shared->mutex);
     if (const auto delivered = weak.lock()) delivered->relayed = std::move(outcomes.front());
     shared->wake();

@@ -1,4 +1,4 @@
-// Answers the offers and parts that reach a running gateway, and relays each record that is complete.
+// Answers the offers and parts that reach a running gateway, and submits each record that is complete.
 //
 // An offer of a complete record starts its delivery, or joins the one in progress. It is answered within a few seconds,
 // with or without the outcome, and the device asks again. An acceptance is remembered until the device confirms it. So
@@ -18,8 +18,8 @@
 
 #include "appliance/base/alert.h"
 #include "appliance/gateway/parts/part_receiver.h"
-#include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/transport/bundle_queue.h"
+#include "appliance/gateway/transport/bundle_sink.h"
 
 namespace holdfast {
 
@@ -35,7 +35,7 @@ class PartService {
   };
 
   // It takes the messages from `queue`. The references outlive it.
-  PartService(const GatewayConfig& config, const Authenticator& authenticator, BundleQueue& queue, Relay& relay,
+  PartService(const GatewayConfig& config, const Authenticator& authenticator, BundleQueue& queue, BundleSink& sink,
               Hooks hooks);
   // Closes the queue, and answers every request.
   ~PartService();
@@ -62,11 +62,11 @@ class PartService {
 
   const Authenticator& authenticator_;
   BundleQueue& queue_;
-  Relay& relay_;
+  BundleSink& sink_;
   const Hooks hooks_;
   const PartReceiver receiver_;
   const Nanoseconds longest_wait_;
-  const std::shared_ptr<Shared> shared_;  // with the relay, which may call back after this object has gone
+  const std::shared_ptr<Shared> shared_;  // with the sink, which may call back after this object has gone
   std::thread receiving_, delivering_;
 };
 

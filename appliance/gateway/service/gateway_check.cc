@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <filesystem>
 
+#include "appliance/config/surroundings.h"
 #include "appliance/gateway/devices/device_table.h"
 #include "appliance/http/server_certificate.h"
 #include "forwarder/bundle/key_files.h"
@@ -74,11 +75,36 @@ void check_listener_certificate(const GatewayListener& listener, const KeyLines&
 
 }  // namespace
 
+std::optional<Finding> abandoned_custody(const GatewayConfig& config) {
+  const std::string directory = custody_directory(config);
+  std::error_code ignored;
+  if (config.takes_custody || !std::filesystem::exists(std::filesystem::symlink_status(directory, ignored)))
+    return std::nullopt;
+  return Finding{config.lines.line, "spool",
+                 fmt::format("is missing, but {} may hold the only copy of undelivered records; restore [spool]. To "
+                             "run without it, then use `holdfast sync`, empty the quarantine, and remove both",
+                             directory)};
+}
+
+void check_gateway_can_start(LoadedGatewayConfig& loaded) {
+  if (!loaded.ok()) return;
+  const GatewayConfig& config = loaded.config;
+  if (!config.nats && !config.listener)
+    loaded.errors.push_back({config.lines.line, "gateway.url",
+                             "is missing; without url or listen, this file serves only `holdfast carry unload`"});
+  if (const auto finding = abandoned_custody(config)) loaded.errors.push_back(*finding);
+}
+
 std::size_t check_gateway_environment(const GatewayConfig& config, Findings& findings) {
   if (config.nats) check_address_files(*config.nats, config.lines, findings);
   if (config.listener) check_listener_certificate(*config.listener, config.lines, findings);
   for (const std::string& path : config.key_files) check_gateway_key(path, config.lines, findings);
-  for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+  if (const auto finding = abandoned_custody(config)) findings.error(finding->line, finding->key, finding->text);
+  if (config.takes_custody) {
+    check_surroundings(config, findings);
+  } else {
+    for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+  }
   return check_devices_file(config, findings);
 }
 

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "appliance/base/progress.h"
-#include "appliance/gateway/service/gateway_socket.h"
 
 namespace holdfast {
 namespace {
@@ -37,7 +36,7 @@ bool GatewayControl::owns_socket() const {
 
 void GatewayControl::listen() {
   if (owns_socket()) return;
-  const auto listening = listen_at(SocketAddress(socket_).text());
+  const auto listening = listen_at(socket_);
   if (!listening) {
     if (!std::exchange(has_warned_, true))
       log_.warning("no control socket; `status` and `reload` cannot reach this gateway, but SIGHUP does",

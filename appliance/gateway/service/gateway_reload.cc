@@ -18,16 +18,6 @@ bool reload_applies(std::string_view key) {
   return key.starts_with("target.") || key.starts_with("route.") || std::ranges::count(kApplied, key) > 0;
 }
 
-std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after) {
-  ConfigValues changed;
-  std::ranges::set_symmetric_difference(before, after, std::inserter(changed, changed.end()));
-  std::vector<std::string> keys;
-  for (const auto& [key, value] : changed) {
-    if (!reload_applies(key)) keys.push_back(key);
-  }
-  return keys;
-}
-
 std::map<std::string, std::string> target_values(const GatewayFile& file) {
   const std::vector<TargetConfig>& targets = file.loaded.config.targets;
   std::map<std::string, std::string> by_name;
@@ -39,6 +29,24 @@ std::map<std::string, std::string> target_values(const GatewayFile& file) {
 }
 
 }  // namespace
+
+std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after) {
+  ConfigValues changed;
+  std::ranges::set_symmetric_difference(before, after, std::inserter(changed, changed.end()));
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : changed) {
+    if (!reload_applies(key)) keys.push_back(key);
+  }
+  return keys;
+}
+
+Alert restart_needed_alert(const std::string& keys) {
+  return {"restart_needed", "", "a reload cannot apply " + keys, "restart the gateway"};
+}
+
+Finding switch_needs_restart() {
+  return {1, "spool", "a reload cannot add or remove [spool]; restart the gateway"};
+}
 
 GatewayConfigs::GatewayConfigs(std::string path)
     : path_(std::move(path)), first_(read()), targets_(target_values(first_)) {}
@@ -52,6 +60,7 @@ GatewayFile GatewayConfigs::read() {
     return writer;
   };
   GatewayFile read{parse_gateway_config(file->text, file->directory, claim)};
+  if (read.loaded.config.takes_custody) read.loaded.errors.push_back(switch_needs_restart());
   if (read.loaded.ok()) read.values = config_values(file->text);
   return read;
 }

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
 #include "appliance/config/gateway_config.h"
 #include "forwarder/settings/config_values.h"
 
@@ -46,6 +47,11 @@ class GatewayConfigs {
   const GatewayFile first_;
   std::map<std::string, std::string> targets_;  // the running ones: their values, by name
 };
+
+// The changed keys that a stateless gateway cannot apply.
+std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after);
+Alert restart_needed_alert(const std::string& keys);
+Finding switch_needs_restart();  // C11
 
 // The text that the file has now; empty if it cannot be read.
 std::string current_config_text(const std::string& path);

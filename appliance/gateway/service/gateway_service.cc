@@ -17,9 +17,11 @@
 #include "appliance/base/systemd.h"
 #include "appliance/control/commands.h"
 #include "appliance/gateway/gateway.h"
+#include "appliance/gateway/relay/relay.h"
+#include "appliance/gateway/service/gateway_check.h"
 #include "appliance/gateway/service/gateway_control.h"
+#include "appliance/gateway/service/gateway_files.h"
 #include "appliance/gateway/service/gateway_reload.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_web.h"
@@ -36,6 +38,9 @@ constexpr Nanoseconds kNotifyInterval = std::chrono::milliseconds(500);
 constexpr Nanoseconds kAssessPause = std::chrono::seconds(2);
 constexpr Nanoseconds kAssessPausePerDevice = std::chrono::milliseconds(1);  // an assessment ranks all devices
 constexpr Nanoseconds kFinishCommandsLimit = std::chrono::seconds(8);        // a reload takes up to seven
+constexpr Nanoseconds kRetireTargetsLimit = std::chrono::seconds(5);
+// With Gateway::stop(), they stay below the unit's TimeoutStopSec.
+constexpr Nanoseconds kFinishOptionalLimit = std::chrono::seconds(2), kInterruptTargetsLimit = std::chrono::seconds(10);
 
 sigset_t block_gateway_signals() {
   sigset_t signals;
@@ -62,15 +67,24 @@ void log_config_errors(Log& log, const std::string& file, const LoadedGatewayCon
 
 class GatewayProcess {
  public:
-  GatewayProcess(std::string file, GatewayConfigs& configs, Authenticator& authenticator, Gateway& gateway, Log& log)
+  GatewayProcess(std::string file, GatewayConfigs& configs, Authenticator& authenticator, Gateway& gateway,
+                 Relay& relay, Log& log)
       : file_(std::move(file)),
         configs_(configs),
         authenticator_(authenticator),
         gateway_(gateway),
+        relay_(relay),
         log_(log),
-        devices_file_(configs.at_start().loaded.config.devices),
-        values_(configs.at_start().values) {
-    log_devices();
+        files_(configs.at_start().loaded.config, authenticator, log),
+        values_(configs.at_start().values) {}
+
+  bool is_hung() const { return gateway_.is_hung() || relay_.longest_silence() > kSyncBound; }
+
+  // If it returns false, a target hangs, and so would the gateway's destructor.
+  bool stop() {
+    if (gateway_.stop()) relay_.drain(kFinishOptionalLimit);
+    relay_.stop();
+    return relay_.stopped_within(kInterruptTargetsLimit);
   }
 
   // Returns false if the gateway hangs.
@@ -80,10 +94,10 @@ class GatewayProcess {
       if (number == SIGTERM || number == SIGINT) return true;
       if (number == SIGHUP) {
         (void)reload();
-      } else if (const std::unique_lock lock(reload_mutex_, std::try_to_lock); lock.owns_lock()) {
-        log_changes(authenticator_.refresh(false));
+      } else {
+        files_.refresh(false);
       }
-      if (gateway_.is_hung()) return false;
+      if (is_hung()) return false;
       notify();
     }
   }
@@ -92,7 +106,9 @@ class GatewayProcess {
   CallAnswer answer(const CommandCall& call, const Peer& peer) {
     const AnswerForm form = find_command(call.command).form;
     if (form == AnswerForm::status) return {status()};
-    if (form != AnswerForm::reloaded) return {unknown_command()};
+    if (!right_of(call.command)) return {unknown_command()};
+    if (form != AnswerForm::reloaded)
+      return {Error{ErrorKind::invalid, "the running gateway has no [spool]; add one, and restart the gateway"}};
     if (may(Right::change, peer.uid, ::geteuid())) return {reload()};
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};
@@ -104,11 +120,10 @@ class GatewayProcess {
     const std::lock_guard lock(values_mutex_);
     if (std::exchange(file_text_, text) != text) file_values_ = config_values(text);
     GatewayStatus current = gateway_.status();
+    current.targets = relay_.status();
     if (file_values_ != values_)
       current.alerts.push_back(config_changed_alert("holdfast reload --config " + shell_word(file_)));
-    if (!needs_restart_.empty())
-      current.alerts.push_back(
-          {"restart_needed", "", "a reload cannot apply " + needs_restart_, "restart the gateway"});
+    if (!needs_restart_.empty()) current.alerts.push_back(restart_needed_alert(needs_restart_));
     current = assess_gateway(std::move(current), fleet);
     add_starts(current.alerts, watch_.present(), current.uptime);
     log_alerts(watch_.look(current.uptime, current.alerts));
@@ -127,15 +142,13 @@ class GatewayProcess {
     GatewayConfigs::Candidate candidate = configs_.prepare();
     const GatewayConfig& config = candidate.file.loaded.config;
     if (candidate.errors.empty()) {
-      const Result<void> used = authenticator_.use_files(config.key_files, config.devices);
+      const Result<void> used = files_.use(config);
       if (!used) candidate.errors.push_back(used.error().text);
     }
     if (!candidate.errors.empty()) return refuse_reload(candidate.errors);
 
     log_.configure(config.appliance.log_level, config.appliance.log_format);
-    devices_file_ = config.devices;
-    log_devices();
-    gateway_.reconfigure(config, candidate.unchanged_targets);
+    relay_.reconfigure(config, candidate.unchanged_targets, kRetireTargetsLimit);
     configs_.adopt(candidate);
     release_free_memory();
     const std::string keys = fmt::format("{}", fmt::join(candidate.needs_restart, ", "));
@@ -160,21 +173,8 @@ class GatewayProcess {
       log_.error("reload failed; keeping the previous configuration", {{"what", OwnWords{reason}}});
       error.text.append("\n").append(reason);
     }
-    log_changes(authenticator_.refresh(true));
+    files_.refresh(true);
     return error;
-  }
-
-  void log_changes(Authenticator::Changes changes) {
-    if (changes.keys) log_.info("read the gateway's keys");
-    if (changes.devices) log_devices();
-  }
-
-  void log_devices() {
-    const auto table = authenticator_.devices();
-    for (const Finding& problem : table->problems())
-      log_.warning("devices file", {{"what", OwnWords{finding_text(devices_file_, problem)}}});
-    log_.info("read the devices file",
-              {{"keys", std::uint64_t{table->devices().size()}}, {"bad_lines", std::uint64_t{table->bad_lines()}}});
   }
 
   void log_alerts(const Watch::Changes& changes) {
@@ -206,9 +206,10 @@ class GatewayProcess {
   GatewayConfigs& configs_;
   Authenticator& authenticator_;
   Gateway& gateway_;
+  Relay& relay_;
   Log& log_;
-  std::mutex reload_mutex_;  // guards changes to configs_ and authenticator_, and devices_file_
-  std::string devices_file_;
+  std::mutex reload_mutex_;  // guards changes to configs_
+  GatewayFiles files_;
   std::mutex values_mutex_;  // guards the next four, and orders the looks of watch_
   std::string file_text_;
   ConfigValues file_values_;
@@ -230,9 +231,7 @@ int run_gateway(const std::string& config_file) {
   LoadedGatewayConfig loaded = configs.at_start().loaded;
   const GatewayConfig& config = loaded.config;
   Log log(config.appliance.log_level, config.appliance.log_format);
-  if (loaded.ok() && !config.nats && !config.listener)
-    loaded.errors.push_back({config.lines.line, "gateway.url",
-                             "is missing; without url or listen, this file serves only `holdfast carry unload`"});
+  check_gateway_can_start(loaded);
   log_config_errors(log, config_file, loaded);
   if (!loaded.ok()) return kExitUsage;
   for (const Finding& finding : loaded.warnings)
@@ -244,8 +243,10 @@ int run_gateway(const std::string& config_file) {
   }
 
   log.info("gateway starting", {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{config.appliance.site}}});
-  Gateway gateway(config, **authenticator, log);
-  GatewayProcess process(absolute, configs, **authenticator, gateway, log);
+  auto sink = std::make_shared<Relay>(config, RelayMode::live);
+  Relay& relay = *sink;
+  Gateway gateway(config, **authenticator, std::move(sink), log);
+  GatewayProcess process(absolute, configs, **authenticator, gateway, relay, log);
   GatewayControl control(
       config.control.socket.empty() ? default_gateway_socket(config_file) : config.control.socket,
       [&process](const CommandCall& call, const Peer& peer) { return process.answer(call, peer); }, log);
@@ -259,7 +260,7 @@ int run_gateway(const std::string& config_file) {
   }
   notify_stopping();
   log.info("gateway stopping");
-  if (!control.stop(kFinishCommandsLimit) || !gateway.stop()) {
+  if (!control.stop(kFinishCommandsLimit) || !process.stop()) {
     log.warning("a target does not stop; exiting without it");
     std::_Exit(kExitGood);
   }

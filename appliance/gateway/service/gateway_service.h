@@ -1,4 +1,4 @@
-// The process of `holdfast gateway`: signals, the service manager, the control socket and reloads.
+// The process of `holdfast gateway` without [spool]: signals, the service manager, the control socket and reloads.
 #pragma once
 
 #include <string>

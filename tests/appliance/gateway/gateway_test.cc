@@ -11,7 +11,6 @@
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/gateway/transport/nats_request_server.h"
 #include "spool/base/error_code.h"
 #include "tests/appliance/gateway/enrolled.h"
@@ -92,7 +91,7 @@ TEST(GatewayConfig, Certificate_IsTheListeners_IfThereIsOne) {
 TEST(GatewayConfig, BadOrMeaninglessKeys_AreErrors) {
   const std::string section = kSection, out = target_table("out");
   const std::pair<std::string, const char*> cases[] = {
-      {section + out + "[spool]\nmax_records = 5\n", "spool: does not apply"},
+      {section + out + "[spool]\nmax_records = 5\n", "key_file: is missing"},
       {section + out + "[[source]]\nname = \"a\"\n", "source: does not apply"},
       {section + out + "[control]\nsocket = \"/a/\"\n", "control.socket: must name a file"},
       {section + "parts_max_bytes = \"1kB\"\n" + out, "gateway.parts_max_bytes"},
@@ -979,7 +978,7 @@ TEST(GatewaySocket, FollowsFromTheFile_HoweverLongItsPathIs) {
   const std::string deep = directory / std::string(150, 'd');
   std::filesystem::create_directory(deep);
   const std::string socket = default_gateway_socket(deep + "/./gateway.toml");
-  const auto listening = listen_at(SocketAddress(socket).text());
+  const auto listening = listen_at(socket);
   ASSERT_TRUE(listening.ok()) << listening.error().text;
   const Descriptor owned(*listening);
   EXPECT_TRUE(std::filesystem::is_socket(deep + "/gateway.toml.sock"));

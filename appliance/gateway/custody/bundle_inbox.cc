@@ -1,0 +1,232 @@
+#include "appliance/gateway/custody/bundle_inbox.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "appliance/base/progress.h"
+#include "appliance/status/spool_use.h"
+#include "crypto/frame.h"
+#include "crypto/text.h"
+#include "forwarder/uplink/target_link.h"
+
+namespace holdfast {
+namespace {
+
+constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copies its records twice
+constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
+constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
+constexpr std::size_t kMostSitesNamed = 5;
+
+Outcome busy_hold(const char* detail) {
+  return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), detail);
+}
+
+Outcome hold_for_declined(const Incoming& record) {
+  if (record.verdict.taken()) return busy_hold("the gateway's spool cannot accept these records now");
+  return with_detail(hold_lane(refusal_code(Refusal::gateway_busy).code),
+                     "the gateway's quarantine is full; requeue or drop its records");
+}
+
+// C2, C3.
+Incoming incoming_of(const AuthenticBundle& bundle, const DueRecord& record, std::size_t slot) {
+  Incoming incoming;
+  incoming.envelope = record.envelope;
+  incoming.envelope.provenance = Provenance{bundle.site(), record.first_accepted()};
+  incoming.key = record.key;
+  incoming.priority = record.priority;
+  incoming.receipt = std::to_string(slot);
+  return incoming;
+}
+
+}  // namespace
+
+BundleSink::Interim BundleInbox::submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) {
+  const std::vector<DueRecord>& records = bundle->content.records;
+  const std::size_t count = records.size();
+  const auto job = std::make_shared<Job>(Job{bundle, std::move(done), std::vector<Outcome>(count), 0, count});
+  const bool is_alarm = std::ranges::all_of(records, [](const DueRecord& record) { return is_urgent(record); });
+  std::unique_lock lock(mutex_);
+  if (count == 0) {
+    finished_.push_back(job);
+  } else {
+    waiting_.insert(is_alarm ? waiting_.begin() + static_cast<std::ptrdiff_t>(urgent_++) : waiting_.end(), job);
+    hold_waiting();
+    changed_.notify_one();
+  }
+  answer_finished(lock);
+  return [weak = std::weak_ptr(job), count]() -> std::optional<std::vector<Outcome>> {
+    if (weak.expired()) return std::nullopt;
+    return std::vector<Outcome>(count, busy_hold("the gateway's spool responds slowly; check its disk"));
+  };
+}
+
+std::optional<Outcome> BundleInbox::general_hold() const {
+  if (is_closed_) return busy_hold("the gateway is stopping");
+  if (is_paused_) return busy_hold("the gateway's spool is full; restore its delivery, or give it more space");
+  return std::nullopt;
+}
+
+std::optional<Outcome> BundleInbox::site_hold(const EnrolledDevice& device) const {
+  if (auto hold = general_hold()) return hold;
+  if (!shares_.is_over(device.site)) return std::nullopt;
+  return busy_hold("this site has used its share of the gateway's spool; restore its delivery, or give it more space");
+}
+
+std::optional<Outcome> BundleInbox::hold_for(const EnrolledDevice& device, std::string_view subject) const {
+  if (!device.may_send(subject)) return device.forbidden_subject();
+  return outage_for(device);
+}
+
+std::optional<Outcome> BundleInbox::outage_for(const EnrolledDevice& device) const {
+  const std::lock_guard lock(mutex_);
+  return site_hold(device);
+}
+
+bool BundleInbox::is_ready() const {
+  const std::lock_guard lock(mutex_);
+  return !is_closed_ && !is_paused_;
+}
+
+void BundleInbox::set_limits(const SpoolLimits& limits) {
+  const std::lock_guard lock(mutex_);
+  limits_ = limits;
+  measure_at_ = {};
+}
+
+std::optional<Alert> BundleInbox::alert() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<std::string> sites = shares_.sites_over();
+  if (is_paused_ || sites.empty()) return std::nullopt;
+  const std::size_t unnamed = sites.size() - std::min(sites.size(), kMostSitesNamed);
+  sites.resize(sites.size() - unnamed);
+  return Alert{"site_over_share",
+               "",
+               fmt::format("records of {}{} are held, so that the rest of the spool stays free for other sites",
+                           fmt::join(sites, ", "), unnamed == 0 ? "" : fmt::format(" and {} more", unnamed)),
+               "restore delivery, free disk space or raise the spool's limits",
+               Health::attention,
+               true,
+               "they stay on their devices"};
+}
+
+bool BundleInbox::await(Nanoseconds wait) {
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, shares_.is_counting() ? std::min(wait, kMeasureSpaceEvery) : wait,
+                    [this] { return !waiting_.empty() || is_interrupted_; });
+  is_interrupted_ = false;
+  if (waiting_.empty() && !shares_.is_counting()) return false;
+  return unmeasured_.reaches(step_) || Progress::now() >= measure_at_;
+}
+
+void BundleInbox::note_space(SpoolStatus spool) {
+  const std::lock_guard lock(mutex_);
+  ApplianceStatus status;
+  status.spool = std::move(spool);
+  status.max_bytes = limits_.max_bytes;
+  status.max_records = limits_.max_records;
+  status.min_free_bytes = limits_.min_free_bytes;
+  const double fill = spool_fill(status);
+  const std::uint64_t capacity = capacity_bytes(status);
+  // One more byte makes up for the rounding.
+  shares_.note_fill(fill, static_cast<double>(status.spool.disk_bytes + 1) >= fill * static_cast<double>(capacity));
+  step_ = {limits_.max_records / kSpaceSteps + 1, capacity / kSpaceSteps + 1};
+  unmeasured_ = {};
+  measure_at_ = Progress::now() + kMeasureSpaceEvery;
+}
+
+std::vector<Incoming> BundleInbox::take(std::size_t most) {
+  std::unique_lock lock(mutex_);
+  taken_.clear();
+  std::vector<Incoming> batch;
+  for (std::size_t bytes = 0; !waiting_.empty() && batch.size() < most;) {
+    const Slot slot{waiting_.front(), waiting_.front()->next};
+    const AuthenticBundle& bundle = *slot.job->bundle;
+    const DueRecord& record = bundle.content.records[slot.index];
+    // A large record is committed alone, so that no other fails if the spool has no space for it.
+    if (!batch.empty() && (unmeasured_.reaches(step_) || bytes + record.envelope.payload.size() > kMostCommitBytes))
+      break;
+    if (++slot.job->next == bundle.content.records.size()) {
+      waiting_.pop_front();
+      if (urgent_ > 0) --urgent_;
+    }
+    std::optional<Outcome> hold = site_hold(bundle.device);
+    if (!bundle.device.may_send(record.envelope.subject)) hold = bundle.device.forbidden_subject();
+    if (hold) {
+      set_outcome(slot, *std::move(hold));
+      continue;
+    }
+    Incoming incoming = incoming_of(bundle, record, taken_.size());
+    const std::size_t size = encoded_size(incoming.key, incoming.envelope);
+    // Not even the quarantine could keep all of it.
+    if (size > kMaxFrameBody) {
+      set_outcome(slot, rejected(Reason::oversize, "it is too large for the gateway's spool"));
+      continue;
+    }
+    bytes += size;
+    unmeasured_.add(size);
+    batch.push_back(std::move(incoming));
+    taken_.push_back(slot);
+  }
+  answer_finished(lock);
+  return batch;
+}
+
+// C1: a resend and a quarantined record are in custody too.
+void BundleInbox::conclude(std::span<const Incoming> records, bool are_durable) {
+  std::unique_lock lock(mutex_);
+  for (const Incoming& record : records) {
+    const Slot slot = std::exchange(taken_.at(parse_decimal<std::size_t>(record.receipt).value_or(taken_.size())), {});
+    CHECK(slot.job != nullptr);
+    if (are_durable && record.verdict.sequence != 0)
+      shares_.note_stored(slot.job->bundle->device.site, encoded_size(record.key, record.envelope));
+    set_outcome(slot, are_durable ? accepted() : hold_for_declined(record));
+  }
+  answer_finished(lock);
+}
+
+void BundleInbox::pause(bool paused) {
+  std::unique_lock lock(mutex_);
+  is_paused_ = paused;
+  hold_waiting();
+  answer_finished(lock);
+}
+
+void BundleInbox::close() {
+  std::unique_lock lock(mutex_);
+  is_closed_ = true;
+  for (const Slot& slot : std::exchange(taken_, {})) {
+    if (slot.job) set_outcome(slot, busy_hold("the gateway's spool has failed; check its disk"));
+  }
+  hold_waiting();
+  answer_finished(lock);
+}
+
+void BundleInbox::interrupt() {
+  const std::lock_guard lock(mutex_);
+  is_interrupted_ = true;
+  changed_.notify_one();
+}
+
+void BundleInbox::set_outcome(const Slot& slot, Outcome outcome) {
+  slot.job->outcomes[slot.index] = std::move(outcome);
+  if (--slot.job->open == 0) finished_.push_back(slot.job);
+}
+
+void BundleInbox::hold_waiting() {
+  const std::optional<Outcome> hold = general_hold();
+  if (!hold) return;
+  urgent_ = 0;
+  for (const auto& job : std::exchange(waiting_, {})) {
+    while (job->next < job->outcomes.size()) set_outcome({job, job->next++}, *hold);
+  }
+}
+
+void BundleInbox::answer_finished(std::unique_lock<std::mutex>& lock) {
+  const auto jobs = std::exchange(finished_, {});
+  lock.unlock();
+  for (const auto& job : jobs) job->done(std::move(job->outcomes));
+}
+
+}  // namespace holdfast

@@ -1,0 +1,82 @@
+// The sink of a gateway with a spool: bundles wait here until an Intake has committed their records (RULES.md). A
+// record's outcome is `delivered` only after conclude() has said so; whatever else happens, it stays on its device.
+//
+// The callers of submit() bound the memory (memory_budget.h).
+// Threads: any may use the sink. One calls take(), conclude(), pause() and close(); see bundle_source.h.
+#pragma once
+
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+#include <span>
+
+#include "appliance/gateway/custody/site_shares.h"
+#include "appliance/gateway/transport/bundle_sink.h"
+#include "appliance/intake/source.h"
+#include "spool/spool_options.h"
+
+namespace holdfast {
+
+class BundleInbox final : public BundleSink {
+ public:
+  explicit BundleInbox(const SpoolLimits& limits) : limits_(limits) {}
+
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) override;
+  std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const override;
+  std::optional<Outcome> outage_for(const EnrolledDevice& device) const override;
+  bool is_ready() const override;
+  std::uint64_t generation() const override { return 0; }
+
+  // For a reload.
+  void set_limits(const SpoolLimits& limits);
+  // `site_over_share`, if a site is held.
+  std::optional<Alert> alert() const;
+
+  // Waits for a bundle or interrupt(). Returns whether the next take() needs note_space() first.
+  bool await(Nanoseconds wait);
+  void note_space(SpoolStatus spool);
+  // The records of the previous call must have been concluded.
+  std::vector<Incoming> take(std::size_t most);
+  void conclude(std::span<const Incoming> records, bool are_durable);
+  // While the spool is full, and after close(), every record is held at once.
+  void pause(bool paused);
+  void close();
+  void interrupt();
+
+ private:
+  struct Job {
+    std::shared_ptr<const AuthenticBundle> bundle;
+    Done done;
+    std::vector<Outcome> outcomes;
+    std::size_t next = 0;  // the first record that has not been taken
+    std::size_t open = 0;  // records without an outcome
+  };
+  struct Slot {
+    std::shared_ptr<Job> job;  // null once it is concluded
+    std::size_t index = 0;
+  };
+
+  // These need mutex_.
+  std::optional<Outcome> general_hold() const;
+  std::optional<Outcome> site_hold(const EnrolledDevice& device) const;
+  void set_outcome(const Slot& slot, Outcome outcome);
+  void hold_waiting();
+  // Releases the lock.
+  void answer_finished(std::unique_lock<std::mutex>& lock);
+
+  mutable std::mutex mutex_;  // guards the rest
+  std::condition_variable changed_;
+  std::deque<std::shared_ptr<Job>> waiting_;  // urgent bundles first
+  std::size_t urgent_ = 0;                    // how many those are
+  std::vector<Slot> taken_;                   // by Incoming::receipt
+  std::vector<std::shared_ptr<Job>> finished_;
+  bool is_paused_ = false, is_closed_ = false, is_interrupted_ = false;
+
+  SpoolLimits limits_;
+  SiteShares shares_;
+  StoredAmount step_{1, 1};  // the most that is stored between two measurements of the space
+  StoredAmount unmeasured_;
+  Nanoseconds measure_at_{0};
+};
+
+}  // namespace holdfast

@@ -1,0 +1,163 @@
+#include "appliance/gateway/service/custody_gateway.h"
+
+#include <fmt/format.h>
+
+#include <filesystem>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "appliance/base/worker.h"
+#include "appliance/fleet/fleet_web.h"
+#include "appliance/gateway/custody/bundle_source.h"
+#include "appliance/gateway/service/gateway_check.h"
+#include "appliance/gateway/service/gateway_files.h"
+#include "appliance/gateway/service/gateway_reload.h"
+#include "appliance/gateway/status/custody_status.h"
+#include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/gateway_page.h"
+#include "appliance/gateway/status/gateway_web.h"
+
+namespace holdfast {
+namespace {
+
+constexpr Nanoseconds kFilesTick = std::chrono::milliseconds(100);  // a changed file is read within two
+constexpr Nanoseconds kTransportsStartWithin = std::chrono::seconds(5), kTransportsPoll = std::chrono::milliseconds(5);
+constexpr Nanoseconds kFleetAlertsLastPerDevice = std::chrono::milliseconds(1);  // finding them ranks all devices
+
+class CustodyGateway final : public ServiceExtension {
+ public:
+  LoadedConfig load(const std::string& file) override {
+    loaded_.values = config_values(current_config_text(file));
+    LoadedGatewayConfig& loaded = loaded_.loaded = load_gateway_config(file);
+    const GatewayConfig& config = loaded.config;
+    if (loaded.ok() && !config.takes_custody) loaded.errors.push_back(switch_needs_restart());
+    check_gateway_can_start(loaded);
+    if (loaded.ok()) {
+      auto authenticator = Authenticator::create(config.key_files, config.devices);
+      if (!authenticator) loaded.errors.push_back({config.lines.line, "gateway", authenticator.error().text});
+      if (authenticator && !inbox_) prepare(file, std::move(*authenticator));
+    }
+    LoadedConfig result = common_part(loaded);
+    // The source never changes, so a reload keeps it (S5).
+    if (result.ok()) result.config.sources = {bundle_source_config(first(), inbox_)};
+    return result;
+  }
+
+  void start(Log& log) override {
+    log_ = &log;
+    log.info("gateway starting",
+             {{"version", OwnWords{HOLDFAST_VERSION}}, {"name", ConfigName{first().appliance.site}}});
+    files_ = std::make_unique<GatewayFiles>(first(), *authenticator_, log);
+    gateway_ = std::make_unique<Gateway>(first(), *authenticator_, inbox_, log);
+    refresher_ = std::make_unique<Worker>("gateway files", [this] {
+      files_->refresh(false);
+      return StepPause(kFilesTick);
+    });
+    const Nanoseconds deadline = Progress::now() + kTransportsStartWithin;
+    while (!gateway_->status().requests.attempted && Progress::now() < deadline)
+      std::this_thread::sleep_for(kTransportsPoll);
+  }
+
+  void reloaded(Json& answer) override {
+    const GatewayConfig& config = loaded_.loaded.config;
+    inbox_->set_limits(config.spool.limits);
+    if (const Result<void> used = files_->use(config); !used)
+      log_->error("cannot read the gateway's files; keeping the previous ones", {{"error", used.error()}});
+    std::vector<std::string> keys = keys_for_restart(first_.values, loaded_.values);
+    std::erase_if(
+        keys, [](const std::string& key) { return !key.starts_with("gateway.") && key != "appliance.trust_clock"; });
+    answer.set("needs_restart", json_list(keys));
+    const std::lock_guard lock(mutex_);
+    needs_restart_ = fmt::format("{}", fmt::join(keys, ", "));
+  }
+
+  // An error must not delay a revocation.
+  void reload_refused() override { files_->refresh(true); }
+
+  void stop() override {
+    refresher_->stop();
+    (void)gateway_->stop();
+  }
+
+  void finish() override {
+    inbox_->close();  // its callbacks use the gateway
+    (void)refresher_->ended_by(Progress::now() + kSyncBound);
+    gateway_.reset();
+  }
+
+  bool is_hung() const override { return gateway_->is_hung(); }
+
+  std::vector<Alert> alerts(const ApplianceStatus& status) override {
+    GatewayStatus gateway = gateway_->status();
+    std::vector<Alert> all = std::move(gateway.alerts);
+    if (auto alert = inbox_->alert()) all.push_back(*std::move(alert));
+    const std::lock_guard lock(mutex_);
+    if (!needs_restart_.empty()) all.push_back(restart_needed_alert(needs_restart_));
+    if (Progress::now() >= fleet_alerts_until_) {
+      GatewayStatus bare;
+      bare.has_custody = true;
+      fleet_alerts_ = assess_gateway(std::move(bare), gateway_->fleet_view()).alerts;
+      fleet_alerts_until_ = Progress::now() + kFleetAlertsLastPerDevice * static_cast<std::int64_t>(gateway.devices);
+    }
+    all.insert(all.end(), fleet_alerts_.begin(), fleet_alerts_.end());
+    for (Alert& alert : all) {
+      if (alert.safety.empty()) alert.safety = kKeptUntilStored;
+    }
+    silent_targets_.add_alerts(status, all);
+    return all;
+  }
+
+  void add_status_fields(const ApplianceStatus& status, Json& answer) const override {
+    const auto claims = PendingClaims(first().state_dir).read(*authenticator_->devices());
+    add_gateway_fields(with_custody(gateway_->status(), status), claims ? claims->size() : 0, answer);
+    answer.set("config", file_);
+  }
+
+  Html page_sections(const ApplianceStatus& status) const override {
+    const FleetView fleet = gateway_->fleet_view();
+    return custody_sections(with_custody(gateway_->status(), status), fleet,
+                            gateway_details(*gateway_, first(), *authenticator_, fleet));
+  }
+
+  std::string metrics(const ApplianceStatus& status) const override {
+    return gateway_metrics(status.configured_site, with_custody(gateway_->status(), status)) +
+           fleet_metrics(gateway_->fleet_view());
+  }
+
+  std::vector<std::string> not_ready() const override { return why_not_receiving(gateway_->status()); }
+
+ private:
+  const GatewayConfig& first() const { return first_.loaded.config; }
+
+  void prepare(const std::string& file, std::unique_ptr<Authenticator> authenticator) {
+    std::error_code ignored;
+    file_ = std::filesystem::absolute(file, ignored);
+    first_ = loaded_;
+    authenticator_ = std::move(authenticator);
+    inbox_ = std::make_shared<BundleInbox>(first().spool.limits);
+  }
+
+  std::string file_;
+  GatewayFile first_, loaded_;
+  Log* log_ = nullptr;
+  std::unique_ptr<Authenticator> authenticator_;
+  std::shared_ptr<BundleInbox> inbox_;
+  std::unique_ptr<GatewayFiles> files_;
+  std::unique_ptr<Gateway> gateway_;
+  std::unique_ptr<Worker> refresher_;
+
+  std::mutex mutex_;  // guards the rest
+  std::string needs_restart_;
+  std::vector<Alert> fleet_alerts_;
+  Nanoseconds fleet_alerts_until_{0};
+  SilentTargets silent_targets_;
+};
+
+}  // namespace
+
+std::unique_ptr<ServiceExtension> make_custody_gateway() {
+  return std::make_unique<CustodyGateway>();
+}
+
+}  // namespace holdfast

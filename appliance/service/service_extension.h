@@ -1,0 +1,36 @@
+// What a gateway adds to the service: its file, its transports, and its part of each view. It outlasts reloads.
+//
+// Threads: the views and is_hung() from any, between start() and finish(); the rest from one at a time.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "appliance/base/json.h"
+#include "appliance/base/log.h"
+#include "appliance/config/config_file.h"
+#include "appliance/web/web_service.h"
+
+namespace holdfast {
+
+class ServiceExtension : public WebExtension {
+ public:
+  // In place of load_config(). It changes nothing that is running.
+  virtual LoadedConfig load(const std::string& file) = 0;
+  // The spool is open. `log` stays valid until finish().
+  virtual void start(Log& log) = 0;
+  // The service now runs with the result of the last load(). Adds to the answer of `reload`.
+  virtual void reloaded(Json& answer) = 0;
+  virtual void reload_refused() = 0;
+  // Before the sources stop. It takes at most five seconds.
+  virtual void stop() = 0;
+  // After the service has ended.
+  virtual void finish() = 0;
+
+  // Never waits.
+  virtual bool is_hung() const = 0;
+  virtual std::vector<Alert> alerts(const ApplianceStatus& status) = 0;
+  virtual void add_status_fields(const ApplianceStatus& status, Json& answer) const = 0;
+};
+
+}  // namespace holdfast
