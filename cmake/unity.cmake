@@ -38,7 +38,8 @@ holdfast_unit(service SMALL appliance/config appliance/control appliance/service
 holdfast_unit(file_transfer SMALL appliance/carry appliance/sources/directory)
 holdfast_unit(views SMALL appliance/demo appliance/fleet appliance/status appliance/web)
 holdfast_unit(gateway SMALL appliance/gateway appliance/gateway/devices appliance/gateway/parts appliance/gateway/relay
-              appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload)
+              appliance/gateway/service appliance/gateway/status appliance/gateway/transport appliance/gateway/unload
+              appliance/gateway/custody)
 holdfast_unit(setup SMALL appliance/install appliance/setup)
 holdfast_unit(cli SMALL appliance/cli appliance/cli/sync appliance/terminal)
 

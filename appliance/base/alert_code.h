@@ -210,6 +210,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Warning: a reload found changed settings that only a restart applies."},
     {AlertGroup::gateway, "shared_key_site", "",
      "Several devices send keys of one foreign site, as after flashing one image. The alert lasts for 25 hours."},
+    {AlertGroup::gateway, "site_over_share", "",
+     "The gateway's spool is over half full, and a site has since added more than is left free. Its records wait on "
+     "the device. Restore delivery, or give the spool more space."},
 });
 
 // The code of an alert. It is empty for a wait that raises none.

@@ -34,8 +34,8 @@ void add_check_findings(const Findings& findings, bool has_unit, LoadedConfig& l
 
 std::string valid_config_text(const Config& config, bool is_gateway, std::size_t devices) {
   if (is_gateway)
-    return fmt::format("valid gateway; devices {}, targets {}, routes {}", devices, config.targets.size(),
-                       config.routes.size());
+    return fmt::format("valid gateway; devices {}, targets {}, routes {}{}", devices, config.targets.size(),
+                       config.routes.size(), config.takes_custody ? "; with a spool" : "");
   return fmt::format("valid; sources {}, targets {}, routes {}{}", config.sources.size(), config.targets.size(),
                      config.routes.size(),
                      config.uplinks.empty() ? "" : fmt::format(", uplinks {}", config.uplinks.size()));
@@ -58,13 +58,15 @@ int check(const CommonOptions& options) {
   std::string user;
   if (loaded.ok()) {
     if (!guard_secrets()) return kExitTemporary;
-    if (gateway != nullptr && !options.key_file.empty())
-      return fail({ErrorKind::invalid, "a gateway has no spool key; leave out --key-file"}, kExitUsage);
+    if (gateway != nullptr && !gateway->takes_custody && !options.key_file.empty())
+      return fail({ErrorKind::invalid, "without [spool], a gateway has no spool key; leave out --key-file"},
+                  kExitUsage);
     if (!options.key_file.empty()) {
       loaded.config.key = {options.key_file, ""};
     } else if (unit) {
       loaded.config.key = key_of_service(*unit, loaded.config.key);
     }
+    if (gateway_config) gateway_config->key = loaded.config.key;
     Findings findings;
     const auto check_files = [&] {
       if (gateway == nullptr) return check_surroundings(loaded.config, findings);

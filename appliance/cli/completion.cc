@@ -7,6 +7,7 @@
 
 #include "appliance/cli/config_path.h"
 #include "appliance/config/config_file.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/control/record_filter.h"
 #include "appliance/setup/init_plan.h"
 #include "spool/base/ascii.h"
@@ -143,7 +144,7 @@ class Completer {
   }
 
   void offer_targets(const std::string& before) {
-    const LoadedConfig loaded = load_config(config_);
+    const LoadedConfig loaded = load_spool_config(config_);
     if (!loaded.ok()) return;
     for (const TargetConfig& target : loaded.config.targets) offer(before + target.name);
   }

@@ -5,6 +5,8 @@
 #include "appliance/cli/enrolment_commands.h"
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/cli/setup_commands.h"
+#include "appliance/config/gateway_config.h"
+#include "appliance/gateway/service/custody_gateway.h"
 #include "appliance/gateway/service/gateway_service.h"
 #include "appliance/terminal/console.h"
 
@@ -19,8 +21,12 @@ void add_gateway_command(CommandTree& tree) {
                           "Key files and the devices file are read again when they change, or on SIGHUP.");
   default_to_gateway_config(*command);
   command->require_subcommand(0, 1);
-  tree.on_run(command,
-              [&tree] { return guard_secrets() ? run_gateway(gateway_options(tree).config) : kExitTemporary; });
+  tree.on_run(command, [&tree] {
+    if (!guard_secrets()) return kExitTemporary;
+    const CommonOptions options = gateway_options(tree);
+    if (!is_custody_gateway_config(options.config)) return run_gateway(options.config);
+    return run_foreground(options, make_custody_gateway().get());
+  });
   add_gateway_init_command(tree, *command);
   add_enrolment_commands(tree, *command);
 }

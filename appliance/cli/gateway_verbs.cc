@@ -10,7 +10,6 @@
 #include "appliance/config/config_sections.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/terminal/console.h"
 
 namespace holdfast {
@@ -45,6 +44,7 @@ Json stopped_gateway_status(const GatewayConfig& config) {
   };
   return Json::Fields{{"running", false},
                       {"gateway", true},
+                      {"custody", false},
                       {"health", "attention"},
                       {"good", false},
                       {"on_hold", false},
@@ -55,7 +55,7 @@ Json stopped_gateway_status(const GatewayConfig& config) {
 
 // `not_found` if nobody listens.
 Result<Json> ask_running_gateway(const std::string& socket, const std::string& command) {
-  const auto client = ControlClient::connect(SocketAddress(socket).text());
+  const auto client = ControlClient::connect(socket);
   if (!client) return client.error();
   return (*client)->ask(command, Json(), kGatewayAnswerLimit);
 }

@@ -11,6 +11,7 @@
 
 #include "appliance/base/systemd.h"
 #include "appliance/cli/session.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "appliance/terminal/console.h"
@@ -195,7 +196,7 @@ std::string rotation_advice(const RotatedKey& key, const KeyRotateOptions& optio
 }  // namespace
 
 int run_key_rotate(const CommonOptions& common, const KeyRotateOptions& options) {
-  const auto config = good_config(common.config);
+  const auto config = good_config(common.config, load_spool_config);
   if (!config) return kExitUsage;
   if (!guard_secrets()) return kExitTemporary;
   const auto key = perform_rotation(*config, common, options);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "appliance/base/quoting.h"
 #include "appliance/control/commands.h"
 #include "appliance/status/source_notes.h"
 #include "appliance/status/status_text.h"
@@ -90,10 +91,13 @@ std::string alert_lines(const Json& status) {
 
 std::string headline(const Json& status) {
   const char* word = health_word(status);
-  std::string out = fmt::format("holdfast at {}: {}\n", status["site"].text(), word);
+  const char* role = status["gateway"].flag() ? "gateway" : "at";
+  std::string out = fmt::format("holdfast {} {}: {}\n", role, status["site"].text(), word);
   const std::string& configured = status["configured_site"].text();
   if (configured != status["site"].text()) out += fmt::format("  (the configured site is {})\n", configured);
   out += alert_lines(status);
+  if (!status["config"].is_null() && !status["attention"].list().empty())
+    out += "  Commands for this gateway need `--config " + shell_word(status["config"].text()) + "`.\n";
   for (const Json& one : status["waits"].list()) {
     if (one["severity"].text() != "ok") out += "  - " + wrapped(one["text"].text(), 4) + '\n';
   }
@@ -319,15 +323,27 @@ std::string since_line(const Json& status) {
   return text + fmt::format("start {}, version {}", status["life"].count(), status["version"].text());
 }
 
+std::string gateway_intake_block(const Json& status) {
+  std::vector<std::string> transports;
+  transports.reserve(status["transports"].list().size());
+  for (const Json& one : status["transports"].list())
+    transports.push_back(fmt::format("{:<14} {}", one["name"].text(), one["receiving"].flag() ? "receiving" : "down"));
+  std::string out = block("transports", transports);
+  out += line("devices", counted(status["enrolled_keys"].count(), "key") + " enrolled; `holdfast fleet` lists them");
+  if (const std::uint64_t claims = status["pending_claims"].count(); claims > 0)
+    out += line("pending", counted(claims, "device") + " asking to be enrolled; see `holdfast gateway pending`");
+  out += line("received", fmt::format("{}, {}, {}", records_text(status["records"].count()),
+                                      counted(status["bundles"].count(), "bundle"),
+                                      bytes_text(status["bundle_bytes"].count())));
+  return out;
+}
+
 std::string gateway_status_report(const Json& status) {
   std::string out = fmt::format("holdfast gateway {}: {}\n", status["site"].text(), health_word(status));
   out += alert_lines(status);
   if (!status["running"].flag()) return out;
   out += warnings_note(status);
-  std::vector<std::string> transports, targets;
-  transports.reserve(status["transports"].list().size());
-  for (const Json& one : status["transports"].list())
-    transports.push_back(fmt::format("{:<14} {}", one["name"].text(), one["receiving"].flag() ? "receiving" : "down"));
+  std::vector<std::string> targets;
   for (const Json& one : status["targets"].list()) {
     targets.push_back(target_line(one));
     std::string counts = "  since it started: delivered " + count_text(one["delivered"].count());
@@ -336,21 +352,15 @@ std::string gateway_status_report(const Json& status) {
     }
     targets.push_back(std::move(counts));
   }
-  out += '\n' + block("transports", transports);
-  out += line("devices", counted(status["enrolled_keys"].count(), "key") + " enrolled; `holdfast fleet` lists them");
-  if (const std::uint64_t claims = status["pending_claims"].count(); claims > 0)
-    out += line("pending", counted(claims, "device") + " asking to be enrolled; see `holdfast gateway pending`");
-  out += line("received", fmt::format("{}, {}, {}", records_text(status["records"].count()),
-                                      counted(status["bundles"].count(), "bundle"),
-                                      bytes_text(status["bundle_bytes"].count())));
-  out += block("targets", targets);
+  out += '\n' + gateway_intake_block(status) + block("targets", targets);
   return out + line("process", fmt::format("running for {}, version {}", seconds_text(status["uptime_s"]),
                                            status["version"].text()));
 }
 
 std::string status_report(const Json& status) {
-  if (status["gateway"].flag()) return gateway_status_report(status);
+  if (status["gateway"].flag() && !status["custody"].flag()) return gateway_status_report(status);
   std::string out = headline(status);
+  if (status["transports"].is_list()) out += gateway_intake_block(status);
   out += sources_block(status);
   out += backlog_block(status);
   out += targets_block(status);

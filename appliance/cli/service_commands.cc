@@ -13,6 +13,7 @@
 #include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/session.h"
 #include "appliance/cli/sync_locks.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/control/control_client.h"
 #include "appliance/service/socket_note.h"
@@ -73,9 +74,51 @@ Result<Custody> open_custody_patiently(const Config& config, const SecretKey& ke
   }
 }
 
-int run(const CommonOptions& options) {
+// If the file names a new socket, the state directory leads to the current one. In a file with errors, the default
+// directory is not trusted, because it may belong to another instance.
+Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& service) {
+  const Config& config = service.config();
+  const bool valid = service.loaded.ok();
+  auto socket = valid ? std::optional(config.control.socket) : find_control_socket(service.text, service.file);
+  // The default socket goes with the default file, however broken that is.
+  if (!socket && service.file == CommonOptions().config) socket = config.control.socket;
+  if (!socket) return Error{ErrorKind::not_found, "the control socket is unknown"};
+  auto client = ControlClient::connect(*socket);
+  if (client || (!valid && config.appliance.state_dir == ApplianceConfig().state_dir)) return client;
+  const std::string previous = read_socket_note(config.appliance.state_dir);
+  return previous.empty() ? std::move(client) : ControlClient::connect(previous);
+}
+
+// The service validates the file, with its own environment, key and permissions. Here it only leads to the socket.
+int reload(const CommonOptions& options) {
+  if (is_custody_gateway_config(options.config)) {
+    const LoadedConfig gateway = load_spool_config(options.config);
+    const std::string current = gateway.ok() ? read_socket_note(gateway.config.appliance.state_dir) : "";
+    if (!current.empty()) return reload_gateway(options, current);
+  }
+  if (const auto socket = find_gateway_socket(options.config)) return reload_gateway(options, *socket);
+  const ServiceConfig service = load_service_config(options.config, "");
+  const LoadedConfig& loaded = service.loaded;
+  const auto client = connect_for_reload(service);
+  if (!client) {
+    tell_errors(options.config, loaded);
+    if (!loaded.ok()) return fail({ErrorKind::invalid, "nothing was reloaded"}, kExitUsage);
+    if (client.error().kind != ErrorKind::not_found) return fail(client.error(), exit_code(client.error()));
+    say(fmt::format("holdfast: the service is not running (no answer at {}); start it to apply the configuration",
+                    loaded.config.control.socket));
+    return kExitTemporary;
+  }
+  const auto answer = (*client)->ask("reload", Json());
+  if (!answer && has_code(answer.error(), kUnknownCommand))
+    return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
+  return print_reload_answer(options, answer);
+}
+
+}  // namespace
+
+int run_foreground(const CommonOptions& options, ServiceExtension* extension) {
   defer_reload_signal();
-  ServiceConfig service = load_service_config(options.config, options.key_file);
+  ServiceConfig service = load_service_config(options.config, options.key_file, extension);
   const LoadedConfig& loaded = service.loaded;
   if (!loaded.ok()) return refuse_to_run(options.config, loaded);
   const Config& config = loaded.config;
@@ -98,48 +141,11 @@ int run(const CommonOptions& options) {
   return run_service(std::move(service), *key, std::move(*custody), log);
 }
 
-// If the file names a new socket, the state directory leads to the current one. In a file with errors, the default
-// directory is not trusted, because it may belong to another instance.
-Result<std::unique_ptr<ControlClient>> connect_for_reload(const ServiceConfig& service) {
-  const Config& config = service.config();
-  const bool valid = service.loaded.ok();
-  auto socket = valid ? std::optional(config.control.socket) : find_control_socket(service.text, service.file);
-  // The default socket goes with the default file, however broken that is.
-  if (!socket && service.file == CommonOptions().config) socket = config.control.socket;
-  if (!socket) return Error{ErrorKind::not_found, "the control socket is unknown"};
-  auto client = ControlClient::connect(*socket);
-  if (client || (!valid && config.appliance.state_dir == ApplianceConfig().state_dir)) return client;
-  const std::string previous = read_socket_note(config.appliance.state_dir);
-  return previous.empty() ? std::move(client) : ControlClient::connect(previous);
-}
-
-// The service validates the file, with its own environment, key and permissions. Here it only leads to the socket.
-int reload(const CommonOptions& options) {
-  if (const auto socket = find_gateway_socket(options.config)) return reload_gateway(options, *socket);
-  const ServiceConfig service = load_service_config(options.config, "");
-  const LoadedConfig& loaded = service.loaded;
-  const auto client = connect_for_reload(service);
-  if (!client) {
-    tell_errors(options.config, loaded);
-    if (!loaded.ok()) return fail({ErrorKind::invalid, "nothing was reloaded"}, kExitUsage);
-    if (client.error().kind != ErrorKind::not_found) return fail(client.error(), exit_code(client.error()));
-    say(fmt::format("holdfast: the service is not running (no answer at {}); start it to apply the configuration",
-                    loaded.config.control.socket));
-    return kExitTemporary;
-  }
-  const auto answer = (*client)->ask("reload", Json());
-  if (!answer && has_code(answer.error(), kUnknownCommand))
-    return fail({ErrorKind::not_found, "the running version cannot reload; restart the service"}, kExitFailed);
-  return print_reload_answer(options, answer);
-}
-
-}  // namespace
-
 void add_service_commands(CommandTree& tree) {
   CLI::App* service = tree.add_configured(tree.root(), "run", "Run the service in the foreground",
                                           "  holdfast run\n  holdfast run --config ./holdfast.toml");
   service->add_option("--key-file", tree.common().key_file, "Key file to use instead of the configured key");
-  tree.on_run(service, [&tree] { return run(tree.common()); });
+  tree.on_run(service, [&tree] { return run_foreground(tree.common()); });
 
   CLI::App* reloading =
       tree.add_configured(tree.root(), "reload", "Apply the configuration file to the running service",

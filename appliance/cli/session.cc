@@ -9,7 +9,9 @@
 #include <future>
 #include <sstream>
 
+#include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/source_survey.h"
+#include "appliance/config/gateway_config.h"
 #include "appliance/control/commands.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/progress_bar.h"
@@ -27,6 +29,8 @@ std::string lenient_value(std::string_view text) {
 }
 
 std::optional<std::string> control_socket_of(const std::string& file) {
+  if (is_gateway_config(file) && !is_custody_gateway_config(file)) return std::nullopt;
+  if (auto socket = find_gateway_socket(file)) return socket;
   std::error_code error;
   if (!std::filesystem::is_regular_file(file, error) || std::filesystem::file_size(file, error) > kMaxConfigBytes)
     return std::nullopt;
@@ -69,7 +73,7 @@ std::optional<std::string> find_control_socket(std::string_view text, const std:
 }
 
 std::optional<CommandConfig> config_for_command(const std::string& file) {
-  LoadedConfig loaded = load_config(file);
+  LoadedConfig loaded = load_spool_config(file);
   if (loaded.ok()) return CommandConfig{std::move(loaded.config), false, std::move(loaded.warnings), file};
   tell_errors(file, loaded);
   const auto socket = control_socket_of(file);

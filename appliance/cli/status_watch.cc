@@ -10,7 +10,6 @@
 #include "appliance/cli/gateway_verbs.h"
 #include "appliance/cli/report.h"
 #include "appliance/cli/session.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal.h"
 #include "forwarder/settings/quantity.h"
@@ -53,12 +52,12 @@ std::string screen_text(std::string_view report, const std::string& footer, Term
 }
 
 // Returns the exit code.
-int repeat_status(const SocketAddress& socket, bool json, const std::string& footer, Nanoseconds pause) {
+int repeat_status(const std::string& socket, bool json, const std::string& footer, Nanoseconds pause) {
   const bool redraws = !json && can_redraw(STDOUT_FILENO);
   for (;;) {
     // Each time, because the shell resets the terminal when it suspends a job.
     if (redraws) read_single_keys();
-    const auto status = ask_service(socket.text(), "status", Json(), kStatusLimit);
+    const auto status = ask_service(socket, "status", Json(), kStatusLimit);
     if (!status && status.error().kind != ErrorKind::unavailable)
       return fail(status.error(), exit_code(status.error()));
     std::string text;
@@ -90,7 +89,7 @@ int watch_status(const CommonOptions& options, const std::string& interval) {
   const auto gateway = find_gateway_socket(options.config);
   const auto loaded = gateway ? CommandConfig() : config_for_command(options.config);
   if (!loaded) return kExitUsage;
-  const SocketAddress socket(gateway.value_or(loaded->config.control.socket));
+  const std::string socket = gateway.value_or(loaded->config.control.socket);
   for (const int signal : {SIGINT, SIGTERM}) (void)std::signal(signal, end_watch);
   std::string footer = fmt::format("Every {}. Press q or Ctrl-C to stop.", interval);
   if (loaded->has_errors) footer += " The configuration file has errors.";

@@ -178,7 +178,8 @@ int target_schema(const CommonOptions& options, const std::string& name) {
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
   const Command& row = find_command(command);
-  if (const auto socket = row.needs_spool ? std::nullopt : find_gateway_socket(options.config)) {
+  const bool uses_spool = row.needs_spool || is_custody_gateway_config(options.config);
+  if (const auto socket = uses_spool ? std::nullopt : find_gateway_socket(options.config)) {
     const auto answer = ask_gateway(options.config, *socket, command);
     return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));
   }

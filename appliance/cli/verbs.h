@@ -16,6 +16,10 @@ struct CommonOptions {
   bool yes = false;  // delete without asking
 };
 
+class ServiceExtension;
+
+// `holdfast run`, or with an extension a gateway that has a spool.
+int run_foreground(const CommonOptions& options, ServiceExtension* extension = nullptr);
 int check(const CommonOptions& options);
 // The tables that a target of a database needs.
 int target_schema(const CommonOptions& options, const std::string& name);

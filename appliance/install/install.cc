@@ -19,7 +19,6 @@
 #include "appliance/base/quoting.h"
 #include "appliance/config/config_file.h"
 #include "appliance/control/control_client.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/install/service_plan.h"
 #include "appliance/install/state_copy.h"
 #include "appliance/setup/init_plan.h"
@@ -163,7 +162,7 @@ class ServiceInstaller {
     if (!own) return own.error();
     install_lock_ = std::move(*own);
     const std::string running = "the trial is still running; stop it first";
-    if (plan_.is_gateway && ControlClient::connect(SocketAddress(plan_.trial_socket).text()).ok())
+    if (plan_.is_gateway && ControlClient::connect(plan_.trial_socket).ok())
       return Error{ErrorKind::unavailable, running};
     auto spool = lock_if_present(plan_.trial_state / "spool/LOCK", running);
     if (!spool) return spool.error();

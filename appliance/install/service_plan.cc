@@ -13,7 +13,6 @@
 #include "appliance/config/gateway_config.h"
 #include "appliance/config/key_file.h"
 #include "appliance/config/packaged_unit.h"
-#include "appliance/gateway/service/gateway_socket.h"
 #include "appliance/install/config_lines.h"
 #include "appliance/intake/drop_directory.h"
 #include "appliance/setup/init_plan.h"

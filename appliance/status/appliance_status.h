@@ -77,6 +77,8 @@ struct ApplianceStatus {
   std::vector<RejectionView> rejections{};
   ClockStatus clock{};
   std::vector<Alert> saved_alerts{};  // of the targets, while they do not run
+  bool is_gateway = false;
+  std::vector<Alert> gateway_alerts{};
 };
 
 // The alerts, as `status --json` lists them under `attention`. Pure. assessment.h derives the overall state.

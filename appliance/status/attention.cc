@@ -174,6 +174,7 @@ std::vector<Alert> attentions(const ApplianceStatus& status) {
   for (const SourceView& source : status.sources) look_at_source(source, status.spool, out);
   for (const TargetView& target : status.targets) add_target_alerts(status, target, out);
   out.insert(out.end(), status.saved_alerts.begin(), status.saved_alerts.end());
+  out.insert(out.end(), status.gateway_alerts.begin(), status.gateway_alerts.end());
   out.insert(out.end(), status.carry_alerts.begin(), status.carry_alerts.end());
   for (const UplinkStatus& uplink : status.uplinks) look_at_uplink(uplink, out);
   for (const Alert& loss : status.losses ? *status.losses : counted_losses(status)) out.push_back(loss);

@@ -335,6 +335,10 @@ Json status_answer(const ApplianceStatus& status) {
   const std::vector<Alert>& looks = assessment.alerts;
   Json json;
   json.set("running", status.running);
+  if (status.is_gateway) {
+    json.set("gateway", true);
+    json.set("custody", true);
+  }
   json.set("health", health_name(status.running ? assessment.health : Health::attention));
   json.set("good", looks.empty());
   json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));

@@ -59,8 +59,8 @@ void tell_unset_variables(const std::string& file, const std::vector<Finding>& w
   }
 }
 
-std::optional<Config> good_config(const std::string& file) {
-  LoadedConfig loaded = load_config(file);
+std::optional<Config> good_config(const std::string& file, LoadedConfig (*load)(const std::string&)) {
+  LoadedConfig loaded = load(file);
   tell_unset_variables(file, loaded.warnings);
   if (loaded.ok()) return std::move(loaded.config);
   tell_errors(file, loaded);

@@ -24,6 +24,6 @@ bool guard_secrets();
 void tell_errors(const std::string& file, const LoadedConfig& loaded);
 void tell_unset_variables(const std::string& file, const std::vector<Finding>& warnings);
 // Prints the configuration's errors and unset variables. Returns nothing if it has errors.
-std::optional<Config> good_config(const std::string& file);
+std::optional<Config> good_config(const std::string& file, LoadedConfig (*load)(const std::string&) = load_config);
 
 }  // namespace holdfast

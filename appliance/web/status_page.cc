@@ -398,11 +398,14 @@ Html page_footer(const PageInput& page) {
 }  // namespace
 
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query) {
+                               std::string_view query, const Html& gateway_sections) {
   const PageInput page{status, report, history, query_value(query, "range="), query_value(query, "refresh=") != "off"};
   const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
   Html sections;
-  for (const auto& section : kPageSections) sections += section(page);
+  for (const auto& section : kPageSections) {
+    if (section == history_section) sections += gateway_sections;
+    sections += section(page);
+  }
   return page_document({fmt::format("{} · {} · holdfast", page_headline(report), site), site, status.version,
                         page.refresh ? kPageRefresh : std::chrono::seconds(0), sections, page_footer(page)});
 }

@@ -7,11 +7,12 @@
 
 #include "appliance/web/backlog_history.h"
 #include "appliance/web/health.h"
+#include "appliance/web/html.h"
 
 namespace holdfast {
 
 // `query` is the URL's, without "?". It may hold `range=ID` and `refresh=off`; anything else is ignored.
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query);
+                               std::string_view query, const Html& gateway_sections = {});
 
 }  // namespace holdfast

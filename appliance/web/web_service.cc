@@ -18,14 +18,20 @@ class StatusServer final : public WebService {
       : sampler_(probe.status, config.appliance.state_dir + "/backlog.history", log, probe.activity) {
     WebContent content;
     content.live = probe.live;
-    content.not_ready = [this] { return report_of(*sampler_.latest()).not_ready; };
-    content.metrics = [this] {
-      const auto sample = sampler_.latest();
-      return render_metrics(sample->status, report_of(*sample));
+    const WebExtension* more = probe.extension;
+    content.not_ready = [this, more] {
+      const std::vector<std::string> reasons = report_of(*sampler_.latest()).not_ready;
+      return reasons.empty() && more != nullptr ? more->not_ready() : reasons;
     };
-    content.page = [this](std::string_view query) {
+    content.metrics = [this, more] {
       const auto sample = sampler_.latest();
-      return render_status_page(sample->status, report_of(*sample), sample->history, query);
+      return render_metrics(sample->status, report_of(*sample)) +
+             (more != nullptr ? more->metrics(sample->status) : "");
+    };
+    content.page = [this, more](std::string_view query) {
+      const auto sample = sampler_.latest();
+      return render_status_page(sample->status, report_of(*sample), sample->history, query,
+                                more != nullptr ? more->page_sections(sample->status) : Html());
     };
     server_ = start_read_only_server(config.web, std::move(content), log);
   }

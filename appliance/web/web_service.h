@@ -5,18 +5,31 @@
 
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "appliance/base/activity.h"
 #include "appliance/base/log.h"
 #include "appliance/config/config.h"
 #include "appliance/status/appliance_status.h"
+#include "appliance/web/html.h"
 
 namespace holdfast {
+
+// What a gateway adds. No call waits for the network or the spool.
+class WebExtension {
+ public:
+  virtual ~WebExtension() = default;
+  virtual Html page_sections(const ApplianceStatus& status) const = 0;
+  virtual std::string metrics(const ApplianceStatus& status) const = 0;
+  virtual std::vector<std::string> not_ready() const = 0;
+};
 
 struct ServiceProbe {
   std::function<ApplianceStatus()> status;  // can wait for the spool's locks
   std::function<bool()> live;               // whether the loops run; never waits
   Activity* activity = nullptr;             // null: the status is sampled every second
+  const WebExtension* extension = nullptr;
 };
 
 class WebService {

@@ -175,6 +175,7 @@ void Batch::report(std::size_t place, const Outcome& outcome, Nanoseconds now) {
   if (holds_target && pending.in_parts && has_progressed_) entry.is_unsent = true;
   const bool was_not_tried = entry.is_unsent && (holds_target || outcome.kind == OutcomeKind::retry);
   entry.has_failed = entry.is_charged = !is_accepted(outcome) && !was_not_tried;
+  if (entry.has_failed && !is_final) ++fates_.failed;
   // The target may know better by now how well the record compresses.
   const bool is_carried = adapts_to_link_ && (is_accepted(outcome) || is_partial);
   limit_.reported(entry.slot, is_carried ? std::min(entry.slot.bytes, target_.wire_bytes(pending.record)) : 0,

@@ -25,6 +25,7 @@ struct FateCounts {
   std::uint64_t delivered = 0, duplicates = 0, duplicates_unexpected = 0, rejected = 0;
   // Of those delivered: the outcome of an earlier try is not known, so the target may have them twice.
   std::uint64_t maybe_repeated = 0;
+  std::uint64_t failed = 0;  // attempts after which the record still waited
 };
 
 // The code of records that were rejected while nothing else has been accepted.

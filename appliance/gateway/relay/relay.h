@@ -22,6 +22,7 @@
 #include "appliance/gateway/relay/early_answers.h"
 #include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/late_outcomes.h"
+#include "appliance/gateway/transport/bundle_sink.h"
 
 namespace holdfast {
 
@@ -53,21 +54,17 @@ enum class RelayMode : std::uint8_t {
   live,
 };
 
-class Relay {
+class Relay final : public BundleSink {
  public:
   using MakeTarget = std::function<std::unique_ptr<Target>(const TargetConfig&)>;
   // Called first on each target's thread.
   using PrepareThread = std::function<void(const TargetConfig&)>;
-  using Done = std::function<void(std::vector<Outcome>)>;
-  // The outcomes so far, with `retry` for unfinished records. Empty once all have finished. If those
-  // records are submitted again, they get the outcome of this delivery (late_outcomes.h).
-  using Interim = std::function<std::optional<std::vector<Outcome>>()>;
 
   // Uses config.targets and config.routes. Each target connects in the background.
   explicit Relay(const Config& config, RelayMode mode = RelayMode::plain, MakeTarget make = make_target,
                  PrepareThread prepare = {});
   // Calls stop() and waits for the threads.
-  ~Relay();
+  ~Relay() override;
 
   // Delivers the records at `places` (indexes into bundle->content.records), or all, and waits. Returns one outcome
   // for each of `places`, in that order.
@@ -75,17 +72,21 @@ class Relay {
                                std::span<const std::size_t> places);
   std::vector<Outcome> deliver(const std::shared_ptr<const AuthenticBundle>& bundle);
   // Delivers all records without waiting. `done` is called once, by this thread or a target's, and must return soon.
-  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done);
+  // The interim outcome of an unfinished record is `retry`. If it is submitted again, it gets the outcome of this
+  // delivery (late_outcomes.h).
+  Interim submit(const std::shared_ptr<const AuthenticBundle>& bundle, Done done) override;
 
   // These two deliver nothing and return at once. A failing target counts as working again when a probe reaches it, and
   // also after a wait, so that an attempt can find out (target_gate.h).
   //
   // The hold that a record would get; empty if at least one of its required targets may take it now.
-  std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const;
+  std::optional<Outcome> hold_for(const EnrolledDevice& device, std::string_view subject) const override;
   // The hold_target of one required target if all of them fail as a whole.
   std::optional<Outcome> outage() const;
   // Whether any required target does.
   bool has_failing_target() const;
+  std::optional<Outcome> outage_for(const EnrolledDevice& /*device*/) const override { return outage(); }
+  bool is_ready() const override { return !has_failing_target(); }
 
   // Later bundles use these routes and targets. The targets named in `unchanged` keep running. The others get `grace`
   // to finish their records, and the rest become hold_target. One thread at a time, and not after stop().
@@ -94,7 +95,7 @@ class Relay {
   // Waits until the optional targets have finished too. Returns false if `limit` passes first.
   bool drain(Nanoseconds limit);
   // Counts the reconfigurations. An outcome from an earlier one says nothing about the present targets.
-  std::uint64_t generation() const { return setup()->generation; }
+  std::uint64_t generation() const override { return setup()->generation; }
 
   // Interrupts the targets. Records without an outcome, and later ones, become hold_target.
   void stop();

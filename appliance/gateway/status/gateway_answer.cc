@@ -42,6 +42,7 @@ Json gateway_status_answer(const GatewayStatus& status, const std::string& name,
   return Json::Fields{
       {"running", true},
       {"gateway", true},
+      {"custody", status.has_custody},
       {"health", health_name(health)},
       {"good", alerts.empty()},
       {"on_hold", std::ranges::any_of(alerts, &Alert::on_hold)},

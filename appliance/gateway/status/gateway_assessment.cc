@@ -45,7 +45,8 @@ GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   for (Alert& alert : fleet_alerts(fleet, std::ranges::any_of(status.targets, fails)))
     alerts.push_back(std::move(alert));
   for (Alert& alert : alerts) {
-    if (alert.safety.empty()) alert.safety = "devices keep their records until a target has them";
+    if (alert.safety.empty())
+      alert.safety = status.has_custody ? kKeptUntilStored : "devices keep their records until a target has them";
   }
   std::ranges::stable_sort(alerts, std::greater(),
                            [](const Alert& one) { return std::pair(one.severity, one.on_hold); });

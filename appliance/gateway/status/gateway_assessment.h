@@ -5,6 +5,8 @@
 
 namespace holdfast {
 
+inline constexpr const char* kKeptUntilStored = "devices keep their records until the gateway has stored them";
+
 // Completes `status.alerts` with those of the targets and the fleet, and puts the worst first. `fleet` has all rows.
 // An alert is on hold if it keeps records on their devices.
 GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet);

@@ -72,7 +72,8 @@ Html gateway_figures(const GatewayStatus& status, const GatewayDetails& details)
   if (details.parts.idle_records > 0)
     figures += figure("Paused in parts", count_text(details.parts.idle_records), "nothing arrived for two hours");
   figures += figure("Running for", duration_text(status.uptime), "");
-  return Html::markup("<section id=\"figures\"><dl>{}</dl></section>", {figures});
+  return Html::markup("<section id=\"{}\"><dl>{}</dl></section>",
+                      {status.has_custody ? "received" : "figures", figures});
 }
 
 Html gateway_row(std::string_view name, Health health, std::string_view badge, const Html& note) {
@@ -174,6 +175,14 @@ std::string gateway_page(const std::string& name, const GatewayStatus& status, c
         gateway_targets(status), gateway_transports(status, details), gateway_refusals(fleet, details)})
     sections += section;
   return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});
+}
+
+Html custody_sections(const GatewayStatus& status, const FleetView& fleet, const GatewayDetails& details) {
+  Html sections;
+  for (const Html& section : {fleet_section(fleet), gateway_claims(details), gateway_figures(status, details),
+                              gateway_transports(status, details), gateway_refusals(fleet, details)})
+    sections += section;
+  return sections;
 }
 
 }  // namespace holdfast

@@ -67,29 +67,36 @@ std::string gateway_metrics(const std::string& name, const GatewayStatus& status
   return out.text();
 }
 
+GatewayDetails gateway_details(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
+                               const FleetView& fleet) {
+  GatewayDetails details = configured_details(config);
+  details.refusals = gateway.recent_refusals();
+  if (const auto pending = PendingClaims(config.state_dir).read(*authenticator.devices()))
+    details.pending_claims = pending->size();
+  details.parts = PartCache(config.parts).progress(awaited_parts(fleet));
+  return details;
+}
+
+std::vector<std::string> why_not_receiving(const GatewayStatus& status) {
+  if (status.is_ready()) return {};
+  return {status.requests.attempted ? status.requests.error : "connecting"};
+}
+
 WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
                                const std::function<GatewayStatus(const FleetView&)>& assessed) {
   const std::string& name = config.appliance.site;
   WebContent content;
-  content.page = [&gateway, &authenticator, assessed, name, configured = configured_details(config),
-                  claims = PendingClaims(config.state_dir), parts = PartCache(config.parts)](std::string_view) {
-    GatewayDetails details = configured;
-    details.refusals = gateway.recent_refusals();
-    if (const auto pending = claims.read(*authenticator.devices())) details.pending_claims = pending->size();
+  content.page = [&gateway, &authenticator, assessed, config](std::string_view) {
     const FleetView fleet = gateway.fleet_view();
-    details.parts = parts.progress(awaited_parts(fleet));
-    return gateway_page(name, assessed(fleet), fleet, details);
+    return gateway_page(config.appliance.site, assessed(fleet), fleet,
+                        gateway_details(gateway, config, authenticator, fleet));
   };
   content.metrics = [&gateway, assessed, name] {
     const FleetView fleet = gateway.fleet_view();
     return gateway_metrics(name, assessed(fleet)) + fleet_metrics(fleet);
   };
   content.live = [&gateway] { return !gateway.status().stopping && !gateway.is_hung(); };
-  content.not_ready = [&gateway]() -> std::vector<std::string> {
-    const GatewayStatus status = gateway.status();
-    if (status.is_ready()) return {};
-    return {status.requests.attempted ? status.requests.error : "connecting"};
-  };
+  content.not_ready = [&gateway] { return why_not_receiving(gateway.status()); };
   return content;
 }
 

@@ -11,6 +11,11 @@ namespace holdfast {
 // Without those of the fleet. `status` is from assess_gateway().
 std::string gateway_metrics(const std::string& name, const GatewayStatus& status);
 
+GatewayDetails gateway_details(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
+                               const FleetView& fleet);
+// For /ready; empty if it receives bundles.
+std::vector<std::string> why_not_receiving(const GatewayStatus& status);
+
 // Its functions never wait for the network or a target. `gateway` and `authenticator` outlive the result.
 // `assessed` returns the status with all alerts.
 WebContent gateway_web_content(const Gateway& gateway, const GatewayConfig& config, const Authenticator& authenticator,
