@@ -1,0 +1,29 @@
+// The settings `csv = { ... }` of a source with `split = "csv"`. Whatever is not set is detected in each file.
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace holdfast {
+
+class ConfigTable;
+
+inline constexpr std::size_t kMaxCsvColumns = 4096;
+
+struct CsvOptions {
+  std::optional<char> delimiter;
+  std::optional<char> decimal;             // '.' or ','
+  std::optional<std::size_t> header_line;  // from 1; 0 means that the file has no header
+  std::optional<std::size_t> data_line;    // from 1
+  std::vector<std::string> names;          // replace the header's names
+  std::vector<std::string> missing;        // cells that mean "no value"
+  friend bool operator==(const CsvOptions&, const CsvOptions&) = default;
+};
+
+// Reads the key `csv` of a source's table, and reports wrong or contradictory settings to that table. Unless the source
+// `splits_csv`, the key itself is an error.
+CsvOptions read_csv_options(ConfigTable& source, bool splits_csv);
+
+}  // namespace holdfast
