@@ -335,11 +335,15 @@ void ConfigTable::required_text(std::string_view key, std::string& into, TextRul
 }
 
 void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const char* empty) {
+  texts(key, into, rule, empty, kMaxListed);
+}
+
+void ConfigTable::texts(std::string_view key, Texts& into, TextRule rule, const char* empty, std::size_t most) {
   const toml::node* node = inside_->find(key);
   if (node == nullptr) return;
   const auto entries = entries_of(*node);
   if (entries.empty() && empty != nullptr) complain(key, empty);
-  if (entries.size() > kMaxListed) return complain(key, "has more than 64 entries");
+  if (entries.size() > most) return complain(key, "has more than " + std::to_string(most) + " entries");
   for (const toml::node* entry : entries) {
     if (!entry->is_string()) {
       const std::string type = type_text(*entry);
@@ -460,6 +464,14 @@ bool ConfigTable::inner(std::string_view key, const Read& read) {
 }
 
 void ConfigTable::pairs(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule) {
+  read_pairs(key, into, name_rule, value_rule, false);
+}
+
+void ConfigTable::pairs_with_lists(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule) {
+  read_pairs(key, into, name_rule, value_rule, true);
+}
+
+void ConfigTable::read_pairs(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule, bool lists) {
   const toml::node* node = inside_->find_typed<toml::table>(key, "a table of strings, { name = \"text\" }");
   if (node == nullptr) return;
   const toml::table& table = *node->as_table();
@@ -468,9 +480,13 @@ void ConfigTable::pairs(std::string_view key, Pairs& into, TextRule name_rule, T
     for (const auto& [name, value] : table) {
       const std::string word = restore_characters(name.str());
       if (const char* wanted = name_rule(word)) in.complain(word, wanted);
-      std::string text_of_it;
-      in.text(word, text_of_it, value_rule);
-      into.emplace_back(word, std::move(text_of_it));
+      Texts values;
+      if (lists && value.is_array()) {
+        in.texts(word, values, value_rule, "is empty; add an entry or remove the key");
+      } else {
+        in.text(word, values.emplace_back(), value_rule);
+      }
+      for (std::string& one : values) into.emplace_back(word, std::move(one));
     }
   });
 }

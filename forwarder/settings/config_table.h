@@ -63,6 +63,8 @@ class ConfigTable {
   void required_text(std::string_view key, std::string& into, TextRule rule);
   // `empty`: what is said of a list without entries; null allows one. A single string is a list of one.
   void texts(std::string_view key, Texts& into, TextRule rule, const char* empty);
+  // The same for a list that may have more than 64 entries.
+  void texts(std::string_view key, Texts& into, TextRule rule, const char* empty, std::size_t most);
   void flag(std::string_view key, bool& into);
   void duration(std::string_view key, Nanoseconds& into, Nanoseconds least, Nanoseconds most);
   void percent(std::string_view key, double& into);
@@ -101,10 +103,13 @@ class ConfigTable {
   bool inner(std::string_view key, const Read& read);
   // `key = { name = "text", … }`, in the order of their names; each of them must pass its rule.
   void pairs(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule);
+  // The same, but a value may also be an array of strings, which gives a pair for each.
+  void pairs_with_lists(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule);
 
  private:
   struct Inside;
   explicit ConfigTable(std::unique_ptr<Inside> inside);
+  void read_pairs(std::string_view key, Pairs& into, TextRule name_rule, TextRule value_rule, bool lists);
   std::optional<std::uint64_t> number(std::string_view key, std::uint64_t least, std::uint64_t most);
   std::optional<std::uint64_t> size(std::string_view key, std::uint64_t least, std::uint64_t most,
                                     std::string_view why);
