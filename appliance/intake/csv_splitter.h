@@ -12,7 +12,9 @@
 #include <string_view>
 #include <vector>
 
+#include "appliance/intake/csv_header.h"
 #include "appliance/intake/csv_options.h"
+#include "appliance/intake/csv_reader.h"
 #include "crypto/bytes.h"
 #include "spool/base/result.h"
 
@@ -20,15 +22,6 @@ namespace holdfast {
 
 // The header and the first row must lie within this many bytes.
 inline constexpr std::size_t kCsvStartBytes = std::size_t{1} << 20;
-
-struct CsvLayout {
-  char delimiter = ',';
-  std::uint64_t header_line = 0;  // from 1; 0 if there is none
-  std::uint64_t data_line = 1;    // the number of the line that begins at `data_offset`
-  std::size_t data_offset = 0;    // in bytes of the file, including a byte order mark
-  std::vector<std::string> names;
-  friend bool operator==(const CsvLayout&, const CsvLayout&) = default;
-};
 
 struct CsvRow {
   std::string_view raw;           // points into the input: the row in the file's encoding, without its last line ending
@@ -45,6 +38,8 @@ class CsvSplitter {
   static Result<std::optional<CsvSplitter>> open(const CsvOptions& options, std::string_view start, bool ended);
 
   const CsvLayout& layout() const { return layout_; }
+  // Whether a row so far was read with a decimal comma.
+  bool saw_decimal_comma() const { return saw_decimal_comma_; }
 
   // Removes the next row from `rest`, with its line ending and whatever is skipped before it: NUL bytes, empty rows and
   // repeated header lines. `line` is the number of the line that `rest` begins with, and advances with it.
@@ -53,7 +48,16 @@ class CsvSplitter {
   std::optional<CsvRow> next(std::string_view& rest, std::uint64_t& line, bool ended);
 
  private:
+  CsvSplitter(const CsvOptions& options, const LineSplitter& lines, CsvLayout layout);
+  Bytes json_of(CsvCells cells);
+
   CsvLayout layout_;
+  CsvReader reader_;
+  std::optional<char> decimal_;  // nothing: each row decides
+  std::vector<std::string> missing_;
+  std::vector<std::string> members_;  // the JSON text before each column's value
+  std::string json_;
+  bool saw_decimal_comma_ = false;
 };
 
 }  // namespace holdfast
