@@ -390,13 +390,13 @@ std::string explain_not_json(std::string_view payload, std::string_view text, co
   return "invalid JSON" + at_byte(trace.error_offset);
 }
 
-std::string explain_absence(const PathKeys& keys, const Trace& trace) {
+std::string explain_absence(const PathKeys& keys, const Trace& trace, const std::string& whole) {
   if (!trace.dotted.empty())
-    return "the payload has the key `" + trace.dotted + "`, which a path must spell `" + key_in_path(trace.dotted) +
+    return whole + " has the key `" + trace.dotted + "`, which a path must spell `" + key_in_path(trace.dotted) +
            '`';
   std::string holder;
   for (std::size_t key = 0; key < trace.depth; ++key) holder += (key == 0 ? "" : ".") + key_in_path(keys[key]);
-  holder = trace.depth == 0 ? "the payload" : '`' + holder + '`';
+  holder = trace.depth == 0 ? whole : '`' + holder + '`';
   const std::string& wanted = keys[trace.depth];
   if (trace.in_array && array_index(wanted)) return holder + " has no element " + wanted + "; the first is 0";
   if (trace.holder != nullptr)
@@ -485,14 +485,20 @@ std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView
   return lookup.token == 0 ? std::nullopt : std::optional(spelling_of(lookup));
 }
 
-std::vector<std::string_view> json_elements(std::string_view array) {
+std::optional<std::string_view> payload_as_written(ByteView payload) {
+  const auto lookup = find_by_keys({}, unwrapped(as_text(payload)));
+  return lookup ? std::optional(spelling_of(*lookup)) : std::nullopt;
+}
+
+std::vector<std::string_view> json_elements(std::string_view array, std::size_t most) {
   std::vector<std::string_view> elements;
-  for (std::size_t at = 1; (at = next_json_token(array, at)) < array.size(); at += elements.back().size())
+  for (std::size_t at = 1; elements.size() < most && (at = next_json_token(array, at)) < array.size();
+       at += elements.back().size())
     elements.push_back(json_value_at(array, at));
   return elements;
 }
 
-std::string explain_missing_field(const FieldPath& path, ByteView payload) {
+std::string explain_missing_field(const FieldPath& path, ByteView payload, const char* whole) {
   const Found found = find_field(path, payload);
   const Reason* reason = std::get_if<Reason>(&found);
   if (reason == nullptr) return {};
@@ -502,7 +508,7 @@ std::string explain_missing_field(const FieldPath& path, ByteView payload) {
   const std::string_view text = unwrapped(as_text(payload));
   const PathKeys keys = with_brackets_split(path.keys);
   if (!find_by_keys(keys, text, &trace)) return explain_not_json(as_text(payload), text, trace);
-  return explain_absence(keys, trace);
+  return explain_absence(keys, trace, whole);
 }
 
 bool has_similar_key(const FieldPath& path, ByteView payload) {

@@ -53,12 +53,15 @@ std::variant<JsonValue, Reason> find_json_value(const FieldPath& path, ByteView 
 std::variant<JsonValue, Reason> read_json_value(std::string_view text);
 // The part of a JSON payload that spells the field.
 std::optional<std::string_view> field_as_written(const FieldPath& path, ByteView payload);
-// The elements as written. `array` is the text of a JsonValue of that type.
-std::vector<std::string_view> json_elements(std::string_view array);
+// The same for the payload's outermost value.
+std::optional<std::string_view> payload_as_written(ByteView payload);
+// The first `most` elements as written. `array` is the text of a JsonValue of that type. For the text of an object,
+// names and values alternate.
+std::vector<std::string_view> json_elements(std::string_view array, std::size_t most = SIZE_MAX);
 
 // Why find_field() finds no value, for an operator: "invalid UTF-8 at byte 15", "the payload is an array, not an
 // object". Empty if it finds one. Offsets count from 0. Of the payload it quotes only a key that resembles the path's.
-std::string explain_missing_field(const FieldPath& path, ByteView payload);
+std::string explain_missing_field(const FieldPath& path, ByteView payload, const char* whole = "the payload");
 // Whether that explanation of a missing field suggests a key.
 bool has_similar_key(const FieldPath& path, ByteView payload);
 
