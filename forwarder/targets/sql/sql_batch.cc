@@ -16,7 +16,7 @@
 namespace holdfast {
 namespace {
 
-using Places = std::vector<std::size_t>;  // of rows in the batch
+using Places = std::vector<std::size_t>;  // of rows in the batch: its records, and after them their items
 using KeyOf = const std::string& (*)(const SqlRow&);
 
 const std::string& delivery_key(const SqlRow& row) {
@@ -46,7 +46,12 @@ class Transaction {
         inbox_(into_inbox(table_, layout_.inbox_digest)),
         into_(into_table(table_, layout_)),
         order_(column_order(table_, layout_)),
-        rows_(batch.rows) {}
+        rows_(batch.rows) {
+    for (const SqlRow& row : rows_) {
+      first_item_.push_back(rows_.size() + items_.size());
+      for (const SqlRow& item : row.items) items_.push_back(&item);
+    }
+  }
 
   Result<SqlCarried> run() {
     outcomes_.assign(rows_.size(), accepted());
@@ -85,6 +90,10 @@ class Transaction {
     if (discarded_) {
       HOLDFAST_TRY(roll_back());
       return SqlCarried(SqlMeaning{SqlBlame::one, explained(hold_lane("row_discarded"), "table " + table_.name)});
+    }
+    if (partly_rejected_) {
+      HOLDFAST_TRY(roll_back());
+      return SqlCarried(SqlMeaning{SqlBlame::one, rejected(Reason::exists_otherwise)});
     }
     if (!refusal_) return error;
     SqlMeaning meaning = meaning_of(dialect_, *refusal_, into_.columns, layout_.last_serial);
@@ -137,16 +146,19 @@ class Transaction {
   }
 
   bool is_one_with_its_claims() const {
-    if (layout_.count_rows) return false;
+    if (layout_.count_rows || table_.rows) return false;
     if (!batch_.all_new || table_.mode != SqlMode::inbox || !connection_.combines()) return false;
     return fits_a_statement(inbox_.columns.size() + into_.columns.size());
   }
   bool is_one_statement() const {
     if (layout_.count_rows || connection_.always_begins()) return false;
+    if (table_.rows && digest_in_table()) return false;  // judge_records() may have to roll back
     if (table_.mode == SqlMode::inbox || !fits_a_statement(into_.columns.size())) return false;
     return table_.mode != SqlMode::upsert || turns().size() == 1;
   }
-  bool fits_a_statement(std::size_t columns) const { return rows_.size() * columns <= connection_.max_values(); }
+  bool fits_a_statement(std::size_t columns) const {
+    return (table_.rows ? items_.size() : rows_.size()) * columns <= connection_.max_values();
+  }
   // Not for an upsert in one statement: its row count would not tell whether every row was applied.
   bool uses_arrays() const { return connection_.binds_arrays() && (table_.mode != SqlMode::upsert || locks_rows()); }
   // How many rows the text of a statement has.
@@ -164,18 +176,19 @@ class Transaction {
   }
 
   Result<void> write() {
-    const Places all = every_place();
+    const Places all = in_table(every_place());
     switch (table_.mode) {
       case SqlMode::inbox:
-        return claim_in_inbox(all);
+        return claim_in_inbox(every_place());
       case SqlMode::upsert:
         return upsert();
       case SqlMode::insert_ignore:
       case SqlMode::insert: {
         const auto holdings = insert_new(into_, table_.effect_column, effect_key, all, digest_in_table());
         if (!holdings.ok()) return holdings.error();
+        outcomes_.resize(rows_.size() + items_.size(), accepted());
         judge(*holdings, effect_key, all, digest_in_table());
-        return {};
+        return table_.rows ? judge_records() : Result<void>();
       }
       case SqlMode::append:
         return insert(all);
@@ -191,6 +204,38 @@ class Transaction {
     return all;
   }
 
+  const SqlRow& row_at(std::size_t place) const {
+    return place < rows_.size() ? rows_[place] : *items_[place - rows_.size()];
+  }
+
+  // The rows that these records write to the table.
+  Places in_table(Places records) const {
+    if (!table_.rows) return records;
+    Places places;
+    for (const std::size_t record : records) {
+      for (std::size_t i = 0; i < rows_[record].items.size(); ++i) places.push_back(first_item_[record] + i);
+    }
+    return places;
+  }
+
+  // Replaces the outcomes of the items by those of their records. A record is a duplicate only if all its items are.
+  Result<void> judge_records() {
+    for (const std::size_t record : every_place()) {
+      const auto items = std::span(outcomes_).subspan(first_item_[record], rows_[record].items.size());
+      const bool wrote = std::ranges::count(items, OutcomeKind::delivered, &Outcome::kind) > 0;
+      const auto refusal = std::ranges::find_if(items, [](const Outcome& one) { return !is_accepted(one); });
+      if (refusal != items.end()) {
+        outcomes_[record] = *refusal;
+      } else if (!wrote && !items.empty()) {
+        outcomes_[record] = items.front();
+      }
+      partly_rejected_ = wrote && std::ranges::count(items, OutcomeKind::rejected, &Outcome::kind) > 0;
+      if (partly_rejected_) return Error{ErrorKind::unavailable, "a rejected record has written rows"};
+    }
+    outcomes_.resize(rows_.size());
+    return {};
+  }
+
   // Only what was claimed now goes on to the effect. Another message may have had the effect already: its own is done.
   Result<void> claim_in_inbox(const Places& all) {
     const auto holdings = insert_new(inbox_, kInboxKey, delivery_key, all, layout_.inbox_digest);
@@ -200,6 +245,7 @@ class Transaction {
     for (const std::size_t place : all) {
       if (outcomes_[place].kind == OutcomeKind::delivered) fresh.push_back(place);
     }
+    fresh = in_table(std::move(fresh));
     if (!table_.effect_key) return insert(fresh);
     const auto effects = insert_new(into_, table_.effect_column, effect_key, fresh, false);
     return effects.ok() ? Result<void>() : effects.error();
@@ -207,21 +253,21 @@ class Transaction {
 
   // Of the two that are behind one key.
   bool is_other_content(const Holding& held, const SqlRow& row) const {
-    if (held.claimed_by) return rows_[*held.claimed_by].digest != row.digest;
+    if (held.claimed_by) return row_at(*held.claimed_by).digest != row.digest;
     return !held.digest.empty() && held.digest != to_hex(row.digest);
   }
 
   void judge(const Holdings& holdings, KeyOf key_of, const Places& places, bool digest) {
     for (const std::size_t place : places) {
-      const Holding& held = holdings.at(key_of(rows_[place]));
+      const Holding& held = holdings.at(key_of(row_at(place)));
       if (held.claimed_by == place) continue;
       if (!held.known) {
         outcomes_[place] = retry("contended");  // gone again: the next try finds out
-      } else if (digest && is_other_content(held, rows_[place])) {
+      } else if (digest && is_other_content(held, row_at(place))) {
         outcomes_[place] = rejected(Reason::exists_otherwise);
       } else {
         // A table with an effect key of its own expects several messages about one effect.
-        const bool expected = table_.mode != SqlMode::inbox && rows_[place].effect != rows_[place].key;
+        const bool expected = table_.mode != SqlMode::inbox && row_at(place).effect != row_at(place).key;
         outcomes_[place] = expected ? harmless_duplicate() : accepted(OutcomeKind::duplicate);
       }
     }
@@ -231,8 +277,8 @@ class Transaction {
   std::vector<Places> turns() const {
     std::map<std::string_view, std::size_t> seen;
     std::vector<Places> turns;
-    for (const std::size_t place : every_place()) {
-      const std::size_t turn = seen[rows_[place].effect]++;
+    for (const std::size_t place : in_table(every_place())) {
+      const std::size_t turn = seen[row_at(place).effect]++;
       if (turn == turns.size()) turns.emplace_back();
       turns[turn].push_back(place);
     }
@@ -240,6 +286,7 @@ class Transaction {
   }
 
   Result<void> upsert() {
+    if (table_.rows && items_.empty()) return {};
     bool all_applied = !locks_rows();
     for (const Places& turn : turns()) {
       const auto write_part = [&](const Places& part) -> Result<void> {
@@ -259,21 +306,22 @@ class Transaction {
     const auto read_part = [&](const Places& part) -> Result<void> {
       std::vector<SqlValue> keys;
       keys.reserve(part.size());
-      for (const std::size_t place : part) keys.push_back(lent_text(rows_[place].effect));
+      for (const std::size_t place : part) keys.push_back(lent_text(row_at(place).effect));
       HOLDFAST_TRY(ask(versions_statement(dialect_, table_, part.size()), std::move(keys)));
       for (const auto& row : rows_back_.rows) stored[row.at(0).value_or("")] = stored_sequence(row.at(1).value_or(""));
       return {};
     };
     HOLDFAST_TRY(in_parts(turns().front(), into_, read_part));
-    for (const SqlRow& row : rows_) batch_.stored_sequences->push_back(stored[row.effect]);
+    for (const std::size_t place : in_table(every_place()))
+      batch_.stored_sequences->push_back(stored[row_at(place).effect]);
     return {};
   }
 
   // A row that another session inserts meanwhile is found and locked by insert_or_look().
   Result<void> insert_or_update(const Places& part) {
     Holdings holdings;
-    for (const std::size_t place : part) holdings[rows_[place].effect].claimed_by = place;
-    const auto held = [&](std::size_t place) -> const Holding& { return holdings.at(rows_[place].effect); };
+    for (const std::size_t place : part) holdings[row_at(place).effect].claimed_by = place;
+    const auto held = [&](std::size_t place) -> const Holding& { return holdings.at(row_at(place).effect); };
     HOLDFAST_TRY(look(into_, table_.effect_column, effect_key, part, false, holdings));
     Places absent = part;
     std::erase_if(absent, [&](std::size_t place) { return !held(place).claimed_by; });
@@ -281,7 +329,7 @@ class Transaction {
     std::vector<SqlValue> values;
     std::size_t updates = 0;
     for (const std::size_t place : part) {
-      const SqlRow& row = rows_[place];
+      const SqlRow& row = row_at(place);
       const SqlValue* version = version_of(row);
       const Holding& there = held(place);
       if (there.claimed_by) continue;
@@ -346,7 +394,7 @@ class Transaction {
     Holdings holdings;
     Places first;
     for (const std::size_t place : places) {
-      const auto [held, is_first] = holdings.try_emplace(key_of(rows_[place]));
+      const auto [held, is_first] = holdings.try_emplace(key_of(row_at(place)));
       if (is_first) first.push_back(place);
       if (is_first) held->second.claimed_by = place;
     }
@@ -370,7 +418,7 @@ class Transaction {
     for (const auto& row : rows_back_.rows) in.insert(row.at(0).value_or(""));
     Places there;
     for (const std::size_t place : part) {
-      const std::string& its = key_of(rows_[place]);
+      const std::string& its = key_of(row_at(place));
       if (in.contains(its)) continue;
       holdings.at(its) = {std::nullopt, !digest, ""};
       there.push_back(place);
@@ -397,7 +445,7 @@ class Transaction {
       if (must_undo && !needs_savepoint) HOLDFAST_TRY(begin());
       HOLDFAST_TRY(look(into, key, key_of, part, digest, holdings));
       const auto gone = std::erase_if(
-          part, [&](std::size_t place) { return !holdings.at(key_of(rows_[place])).claimed_by.has_value(); });
+          part, [&](std::size_t place) { return !holdings.at(key_of(row_at(place))).claimed_by.has_value(); });
       if (gone > 0) continue;
       refusal_ = duplicate;
       return inserted;
@@ -409,7 +457,7 @@ class Transaction {
   Result<void> look(const SqlInto& into, const std::string& key, KeyOf key_of, const Places& part, bool digest,
                     Holdings& holdings) {
     std::vector<SqlValue> keys;
-    for (const std::size_t place : part) keys.push_back(lent_text(key_of(rows_[place])));
+    for (const std::size_t place : part) keys.push_back(lent_text(key_of(row_at(place))));
     HOLDFAST_TRY(ask(locks_rows() ? lock_statement(dialect_, table_, layout_, part.size())
                                   : existing_statement(dialect_, into.table, key, digest, part.size()),
                      std::move(keys)));
@@ -442,15 +490,15 @@ class Transaction {
   std::vector<SqlValue> values_for_inbox(const Places& places) const {
     std::vector<SqlValue> values;
     for (const std::size_t place : places) {
-      values.push_back(lent_text(rows_[place].key));
-      if (layout_.inbox_digest) values.push_back(sql_bytes(rows_[place].digest));
+      values.push_back(lent_text(row_at(place).key));
+      if (layout_.inbox_digest) values.push_back(sql_bytes(row_at(place).digest));
     }
     return values;
   }
   std::vector<SqlValue> values_for_table(const Places& places) const {
     std::vector<SqlValue> values;
     for (const std::size_t place : places) {
-      const SqlRow& row = rows_[place];
+      const SqlRow& row = row_at(place);
       if (table_.effect_key) values.push_back(lent_text(row.effect));
       if (digest_in_table()) values.push_back(sql_bytes(row.digest));
       for (const std::size_t i : order_) values.push_back(sql_lent(row.values[i]));
@@ -484,6 +532,9 @@ class Transaction {
   const SqlInto into_;
   const std::vector<std::size_t> order_;  // of the columns' values
   const std::span<const SqlRow> rows_;
+  std::vector<const SqlRow*> items_;
+  Places first_item_;             // by record
+  bool partly_rejected_ = false;  // a record has both new items and conflicting ones
   std::vector<Outcome> outcomes_;
   SqlRows rows_back_;
   std::optional<SqlRefusal> refusal_;

@@ -29,7 +29,7 @@ struct SqlBatch {
   bool guard = false;         // see SqlDurability
   bool all_new = false;       // as far as anybody can expect; a mistake costs sending them twice
   std::span<const SqlRow> rows;
-  // Output, if the table's version is the spool sequence: for each row, the version that the table holds afterwards.
+  // Output, if the table's version is the spool sequence: for each of the table_rows(), its version afterwards.
   // Left empty if the server's row count shows that every row was applied.
   std::vector<Sequence>* stored_sequences = nullptr;
 };

@@ -63,7 +63,7 @@ constexpr Code kCodes[] = {
 constexpr std::size_t kMaxWord = 255;  // of what a server is told at a connect
 constexpr std::size_t kMaxType = 200;
 
-constexpr std::array<std::pair<std::string_view, ColumnSource>, 14> kSources{{
+constexpr std::array<std::pair<std::string_view, ColumnSource>, 16> kSources{{
     {"payload", ColumnSource::payload},
     {"payload:text", ColumnSource::payload_text},
     {"key", ColumnSource::key},
@@ -78,8 +78,10 @@ constexpr std::array<std::pair<std::string_view, ColumnSource>, 14> kSources{{
     {"accepted_at", ColumnSource::accepted_at},
     {"clock", ColumnSource::clock},
     {"priority", ColumnSource::priority},
+    {"item", ColumnSource::item},
+    {"item_key", ColumnSource::item_key},
 }};
-constexpr std::string_view kField = "field:", kHeader = "header:";
+constexpr std::string_view kField = "field:", kHeader = "header:", kItem = "item:";
 
 bool is_printable(std::string_view text) {
   return is_utf8(text) && std::ranges::none_of(text, [](char c) { return static_cast<unsigned char>(c) < 0x20; });
@@ -131,7 +133,8 @@ bool has_prefix(std::string_view text, std::string_view prefix) {
 }
 
 bool is_template_source(std::string_view text) {
-  return !has_prefix(text, kHeader) && !has_prefix(text, kField) && text.find('{') != std::string_view::npos;
+  return !has_prefix(text, kHeader) && !has_prefix(text, kField) && !has_prefix(text, kItem) &&
+         text.find('{') != std::string_view::npos;
 }
 
 const char* source_rule(std::string_view value) {
@@ -140,6 +143,8 @@ const char* source_rule(std::string_view value) {
                ? nullptr
                : "has an unknown variable; use {1} to {99} for a subject token, {subject}, {site}, {stream} or {key}";
   }
+  if (has_prefix(value, kItem))
+    return parse_field_path(value.substr(kItem.size())).ok() ? nullptr : "must be a dotted path, like \"item:value\"";
   const bool named = named_source(value).has_value();
   const bool header = has_prefix(value, kHeader) && value.size() > kHeader.size() && is_printable(value);
   const bool field = has_prefix(value, kField) && parse_field_path(value.substr(kField.size())).ok();
@@ -149,7 +154,8 @@ const char* source_rule(std::string_view value) {
              ? nullptr
              : "must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", \"key\", \"subject\", "
                "\"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-               "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\" or a subject token like \"{2}\"";
+               "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", "
+               "\"item_key\" or a subject token like \"{2}\"";
 }
 
 std::optional<UnixTimeUnit> named_time_unit(std::string_view text) {
@@ -188,9 +194,9 @@ SqlColumn column_from(const std::string& name, std::string_view text) {
   if (has_prefix(text, kHeader)) {
     column.source = ColumnSource::header;
     column.header = text.substr(kHeader.size());
-  } else if (has_prefix(text, kField)) {
-    column.source = ColumnSource::field;
-    if (auto path = parse_field_path(text.substr(kField.size())); path.ok()) column.field = *std::move(path);
+  } else if (has_prefix(text, kField) || has_prefix(text, kItem)) {
+    column.source = has_prefix(text, kField) ? ColumnSource::field : ColumnSource::item;
+    if (auto path = parse_field_path(text.substr(text.find(':') + 1)); path.ok()) column.field = *std::move(path);
   } else if (is_template_source(text)) {
     column.source = ColumnSource::from_template;
     column.text_template = SubjectTemplate::parse(text).value_or(SubjectTemplate());
@@ -205,17 +211,72 @@ SqlColumn* find_column(SqlTable& table, std::string_view name) {
   return found == table.columns.end() ? nullptr : &*found;
 }
 
+// A second source for a name makes the column a list.
+void add_source(SqlTable& table, const std::string& name, const std::string& text) {
+  SqlColumn* column = find_column(table, name);
+  if (column == nullptr) return table.columns.push_back(column_from(name, text));
+  if (column->parts.empty()) {
+    column->parts.push_back(column_from(name, column->source_text));
+    column->source = ColumnSource::joined;
+  }
+  column->parts.push_back(column_from(name, text));
+  column->source_text += ' ' + text;
+  for (SqlColumn& part : column->parts) {
+    if (part.is_payload()) part.source = ColumnSource::payload_text;
+  }
+}
+
+void read_rows(ConfigTable& in, SqlTable& table) {
+  if (std::string text; in.text("rows", text, any_text_rule)) {
+    table.rows = FieldPath{text, {}};
+    if (has_prefix(text, kField)) return in.complain("rows", "must be a path without \"field:\", like \"readings\"");
+    if (text != ".") in.field_path("rows", *table.rows);
+  }
+  const auto of_item = std::ranges::find_if(table.columns, &SqlColumn::uses_item);
+  if (of_item != table.columns.end() && !in.has("rows"))
+    in.complain("columns", '"' + of_item->name + "\" reads an item, which requires rows, like rows = \"readings\"");
+  if (of_item == table.columns.end() && table.rows)
+    in.warn("rows", "no column reads the elements; use \"item\", \"item:PATH\" or \"item_key\" in columns");
+}
+
+void read_local_times(ConfigTable& in, SqlTable& table) {
+  ConfigTable::Pairs formats;
+  in.pairs("time_formats", formats, column_rule, any_text_rule);
+  for (const auto& [name, text] : formats) {
+    SqlColumn* column = find_column(table, name);
+    const std::string subject = '"' + name + "\" ";
+    auto format = SqlTimeFormat::parse(text);
+    if (column == nullptr) {
+      in.complain("time_formats", subject + "is not listed in columns", "columns");
+    } else if (!takes_unix_times(*column)) {
+      in.complain("time_formats", subject + "does not come from the payload, a header or a subject token; remove it",
+                  "columns");
+    } else if (column->time_unit) {
+      in.complain("time_formats", subject + "is also in time_units; remove it from one of them", "time_units");
+    } else if (!format.ok()) {
+      in.complain("time_formats", "the format of " + subject + format.error().text);
+    } else {
+      column->time_format = *std::move(format);
+    }
+  }
+  std::string name;
+  if (!in.text("time_zone", name, any_text_rule)) return;
+  const auto zone = SqlLocalZone::load(std::string(sql_trimmed(name)));
+  if (!zone.ok()) return in.complain("time_zone", zone.error().text);
+  for (SqlColumn& column : table.columns) column.time_zone = *zone;
+}
+
 void read_columns(ConfigTable& in, SqlTable& table) {
   ConfigTable::Pairs columns, types, units, zones;
   ConfigTable::Texts required, rounded, rare;
-  in.pairs("columns", columns, column_rule, source_rule);
+  in.pairs_with_lists("columns", columns, column_rule, source_rule);
   in.pairs("types", types, column_rule, type_rule);
   in.pairs("time_units", units, column_rule, time_unit_rule);
   in.pairs("zones", zones, zone_name_rule, zone_offset_rule);
   in.texts("required", required, column_rule, "is empty; add an entry or remove the key");
   in.texts("allow_rounding", rounded, column_rule, "is empty; add an entry or remove the key");
   in.texts("rarely_filled", rare, column_rule, "is empty; add an entry or remove the key");
-  for (const auto& [name, text] : columns) table.columns.push_back(column_from(name, text));
+  for (const auto& [name, text] : columns) add_source(table, name, text);
   for (SqlColumn& column : table.columns) column.zones = zones;
   const auto named_by = [&](const char* key, const std::string& name) {
     SqlColumn* column = find_column(table, name);
@@ -331,6 +392,8 @@ SqlTable read_table(ConfigTable& in) {
   in.text("version_column", table.version_column, column_rule);
   in.flag("allow_duplicates", allow_duplicates);
   read_columns(in, table);
+  read_rows(in, table);
+  read_local_times(in, table);
   check_table(in, table, allow_duplicates);
   read_update_columns(in, table);
   return table;
@@ -347,7 +410,7 @@ Use use_of(const SqlTable& table) {
   const bool effect = table.effect_key && *table.effect_key && is_of_payload(**table.effect_key);
   const bool required =
       std::ranges::any_of(table.columns, [](const SqlColumn& one) { return one.required && one.needs_payload(); });
-  if (effect || required) return Use::required;
+  if (effect || required || table.rows) return Use::required;
   return std::ranges::any_of(table.columns, &SqlColumn::needs_payload) ? Use::some : Use::none;
 }
 
@@ -384,6 +447,7 @@ std::string longest_subject() {
 }
 
 bool needs_stream(const SqlColumn& column) {
+  if (column.source == ColumnSource::joined) return std::ranges::any_of(column.parts, needs_stream);
   if (column.source == ColumnSource::from_template) return !template_has_value(column, longest_subject(), "");
   return column.source == ColumnSource::stream || column.source == ColumnSource::stream_sequence;
 }
@@ -391,9 +455,11 @@ bool needs_stream(const SqlColumn& column) {
 void warn_of_missing_tokens(const SqlTable& table, Findings& findings) {
   for (const SqlColumn& column : table.columns) {
     const auto may_have_token = [&](const std::string& pattern) {
-      return pattern.ends_with('>') || template_has_value(column, pattern, "stream");
+      return pattern.ends_with('>') || std::ranges::all_of(column.sources(), [&](const SqlColumn& one) {
+               return one.source != ColumnSource::from_template || template_has_value(one, pattern, "stream");
+             });
     };
-    if (column.source != ColumnSource::from_template || std::ranges::any_of(table.subjects, may_have_token)) continue;
+    if (std::ranges::any_of(table.subjects, may_have_token)) continue;
     findings.warning(table.line, "target.table.columns",
                      '"' + column.name + "\" names a token that none of `subjects` has, so " +
                          (column.required ? "every record will be quarantined" : "it will always be NULL") +

@@ -45,14 +45,15 @@ SqlFillWatch::SqlFillWatch(const std::vector<SqlTable>& tables, std::shared_ptr<
 }
 
 // A duplicate is no new row, but its value may have been stored by an attempt whose response was lost.
-bool SqlFillWatch::Count::add(const SqlValue& value, const Outcome& outcome, const Envelope& envelope) {
+bool SqlFillWatch::Count::add(const SqlRow& row, const SqlValue& value, const Outcome& outcome,
+                              const Envelope& envelope) {
   if (!is_accepted(outcome)) return false;
   if (value.form != SqlValue::Form::null) return !std::exchange(filled, true);
   if (outcome.kind == OutcomeKind::duplicate || warns()) return false;
   ++unsaved;
   const bool reads_field = column->source == ColumnSource::field && !envelope.payload_omitted;
-  if (reads_field && (cause.empty() || has_similar_key(column->field, envelope.payload)))
-    cause = explain_missing_field(column->field, envelope.payload);
+  if (cause.empty() || (reads_field && has_similar_key(column->field, envelope.payload)))
+    cause = explain_null_field(*column, envelope, row);
   return true;
 }
 
@@ -62,7 +63,9 @@ void SqlFillWatch::note(std::size_t table, std::span<const SqlRow> rows, std::sp
   for (std::size_t column = 0; column < by_position_[table].size(); ++column) {
     Count* const count = by_position_[table][column];
     for (std::size_t i = 0; count != nullptr && !count->filled && i < rows.size(); ++i) {
-      if (count->add(rows[i].values[column], outcomes[i], window[rows[i].place].record->envelope)) changed = true;
+      for (const SqlRow& row : rows[i].table_rows()) {
+        if (count->add(row, row.values[column], outcomes[i], window[rows[i].place].record->envelope)) changed = true;
+      }
     }
   }
   if (!changed && published_.empty()) return;

@@ -43,7 +43,7 @@ class SqlFillWatch {
 
     bool warns() const { return !filled && saved + unsaved >= kRowsBeforeWarning; }
     // Returns whether anything changed.
-    bool add(const SqlValue& value, const Outcome& outcome, const Envelope& envelope);
+    bool add(const SqlRow& row, const SqlValue& value, const Outcome& outcome, const Envelope& envelope);
   };
 
   void merge(std::string_view stored);

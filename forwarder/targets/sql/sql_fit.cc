@@ -54,7 +54,8 @@ std::string advice_for_date(const SqlColumn& column, const SqlValue& value) {
         is_server_zone(time->zone) ? "cannot convert from a named time zone"
                                    : "cannot store a time whose zone is ambiguous or unknown");
   if (!is_sql_number(value))
-    return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; correct the producer, or use a text type";
+    return "needs an ISO 8601 time like 2026-01-02T03:04:05Z, or a Unix time; describe another form in "
+           "time_formats, correct the producer, or use a text type";
   if (column.time_unit) return "cannot store a time outside the years 1 to 9999; check the unit in time_units";
   return fmt::format(
       R"(takes Unix seconds of 10 digits or milliseconds of 13; for another number, name its unit, like )"
@@ -88,11 +89,35 @@ std::string misfit_text(const SqlType& type, std::string_view advice) {
   return fmt::format("type {:.100} {}", type.declaration, advice);
 }
 
+std::optional<std::string> apply_time_format(const SqlColumn& column, const SqlType& type, SqlValue& value) {
+  if (!column.time_format || type.kind == SqlType::Kind::other) return std::nullopt;
+  auto time = column.time_format->read(sql_trimmed(as_text(value.view())));
+  if (!time)
+    return fmt::format(R"(the value is not a valid time of the form "{}"; correct time_formats or the producer)",
+                       column.time_format->text());
+  value = sql_text(*std::move(time));
+  return std::nullopt;
+}
+
+// A date column keeps the local day. holdfast's own times are in UTC, although MySQL gets them without an offset.
+std::optional<std::string> apply_time_zone(const SqlColumn& column, const SqlType& type, SqlValue& value) {
+  const bool formatted_text = column.time_format && type.kind == SqlType::Kind::text;
+  if (!formatted_text && (!column.time_zone || !takes_unix_times(column))) return std::nullopt;
+  const std::string_view text = as_text(value.view());
+  if (type.kind == SqlType::Kind::time && type.zoned && !parse_written_time(text).value_or(WrittenTime()).offset)
+    return misfit_text(type, "needs an offset, because time_zone applies only with a date; change the type");
+  if (!formatted_text && type.kind != SqlType::Kind::timestamp) return std::nullopt;
+  auto utc = column.time_zone.value_or(SqlLocalZone()).to_utc(text, column.allow_rounding);
+  if (!utc) return utc.error().text;
+  value = sql_text(*std::move(utc));
+  return std::nullopt;
+}
+
 }  // namespace
 
 bool takes_unix_times(const SqlColumn& column) {
-  return column.needs_payload() || column.source == ColumnSource::header ||
-         column.source == ColumnSource::from_template;
+  return column.needs_payload() || column.uses_item() || column.uses(ColumnSource::header) ||
+         column.uses(ColumnSource::from_template);
 }
 
 std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlColumn& column, const SqlType& type,
@@ -102,6 +127,7 @@ std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlCol
     if (type.is_array()) return fit_sql_array(dialect, type, fit, value);
     if (auto why = fit_time_literal(type, fit, value)) return why;
   }
+  if (auto why = apply_time_format(column, type, value)) return why;
   if (type.holds_time() && !column.zones.empty()) apply_configured_zone(column, value);
   if (holds_dates(type) && takes_unix_times(column)) {
     if (auto converted = unix_time_text(sql_trimmed(as_text(value.view())), column.time_unit)) {
@@ -110,6 +136,7 @@ std::optional<std::string> fit_to_column(const SqlDialect& dialect, const SqlCol
       return misfit_text(type, advice_for_date(column, value));
     }
   }
+  if (auto why = apply_time_zone(column, type, value)) return why;
   if (overflows_decimal(type, value))
     return misfit_text(type, "is too small for the number; widen the column, or correct the producer");
   if (dialect.fit_value(type, may_round(column), value)) return std::nullopt;

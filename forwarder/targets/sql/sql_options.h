@@ -2,13 +2,17 @@
 // "postgres and mysql"). Names of tables and columns have passed their rules here (sql_name.h).
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "forwarder/clients/subject_template.h"
+#include "forwarder/targets/sql/sql_local_time.h"
+#include "forwarder/targets/sql/sql_time_format.h"
 #include "spool/base/clock.h"
 #include "spool/record/identity.h"
 
@@ -44,6 +48,9 @@ enum class ColumnSource : std::uint8_t {
   priority,     // 0 to 9
   // Such as "{2}". NULL if a variable has no value.
   from_template,
+  item,      // with SqlTable::rows: the element, or a field of it
+  item_key,  // its index or name
+  joined,    // several sources with spaces between them; NULL if one has no value
 };
 
 // Of a Unix time. The value is the number of digits that are a fraction of a second.
@@ -52,7 +59,7 @@ enum class UnixTimeUnit : std::uint8_t { seconds = 0, milliseconds = 3, microsec
 struct SqlColumn {
   std::string name;
   ColumnSource source = ColumnSource::payload;
-  FieldPath field{};      // field
+  FieldPath field{};      // field and item
   std::string header;     // header
   bool required = false;  // a record without it is rejected; otherwise it is NULL
   std::string type;       // for the printed schema; empty: what fits the source
@@ -66,9 +73,17 @@ struct SqlColumn {
   bool rarely_filled = false;       // it raises no warning if it is always NULL
   // The table's `zones`: what an abbreviation like "PST" means, as an offset like "-08:00".
   std::vector<std::pair<std::string, std::string>> zones{};
+  std::optional<SqlTimeFormat> time_format{};
+  std::optional<SqlLocalZone> time_zone{};  // the table's
+  std::vector<SqlColumn> parts{};           // joined
 
   bool is_payload() const { return source == ColumnSource::payload || source == ColumnSource::payload_text; }
-  bool needs_payload() const { return is_payload() || source == ColumnSource::field; }
+  // The parts of a list, or else the column itself.
+  std::span<const SqlColumn> sources() const { return parts.empty() ? std::span(this, 1) : std::span(parts); }
+  bool uses(ColumnSource kind) const { return std::ranges::count(sources(), kind, &SqlColumn::source) > 0; }
+  bool uses_item() const { return uses(ColumnSource::item) || uses(ColumnSource::item_key); }
+  bool reads_json() const { return uses(ColumnSource::field) || uses(ColumnSource::item); }
+  bool needs_payload() const { return is_payload() || uses(ColumnSource::payload_text) || reads_json(); }
 };
 
 // The identity of the effect, which follows the business operation. Nothing in it: the delivery's own key.
@@ -84,6 +99,8 @@ struct SqlTable {
   std::string version_column;  // upsert: what is there stays when its value here is larger
   std::vector<SqlColumn> columns;
   int line = 0;  // of the configuration
+  // The array or object whose elements each become a row. Without keys, it is the payload itself.
+  std::optional<FieldPath> rows{};
 };
 
 enum class SqlTls : std::uint8_t { off, verify_full };

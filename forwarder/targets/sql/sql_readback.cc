@@ -28,7 +28,18 @@ struct Place {
   bool by_claim = false;  // of its claim: the rows themselves cannot be told from others
   bool by_mark = false;   // of what its payload begins with
   bool as_is = false;     // `content` is the payload itself: see SqlTraits::reads_payload_as_is
+  const char* after = "";  // the rest of the condition
+  std::size_t rows = 1;    // that one copy of the record has there
 };
+
+// Unlike a function of the column, LIKE can use its index.
+Place place_of_items(const std::string& table, const std::string& quoted_column, const std::string& effect) {
+  std::string pattern;
+  for (const char c : effect) pattern.append(c == '%' || c == '_' || c == '!' ? "!" : "").push_back(c);
+  Place place{table, quoted_column + " LIKE", sql_text(pattern + "#%")};
+  place.after = " ESCAPE '!'";
+  return place;
+}
 
 // What only this record's payload begins with; empty: it does not say whose it is.
 std::string mark_of(const Envelope& envelope) {
@@ -87,7 +98,10 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
 
   Result<void> make_unique_key(DueRecord& record, std::string_view run) const override {
     const IdentityRule* rule = effect_rule(record);
-    return rule != nullptr ? set_test_key(*rule, run, record) : Result<void>();
+    if (rule != nullptr) HOLDFAST_TRY(set_test_key(*rule, run, record));
+    const auto number = table_for(options_.tables, record.envelope.subject);
+    if (!number || !options_.tables[*number].rows) return {};
+    return set_test_items(*options_.tables[*number].rows, run, record);
   }
 
   std::vector<DueRecord> with_each_key(const DueRecord& record, std::string_view run) const override {
@@ -151,6 +165,7 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
     // Only the keys are needed. `--remove` has no sample, so its records may lack required columns.
     SqlTable keys_only = *table;
     keys_only.columns.clear();
+    keys_only.rows.reset();
     auto made = sql_row(dialect_, keys_only, options_.site, record, 0);
     const SqlRow* row = std::get_if<SqlRow>(&made);
     if (row == nullptr) return std::optional<Place>();
@@ -158,12 +173,18 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
     if (!payload.ok()) return payload.error();
     std::optional<Place> place = find_place(record, *table, *row, *payload);
     if (place) note_content(record, *table, *row, *payload, *place);
+    if (place && table->rows && !place->by_claim) {
+      const auto found = sql_items(*table->rows, record.record->envelope);
+      if (const auto* items = std::get_if<std::vector<SqlItem>>(&found); items != nullptr && !items->empty())
+        place->rows = items->size();
+    }
     return place;
   }
 
   std::optional<Place> find_place(const Delivery& record, const SqlTable& table, const SqlRow& row,
                                   const SqlColumn* payload) const {
     const auto equals = [&](const std::string& column) { return name(column) + " ="; };
+    if (table.effect_key && table.rows) return place_of_items(table.name, name(table.effect_column), row.effect);
     if (table.effect_key) return Place{table.name, equals(table.effect_column), sql_text(row.effect)};
     const auto key =
         std::ranges::find_if(table.columns, [](const SqlColumn& one) { return one.source == ColumnSource::key; });
@@ -201,9 +222,9 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
 
   Result<Held> look_at(const Place& place) {
     const std::string what = place.content.empty() ? "''" : place.content;
-    const auto rows = ask("SELECT " + what + " FROM " + name(place.table) + " WHERE " + place.where, place.value);
+    const auto rows = ask("SELECT " + what, place);
     if (!rows.ok()) return rows.error();
-    Held held{rows->rows.size(), true};
+    Held held{(rows->rows.size() + place.rows - 1) / place.rows, rows->rows.size() % place.rows == 0};
     for (const auto& row : rows->rows) {
       const bool same = row.at(0) ? row.at(0) == place.expected : place.as_is && place.expected.empty();
       if (!place.content.empty() && !same) held.as_sent = false;
@@ -220,20 +241,20 @@ class SqlReadback : public KeyedReadback, public RemovalForecast {
     const Place& place = **found;
     const auto held = look_at(place);
     if (!held.ok()) return held.error();
-    HOLDFAST_TRY(ask("DELETE FROM " + name(place.table) + " WHERE " + place.where, place.value));
+    HOLDFAST_TRY(ask("DELETE", place));
     if (table->mode != SqlMode::inbox) return true;
     const Place claim{table->inbox, name(kInboxKey) + " =", sql_text(record.wire_key)};
     const auto claimed = place.by_claim ? held : look_at(claim);
     if (!claimed.ok()) return claimed.error();
-    HOLDFAST_TRY(ask("DELETE FROM " + name(claim.table) + " WHERE " + claim.where, claim.value));
+    HOLDFAST_TRY(ask("DELETE", claim));
     const bool unseen = place.by_claim || (place.by_mark && held->copies == 0);
     return claimed->copies == 0 || !unseen;
   }
 
-  Result<SqlRows> ask(const std::string& beginning, const SqlValue& value) {
-    std::string statement = beginning + ' ';
+  Result<SqlRows> ask(const std::string& beginning, const Place& place) {
+    std::string statement = beginning + " FROM " + name(place.table) + " WHERE " + place.where + ' ';
     dialect_.append_place(statement, 1);
-    return run_or_fail(dialect_, *connection_, statement, {&value, 1});
+    return run_or_fail(dialect_, *connection_, statement + place.after, {&place.value, 1});
   }
 
   const SqlDialect& dialect_;

@@ -30,9 +30,21 @@ Value text_value(std::string_view text) {
   return sql_text(std::string(text));
 }
 
-Value field_value(const SqlDialect& dialect, const FieldPath& path, const Envelope& envelope, const SqlType* type) {
+// For the sources `field` and `item`.
+std::variant<JsonValue, Reason> find_source(const SqlColumn& source, const Envelope& envelope, std::string_view item) {
+  if (source.source == ColumnSource::field) return find_json_value(source.field, envelope.payload);
+  return source.field.keys.empty() ? read_json_value(item) : find_json_value(source.field, as_bytes(item));
+}
+
+bool is_json_null(const std::variant<JsonValue, Reason>& found) {
+  const auto* value = std::get_if<JsonValue>(&found);
+  return value != nullptr && value->type == JsonType::null;
+}
+
+Value field_value(const SqlDialect& dialect, const SqlColumn& column, const Envelope& envelope, const SqlType* type,
+                  const SqlItem& item) {
   if (envelope.payload_omitted) return sql_null();
-  auto found = find_json_value(path, envelope.payload);
+  auto found = find_source(column, envelope, item.json);
   if (auto* value = std::get_if<JsonValue>(&found)) return sql_value_of_json(dialect, type, std::move(*value));
   const Reason reason = std::get<Reason>(found);
   return reason == Reason::field_missing ? Value(sql_null()) : reason;
@@ -61,7 +73,7 @@ Value origin_value(const SqlDialect& dialect, ColumnSource source, const Origin&
 }
 
 Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType* type, const std::string& site,
-               const Delivery& delivery) {
+               const Delivery& delivery, const SqlItem& item) {
   const DueRecord& record = *delivery.record;
   const Envelope& envelope = record.envelope;
   switch (column.source) {
@@ -70,7 +82,20 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
     case ColumnSource::payload_text:
       return payload_value(envelope, true);
     case ColumnSource::field:
-      return field_value(dialect, column.field, envelope, type);
+    case ColumnSource::item:
+      return field_value(dialect, column, envelope, type, item);
+    case ColumnSource::item_key:
+      return sql_value_of_json(dialect, type, {JsonType::string, item.key});
+    case ColumnSource::joined: {
+      std::string joined;
+      for (const SqlColumn& part : column.parts) {
+        Value value = value_of(dialect, part, nullptr, site, delivery, item);
+        const auto* text = std::get_if<SqlValue>(&value);
+        if (text == nullptr || text->form == SqlValue::Form::null) return value;
+        joined.append(&part == column.parts.data() ? "" : " ").append(as_text(text->view()));
+      }
+      return sql_value_of_json(dialect, type, {JsonType::string, std::move(joined)});
+    }
     case ColumnSource::header: {
       const auto header = find_header(envelope, column.header);
       return header ? text_value(*header) : Value(sql_null());
@@ -106,7 +131,7 @@ Value value_of(const SqlDialect& dialect, const SqlColumn& column, const SqlType
 
 Reason reason_of_absence(const SqlColumn& column, const Envelope& envelope) {
   if (envelope.payload_omitted && column.needs_payload()) return Reason::payload_omitted;
-  return column.source == ColumnSource::field ? Reason::field_missing : Reason::rejected;
+  return column.reads_json() ? Reason::field_missing : Reason::rejected;
 }
 
 // Whether a row still carries a record whose payload is not JSON. The field "payload" is the whole of such a payload.
@@ -131,15 +156,22 @@ bool is_generated_test_record(const Envelope& envelope) {
 
 // The first `field:` column, if the row would keep nothing of the payload. A field that is JSON null counts as found.
 const SqlColumn* unmatched_column(const SqlTable& table, const Envelope& envelope, const SqlRow& row) {
-  for (std::size_t i = 0; i < table.columns.size(); ++i) {
-    if (table.columns[i].needs_payload() && row.values[i].form != SqlValue::Form::null) return nullptr;
+  for (const SqlRow& one : row.table_rows()) {
+    for (std::size_t i = 0; i < table.columns.size(); ++i) {
+      if (table.columns[i].needs_payload() && one.values[i].form != SqlValue::Form::null) return nullptr;
+    }
   }
+  if (row.has_items && std::ranges::all_of(row.items, is_empty_object, &SqlRow::item_json)) return nullptr;
   if (envelope.payload.empty() || is_empty_object(as_text(envelope.payload))) return nullptr;
   const SqlColumn* first = nullptr;
   for (const SqlColumn& column : table.columns) {
-    if (column.source != ColumnSource::field) continue;
-    const auto found = find_field(column.field, envelope.payload);
-    if (const Reason* why = std::get_if<Reason>(&found); why != nullptr && *why == Reason::field_null) return nullptr;
+    if (!column.reads_json()) continue;
+    for (const SqlColumn& source : column.sources()) {
+      if (!source.reads_json()) continue;
+      for (const SqlRow& one : source.uses_item() ? row.table_rows() : row.table_rows().first(1)) {
+        if (is_json_null(find_source(source, envelope, one.item_json))) return nullptr;
+      }
+    }
     if (first == nullptr) first = &column;
   }
   return is_generated_test_record(envelope) ? nullptr : first;
@@ -159,15 +191,91 @@ Outcome refused_field(Reason reason, const std::string& column, const FieldPath&
   return refused(reason, why.empty() ? column : column + ": " + why);
 }
 
-Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* type, const Envelope& envelope) {
-  if (type == nullptr || (reason != Reason::field_object && reason != Reason::field_array))
-    return refused_field(reason, column.name, column.field, envelope);
-  const bool array = reason == Reason::field_array;
-  return refused(reason, fmt::format("{0}: type {1:.100} cannot store `{2}`, which is an {3}; use a JSON or text type, "
-                                     "or name a value inside it, like `{2}.{4}`",
-                                     column.name, type->declaration, column.field.text, array ? "array" : "object",
-                                     array ? "0" : "KEY"));
+Outcome refused_column(Reason reason, const SqlColumn& column, const Envelope& envelope, const SqlRow& row) {
+  if (column.source == ColumnSource::field) return refused_field(reason, column.name, column.field, envelope);
+  const std::string why = explain_null_field(column, envelope, row);
+  return refused(reason, why.empty() ? column.name : column.name + ": " + why);
 }
+
+Outcome refused_value(Reason reason, const SqlColumn& column, const SqlType* type, const Envelope& envelope,
+                      const SqlRow& row) {
+  if (type == nullptr || (reason != Reason::field_object && reason != Reason::field_array))
+    return refused_column(reason, column, envelope, row);
+  const bool array = reason == Reason::field_array, whole_item = column.field.keys.empty();
+  return refused(reason, fmt::format("{0}: type {1:.100} cannot store `{2}`, which is an {3}; use a JSON or text type, "
+                                     "or name a value inside it, like `{2}{4}{5}`",
+                                     column.name, type->declaration, whole_item ? "item" : column.field.text,
+                                     array ? "array" : "object", whole_item ? ':' : '.', array ? "0" : "KEY"));
+}
+
+// The functions return the record's rejection, if any.
+struct RowFiller {
+  const SqlDialect& dialect;
+  const SqlTable& table;
+  const std::string& site;
+  const Delivery& delivery;
+  std::span<const SqlType> types;
+  const Envelope& envelope = delivery.record->envelope;
+
+  // `sibling` is an earlier row of the record, which has the values that do not depend on the item.
+  std::optional<Outcome> fill(SqlRow& row, const SqlItem& item, const SqlRow* sibling) const {
+    row.values.reserve(table.columns.size());
+    for (const SqlColumn& column : table.columns) {
+      if (sibling != nullptr && !column.uses_item()) {
+        row.values.push_back(sibling->values[row.values.size()]);
+      } else if (auto refusal = add_value(row, column, item)) {
+        return refusal;
+      }
+      row.bytes += row.values.back().view().size() + kAroundValue;
+    }
+    return std::nullopt;
+  }
+
+  std::optional<Outcome> add_value(SqlRow& row, const SqlColumn& column, const SqlItem& item) const {
+    const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
+    Value value = value_of(dialect, column, type, site, delivery, item);
+    if (const Reason* why = std::get_if<Reason>(&value)) {
+      const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
+      if (!absent) return refused_value(*why, column, type, envelope, row);
+      value = sql_null();
+    }
+    auto& made = std::get<SqlValue>(value);
+    if (column.required && made.form == SqlValue::Form::null) {
+      const Reason reason = reason_of_absence(column, envelope);
+      if (column.source != ColumnSource::from_template) return refused_column(reason, column, envelope, row);
+      return refused(reason, column.name + ": it is required, and the record has no such subject token or stream");
+    }
+    if (type != nullptr && made.form != SqlValue::Form::null) {
+      if (const auto misfit = fit_to_column(dialect, column, *type, made))
+        return refused(Reason::rejected, column.name + ": " + *misfit);
+    }
+    row.values.push_back(std::move(made));
+    return std::nullopt;
+  }
+
+  std::optional<Outcome> fill_items(SqlRow& record, const FieldPath& path) const {
+    auto items = sql_items(path, envelope);
+    if (auto* refusal = std::get_if<Outcome>(&items)) return std::move(*refusal);
+    record.has_items = true;
+    for (const SqlItem& item : std::get<std::vector<SqlItem>>(items)) {
+      SqlRow row;
+      row.digest = record.digest;
+      row.item_json = item.json;
+      if (table.effect_key) {
+        row.key = sql_item_key(record.key, item);
+        row.effect = sql_item_key(record.effect, item);
+      }
+      row.bytes = row.effect.size() + row.digest.size();
+      if (auto refusal = fill(row, item, record.items.empty() ? nullptr : record.items.data()))
+        return rejected(refusal->reason, fmt::format("element {}: {}", record.items.size(), refusal->words));
+      record.bytes += row.bytes;
+      if (record.bytes > kMaxSqlItemBytes)
+        return rejected(Reason::oversize, "rows: together they exceed 64 MiB; remove large columns such as a payload");
+      record.items.push_back(std::move(row));
+    }
+    return std::nullopt;
+  }
+};
 
 }  // namespace
 
@@ -188,35 +296,28 @@ std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable&
   }
   if (table.mode == SqlMode::inbox || table.mode == SqlMode::insert) row.digest = content_digest(envelope);
   row.bytes = row.key.size() + row.effect.size() + row.digest.size();
-  row.values.reserve(table.columns.size());
-  for (const SqlColumn& column : table.columns) {
-    const SqlType* type = types.empty() ? nullptr : &types[row.values.size()];
-    Value value = value_of(dialect, column, type, site, delivery);
-    if (const Reason* why = std::get_if<Reason>(&value)) {
-      const bool absent = *why == Reason::not_json && (column.required || survives_without_fields(table, envelope));
-      if (!absent) return refused_value(*why, column, type, envelope);
-      value = sql_null();
-    }
-    auto& made = std::get<SqlValue>(value);
-    if (column.required && made.form == SqlValue::Form::null) {
-      const bool of_template = column.source == ColumnSource::from_template;
-      const char* why = of_template ? ": it is required, and the record has no such subject token or stream" : "";
-      return refused_field(reason_of_absence(column, envelope), column.name + why, column.field, envelope);
-    }
-    if (type != nullptr && made.form != SqlValue::Form::null) {
-      if (const auto misfit = fit_to_column(dialect, column, *type, made))
-        return refused(Reason::rejected, column.name + ": " + *misfit);
-    }
-    row.bytes += made.view().size() + kAroundValue;
-    row.values.push_back(std::move(made));
-  }
+  const RowFiller filler{dialect, table, site, delivery, types};
+  if (auto refusal = table.rows ? filler.fill_items(row, *table.rows) : filler.fill(row, {}, nullptr))
+    return *std::move(refusal);
   if (const SqlColumn* column = unmatched_column(table, envelope, row)) {
     return rejected(Reason::field_missing,
                     fmt::format("no field: column of table {} matches the payload (column {}: {}); correct `columns`, "
                                 "or add a \"payload\" column",
-                                table.name, column->name, explain_missing_field(column->field, envelope.payload)));
+                                table.name, column->name, explain_null_field(*column, envelope, row.table_rows()[0])));
   }
   return row;
+}
+
+std::string explain_null_field(const SqlColumn& column, const Envelope& envelope, const SqlRow& row) {
+  for (const SqlColumn& source : column.sources()) {
+    if (!source.reads_json() || envelope.payload_omitted) continue;
+    const auto found = find_source(source, envelope, row.item_json);
+    if (std::holds_alternative<JsonValue>(found) && !is_json_null(found)) continue;
+    if (source.source == ColumnSource::field) return explain_missing_field(source.field, envelope.payload);
+    if (!source.field.keys.empty()) return explain_missing_field(source.field, as_bytes(row.item_json), "the element");
+    return is_json_null(found) ? "the element is null" : "the element is longer than 1 MiB";
+  }
+  return {};
 }
 
 }  // namespace holdfast

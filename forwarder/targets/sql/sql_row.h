@@ -2,12 +2,14 @@
 #pragma once
 
 #include <array>
+#include <span>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "forwarder/target.h"
 #include "forwarder/targets/sql/sql_connection.h"
+#include "forwarder/targets/sql/sql_items.h"
 #include "forwarder/targets/sql/sql_options.h"
 #include "forwarder/targets/sql/sql_type.h"
 
@@ -25,6 +27,13 @@ struct SqlRow {
   std::array<std::uint8_t, 32> digest{};
   std::vector<SqlValue> values;  // one a column; may borrow from the record
   std::size_t bytes = 0;         // of all that
+  // With SqlTable::rows, the record has no values itself, but a row for each item, with keys from sql_item_key().
+  bool has_items = false;
+  std::vector<SqlRow> items{};
+  std::string_view item_json{};  // of such a row; points into the payload
+
+  // What the record writes to the table.
+  std::span<const SqlRow> table_rows() const { return has_items ? std::span(items) : std::span(this, 1); }
 };
 
 // The row, or why the record can never be one: a value that is required and not there, a field that is no value, text
@@ -33,5 +42,8 @@ struct SqlRow {
 // `types` has one entry per column, and a value that its type would alter is rejected. Empty: values are not checked.
 std::variant<SqlRow, Outcome> sql_row(const SqlDialect& dialect, const SqlTable& table, const std::string& site,
                                       const Delivery& delivery, std::size_t place, std::span<const SqlType> types = {});
+
+// Why the column is NULL in `row`, if a path is the cause; otherwise empty. It quotes no value.
+std::string explain_null_field(const SqlColumn& column, const Envelope& envelope, const SqlRow& row);
 
 }  // namespace holdfast

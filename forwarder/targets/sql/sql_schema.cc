@@ -15,7 +15,7 @@ namespace {
 
 std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
   if (!column.type.empty()) return column.type;
-  if (column.time_unit) return types.timestamp;
+  if (column.time_unit || column.time_format) return types.timestamp;
   switch (column.source) {
     case ColumnSource::payload:
       return types.bytes;
@@ -23,6 +23,8 @@ std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
       return types.text;
     case ColumnSource::field:
     case ColumnSource::header:
+    case ColumnSource::item:
+    case ColumnSource::joined:
       return types.field != nullptr ? types.field : types.text;
     case ColumnSource::key:
       return types.key;
@@ -37,6 +39,7 @@ std::string column_type(const SqlSchemaTypes& types, const SqlColumn& column) {
       return types.smallint;
     case ColumnSource::subject:
     case ColumnSource::from_template:
+    case ColumnSource::item_key:
       return types.subject;
     case ColumnSource::site:
     case ColumnSource::source:
@@ -91,6 +94,10 @@ const SqlColumnFact* find_fact(const SqlDialect& dialect, const std::vector<SqlC
     return dialect.traits().columns_ignore_case ? equal_ignoring_case(fact.name, name) : fact.name == name;
   });
   return found == facts.end() ? nullptr : &*found;
+}
+
+std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column) {
+  return column_type(dialect.traits().types, column);
 }
 
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables) {

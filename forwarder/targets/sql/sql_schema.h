@@ -18,6 +18,8 @@ inline constexpr const char* kInboxKey = "message_id";
 
 // CREATE TABLE statements for everything that the tables name, each once. For an operator to read, change and run.
 std::string sql_schema(const SqlDialect& dialect, const std::vector<SqlTable>& tables);
+// The type that it prints for a column.
+std::string sql_column_type(const SqlDialect& dialect, const SqlColumn& column);
 
 // A question about a table, and its values.
 struct SqlQuestion {

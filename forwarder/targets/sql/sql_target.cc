@@ -402,9 +402,13 @@ Result<void> SqlTarget::carry_part(Lot& lot, std::span<const SqlRow> rows) {
 void SqlTarget::watch_sequences(const Lot& lot, std::span<const SqlRow> rows, std::span<const Sequence> stored) {
   if (!is_versioned_by_sequence(lot.table)) return;
   const Nanoseconds now = system_clock().wall().since_1970;
-  for (std::size_t i = 0; i < rows.size(); ++i) {
-    const Delivery& delivery = lot.round.window[rows[i].place];
-    if (!sequences_.went_back(lot.table.name, rows[i].effect, delivery, stored.empty() ? 0 : stored[i], now)) continue;
+  std::size_t at = 0;
+  for (const SqlRow& record : rows) {
+    const Delivery& delivery = lot.round.window[record.place];
+    bool went_back = false;
+    for (const SqlRow& row : record.table_rows())
+      went_back |= sequences_.went_back(lot.table.name, row.effect, delivery, stored.empty() ? 0 : stored[at++], now);
+    if (!went_back) continue;
     const std::string& site = delivery.site_or(options_.site);
     (void)retention().verify("sequence " + lot.table.name + ' ' + site, system_clock(),
                              [&] { return std::vector{sequence_went_back(lot.table, site)}; });

@@ -8,6 +8,7 @@
 #include "crypto/digest.h"
 #include "forwarder/certification_mark.h"
 #include "forwarder/encoding/json_string.h"
+#include "forwarder/targets/sql/sql_items.h"
 #include "spool/record/payload_field.h"
 
 namespace holdfast {
@@ -47,13 +48,13 @@ std::string test_key_json(const FieldValue& value) {
 }
 
 // `"a":{"b":value}` for the path a.b.
-std::string test_key_member(const FieldPath& path, const FieldValue& value) {
+std::string test_key_member(const FieldPath& path, const std::string& json) {
   std::string member;
   for (const std::string& key : path.keys) {
     if (!member.empty()) member += '{';
     member += json_quoted(key, JsonEscapes::numeric) + ':';
   }
-  return member + test_key_json(value) + std::string(path.keys.size() - 1, '}');
+  return member + json + std::string(path.keys.size() - 1, '}');
 }
 
 bool json_field_is(const FieldPath& path, std::string_view json, const FieldValue& value) {
@@ -76,7 +77,7 @@ Result<void> set_test_field(const FieldPath& path, std::string_view run, DueReco
     if (const auto written = field_as_written(path, as_bytes(json)))
       json.replace(static_cast<std::size_t>(written->data() - json.data()), written->size(), test_key_json(value));
   } else if (json.starts_with(certification_mark(run, record.envelope.origin.sequence))) {
-    json.insert(json.size() - 1, ',' + test_key_member(path, value));
+    json.insert(json.size() - 1, ',' + test_key_member(path, test_key_json(value)));
   }
   if (json_field_is(path, json, value)) {
     set_test_payload(record, json);
@@ -98,11 +99,27 @@ Result<void> set_test_key(const IdentityRule& rule, std::string_view run, DueRec
   return {};
 }
 
+Result<void> set_test_items(const FieldPath& rows, std::string_view run, DueRecord& record) {
+  std::string json(as_text(record.envelope.payload));
+  if (!rows.keys.empty() && json.starts_with(certification_mark(run, record.envelope.origin.sequence)))
+    set_test_payload(record, json.insert(json.size() - 1, ',' + test_key_member(rows, "[null,null]")));
+  // The rows are found by the start of their keys, and a long key is replaced by its digest.
+  constexpr std::size_t kMaxItemKey = 60;
+  const auto is_short = [](const SqlItem& item) { return sql_item_key("", item).size() <= kMaxItemKey; };
+  const auto found = sql_items(rows, record.envelope);
+  const auto* items = std::get_if<std::vector<SqlItem>>(&found);
+  if (items != nullptr && !items->empty() && std::ranges::all_of(*items, is_short)) return {};
+  return Error{ErrorKind::invalid,
+               fmt::format("the table has rows = \"{}\"; give a JSON sample with --payload that has "
+                           "elements there, or members with names of under 60 bytes",
+                           rows.text)};
+}
+
 std::vector<DueRecord> with_each_test_key(const IdentityRule& rule, std::string_view run, const DueRecord& record) {
   if (rule.strategy != Strategy::payload_field) return {record};
   std::vector<DueRecord> records;
   for (const TestKeyForm form : {TestKeyForm::text, TestKeyForm::uuid, TestKeyForm::number}) {
-    const std::string member = test_key_member(rule.field, test_key_value(form, run, record));
+    const std::string member = test_key_member(rule.field, test_key_json(test_key_value(form, run, record)));
     set_test_payload(records.emplace_back(record), '{' + member + '}');
   }
   return records;

@@ -16,6 +16,9 @@ namespace holdfast {
 // field is added to the built-in test JSON, but a sample must already have it. On error the record is unchanged.
 Result<void> set_test_key(const IdentityRule& rule, std::string_view run, DueRecord& record);
 
+// For a table with `rows`: adds two elements to the built-in test JSON, and checks that a sample gives rows.
+Result<void> set_test_items(const FieldPath& rows, std::string_view run, DueRecord& record);
+
 // One record for each effect key that set_test_key() can give to `record`. Only their keys are meaningful.
 std::vector<DueRecord> with_each_test_key(const IdentityRule& rule, std::string_view run, const DueRecord& record);
 

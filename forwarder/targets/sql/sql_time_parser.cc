@@ -107,6 +107,13 @@ class WrittenTimeParser {
     return has_date() && ends_date_clearly() && leading(is_digit).size() != 4;  // 12 digits could be a Unix time
   }
 
+  // In "11:11:33,2 Jan 2026", the comma only separates.
+  bool ends_in_fraction() const {
+    const std::size_t end = rest_.find_first_not_of("0123456789", 1);
+    const std::string_view zone = rest_.substr(std::min(end, rest_.size()));
+    return zone.find_first_not_of("Zz+-0123456789:") == std::string_view::npos && std::ranges::count(zone, '-') < 2;
+  }
+
   // h:m, h:m:s, hhmm or hhmmss. Seconds may have a fraction, and 60 is a leap second.
   bool take_time() {
     const auto hour = take_number(1, 2);
@@ -117,7 +124,7 @@ class WrittenTimeParser {
     if (read_.time || !hour || !minute || !second || *minute > 59 || *second > 60 || is_digit(peek())) return false;
     WrittenTimeOfDay& time = read_.time.emplace();
     time.seconds = std::chrono::hours(*hour) + std::chrono::minutes(*minute) + std::chrono::seconds(*second);
-    if (has_second && take_one_of(has_date() ? ".," : ".")) {
+    if (has_second && take_one_of(has_date() || (!year_ && !month_ && !day_ && ends_in_fraction()) ? ".," : ".")) {
       const std::string_view digits = leading(is_digit);
       rest_.remove_prefix(digits.size());
       time.fraction = digits.substr(0, digits.find_last_not_of('0') + 1);

@@ -334,7 +334,8 @@ const BadFile kBadFiles[] = {
     {"Source", "\"field:amount\"", "\"body:amount\"",
      "h.toml:23: target.table.columns.amount: must be \"payload\", \"payload:text\", \"field:PATH\", \"header:NAME\", "
      "\"key\", \"subject\", \"site\", \"source\", \"stream\", \"stream_sequence\", \"timestamp\", \"timestamp_ns\", "
-     "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\" or a subject token like \"{2}\"\n"},
+     "\"spool_sequence\", \"accepted_at\", \"clock\", \"priority\", \"item\", \"item:PATH\", \"item_key\" "
+     "or a subject token like \"{2}\"\n"},
     {"TokenZero", "\"field:amount\"", "\"{0}\"",
      "h.toml:23: target.table.columns.amount: has an unknown variable; use {1} to {99} for a subject token, {subject}, "
      "{site}, {stream} or {key}\n"},

@@ -315,7 +315,7 @@ class MysqlDialect : public SqlDialect {
                               std::vector<RetentionFinding>& findings) const override {
     std::optional<std::string> definition;  // empty if it is hidden
     for (std::size_t i = 0; i < types.size(); ++i) {
-      if (table.columns[i].source != ColumnSource::field || types[i].name != "longtext") continue;
+      if (!table.columns[i].reads_json() || types[i].name != "longtext") continue;
       if (!definition) {
         const auto answer = connection.run("SHOW CREATE TABLE " + quoted(*this, table.name), {});
         if (!answer.ok()) return answer.error();
