@@ -156,8 +156,14 @@ Result<IntakeRound> Intake::store(std::vector<Incoming> pulled, Nanoseconds now,
 void Intake::receive(std::vector<Incoming> pulled) {
   incoming_ = std::move(pulled);
   arrivals_.reserve(incoming_.size());
-  for (Incoming& one : incoming_)
+  for (Incoming& one : incoming_) {
+    one.ignored = access_.router->ignores(one.routed_as.empty() ? one.envelope.subject : one.routed_as);
+    if (one.ignored) {
+      arrivals_.emplace_back().envelope = std::move(one.envelope);
+      continue;
+    }
     arrivals_.push_back(make_arrival(rules_, *access_.router, std::move(one.envelope), one.unreadable, one.routed_as));
+  }
   count_hand();
   if (rules_.activity != nullptr) rules_.activity->note();
 }
@@ -224,6 +230,7 @@ Result<void> Intake::skip_own_output(Nanoseconds now) {
 
 void Intake::report_loop(SourceStatus& status, Nanoseconds now) const {
   status.own_output = own_output_;
+  status.ignored = ignored_;
   const std::lock_guard lock(tallies_mutex_);
   if (now >= loop_alert_until_.load() || loop_remedy_.empty()) return;
   status.alerts.push_back(
@@ -273,7 +280,7 @@ Result<void> Intake::publish_dead_letters() {
 
 Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   progress_.begin(kSyncBound);
-  const auto verdicts = spool().put_batch(arrivals_);
+  const auto verdicts = put_unless_ignored();
   if (!verdicts) {
     if (verdicts.error().kind == ErrorKind::io) return verdicts.error();
     if (source_.decline(incoming_, "the spool cannot accept messages now")) {
@@ -290,10 +297,42 @@ Result<IntakeRound> Intake::commit(Nanoseconds now, SpoolGate::Lease& lease) {
   return taken > 0 ? IntakeRound::took : IntakeRound::idle;
 }
 
+// One verdict for each arrival. An ignored one gets the default, which lets it be acknowledged.
+Result<std::vector<Verdict>> Intake::put_unless_ignored() {
+  if (std::ranges::none_of(incoming_, &Incoming::ignored)) return spool().put_batch(arrivals_);
+  std::vector<Arrival> wanted;
+  std::vector<const Arrival*> ignored_in_stream;
+  for (std::size_t i = 0; i < arrivals_.size(); ++i) {
+    if (!incoming_[i].ignored) {
+      wanted.push_back(std::move(arrivals_[i]));
+    } else if (!arrivals_[i].envelope.origin.stream.empty()) {
+      ignored_in_stream.push_back(&arrivals_[i]);
+    }
+  }
+  Result<std::vector<Verdict>> stored = std::vector<Verdict>();
+  if (!wanted.empty()) stored = spool().put_batch(wanted);
+  std::vector<Verdict> verdicts(arrivals_.size());
+  for (std::size_t i = 0, next = 0; i < arrivals_.size(); ++i) {
+    if (incoming_[i].ignored) continue;
+    if (stored) verdicts[i] = (*stored)[next];
+    arrivals_[i] = std::move(wanted[next++]);
+  }
+  if (!stored) return stored;
+  // As for own output. Only now, because a position after an unstored message would let a new consumer start beyond it.
+  if (!ignored_in_stream.empty()) {
+    progress_.begin(kSyncBound);
+    const auto remembered = spool().remember_places(ignored_in_stream);
+    if (!remembered && remembered.error().kind == ErrorKind::io) return remembered.error();
+  }
+  ignored_ += arrivals_.size() - wanted.size();
+  return verdicts;
+}
+
 void Intake::tally(std::span<const Verdict> verdicts) {
   std::size_t not_published = 0;
   const std::lock_guard lock(tallies_mutex_);
   for (std::size_t place = 0; place < verdicts.size(); ++place) {
+    if (incoming_[place].ignored) continue;
     const Verdict& verdict = verdicts[place];
     VerdictTally& tally = tallies_[static_cast<std::size_t>(arrivals_[place].identity.strategy)];
     count(verdict, tally.counts);

@@ -6,6 +6,7 @@
 // route, unreadable) is committed too, as one to set aside, and acknowledged like the rest: it blocks nothing (I6).
 // Where the source has a dead-letter subject, it is published there instead, and acknowledged once that is stored.
 // The appliance's own output is acknowledged and not committed (own_output.h).
+// A message that a route ignores is not committed either. It is acknowledged with its batch, which keeps the order.
 // A source whose producers are waiting takes refused messages back instead of having them kept (Source::decline).
 //
 // Threads: one calls step; status may be asked by any.
@@ -87,7 +88,7 @@ class Intake {
   // Whether a producer was turned away shortly before `now` because the quarantine was full.
   bool declined_recently(Nanoseconds now) const { return now < declined_alert_until_.load(); }
   VerdictTallies tallies() const;
-  // Adds the count of skipped own output, and an alert if there was a loop shortly before `now`.
+  // Adds the counts of own output and ignored messages, and an alert if there was a loop shortly before `now`.
   void report_loop(SourceStatus& status, Nanoseconds now) const;
 
  private:
@@ -101,6 +102,7 @@ class Intake {
   bool is_own_output(const Envelope& message, Nanoseconds now);
   Result<void> publish_dead_letters();
   Result<IntakeRound> commit(Nanoseconds now, SpoolGate::Lease& lease);
+  Result<std::vector<Verdict>> put_unless_ignored();
   void tally(std::span<const Verdict> verdicts);
   void tally_published(std::span<const Arrival* const> published);
   std::size_t acknowledge(std::span<const Verdict> verdicts, Nanoseconds now, SpoolGate::Lease& lease);
@@ -121,7 +123,7 @@ class Intake {
   Nanoseconds offer_again_at_{0};  // these
   std::atomic<std::size_t> in_hand_{0}, shut_out_count_{0};
   std::atomic<bool> held_{false};
-  std::atomic<std::uint64_t> own_output_{0};
+  std::atomic<std::uint64_t> own_output_{0}, ignored_{0};
   std::atomic<Nanoseconds> loop_alert_until_{Nanoseconds::min()}, declined_alert_until_{Nanoseconds::min()};
   mutable std::mutex tallies_mutex_;
   VerdictTallies tallies_;

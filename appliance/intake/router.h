@@ -7,6 +7,7 @@
 
 #include <optional>
 #include <string>
+#include <string_view>
 #include <variant>
 #include <vector>
 
@@ -23,6 +24,7 @@ struct RouteRule {
   RouteNumber route{};
   Priority priority = kNormalPriority;
   std::optional<IdentityRule> identity{};  // of the messages that it takes, in place of their source's
+  bool ignore = false;                     // its messages are not stored, and `route` is not used
 };
 
 struct Routed {
@@ -37,7 +39,9 @@ class Router {
  public:
   explicit Router(std::vector<RouteRule> rules) : rules_(std::move(rules)) {}
 
-  // Reason::no_route when no rule matches.
+  // Whether a new message is acknowledged without being stored. Ask this before route().
+  bool ignores(std::string_view subject) const;
+  // Reason::no_route when no rule matches, or one that ignores: such a rule never removes a record that is stored.
   std::variant<Routed, Reason> route(const Envelope& envelope) const;
 
  private:

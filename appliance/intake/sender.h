@@ -21,6 +21,7 @@ struct OutgoingMessage {
 struct SendReceipt {
   bool duplicate = false;  // the id was known already
   std::string reference;   // for the operator: the record's key, or the stream and sequence
+  bool ignored = false;    // by a route, so it is not stored
 };
 
 class Sender {

@@ -35,6 +35,7 @@ struct Incoming {
   Verdict verdict{};
   std::string key{};
   std::string routed_as{};  // if set, this subject chooses the route instead of the message's own
+  bool ignored = false;     // set by Intake: a route ignores it, so it has no verdict and no key
 };
 
 enum class SourceState : std::uint8_t {
@@ -52,6 +53,7 @@ struct SourceStatus {
   std::uint64_t acknowledged = 0;
   std::uint64_t pending = 0;     // waiting at the source, as it last reported
   std::uint64_t own_output = 0;  // messages skipped because this appliance had published them; set by Intake
+  std::uint64_t ignored = 0;     // messages that a route has ignored; set by Intake
   std::uint64_t finds = 0;       // events that the source recovered from, such as a rollback; each is logged
   std::string last_find;         // what was found then, and done; one line of ours
   // Problems that do not change `state`. The status adds the source's name. `on_hold`: messages are not accepted.

@@ -52,6 +52,7 @@ class HttpSender final : public Sender {
       if (result == &body && line["status"].count() == static_cast<std::uint64_t>(response.status)) result = &line;
     }
     const std::string &key = (*result)["key"].text(), &text = (*result)["error"]["text"].text();
+    if (response.status == 200 && (*result)["ignored"].flag()) return SendReceipt{false, "", true};
     if (response.status / 100 == 2 && !key.empty()) return SendReceipt{response.status == 200, key};
     if (text.empty())
       return Error{ErrorKind::unavailable,

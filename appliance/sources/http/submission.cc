@@ -164,6 +164,7 @@ Envelope Submission::next_message(OriginCounter& origins) {
 }
 
 Submission::MessageResult Submission::result_of(const Incoming& message) const {
+  if (message.ignored) return {200, R"({"ignored":true})"};
   const Verdict& verdict = message.verdict;
   const bool conflict = verdict.reason == Reason::conflict;
   if (const auto key = accepted_key(message, options_->on_conflict)) {

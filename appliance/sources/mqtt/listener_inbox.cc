@@ -22,7 +22,9 @@ std::uint64_t listener_number_of(const Incoming& message) {
 }
 
 void add_listener_report(const Incoming& message, OnConflict on_conflict, ListenerOutcome& outcome) {
-  if (const auto key = accepted_key(message, on_conflict)) {
+  if (message.ignored) {
+    outcome.report = kListenerIgnoredReport;
+  } else if (const auto key = accepted_key(message, on_conflict)) {
     outcome.report = message.verdict.kind == VerdictKind::duplicate ? kListenerDuplicatePrefix : kListenerStoredPrefix;
     outcome.report.append(*key, 0, kMqttMaxString - outcome.report.size());
   } else {

@@ -20,6 +20,7 @@ inline constexpr std::uint16_t kListenerReceiveMaximum = 512;
 // prefixes and the record's key. If the message was quarantined, the PUBACK has a failure code and names the reason.
 inline constexpr std::string_view kListenerReportProperty = "Holdfast-Full-Response";
 inline constexpr std::string_view kListenerStoredPrefix = "stored ", kListenerDuplicatePrefix = "duplicate ";
+inline constexpr std::string_view kListenerIgnoredReport = "ignored";  // the whole reason string
 
 struct MqttListenerOptions {
   std::string name;

@@ -57,6 +57,7 @@ class ListenerSender final : public Sender {
 
   Result<SendReceipt> receipt_of(const MqttAck& ack) const {
     const std::string& report = ack.reason_string;
+    if (report == kListenerIgnoredReport) return SendReceipt{false, "", true};
     if (report.starts_with(kListenerStoredPrefix))
       return SendReceipt{false, report.substr(kListenerStoredPrefix.size())};
     if (report.starts_with(kListenerDuplicatePrefix))
