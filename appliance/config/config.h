@@ -42,6 +42,7 @@ struct RouteConfig {
   std::optional<IdentityRule> identity;  // none: that of the source
   Nanoseconds expire_after{0};           // 0: never
   KeyLines lines;
+  bool ignore = false;  // its messages are acknowledged and not stored; it has no targets
 };
 
 struct ControlConfig {

@@ -286,7 +286,12 @@ RouteConfig read_route(ConfigTable& in) {
   route.lines = in.lines();
   if (!in.has("subjects")) in.complain("subjects", "is missing; list the subjects to match, or \">\" for all");
   in.texts("subjects", route.subjects, pattern_rule, "is empty; add an entry");
-  if (!in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
+  in.flag("ignore", route.ignore);
+  for (const char* key : {"targets", "priority", "expire_after", "identity"}) {
+    if (route.ignore && in.has(key))
+      in.complain(key, "conflicts with ignore = true, which stores nothing; keep one of them", "ignore");
+  }
+  if (!route.ignore && !in.has("targets")) in.complain("targets", "is missing; list the targets to deliver to");
   in.texts("targets", route.targets, name_rule, "is empty; add an entry");
   std::string word = "normal";
   in.choice<std::string>("priority", word,

@@ -29,7 +29,7 @@ void check_names(const std::vector<Named>& all, const char* what, Findings& find
 
 void check_route_targets(const Config& config, const RouteConfig& route, Findings& findings) {
   std::set<std::string_view> seen;
-  bool required = route.targets.empty();  // an empty list has been complained about
+  bool required = route.targets.empty();  // the route ignores, or the empty list has been reported
   bool known = true;
   for (const std::string& name : route.targets) {
     if (!seen.insert(name).second)
@@ -158,8 +158,8 @@ void check_spool(const Config& config, Findings& findings) {
 void warn_of_idle_eviction(const Config& config, Findings& findings) {
   const std::vector<Priority>& evict = config.spool.evict;
   const auto listed = [&](Priority priority) { return std::ranges::count(evict, priority) > 0; };
-  const bool assigned = config.routes.empty() ? listed(kNormalPriority)
-                                              : std::ranges::any_of(config.routes, listed, &RouteConfig::priority);
+  const auto assigns = [&](const RouteConfig& route) { return !route.ignore && listed(route.priority); };
+  const bool assigned = config.routes.empty() ? listed(kNormalPriority) : std::ranges::any_of(config.routes, assigns);
   if (evict.empty() || assigned) return;
   findings.warning(config.spool_lines, "evict",
                    "no route has one of these priorities, so only messages that set one in a Holdfast-Priority header "
@@ -208,6 +208,9 @@ void check_required_target(const Config& config, Findings& findings) {
     findings.error(0, "target", "is missing; add a [[target]]");
   } else if (config.routes.empty() && std::ranges::none_of(config.targets, &TargetConfig::required)) {
     findings.error(config.targets.front().lines, "required", "must be true for at least one target");
+  } else if (!config.routes.empty() && std::ranges::all_of(config.routes, &RouteConfig::ignore)) {
+    findings.warning(config.routes.back().lines, "ignore",
+                     "is set on every route, so nothing is delivered; add a [[route]] with targets for the rest");
   }
 }
 

@@ -59,6 +59,10 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   Spool& spool = *custody.spool;
   std::vector<RouteRule> rules;
   for (const RouteConfig& route : config.routes) {
+    if (route.ignore) {
+      rules.push_back({.subjects = route.subjects, .ignore = true});
+      continue;
+    }
     const auto number = spool.route_number(ends_of(config, custody.targets, &route), route.expire_after);
     if (!number) return number.error();
     rules.push_back({route.subjects, *number, route.priority, route.identity});
@@ -70,7 +74,9 @@ Result<void> number_routes(const Config& config, Custody& custody) {
   }
   for (const RouteRule& rule : rules) custody.routes.push_back(rule.route);
   custody.router = Router(std::move(rules));
-  spool.set_configured_routes(custody.routes, [router = custody.router](const Envelope& envelope) {
+  std::vector<RouteNumber> storing = custody.routes;
+  std::erase(storing, RouteNumber{});  // those that ignore have no number
+  spool.set_configured_routes(storing, [router = custody.router](const Envelope& envelope) {
     const auto routed = router.route(envelope);
     const Routed* way = std::get_if<Routed>(&routed);
     return way == nullptr ? std::nullopt : std::optional(way->route);
