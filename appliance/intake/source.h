@@ -36,6 +36,8 @@ struct Incoming {
   std::string key{};
   std::string routed_as{};  // if set, this subject chooses the route instead of the message's own
   bool ignored = false;     // set by Intake: a route ignores it, so it has no verdict and no key
+  // For an envelope with a provenance, the source sets this and `key`. No identity rule or route overrides them.
+  Priority priority = kNormalPriority;
 };
 
 enum class SourceState : std::uint8_t {

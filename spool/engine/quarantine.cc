@@ -12,7 +12,6 @@
 #include "spool/fs/reserve.h"
 #include "spool/record/compared_payload.h"
 #include "spool/record/site_component.h"
-#include "spool/record/subject.h"
 #include "spool/sizing.h"
 
 namespace holdfast {
@@ -130,11 +129,12 @@ Result<Requeued> for_each_quarantined(Storage& storage, Catalog& catalog, const 
       after = record.sequence;
       if (progress) progress(1);
       bool wanted = filter.may_match(record);
-      if (wanted && filter.subject) {
+      if (wanted && filter.needs_body()) {
         auto bytes = storage.files.read_quarantined(record.id, record.sequence);
         if (!bytes && !is_no_record(bytes.error().kind)) return bytes.error();
         const Opened opened = bytes ? open_quarantined(*bytes, storage.keyring) : Opened{};
-        wanted = opened.record && subject_matches(*filter.subject, opened.record->body.envelope.subject);
+        wanted = opened.record &&
+                 filter.matches_body(opened.record->body.envelope.subject, first_site_of(storage, *opened.record));
       }
       if (!wanted) continue;
       auto done = act(record);
@@ -151,7 +151,7 @@ LedgerEntry name_anew(const Storage& storage, const RecordId& id, const std::opt
                       OpenedBody& opened) {
   LedgerEntry entry{id, {}, false, opened.header.content};
   RecordBody& body = opened.body;
-  if (identity && is_refused_key(body.key)) {
+  if (identity && !body.envelope.provenance && is_refused_key(body.key)) {
     const std::string* former_site = storage.run.sites.former_site_of(opened.header.sequence, body.key);
     body.key = former_site == nullptr ? identity->key : key_with_site(identity->key, *former_site);
     entry.id = storage.keyring.namer().record_id(body.key);

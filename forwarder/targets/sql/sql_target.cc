@@ -409,7 +409,7 @@ void SqlTarget::watch_sequences(const Lot& lot, std::span<const SqlRow> rows, st
     for (const SqlRow& row : record.table_rows())
       went_back |= sequences_.went_back(lot.table.name, row.effect, delivery, stored.empty() ? 0 : stored[at++], now);
     if (!went_back) continue;
-    const std::string& site = delivery.site_or(options_.site);
+    const std::string& site = delivery.record->site(options_.site);
     (void)retention().verify("sequence " + lot.table.name + ' ' + site, system_clock(),
                              [&] { return std::vector{sequence_went_back(lot.table, site)}; });
   }
