@@ -1,0 +1,82 @@
+#include "forwarder/targets/http/http_preview.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "forwarder/settings/environment.h"
+#include "forwarder/targets/http/request_builder.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+constexpr const char* kPreviewMask = "***";
+
+bool suggests_secret(std::string_view name) {
+  const std::string lower = in_lower_case(name);
+  for (const char* part : {"auth", "cookie", "credential", "key", "pass", "pwd", "secret", "session", "sig", "token"}) {
+    if (lower.find(part) != std::string::npos) return true;
+  }
+  return lower == "p" || lower == "code";  // InfluxDB's password, and the key of an Azure function
+}
+
+// The scheme, host and port stay, as on the status page.
+std::string url_without_variables(const std::string& url, std::string_view written) {
+  const std::size_t origin = url.find_first_of("/?{", url.find("://") + 3);
+  if (origin == std::string::npos || !mentions_variable(written)) return url;
+  std::string only_origin = url.substr(0, origin) + '/' + kPreviewMask;
+  std::string expanded, masked;
+  while (!written.empty()) {
+    const std::string_view literal = take_until(written, "${");
+    expanded += literal;
+    masked += literal;
+    if (written.empty()) break;
+    const std::string value = expand_environment("${" + std::string(take_until(written, "}")) + '}').text;
+    const std::size_t shown = origin + 1 - std::min(origin + 1, expanded.size());
+    masked += value.size() <= shown ? value : value.substr(0, shown) + kPreviewMask;
+    expanded += value;
+  }
+  return expanded == url && UrlTemplate::parse(masked).ok() ? masked : only_origin;
+}
+
+std::string with_query_masked(std::string_view url) {
+  std::string masked(take_until(url, "?"));
+  for (char joint = '?'; !url.empty(); joint = '&') {
+    const std::string_view parameter = take_until(url, "&"), name = parameter.substr(0, parameter.find('='));
+    masked += joint;
+    masked += name != parameter && suggests_secret(name) ? std::string(name) + '=' + kPreviewMask : std::string(parameter);
+  }
+  return masked;
+}
+
+}  // namespace
+
+HttpTargetOptions with_variables_masked(HttpTargetOptions options, ConfigTable& in) {
+  options.url = url_without_variables(options.url, in.written("url"));
+  for (Header& header : options.headers) {
+    if (mentions_variable(in.written("headers", header.name))) header.value = kPreviewMask;
+  }
+  return options;
+}
+
+TargetPreview preview_http(const HttpTargetOptions& options, HttpTargetOptions masked, const Delivery& delivery) {
+  const auto build = [&](const HttpTargetOptions& with) { return RequestBuilder(with).build({&delivery, 1}); };
+  const auto built = build(masked);
+  masked.compression = Compression::none;
+  const auto plain = build(masked);
+  if (!built || !plain || (options.url != masked.url && !build(options)))
+    return {.failure = rejected(Reason::unencodable, kNoRequestForRecord)};
+  PreviewRequest request{built->method, with_query_masked(built->url), built->headers,
+                         plain->body.value_or(delivery.record->envelope.payload)};
+  for (Header& header : request.headers) {
+    const bool is_id = header.value == delivery.wire_key || header.name.ends_with(kIdempotencyKeyHeader);
+    if (!is_id && suggests_secret(header.name)) header.value = kPreviewMask;
+  }
+  if (!options.bearer_file.empty() || options.oauth2.is_set())
+    request.headers.push_back({"Authorization", std::string("Bearer ") + kPreviewMask});
+  if (!options.basic_file.empty()) request.headers.push_back({"Authorization", std::string("Basic ") + kPreviewMask});
+  for (const Header& header : options.header_files) request.headers.push_back({header.name, kPreviewMask});
+  return {.request = std::move(request), .note = options.batch > 1 ? "several records may share one request" : ""};
+}
+
+}  // namespace holdfast

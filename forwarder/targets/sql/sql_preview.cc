@@ -1,0 +1,94 @@
+#include "forwarder/targets/sql/sql_preview.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crypto/text.h"
+#include "forwarder/targets/sql/sql_dialect.h"
+#include "forwarder/targets/sql/sql_number.h"
+#include "forwarder/targets/sql/sql_row.h"
+#include "forwarder/targets/sql/sql_target.h"
+#include "spool/base/ascii.h"
+
+namespace holdfast {
+namespace {
+
+// parse_type() expects a type as the catalog prints it, and `types` has it as the user typed it.
+std::string catalog_spelling(const SqlDialect& dialect, std::string_view typed) {
+  std::string text = in_lower_case(sql_trimmed(typed));
+  for (const char* clause : {" not ", " null", " default", " primary", " unique", " check", " references", " collate"})
+    text.resize(std::min(text.size(), text.find(clause)));
+  for (const std::string_view padded : {", ", " ,", "( ", " )"}) {
+    for (std::size_t at = 0; (at = text.find(padded)) != std::string::npos;) text.erase(at + padded.find(' '), 1);
+  }
+  if (dialect.traits().upper_case_names) {
+    for (char& c : text) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 'a' + 'A') : c;
+    return text == "INTEGER" || text == "INT" ? "NUMBER(38,0)" : text;
+  }
+  const std::string name = text.substr(0, text.find_first_of(" (["));
+  if (name == "timestamptz" || name == "timetz")
+    return text.insert(std::min(text.size(), text.find('[')), " with time zone").erase(name.size() - 2, 2);
+  if (name == "int2" || name == "int4" || name == "int8") return text.replace(0, name.size(), "bigint");
+  if (name == "float4" || name == "float8") return text.replace(0, name.size(), "double precision");
+  const bool is_mysql = dialect.traits().numeric_booleans;
+  if (text == "decimal" || text == "numeric") return is_mysql ? "decimal(10,0)" : "numeric";
+  return is_mysql && name.starts_with("bool") ? "tinyint(1)" : text;
+}
+
+// A delivery leaves words in a numeric column to PostgreSQL, which knows only these.
+bool server_refuses_number(const SqlType& type, const SqlValue& value) {
+  if (type.kind != SqlType::Kind::decimal && type.kind != SqlType::Kind::floating) return false;
+  std::string text = in_lower_case(sql_trimmed(as_text(value.view())));
+  if (value.form == SqlValue::Form::null || parse_sql_number(text)) return false;
+  if (text.find_first_of("+-") == 0) text.erase(0, 1);
+  return text != "nan" && text != "inf" && text != "infinity";
+}
+
+PreviewCell preview_cell(const SqlColumn& column, const SqlValue& value, const Envelope& envelope, const SqlRow& row) {
+  if (value.form == SqlValue::Form::null) {
+    const std::string why = explain_null_field(column, envelope, row);
+    return {column.name, std::nullopt, why.empty() ? "the message has no value for `" + column.source_text + '`' : why};
+  }
+  const std::string_view text = as_text(value.view());
+  return {column.name, is_utf8(text) ? std::string(text) : "\\x" + to_hex(value.view())};
+}
+
+std::string note_on_untyped_columns(const SqlTable& table) {
+  std::string names;
+  for (const SqlColumn& column : table.columns) {
+    if (column.type.empty() && column.reads_json() && !column.time_format && !column.time_unit)
+      names.append(names.empty() ? "" : ", ").append(column.name);
+  }
+  return names.empty() ? "" : "these columns are not in `types`, so they are shown as text: " + names;
+}
+
+}  // namespace
+
+TargetPreview preview_sql(const SqlDialect& dialect, const SqlTargetOptions& options, const Delivery& delivery) {
+  const Envelope& envelope = delivery.record->envelope;
+  const auto number = table_for(options.tables, envelope.subject);
+  if (!number) return {.failure = hold_lane("no_table_for_subject")};
+  const SqlTable& table = options.tables[*number];
+  std::vector<SqlType> types;
+  types.reserve(table.columns.size());
+  for (const SqlColumn& column : table.columns)
+    types.push_back(dialect.parse_type(catalog_spelling(dialect, sql_column_type(dialect, column))));
+  const auto made = sql_row(dialect, table, options.site, delivery, 0, types);
+  if (const auto* refusal = std::get_if<Outcome>(&made)) return {.failure = *refusal, .table = table.name};
+  std::vector<PreviewRow> rows;
+  for (const SqlRow& row : std::get<SqlRow>(made).table_rows()) {
+    PreviewRow& cells = rows.emplace_back();
+    if (table.effect_key) cells.push_back({table.effect_column, row.effect});
+    for (std::size_t i = 0; i < table.columns.size(); ++i) {
+      const SqlColumn& column = table.columns[i];
+      if (server_refuses_number(types[i], row.values[i]))
+        return {.failure = rejected(Reason::rejected, "column " + column.name + ": type " + column.type +
+                                                          " needs a number; correct the producer, or change the type"),
+                .table = table.name};
+      cells.push_back(preview_cell(column, row.values[i], envelope, row));
+    }
+  }
+  return {.table = table.name, .rows = std::move(rows), .note = note_on_untyped_columns(table)};
+}
+
+}  // namespace holdfast
