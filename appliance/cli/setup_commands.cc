@@ -41,9 +41,11 @@ int run_init(const InitOptions& options, decltype(&initialize) create) {
 
 std::string send_summary(const SendOptions& options, const SendReport& report) {
   if (options.lines)
-    return fmt::format("stored {} message{}{}\n", report.stored, report.stored == 1 ? "" : "s",
-                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates));
+    return fmt::format("stored {} message{}{}{}\n", report.stored, report.stored == 1 ? "" : "s",
+                       report.duplicates == 0 ? "" : fmt::format("; {} already stored", report.duplicates),
+                       report.ignored == 0 ? "" : fmt::format("; {} ignored by a route", report.ignored));
   if (report.failure) return "";
+  if (report.ignored > 0) return "not stored: ignored by a route\n";
   return fmt::format("{} as {}\n", report.duplicates == 0 ? "stored" : "already stored", report.reference);
 }
 
@@ -55,8 +57,10 @@ int run_send(const CommonOptions& common, const SendOptions& options) {
   const auto report =
       send_messages(*config, options, [](const std::string& text) { say("holdfast: warning: " + text); });
   if (!report) return fail(report.error(), kExitUsage);
-  const Json answer =
-      Json::Fields{{"stored", report->stored}, {"duplicates", report->duplicates}, {"reference", report->reference}};
+  const Json answer = Json::Fields{{"stored", report->stored},
+                                   {"duplicates", report->duplicates},
+                                   {"ignored", report->ignored},
+                                   {"reference", report->reference}};
   put(common.json ? pretty_json_text(answer) + '\n' : send_summary(options, *report));
   const std::optional<Error>& failure = report->failure;
   if (!failure) return kExitGood;
@@ -143,6 +147,9 @@ void add_send_command(CommandTree& tree) {
   send->add_option("file", options->file, "File with the payload (default: standard input)");
   send->add_flag("--lines", options->lines, "Send each line that is not empty as one message");
   send->add_option("--id", options->id, "Idempotency key; with --lines, line N gets ID#N");
+  send->add_option("--retry-for", options->retry_for, "How long to retry a line after the first (default: 5m)")
+      ->type_name("DURATION")
+      ->needs("--lines");
   send->add_option("-H,--header", options->headers, "Add a header, like 'Name: value'; can be repeated")
       ->allow_extra_args(false);
   send->add_option("--source", options->source, "Source name, if the configuration has several");

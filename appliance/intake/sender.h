@@ -30,6 +30,8 @@ class Sender {
   // Returns once the source has stored the message. `invalid`: it was refused, and would be again. `unavailable`: it
   // may or may not be stored; try again later.
   virtual Result<SendReceipt> send(const OutgoingMessage& message) = 0;
+  // Whether a message may have an id, by which a repeat is recognised.
+  virtual bool takes_id() const { return true; }
 };
 
 }  // namespace holdfast

@@ -7,11 +7,16 @@
 
 #include <algorithm>
 #include <cstring>
+#include <thread>
 
 #include "appliance/control/control_client.h"
 #include "appliance/intake/line_splitter.h"
+#include "crypto/nonce.h"
+#include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 #include "spool/fs/posix_file.h"
+#include "spool/record/identity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -19,6 +24,8 @@ namespace {
 
 constexpr std::size_t kReadSize = std::size_t{64} << 10;
 constexpr std::size_t kLongestId = 200;  // leaves space for a line number within the usual limit of 255
+constexpr std::size_t kDrawnIdBytes = 12;
+constexpr Nanoseconds kSendRetryPause = std::chrono::milliseconds(500);  // a restart takes about a second
 
 Error bad_argument(std::string text) {
   return {ErrorKind::invalid, std::move(text)};
@@ -176,12 +183,42 @@ Result<void> check_own_listener(const Config& config, const SourceConfig& source
   return {};
 }
 
+// Line N is sent with the id "RESULT#N". Empty: lines have none.
+std::string id_of_lines(const OutgoingMessage& message, const Sender& sender) {
+  if (!message.id.empty() || !sender.takes_id() || std::ranges::any_of(message.headers, is_id_header, &Header::name))
+    return message.id;
+  const Nonce random = fresh_nonce();
+  return to_hex(ByteView(random).first(kDrawnIdBytes));
+}
+
+// Each attempt has a new sender, because a restart ends the connection and may bring another token or certificate.
+Result<SendReceipt> resend(const Config& config, const SourceConfig& source, const OutgoingMessage& message,
+                           Nanoseconds limit, std::unique_ptr<Sender>& sender) {
+  const auto attempt = [&]() -> Result<SendReceipt> {
+    if (const auto own = check_own_listener(config, source); !own)
+      return with_kind(ErrorKind::unavailable, own.error());
+    auto created = source.factory->create_sender();
+    if (!created) return created.error();
+    sender = *std::move(created);
+    return sender->send(message);
+  };
+  const Nanoseconds began = system_clock().monotonic();
+  for (;;) {
+    Result<SendReceipt> receipt = attempt();
+    const Nanoseconds left = limit - (system_clock().monotonic() - began);
+    if (receipt || receipt.error().kind != ErrorKind::unavailable || left <= Nanoseconds(0)) return receipt;
+    std::this_thread::sleep_for(std::min(left, kSendRetryPause));
+  }
+}
+
 }  // namespace
 
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn) {
   auto message = message_from(options);
   if (!message) return message.error();
+  const auto retry_for = parse_duration(options.retry_for);
+  if (!retry_for) return bad_argument("--retry-for " + duration_problem(options.retry_for));
   const auto source = choose_source(config, options.source);
   if (!source) return source.error();
   const auto input = open_input(options.file);
@@ -193,12 +230,14 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
     report.failure = own.error();
     return report;
   }
-  const auto sender = (*source)->factory->create_sender();
+  auto sender = (*source)->factory->create_sender();
   if (!sender) {
     if (sender.error().kind == ErrorKind::invalid) return sender.error();
     report.failure = sender.error();
     return report;
   }
+  const std::string id = options.lines ? id_of_lines(*message, **sender) : "";
+  bool may_retry = false;
   PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
   for (std::uint64_t line = 1;; ++line) {
     const bool warned = reader.saw_carriage_return();
@@ -207,13 +246,20 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
       warn(fmt::format("line {}: {}; {}", line, kCarriageReturnProblem, kCarriageReturnRemedy));
     if (more && !*more) return report;
     if (more && options.lines && message->payload.empty()) continue;
-    if (options.lines && !options.id.empty()) message->id = fmt::format("{}#{}", options.id, line);
-    const Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
+    if (!id.empty()) message->id = fmt::format("{}#{}", id, line);
+    Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
+    if (more && may_retry && !receipt && receipt.error().kind == ErrorKind::unavailable) {
+      warn(fmt::format("line {}: {}; retrying for up to {}", line, receipt.error().text,
+                       exact_duration_text(*retry_for)));
+      receipt = resend(config, **source, *message, *retry_for, *sender);
+      if (receipt && options.id.empty()) receipt->duplicate = false;  // only this run can have used the id
+    }
     if (!receipt) {
       report.failure = options.lines ? within(fmt::format("line {}", line), receipt.error()) : receipt.error();
       return report;
     }
-    ++(receipt->duplicate ? report.duplicates : report.stored);
+    may_retry = !id.empty() && *retry_for > Nanoseconds(0);
+    ++(receipt->ignored ? report.ignored : receipt->duplicate ? report.duplicates : report.stored);
     report.reference = receipt->reference;
   }
 }

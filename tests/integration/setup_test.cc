@@ -547,7 +547,7 @@ TEST(Send, ToNats_SucceedsOnlyIfTheSourcesStreamStoresTheMessage) {
   expect_failure("head -c 3000 /dev/zero", "t.read.a", 1, "max_payload");
   expect_failure("cat /dev/zero", "t.read.a", 1, "max_record_bytes");
   expect_failure("cat /dev/zero", "t.read.a --lines", 1, "line 1: the message is larger");
-  EXPECT_EQ(expect_failure("seq 4", "-H 'Unit:  bar ' t.read.a --lines", 75, "line 3: stream T refused"),
+  EXPECT_EQ(expect_failure("seq 4", "-H 'Unit:  bar ' t.read.a --lines --retry-for 1s", 75, "line 3: stream T refused"),
             "stored 2 messages\n");
   const auto stored = client.read_all("T");
   ASSERT_EQ(stored.size(), 2u);

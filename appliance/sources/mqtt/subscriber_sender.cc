@@ -50,6 +50,8 @@ class SubscriberSender final : public Sender {
                  "the broker refused the message: " + mqtt_reason_text(reason)};
   }
 
+  bool takes_id() const override { return options_.client.protocol == MqttVersion::v5; }
+
  private:
   Result<MqttPublish> packet_of(const OutgoingMessage& message) {
     packet_id_ = static_cast<std::uint16_t>(packet_id_ % UINT16_MAX + 1);
