@@ -1,5 +1,6 @@
 #include "appliance/sources/mqtt/listener_client.h"
 
+#include <algorithm>
 #include <array>
 #include <functional>
 #include <utility>
@@ -8,6 +9,7 @@
 #include "crypto/nonce.h"
 #include "crypto/text.h"
 #include "forwarder/clients/mqtt/mqtt_own_target.h"
+#include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/clients/mqtt/mqtt_writer.h"
 
 namespace holdfast {
@@ -89,16 +91,15 @@ ListenerClient::Step ListenerClient::handle(MqttPacket& packet) {
   } else if (std::holds_alternative<MqttPingreq>(packet)) {
     append_mqtt(output_, version_, MqttPingresp{});
   } else if (const auto* subscribe = std::get_if<MqttSubscribe>(&packet)) {
-    context_.subscriptions_refused += subscribe->subscriptions.size();
-    const std::vector reasons(subscribe->subscriptions.size(), MqttReason::unspecified_error);
-    append_mqtt(output_, version_, MqttSuback{subscribe->packet_id, reasons});
+    grant(*subscribe);
   } else if (const auto* unsubscribe = std::get_if<MqttUnsubscribe>(&packet)) {
-    const std::vector reasons(unsubscribe->filters.size(), MqttReason::no_subscription_existed);
+    const std::vector reasons(unsubscribe->filters.size(), MqttReason::success);
     append_mqtt(output_, version_, MqttUnsuback{unsubscribe->packet_id, reasons});
   } else if (const auto* disconnect = std::get_if<MqttDisconnect>(&packet)) {
     if (const auto expiry = disconnect->session_expiry_seconds)
       context_.sessions.set_expiry(session_key_, id_, *expiry);
-    end();
+    if (disconnect->reason == MqttReason::success) has_will_ = false;
+    end_with_will();
   } else {
     refuse_input(MqttReason::protocol_error, version_);
   }
@@ -125,10 +126,48 @@ ListenerClient::Step ListenerClient::connect(const MqttConnect& request) {
   if (opened.replaced != 0 && opened.replaced_age < kListenerQuickTakeover) count_refusal("client_id_in_use");
   session_key_ = std::move(key);
   session_ = opened.session;
+  context_.wills.cancel(session_key_);
+  if (request.will) remember_will(*request.will);
   keep_alive_ = std::chrono::seconds(request.keep_alive_seconds);
   reply.session_present = opened.present;
   append_mqtt(output_, version_, reply);
   return {.replaced = opened.replaced};
+}
+
+void ListenerClient::remember_will(const MqttWill& will) {
+  // Under $SYS, it is a bridge's notice.
+  has_will_ = !will.topic.empty() && !will.topic.starts_with("$SYS/");
+  if (has_will_ && context_.options.keeps_wills && ListenerWills::fits(will, context_.options.server.max_body_bytes))
+    will_ = std::make_unique<MqttWill>(will);
+}
+
+void ListenerClient::release_will() {
+  const auto expiry = context_.sessions.expiry_seconds(session_key_, id_);
+  if (!expiry) return;  // the client has connected again, and may have announced that
+  if (!context_.options.keeps_wills) {
+    ++context_.wills_ignored;
+    return;
+  }
+  if (!will_) return context_.wills.note_dropped();
+  if (token_version() != token_version_) {
+    if (const auto name = context_.gate.authenticate(tokens_); name && !name->has_value()) return;  // revoked
+  }
+  MqttPublish message{.topic = will_->topic, .retain = will_->retain, .properties = will_->properties};
+  message.payload.assign(will_->payload.begin(), will_->payload.end());
+  context_.wills.add(session_key_, incoming_of(std::move(message), context_.options.name, peer_.name, context_.origins),
+                     context_.now + std::chrono::seconds(std::min(will_->delay_seconds, *expiry)));
+}
+
+// Nothing is ever sent to a subscriber, but many clients stop if their subscription is refused.
+void ListenerClient::grant(const MqttSubscribe& request) {
+  MqttSuback reply{request.packet_id};
+  reply.reasons.reserve(request.subscriptions.size());
+  for (const MqttSubscription& one : request.subscriptions) {
+    const bool is_valid = mqtt_filter_rule(one.filter) == nullptr;
+    reply.reasons.push_back(is_valid ? MqttReason::success : MqttReason::topic_filter_invalid);
+  }
+  context_.subscriptions += request.subscriptions.size();
+  append_mqtt(output_, version_, reply);
 }
 
 bool ListenerClient::log_in(const MqttConnect& request) {
@@ -167,7 +206,7 @@ void ListenerClient::refuse_input(MqttReason reason, MqttVersion version) {
   if (!is_logged_in() && reason == MqttReason::unsupported_protocol_version)
     return refuse_connect("unsupported", reason);
   count_refusal("malformed", is_logged_in());
-  end(reason);
+  end_with_will(reason);
 }
 
 std::uint64_t ListenerClient::token_version() {
@@ -321,6 +360,11 @@ void ListenerClient::end(std::optional<MqttReason> reason) {
   context_.sessions.close(session_key_, id_, context_.now);
   if (version_ == MqttVersion::v5) farewell_ = reason;
   write_farewell();
+}
+
+void ListenerClient::end_with_will(std::optional<MqttReason> reason) {
+  if (has_will_ && !ended_ && !context_.inbox.is_stopping()) release_will();
+  end(reason);
 }
 
 void ListenerClient::write_farewell() {

@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <span>
@@ -24,6 +25,7 @@
 #include "appliance/sources/mqtt/listener_inbox.h"
 #include "appliance/sources/mqtt/listener_options.h"
 #include "appliance/sources/mqtt/listener_sessions.h"
+#include "appliance/sources/mqtt/listener_wills.h"
 #include "appliance/sources/mqtt/qos0_losses.h"
 #include "appliance/sources/mqtt/qos0_scanner.h"
 
@@ -39,7 +41,8 @@ struct ListenerContext {
   ListenerGate gate;
   ListenerInbox inbox;
   ListenerSessions sessions;
-  std::atomic<std::uint64_t> subscriptions_refused = 0, bridge_notices = 0;
+  ListenerWills wills;
+  std::atomic<std::uint64_t> subscriptions = 0, bridge_notices = 0, wills_ignored = 0;
   mutable std::mutex losses_mutex;
   Qos0Losses losses;  // guarded by losses_mutex
 
@@ -80,6 +83,8 @@ class ListenerClient {
   // No further packet is handled, but messages that are stored are still acknowledged. Under MQTT 5, a DISCONNECT with
   // `reason` follows them.
   void end(std::optional<MqttReason> reason = std::nullopt);
+  // Like end(), when the cause lies with the client or its link. Only then does its will apply.
+  void end_with_will(std::optional<MqttReason> reason = std::nullopt);
 
   // The caller removes what it has sent.
   std::string& output() { return output_; }
@@ -97,6 +102,9 @@ class ListenerClient {
   Step connect(const MqttConnect& request);
   bool log_in(const MqttConnect& request);
   void refuse_connect(std::string_view code, MqttReason reason);
+  void remember_will(const MqttWill& will);
+  void release_will();
+  void grant(const MqttSubscribe& request);
   Step publish(MqttPublish& packet);
   bool may_publish(const MqttPublish& packet);
   void refuse_oversize(const MqttPublish& packet);
@@ -123,6 +131,8 @@ class ListenerClient {
   std::uint64_t unhandled_qos0_ = 0;
   std::string output_;
   std::optional<MqttReason> farewell_;
+  bool has_will_ = false;
+  std::unique_ptr<MqttWill> will_;  // null if it is not to be stored
   bool ended_ = false, declined_ = false;
 };
 

@@ -30,6 +30,7 @@ struct MqttListenerOptions {
   std::string state_dir{};
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`
   std::string id{};                                 // as in SourceConfig
+  bool keeps_wills = false;
 
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };

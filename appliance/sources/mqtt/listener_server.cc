@@ -171,7 +171,11 @@ void ListenerServer::Loop::run() {
     if (listener_ && context_.inbox.is_stopping()) begin_stop();
     turn_.swap(active_);
     for (const Shared& connection : turn_) connection->is_active = false;
-    for (const Shared& connection : turn_) serve(connection);
+    context_.wills.append_due(now_, arrivals_);
+    for (const Shared& connection : turn_) {
+      serve(connection);
+      context_.wills.append_due(now_, arrivals_);  // before anything that its successor sends
+    }
     context_.inbox.add(arrivals_);
     context_.sessions.save(now_);
     for (const Shared& connection : turn_) flush(connection);
@@ -195,8 +199,8 @@ void ListenerServer::Loop::finish() {
 
 // Returns whether every connection with input is known, so that none can be taken for silent.
 bool ListenerServer::Loop::wait_for_events() {
-  const Nanoseconds until = std::min(
-      {std::max(next_deadline_, swept_at_ + kSweepInterval), context_.sessions.next_save(), give_up_at_.load()});
+  const Nanoseconds until = std::min({std::max(next_deadline_, swept_at_ + kSweepInterval),
+                                      context_.sessions.next_save(), context_.wills.next_due(), give_up_at_.load()});
   int timeout_ms = -1;
   if (!active_.empty() || (may_accept_ && !accept_postponed_)) {
     timeout_ms = 0;
@@ -225,6 +229,7 @@ void ListenerServer::Loop::take_outcomes() {
   if (outcomes.empty()) return;
   wake_waiting();
   for (const ListenerOutcome& outcome : outcomes) {
+    if (context_.wills.settle(outcome, now_)) continue;
     CHECK(outcome.number - first_queued_ < queued_.size());
     Queued& message = queued_[static_cast<std::size_t>(outcome.number - first_queued_)];
     const Shared connection = std::exchange(message.connection, nullptr);
@@ -317,7 +322,7 @@ void ListenerServer::Loop::end_input(Connection& connection) const {
   } else if (!connection.client.is_logged_in() && connection.socket->is_in_handshake() && connection.received > 0) {
     connection.client.count_refusal("tls_handshake");
   }
-  connection.client.end();
+  connection.client.end_with_will();
 }
 
 bool ListenerServer::Loop::speaks_mqtt(Connection& connection) const {
@@ -527,6 +532,8 @@ void ListenerServer::Loop::sweep() {
   }
   for (const auto& [connection, refusal] : late) {
     if (!refusal.empty()) connection->client.count_refusal(refusal);
+    const bool declines_message = connection->wait == Wait::memory || now_ >= connection->client.resend_at();
+    if (!declines_message) connection->client.end_with_will();
     if (connection->is_draining() || !connection->client.output().empty() || connection->queued == 0) {
       close(*connection);
     } else {  // its messages are acknowledged first

@@ -67,6 +67,12 @@ ListenerSessions::Opened ListenerSessions::open(const std::string& key, const Mq
   return opened;
 }
 
+std::optional<std::uint32_t> ListenerSessions::expiry_seconds(const std::string& key, std::uint64_t connection) const {
+  const auto found = sessions_.find(key);
+  if (found == sessions_.end() || found->second.connection != connection) return std::nullopt;
+  return found->second.expiry_seconds;
+}
+
 void ListenerSessions::set_expiry(const std::string& key, std::uint64_t connection, std::uint32_t seconds) {
   const auto found = sessions_.find(key);
   // A session that was to end with its connection cannot be extended (MQTT 5, section 3.14.2.2.2).

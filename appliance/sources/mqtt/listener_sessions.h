@@ -12,6 +12,7 @@
 #include <cstdint>
 #include <map>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -47,6 +48,8 @@ class ListenerSessions {
 
   std::size_t connected() const { return connected_; }
   bool is_connected(const std::string& key) const;
+  // How long the session would outlive this connection. Nothing if another connection has taken it over.
+  std::optional<std::uint32_t> expiry_seconds(const std::string& key, std::uint64_t connection) const;
   Opened open(const std::string& key, const MqttConnect& request, std::uint64_t connection, Nanoseconds now);
   // These two do nothing if another connection has taken the session over.
   void set_expiry(const std::string& key, std::uint64_t connection, std::uint32_t seconds);

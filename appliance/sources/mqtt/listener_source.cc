@@ -46,7 +46,9 @@ SourceStatus MqttListener::status() const {
   status.name = context_.options.name;
   status.pulled = pulled_;
   status.acknowledged = acknowledged_;
-  status.counters = {{"subscriptions_refused", context_.subscriptions_refused},
+  status.counters = {{"subscriptions_refused", context_.subscriptions},  // the field has a released name
+                     {"wills_ignored", context_.wills_ignored},
+                     {"wills_dropped", context_.wills.dropped()},
                      {"bridge_notices", context_.bridge_notices}};
   context_.sessions.report(status);
   context_.gate.report(status);

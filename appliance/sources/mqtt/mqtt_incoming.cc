@@ -13,6 +13,7 @@ namespace {
 // With the first two, a publisher could make the key of another one's message.
 bool is_dropped_property(const Header& header) {
   return equal_ignoring_case(header.name, kClientHeader) || equal_ignoring_case(header.name, kPathHeader) ||
+         equal_ignoring_case(header.name, kMqttRetainHeader) ||
          (header.value.empty() && equal_ignoring_case(header.name, kIdempotencyKeyHeader));
 }
 
@@ -34,6 +35,7 @@ Incoming incoming_of(MqttPublish publish, const std::string& source, std::string
   if (!client.empty()) envelope.headers.push_back({std::string(kClientHeader), std::string(client)});
   if (find_header(envelope, kIdempotencyKeyHeader))
     envelope.headers.push_back({std::string(kPathHeader), path_of_topic(publish.topic)});
+  if (publish.retain) envelope.headers.push_back({std::string(kMqttRetainHeader), "1"});
   if (publish.oversize) {
     message.unreadable = Reason::too_large;
     envelope.payload_omitted = true;

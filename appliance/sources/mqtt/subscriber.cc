@@ -237,6 +237,8 @@ void MqttSubscriber::receive(MqttPublish publish) {
   if (publish.qos > 0 && !link_.has_suback) link_.has_backlog = true;
   if (publish.retain && session_.note_retained(publish.topic)) save_session();
   const bool is_repeat = is_retained_repeat(publish);
+  // Under 3.1.1, later values come without the flag, so a target's broker would retain this one for ever.
+  if (options_.client.protocol != MqttVersion::v5) publish.retain = false;
   const SubscriberInbox::Ticket ticket = SubscriberInbox::ticket_of(publish);
   const Nanoseconds now = subscriber_now();
 
@@ -260,7 +262,9 @@ void MqttSubscriber::subscribe(const std::vector<std::size_t>& filters) {
     MqttSubscribe packet{link_.next_packet_id()};
     packet.subscriptions.reserve(part.size());
     for (const std::size_t index : part)
-      packet.subscriptions.push_back({options_.filters[index], 1, MqttRetainHandling::send_if_new});
+      packet.subscriptions.push_back({.filter = options_.filters[index],
+                                      .retain_handling = MqttRetainHandling::send_if_new,
+                                      .retain_as_published = true});
     append_mqtt(connection_.output(), connection_.version(), packet);
     link_.subscribing[packet.packet_id] = part;
   }

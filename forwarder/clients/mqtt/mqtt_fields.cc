@@ -123,6 +123,7 @@ void keep_property(const PropertyValue& value, MqttConnack& into) {
   if (value.id == Property::maximum_packet_size) into.maximum_packet_size = value.number;
   if (value.id == Property::server_keep_alive)
     into.server_keep_alive_seconds = static_cast<std::uint16_t>(value.number);
+  if (value.id == Property::retain_available) into.retain_available = value.number != 0;
   if (value.id == Property::assigned_client_id) into.assigned_client_id = value.text;
   if (value.id == Property::reason_string) into.reason_string = value.text;
 }
@@ -135,6 +136,11 @@ void keep_property(const PropertyValue& value, MqttProperties& into) {
   if (value.id == Property::message_expiry) into.message_expiry_seconds = value.number;
   if (value.id == Property::topic_alias) into.topic_alias = static_cast<std::uint16_t>(value.number);
   if (value.id == Property::payload_format) into.payload_is_utf8 = value.number != 0;
+}
+
+void keep_property(const PropertyValue& value, MqttWill& into) {
+  if (value.id == Property::will_delay) into.delay_seconds = value.number;
+  keep_property(value, into.properties);
 }
 
 void keep_property(const PropertyValue& value, MqttAck& into) {
@@ -181,7 +187,7 @@ MqttWill read_will(FieldReader& in, MqttVersion version, unsigned flags) {
   will.qos = static_cast<std::uint8_t>(flags >> kWillQosShift & 3U);
   will.retain = (flags & kWillRetain) != 0;
   if (will.qos == 3) in.fail("the will's QoS is 3");
-  skip_property_block(in, version);
+  read_property_block(in, version, will);
   will.topic = in.text();
   will.payload = in.text();
   return will;

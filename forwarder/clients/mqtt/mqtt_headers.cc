@@ -12,6 +12,10 @@ constexpr const char* kContentTypeHeader = "Content-Type";
 
 }  // namespace
 
+bool was_retained(const Envelope& envelope) {
+  return envelope.origin.stream.empty() && find_header(envelope, kMqttRetainHeader) == "1";
+}
+
 std::vector<Header> headers_of_properties(MqttProperties properties) {
   std::vector<Header> headers = std::move(properties.user);
   if (properties.content_type) headers.insert(headers.begin(), Header{kContentTypeHeader, *properties.content_type});

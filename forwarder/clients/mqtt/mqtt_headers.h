@@ -1,11 +1,19 @@
 // How the properties of an MQTT 5 message map to a record's headers. Pure.
 #pragma once
 
+#include <string_view>
 #include <vector>
 
 #include "forwarder/clients/mqtt/mqtt_packet.h"
 
 namespace holdfast {
+
+// With the value "1", it records an MQTT message's retain flag. A header needs no change to any format, and is part of
+// neither the key nor the content that is compared. MQTT and HTTP sources remove a producer's own header of this name.
+inline constexpr std::string_view kMqttRetainHeader = "Holdfast-Retain";
+
+// False for a message from a stream, whose publisher may have copied the header from another message.
+bool was_retained(const Envelope& envelope);
 
 // Content Type becomes the header Content-Type, and the user properties follow in their order. The other properties
 // concern only one broker and are not kept.

@@ -75,11 +75,25 @@ inline bool is_failure(MqttReason reason) {
 // Like "not authorised (0x87)". It holds none of the peer's text, so it may be logged.
 std::string mqtt_reason_text(MqttReason reason);
 
+// Of a PUBLISH or a will in MQTT 5. Subscription identifiers are read and ignored.
+struct MqttProperties {
+  std::vector<Header> user = {};  // in their order; names may repeat
+  std::optional<std::string> content_type = {};
+  std::optional<std::string> response_topic = {};
+  std::optional<std::string> correlation_data = {};
+  std::optional<std::uint32_t> message_expiry_seconds = {};
+  std::optional<std::uint16_t> topic_alias = {};  // holdfast never allows aliases, so a peer must not send one
+  bool payload_is_utf8 = false;
+  bool operator==(const MqttProperties&) const = default;
+};
+
 struct MqttWill {
   std::string topic;
   std::string payload;
   std::uint8_t qos = 0;
   bool retain = false;
+  std::uint32_t delay_seconds = 0;  // 5
+  MqttProperties properties = {};   // 5
   bool operator==(const MqttWill&) const = default;
 };
 
@@ -112,19 +126,8 @@ struct MqttConnack {
   std::optional<std::uint32_t> session_expiry_seconds = {};     // 5; replaces the one that the client asked for
   std::string assigned_client_id = {};                          // 5
   std::string reason_string = {};                               // 5; the peer's text, which must not be logged
+  bool retain_available = true;                                 // 5
   bool operator==(const MqttConnack&) const = default;
-};
-
-// Of a PUBLISH in MQTT 5. Subscription identifiers are read and ignored.
-struct MqttProperties {
-  std::vector<Header> user = {};  // in their order; names may repeat
-  std::optional<std::string> content_type = {};
-  std::optional<std::string> response_topic = {};
-  std::optional<std::string> correlation_data = {};
-  std::optional<std::uint32_t> message_expiry_seconds = {};
-  std::optional<std::uint16_t> topic_alias = {};  // holdfast never allows aliases, so a peer must not send one
-  bool payload_is_utf8 = false;
-  bool operator==(const MqttProperties&) const = default;
 };
 
 struct MqttPublish {

@@ -94,6 +94,7 @@ void write_properties(FieldWriter& to, const MqttConnack& packet) {
   if (packet.session_expiry_seconds) to.property(Property::session_expiry).u32(*packet.session_expiry_seconds);
   if (packet.receive_maximum != kMqttDefaultReceiveMaximum)
     to.property(Property::receive_maximum).u16(packet.receive_maximum);
+  if (!packet.retain_available) to.property(Property::retain_available).u8(0);
   if (packet.maximum_qos < 2) to.property(Property::maximum_qos).u8(packet.maximum_qos);
   if (packet.maximum_packet_size) to.property(Property::maximum_packet_size).u32(*packet.maximum_packet_size);
   if (!packet.assigned_client_id.empty()) to.property(Property::assigned_client_id).text(packet.assigned_client_id);
@@ -112,6 +113,11 @@ void write_properties(FieldWriter& to, const MqttProperties& properties) {
     to.property(Property::user).text(header.name);
     to.text(header.value);
   }
+}
+
+void write_properties(FieldWriter& to, const MqttWill& will) {
+  if (will.delay_seconds != 0) to.property(Property::will_delay).u32(will.delay_seconds);
+  write_properties(to, will.properties);
 }
 
 void write_properties(FieldWriter& to, const MqttAck& packet) {
@@ -166,7 +172,7 @@ void append_mqtt(std::string& out, const MqttConnect& packet) {
     write_property_block(to, packet.version, packet);
     to.text(packet.client_id);
     if (packet.will) {
-      to.no_properties(packet.version);
+      write_property_block(to, packet.version, *packet.will);
       to.text(packet.will->topic);
       to.text(packet.will->payload);
     }

@@ -15,7 +15,8 @@ namespace {
 constexpr Code kMqttCodes[] = {
     {"broker_disconnects", "the broker closes the connection when it gets a record", "check the topic and permissions"},
     {"no_subscriber", "the topic has no subscriber",
-     "add a subscriber, or set allow_discard if the broker consumes by rules", CodeKind::unfit},
+     "add a subscriber, or a route with ignore = true; set allow_discard if the broker consumes by rules",
+     CodeKind::unfit, FailureScope::subject},
     {"qos_unsupported", "the broker allows only QoS 0, which has no acknowledgement", "allow QoS 1"},
     kMqttClientIdRefused,
     kMqttLoopsBack,
@@ -44,6 +45,7 @@ class MqttTargetFactory final : public TargetFactory {
     in.choice<bool>("properties", options_.sends_all_properties, {{"all", true}, {"key", false}});
     in.bytes("max_message_bytes", options_.max_message_bytes, kLeastMessageBytes, kMqttMaxRemaining + 1);
     in.count("records_per_second", options_.records_per_second, 1, kMostRecordsPerSecond);
+    in.flag("keep_retain", options_.keeps_retain);
     if (in.has("properties") && !options_.has_properties())
       in.warn("properties", "has no effect, because MQTT 3.1.1 has none; use {key} in topic, or body = \"envelope\"");
     refuse_client_ids_of_sources(in, context.sources);
@@ -54,6 +56,7 @@ class MqttTargetFactory final : public TargetFactory {
     check_mqtt_client(options_.client, target.lines, findings);
     if (!options_.sends_envelope) warn_of_empty_payloads(target, "body", inputs, findings);
     check_loops(target, inputs, findings);
+    if (options_.keeps_retain) warn_of_sources_without_retain(target, inputs, findings);
   }
 
   void validate_against(const TargetConfig& target, const TargetConfig& earlier, const ReachesBoth& /*reaches_both*/,
@@ -80,6 +83,17 @@ class MqttTargetFactory final : public TargetFactory {
   bool may_loop_back() const override { return true; }
 
  private:
+  static void warn_of_sources_without_retain(const TargetConfig& target, SourceList inputs, Findings& findings) {
+    for (const SourceTraits* source : inputs) {
+      const auto* origin = std::any_cast<MqttSourceOrigin>(&source->origin);
+      if (origin == nullptr || origin->protocol == MqttVersion::v5) continue;
+      findings.warning(target.lines, "keep_retain",
+                       "has no effect on source \"" + source->name +
+                           "\", because an MQTT 3.1.1 broker removes the flag; use protocol = \"5\" there" +
+                           source->lines.elsewhere("protocol"));
+    }
+  }
+
   // Null unless the source subscribes to this target's broker.
   const MqttSourceOrigin* origin_on_same_broker(const SourceTraits& source) const {
     const auto* origin = std::any_cast<MqttSourceOrigin>(&source.origin);

@@ -21,6 +21,7 @@ struct MqttTargetOptions {
   bool sends_all_properties = true;      // false: only the key
   std::size_t max_message_bytes = 0;     // of a whole PUBLISH packet; 0: not set
   std::uint32_t records_per_second = 0;  // 0: no limit
+  bool keeps_retain = false;
 
   bool has_properties() const { return client.protocol == MqttVersion::v5; }
 };

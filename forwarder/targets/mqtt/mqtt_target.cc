@@ -30,6 +30,7 @@ constexpr int kReconnectsInARow = 2;
 constexpr Nanoseconds kDisconnectWait = std::chrono::milliseconds(100);
 constexpr std::size_t kAllPropertiesBytes = 240;  // about
 constexpr const char* kDiscardsFinding = "discards";
+constexpr const char* kRetainFinding = "retain";
 
 // `announced` is 0 without a Maximum Packet Size, which under MQTT 5 means that there is no limit (3.2.2.3.6).
 MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t announced) {
@@ -70,6 +71,7 @@ class MqttTarget::Round {
   struct Published {
     std::size_t place = 0;
     std::uint64_t begin = 0, end = 0;  // in the bytes that this round has queued
+    bool retained = false;
     bool answered = false;
   };
 
@@ -133,6 +135,7 @@ class MqttTarget::Round {
       return false;
     }
     MqttPublish& head = message_.head();
+    if (!target_.retain_available_ && std::exchange(head.retain, false)) target_.note_retain_unavailable();
     head.packet_id = static_cast<std::uint16_t>(target_.published_ % kPacketIds + 1);
     const std::size_t bytes = mqtt_publish_size(connection_.version(), head, message_.payload().size());
     if (const MqttPacketLimit& limit = target_.packet_limit_; bytes > limit.bytes) {
@@ -144,7 +147,7 @@ class MqttTarget::Round {
       note_dropped_query(target_.retention(), delivery.record->envelope, "set body = \"envelope\"");
     append_mqtt(connection_.output(), connection_.version(), head, message_.payload());
     if (published_.empty()) oldest_since_ = now_;
-    published_.push_back({place, queued_, queued_ + bytes});
+    published_.push_back({place, queued_, queued_ + bytes, head.retain});
     queued_ += bytes;
     ++in_flight_;
     ++target_.published_;
@@ -158,11 +161,14 @@ class MqttTarget::Round {
   }
 
   // Brokers may acknowledge out of order. An id that is not in flight confirms nothing.
-  void settle(const MqttAck& ack) {
+  void settle(MqttAck ack) {
     const std::uint64_t first_id = (target_.published_ - published_.size()) % kPacketIds + 1;
     const auto index = static_cast<std::size_t>((ack.packet_id + kPacketIds - first_id) % kPacketIds);
     if (ack.packet_id == 0 || index >= published_.size() || std::exchange(published_[index].answered, true)) return;
     const std::size_t place = published_[index].place;
+    // The broker keeps it for later subscribers. Holding the topic would leave them its oldest value.
+    if (published_[index].retained && ack.reason == MqttReason::no_matching_subscribers)
+      ack.reason = MqttReason::success;
     if (index == 0) oldest_since_ = now_;
     while (!published_.empty() && published_.front().answered) published_.pop_front();
     --in_flight_;
@@ -306,6 +312,8 @@ Result<void> MqttTarget::connect() {
     return coded_error(ErrorKind::unavailable, "qos_unsupported", "the broker allows only QoS 0; allow QoS 1");
   }
   published_ = 0;
+  retain_available_ = connack->retain_available;
+  if (retain_available_) retention().forget(kRetainFinding);
   max_in_flight_ = options_.has_properties() ? connack->receive_maximum : kInFlightWithoutReceiveMaximum;
   packet_limit_ = mqtt_packet_limit(options_, connack->maximum_packet_size.value_or(0));
   return {};
@@ -329,6 +337,14 @@ void MqttTarget::disconnect() {
 std::size_t MqttTarget::wire_bytes(const DueRecord& record) const {
   const std::size_t base64 = options_.sends_envelope ? record.bytes / 3 : 0;
   return record.bytes + base64 + (options_.has_properties() && options_.sends_all_properties ? kAllPropertiesBytes : 0);
+}
+
+void MqttTarget::note_retain_unavailable() {
+  (void)retention().verify(kRetainFinding, system_clock(), [] {
+    return std::vector<RetentionFinding>{{Risk::weak, "retain",
+                                          "the broker allows no retained messages, so they are sent without the flag; "
+                                          "allow them, or remove keep_retain"}};
+  });
 }
 
 void MqttTarget::note_discard(Nanoseconds now) {

@@ -43,6 +43,7 @@ class MqttTarget final : public Target {
   Result<void> connect();
   Result<void> take_interruption();
   void note_discard(Nanoseconds now);
+  void note_retain_unavailable();
 
   const MqttTargetOptions options_;
   MqttConnection connection_;
@@ -50,6 +51,7 @@ class MqttTarget final : public Target {
   // Of the current connection.
   std::size_t max_in_flight_ = 0;
   MqttPacketLimit packet_limit_;
+  bool retain_available_ = true;
   std::uint64_t published_ = 0;
 
   PublishPace pace_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/record_headers.h"
+#include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/encoding/file_content.h"
@@ -17,8 +18,10 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   if (!topic || (options.has_properties() && !assign_properties(delivery, options))) return false;
   head_.topic = *std::move(topic);
   head_.qos = 1;
+  head_.retain = options.keeps_retain && was_retained(delivery.record->envelope);
   payload_ = delivery.record->envelope.payload;
-  if (options.sends_envelope) {
+  // Only an empty payload clears a retained message.
+  if (options.sends_envelope && !(head_.retain && payload_.empty())) {
     envelope_ =
         FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.site_or(options.site)).take_bytes();
     payload_ = envelope_;

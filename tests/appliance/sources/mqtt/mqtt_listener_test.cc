@@ -179,6 +179,7 @@ TEST_F(MqttListenerTest, MosquittoPub_InThreeVersionsAtThreeQosLevels_IsStoredOn
   }
   logged_in({.will = MqttWill{"pump/gone", "will", 1}});  // leaves without DISCONNECT
   ASSERT_TRUE(eventually([&] { return counter("connections") == 0; }));
+  EXPECT_EQ(counter("wills_ignored"), 1U);
   EXPECT_EQ(payloads(), sent);
   for (const DueRecord& record : stored()) EXPECT_EQ(record.envelope.subject, "pump.7");
   EXPECT_TRUE(source_->status().refused_requests.empty());
@@ -221,14 +222,143 @@ TEST_F(MqttListenerTest, MosquittoPub_WithAnIdempotencyKey_IsStoredOnceForEachTo
   EXPECT_EQ(records[1].key, "req:s:devices:pump-b:/pump/7:1");
 }
 
-TEST_F(MqttListenerTest, MosquittoSub_GetsAFailureCode) {
+TEST_F(MqttListenerTest, MosquittoSub_IsGrantedQos0) {
   run();
   for (const char* version : {"31", "311", "5"}) {
-    const ProgramAnswer answer =
-        run_program({"mosquitto_sub", "-h", "127.0.0.1", "-p", std::to_string(port_), "-V", version, "-t", "#"});
-    EXPECT_NE(answer.err.find("denied"), std::string::npos) << answer.err;
+    const ProgramAnswer answer = run_program({"mosquitto_sub", "-h", "127.0.0.1", "-p", std::to_string(port_), "-V",
+                                              version, "-q", "2", "-t", "#", "-E", "-d"});
+    EXPECT_NE(answer.out.find("Subscribed (mid: 1): 0"), std::string::npos) << answer.out << answer.err;
   }
   EXPECT_EQ(counter("subscriptions_refused"), 3U);
+}
+
+TEST_F(MqttListenerTest, Subscriber_IsRefusedOnlyAnInvalidFilter_AndReceivesNothing) {
+  run();
+  MqttSocket client = logged_in();
+  client.send_packet(MqttSubscribe{1, {{"pump/+"}, {"a/#/b"}}});
+  EXPECT_EQ(client.read_as<MqttSuback>(), (MqttSuback{1, {MqttReason::success, MqttReason::topic_filter_invalid}}));
+  client.publish(reading(2), "1");
+  EXPECT_EQ(client.read_ack(), 2);
+  client.send_packet(MqttUnsubscribe{3, {"pump/+"}});
+  EXPECT_EQ(client.read_as<MqttUnsuback>(), (MqttUnsuback{3, {MqttReason::success}}));
+}
+
+class MqttWillTest : public MqttListenerTest {
+ protected:
+  static constexpr const char* kKeepWills = "keep_wills = true\n";
+
+  // The will's payload is the client id.
+  static MqttConnect with_will(const std::string& id, std::uint32_t delay_seconds = 0) {
+    MqttConnect request = lasting(id);
+    request.will = MqttWill{"pump/LWT", id, 1, true, delay_seconds};
+    return request;
+  }
+  bool has_connections(std::uint64_t count) const {
+    return eventually([&] { return counter("connections") == count; });
+  }
+  // Any will that is due is stored before the last one, which is left out.
+  Texts payloads_before_another_will() {
+    logged_in(with_will("last"));
+    EXPECT_TRUE(eventually([&] { return std::ranges::count(payloads(), "last") == 1; }));
+    Texts texts = payloads();
+    std::erase(texts, "last");
+    return texts;
+  }
+};
+
+TEST_F(MqttWillTest, KilledClient_LeavesItsWillWithFlagAndProperties) {
+  run(kKeepWills);
+  const Texts versions{"31", "311", "5"};
+  for (std::size_t i = 0; i < versions.size(); ++i) {
+    Texts arguments{"-V",    versions[i],      "-t",        "cmnd/#",       "--will-topic",
+                    "p/LWT", "--will-payload", versions[i], "--will-retain"};
+    if (versions[i] == "5") arguments.insert(arguments.end(), {"-D", "will", "user-property", "Unit", "bar"});
+    std::make_unique<MosquittoSub>(port_, arguments).reset();
+    ASSERT_TRUE(eventually([&] { return stored().size() == i + 1; }));
+  }
+  EXPECT_EQ(payloads(), versions);
+  const Envelope last = stored().back().envelope;
+  EXPECT_EQ(last.subject, "p.LWT");
+  EXPECT_EQ(last.headers, (std::vector<Header>{{"Unit", "bar"}, {"Holdfast-Retain", "1"}}));
+}
+
+TEST_F(MqttWillTest, SilenceBadInputAndDisconnectWithWill_StoreIt_AfterTheClientsMessages) {
+  run(kKeepWills);
+  const MqttSocket leaving = logged_in(with_will("leaves"));
+  leaving.publish(reading(0, 0), "Online");
+  leaving.send_packet(MqttDisconnect{MqttReason::disconnect_with_will});
+  ASSERT_TRUE(has_taken(2));
+  const MqttSocket broken = logged_in(with_will("broken"));
+  broken.send_packet(MqttPingresp{});
+  ASSERT_TRUE(has_taken(3));
+  MqttConnect request = with_will("silent");
+  request.keep_alive_seconds = 1;
+  EXPECT_TRUE(logged_in(request).is_closed_next());
+  EXPECT_EQ(payloads_before_another_will(), (Texts{"Online", "leaves", "broken", "silent"}));
+}
+
+TEST_F(MqttWillTest, NormalDisconnectDeclinedMessageAndBridgeNotice_StoreNone) {
+  start(kKeepWills);
+  ASSERT_EQ(mosquitto_pub(port_, {"-t", "$SYS/broker/connection/a/state", "-m", "1", "--will-topic", "polite"}), 0);
+  logged_in({.will = MqttWill{"$SYS/broker/connection/a/state", "0"}});
+  source_->pause(true);
+  {
+    MqttSocket declined = logged_in(with_will("declined"));
+    declined.publish(reading(1), "1");
+    ASSERT_TRUE(declined.is_closed_next());
+  }
+  ASSERT_TRUE(has_connections(0));
+  run_intake();
+  EXPECT_EQ(payloads_before_another_will(), Texts{});
+}
+
+TEST_F(MqttWillTest, Stop_StoresNone) {
+  run(kKeepWills);
+  MqttSocket client = logged_in(with_will("alive"));
+  source_->interrupt();
+  ASSERT_TRUE(client.is_closed_next());
+  run(kKeepWills);
+  EXPECT_EQ(payloads_before_another_will(), Texts{});
+}
+
+TEST_F(MqttWillTest, ReplacedConnection_StoresNoneAfterTheNewOnline) {
+  run(kKeepWills);
+  auto old = std::make_unique<MqttSocket>(logged_in(with_will("pump")));
+  MqttSocket client = logged_in(with_will("pump"));
+  old.reset();
+  client.publish(reading(1), "Online");
+  ASSERT_EQ(client.read_ack(), 1);
+  EXPECT_EQ(payloads_before_another_will(), Texts{"Online"});
+}
+
+TEST_F(MqttWillTest, WhileTheSpoolIsFull_ItWaits_UnlessTheClientReturns) {
+  start(kKeepWills);
+  source_->pause(true);
+  logged_in(with_will("returns"));
+  logged_in(with_will("dead"));
+  ASSERT_TRUE(has_connections(0));
+  const MqttSocket back = logged_in(with_will("returns"));
+  run_intake();
+  ASSERT_TRUE(has_taken(1));
+  EXPECT_EQ(payloads_before_another_will(), Texts{"dead"});
+  EXPECT_EQ(counter("qos0_dropped"), 0U);
+}
+
+TEST_F(MqttWillTest, Delay_LastsNoLongerThanTheSession) {
+  run(kKeepWills);
+  logged_in(with_will("later", 3600));
+  MqttConnect request = with_will("soon", 3600);
+  request.session_expiry_seconds = 1;
+  logged_in(request);
+  ASSERT_TRUE(has_taken(1));
+  EXPECT_EQ(payloads_before_another_will(), Texts{"soon"});
+}
+
+TEST_F(MqttWillTest, OversizeWill_IsCounted) {
+  run(std::string(kKeepWills) + "max_body_bytes = 1024");
+  logged_in(with_will(std::string(1025, 'x')));
+  EXPECT_TRUE(eventually([&] { return counter("wills_dropped") == 1; }));
+  EXPECT_EQ(payloads_before_another_will(), Texts{});
 }
 
 TEST_F(MqttListenerTest, MosquittoPub_FailsWhileTheSpoolIsFull_AndForAnOversizeMessage) {

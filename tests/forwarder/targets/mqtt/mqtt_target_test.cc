@@ -194,6 +194,7 @@ TEST(MqttResponses, NoSubscriber_HoldsTheLane_UnlessDiscardIsAllowed) {
   MqttTarget target(mqtt_options(broker.port()));
   const std::vector records{made_record(1, "a", "unread"), made_record(2, "b", "read")};
   EXPECT_EQ(results(deliver(target, records)), (Lines{"hold the lane `no_subscriber`", "delivered"}));
+  EXPECT_EQ(scope_of(hold_lane("no_subscriber")), FailureScope::subject);
   EXPECT_EQ(findings(target), Lines{"not_verified retention"});
 
   target.retention().allow_discard(true);
