@@ -125,6 +125,7 @@ void add_source_details(const Json& source, const Json& alerts, std::vector<std:
   for (const std::string& note :
        source_notes(source["topics"].text(), source["waiting"].text(), source["session_expiry"].text()))
     out.push_back("  " + escape_line(note));
+  if (source["ignored"].count() > 0) out.push_back("  ignored by a route: " + count_text(source["ignored"].count()));
   for (const auto& [counter, what] : kSourceCounts) {
     if (const std::uint64_t count = source[counter].count(); count > 0)
       out.push_back(fmt::format("  {}: {}", what, count_text(count)));
@@ -470,7 +471,9 @@ std::string verify_report(const Json& answer) {
 }
 
 std::string_view requeue_advice(std::string_view cause) {
-  if (cause == "no_route") return "no route matches the subject. Add a [[route]], run `holdfast reload` and try again.";
+  if (cause == "no_route")
+    return "no route matches the subject. Add a [[route]], run `holdfast reload` and try again. A route with "
+           "ignore = true does not count; delete such records with `quarantine drop`.";
   if (cause == "unreadable") return "the stored data cannot be read or decrypted. Check the disk and try again.";
   if (cause == "duplicate_identity")
     return "another record has or had the same identity. Use `quarantine export` to keep a copy, then `quarantine "

@@ -178,6 +178,8 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
   top.each("route", [&](ConfigTable& in) {
     refuse_device_keys(in, {"priority", "expire_after", "identity"}, "because the device's routes decide it");
     config.routes.push_back(read_route(in));
+    if (config.routes.back().ignore)
+      in.complain("ignore", "needs a gateway with a [spool]; add one, or ignore the subject in each device's routes");
   });
 }
 

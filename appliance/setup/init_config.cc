@@ -107,6 +107,7 @@ void write_mqtt_listener(const ListenAddress& listen, ConfigWriter& out) {
   out.line("\n# A PUBLISH to pump/7 becomes a message with the subject pump.7. PUBACK is sent after the sync to disk.");
   out.begin("[[source]]", kInitHttpSource, "mqtt");
   out.set("listen", listen.text());
+  out.entry("keep_wills = true", "store a client's will when its connection is lost");
   out.set(listen.is_loopback() ? "#token_file" : "token_file", kInitTokenFile,
           "passwords, one per line; required unless listen is loopback");
   out.set("#tls_cert", "server.pem", "with tls_key: accept only TLS");
@@ -242,6 +243,7 @@ void write_target(const InitPlan& plan, ConfigWriter& out) {
     } else {
       out.set("topic", plan.topic_prefix + "{topic}", "the source must not subscribe to these topics");
     }
+    out.entry("keep_retain = true", "pass on the retain flag; remove it if the broker refuses that");
     out.entry("#records_per_second = 80", "a fast drain can overflow a subscriber's queue at the broker");
   } else {
     out.line("\n# Sends one POST per message, with an Idempotency-Key header, and retries until it is accepted.");

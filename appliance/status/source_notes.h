@@ -15,7 +15,9 @@ inline constexpr auto kSourceCounts = std::to_array<std::pair<const char*, const
     {"qos0_dropped", "QoS 0 messages dropped"},
     {"retained_skipped", "repeats of retained messages skipped"},
     {"sessions_lost", "sessions lost by the broker"},
-    {"subscriptions_refused", "subscriptions refused"},
+    {"subscriptions_refused", "subscriptions that receive nothing"},
+    {"wills_dropped", "wills dropped for their size or number"},
+    {"wills_ignored", "wills ignored (keep_wills = true stores them)"},
 });
 
 // Lines for the session's limit, each topic filter and the waiting files. The arguments are the labels of those names.

@@ -130,6 +130,7 @@ Json source_fields(const SourceView& source, bool paused, Nanoseconds now) {
            json_list(status.refused_requests, [now](const auto& one) { return refused_request_fields(one, now); }));
   json.set("last_find", status.last_find);
   json.set("own_output", status.own_output);
+  json.set("ignored", status.ignored);
   json.set("dead_letters", dead_letter_fields(source.dead_letters));
   Json verdicts{Json::Fields()};
   for (std::size_t strategy = 0; strategy < kStrategies; ++strategy) {

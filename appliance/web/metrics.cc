@@ -74,6 +74,7 @@ void add_source_metrics(MetricSet& out, const SourceHealthEntry& source) {
   out.add("source_duplicates_total", "Messages recognized as duplicates.", verdicts.duplicates(), name);
   out.add("source_conflicts_total", "Messages with a known identity and other content.", verdicts.conflicts, name);
   out.add("source_rejected_total", "Messages that cannot be identified, routed or stored.", verdicts.refused, name);
+  out.add("source_ignored_total", "Messages that a route ignored.", source.view.status.ignored, name);
   for (const RefusedRequests& refused : source.view.status.refused_requests) {
     MetricLabels labels{{"code", refused.code}, name.front(), {"status", std::to_string(refused.status)}};
     out.add("source_refused_requests_total", "Requests that were refused and not stored.", refused.count, labels);

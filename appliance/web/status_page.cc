@@ -265,6 +265,7 @@ Html sources_section(const PageInput& page) {
     append_count(details, source.verdicts.duplicates(), "repeated");
     append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
     const SourceStatus& status = source.view.status;
+    append_count(details, status.ignored, "ignored");
     append_count(details, status.pending,
                  status.labels.contains("directory") ? "waiting in the directory" : "waiting at the source");
     if (status.labels.contains("listen"))

@@ -46,6 +46,8 @@ class DirectorySender final : public Sender {
                                                      options_.directory, printable_path(dropped.error().text), remedy)};
   }
 
+  bool takes_id() const override { return false; }
+
  private:
   static constexpr std::size_t kRunBytes = 6;
 
