@@ -132,6 +132,28 @@ TEST_F(IntakeTest, WhatIsPulled_IsInCustodyBeforeItIsAcknowledged) {
   EXPECT_EQ(due(), 100u);
 }
 
+TEST_F(IntakeTest, IgnoredMessages_AreAcknowledgedInOrder_OnceTheirBatchAndPositionsAreDurable) {
+  *router_ = Router({{.subjects = {"noise"}, .ignore = true}, {{"telemetry.>"}, world_.route}});
+  arrive(1, 4);
+  source_.waiting[0].routed_as = "noise";
+  source_.waiting[3].envelope.subject = "noise";
+  source_.waiting[3].unreadable = Reason::undecodable_headers;
+  Arrival last;
+  last.envelope = source_.waiting[3].envelope;
+  source_.on_acknowledge = [this](std::span<const Incoming>) { world_.fs.lose_power(Loss::drop_all); };
+  EXPECT_EQ(step(), IntakeRound::took);
+  EXPECT_EQ(source_.acknowledged, (std::vector<std::string>{"1", "2", "3", "4"}));
+  SourceStatus status;
+  intake_->report_loop(status, now_);
+  EXPECT_EQ(status.ignored, 2u);
+
+  world_.forget();
+  begin();
+  EXPECT_EQ(due(), 2u);
+  EXPECT_TRUE(quarantined().empty());
+  EXPECT_TRUE(*world_.spool->knows_place(last));
+}
+
 class DeadLetterTest : public IntakeTest {
  protected:
   void SetUp() override {
