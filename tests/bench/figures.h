@@ -34,6 +34,7 @@ void measure_device_writes(const Scale& scale);
 void measure_servers(const Scale& scale);
 void measure_http_intake(const Scale& scale);
 void measure_mqtt_intake(const Scale& scale);
+void measure_held_topics(const Scale& scale);
 void measure_http(const Scale& scale);
 void measure_web(const Scale& scale);
 void measure_drop_waiting(const Scale& scale);

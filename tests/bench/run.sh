@@ -20,6 +20,8 @@
 #
 # intake_mqtt compares the MQTT listener with Mosquitto. It also reports intake_mqtt_serial and intake_mqtt_rss.
 #
+# held_topics reports held_resume_200, held_resume_3000 and held_cpu: readings beside MQTT topics that nobody reads.
+#
 # restart_rss (peak memory after a restart) also reports restart_rss_drain, restart_rss_unused and restart_rss_killed.
 #
 # drain_cpu drains small records in batches to nginx. It also reports drain_rss.
@@ -58,7 +60,7 @@ while [ $# -gt 0 ]; do
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;
-    intake_mqtt) names+=("$1") ;;
+    intake_mqtt | held_topics) names+=("$1") ;;
     drop_waiting | stick_parts) names+=("$1") ;;
     coherence | drain_mqtt | fleet_10k) names+=("$1") ;;
     idle | idle_wakeups | idle_cpu) names+=(idle) ;;
