@@ -7,7 +7,7 @@
 
 #include "appliance/config/config_file.h"
 #include "appliance/config/gateway_config.h"
-#include "tests/integration/scene.h"
+#include "tests/integration/gateway_scene.h"
 #include "tests/support/mosquitto.h"
 #include "tests/support/net/free_port.h"
 #include "tests/support/net/http_connection.h"
@@ -125,6 +125,32 @@ TEST_F(IgnoreRoute, StoredRecords_AreStillDelivered_AndARequeueDeletesNone) {
   const ProgramAnswer moved = box.command({"spool", "retarget", "late", "out"});
   ASSERT_EQ(moved.code, 0) << moved.err;
   EXPECT_TRUE(eventually([&] { return box.status()["accounting"]["delivered"].count() == 1; }));
+}
+
+TEST_F(IgnoreRoute, GatewayWithASpool_ConfirmsTheRecordAndDeliversOnlyTheOthers) {
+  const NatsServer hub;
+  JetStreamClient(hub.url()).make_stream(kHubStream, {"t.>"});
+  const Office office;
+  TestDevice device{"truck-01"};
+  office.enroll(device.line());
+  const std::string url = new_gateway_url();
+  const std::string spool = fmt::format(
+      "[spool]\nkey_file = '{}'\nallow_unsafe_fs = true\njournal_bytes = '4MiB'\n{}\n[control]\nsocket = '{}'\n",
+      box.key_file(), ApplianceSetup().room, out / "control.sock");
+  GatewayProgram gateway(office, url,
+                         spool + nats_target("hub", hub.url()) + route({"t.wanted"}, {"hub"}) + kIgnoreTheRest);
+  gateway.start();
+  for (const char* subject : {"t.other", "t.wanted"}) {
+    const Bytes bundle = device.seal(office.key, device.records({subject}));
+    EXPECT_EQ(device.verdict(office.key, bundle, ask_gateway(url, device.key.public_key().id(), bundle), 1),
+              "delivered");
+  }
+  EXPECT_TRUE(eventually([&] {
+    return metric_value(gateway.get("/metrics").body, "holdfast_source_ignored_total{source=\"devices\"}") == 1.0;
+  }));
+  JetStreamClient reader(hub.url());
+  ASSERT_TRUE(eventually([&] { return reader.stream(kHubStream).messages > 0; })) << gateway.log();
+  EXPECT_EQ(reader.read_all(kHubStream).at(0).subject, "t.wanted");
 }
 
 TEST(IgnoreRouteConfig, ContradictionsAreRefusedByName) {
