@@ -222,7 +222,7 @@ void read_gateway_file(ConfigTable& top, GatewayConfig& config, const ClaimWrite
     refuse_device_keys(in, {"priority", "identity"}, "because the device's routes decide it");
     if (!config.takes_custody) refuse_device_keys(in, {"expire_after"}, "unless it has a [spool]");
     config.routes.push_back(read_route(in));
-    if (config.routes.back().ignore)
+    if (config.routes.back().ignore && !config.takes_custody)
       in.complain("ignore", "needs a gateway with a [spool]; add one, or ignore the subject in each device's routes");
   });
 }
