@@ -15,6 +15,7 @@
 #include "forwarder/code.h"
 #include "forwarder/settings/config_table.h"
 #include "forwarder/target.h"
+#include "forwarder/target_preview.h"
 
 namespace holdfast {
 
@@ -103,6 +104,8 @@ class TargetFactory {
   virtual std::optional<std::string> schema() const { return std::nullopt; }
   // Where it delivers, for the status page. It must hold no login and no URL path, which can contain a token.
   virtual std::string address() const { return local_directory(); }
+  // For `holdfast preview`. It uses the encoders of a delivery. No I/O.
+  virtual TargetPreview preview(const Delivery& /*delivery*/) const { return {.destination = address()}; }
   // The codes of failures that the key `reject_on` can turn into rejections. Alerts about them suggest that key.
   virtual std::vector<std::string_view> rejectable_codes() const { return {}; }
   // False if it writes locally, so that uplinks do not apply.

@@ -40,7 +40,8 @@ class PreviewText {
  private:
   static std::string shortened(const std::string& text) {
     constexpr std::size_t kShownBytes = 2000;
-    return text.size() <= kShownBytes ? text : fmt::format("{}... ({} bytes)", text.substr(0, kShownBytes), text.size());
+    return text.size() <= kShownBytes ? text
+                                      : fmt::format("{}... ({} bytes)", text.substr(0, kShownBytes), text.size());
   }
   static std::string content(const Json& text) { return text.is_null() ? "(binary)" : shortened(text.text()); }
   static std::string detail_in(const Json& of) { return of["detail"].text().empty() ? "" : ": " + of["detail"].text(); }
@@ -102,8 +103,10 @@ int run_preview(const CommonOptions& common, const PreviewArguments& arguments) 
   if (!guard_secrets()) return kExitTemporary;
   std::optional<GatewayConfig> gateway;
   const LoadedConfig loaded = load_any_config(common.config, gateway);
-  tell_errors(common.config, loaded);
-  if (!loaded.ok()) return kExitUsage;
+  if (!loaded.ok()) {
+    tell_errors(common.config, loaded);
+    return kExitUsage;
+  }
   tell_unset_variables(common.config, loaded.warnings);
   if (arguments.input.file.empty() && ::isatty(STDIN_FILENO) != 0)
     say("holdfast: reading standard input; end it with Ctrl-D");
@@ -119,11 +122,12 @@ int run_preview(const CommonOptions& common, const PreviewArguments& arguments) 
 void add_preview_command(CommandTree& tree) {
   constexpr int kMaxLimit = 1'000'000;  // the report is built in memory
   const auto arguments = std::make_shared<PreviewArguments>();
-  CLI::App* preview = tree.add_configured(tree.root(), "preview", "Show what the targets would get, without sending",
-                                          "  holdfast preview files.gauge level.csv\n"
-                                          "  holdfast preview pump.7 readings.ndjson --lines --limit 3 --json\n\n"
-                                          "Exit codes: 0 no problem found, 1 something would be quarantined or blocked,\n"
-                                          "2 usage or configuration error.");
+  CLI::App* preview =
+      tree.add_configured(tree.root(), "preview", "Show what the targets would get, without sending",
+                          "  holdfast preview files.gauge level.csv\n"
+                          "  holdfast preview pump.7 readings.ndjson --lines --limit 3 --json\n\n"
+                          "Exit codes: 0 no problem found, 1 something would be quarantined or blocked,\n"
+                          "2 usage or configuration error.");
   add_message_options(*preview, arguments->input);
   preview->add_option("--limit", arguments->limit, "Messages to show; all are checked (default: 10)")
       ->check(CLI::Range(0, kMaxLimit).description(""));

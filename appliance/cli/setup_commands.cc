@@ -143,16 +143,10 @@ void add_send_command(CommandTree& tree) {
                                        "  holdfast send pump.7 readings.csv --lines --id readings-0142\n\n"
                                        "Exit codes: 0 stored, 1 refused, 2 usage or configuration error,\n"
                                        "75 not confirmed (try again, with the same --id to avoid a duplicate).");
-  send->add_option("subject", options->subject, "Subject of the message, like pump.7")->required();
-  send->add_option("file", options->file, "File with the payload (default: standard input)");
-  send->add_flag("--lines", options->lines, "Send each line that is not empty as one message");
-  send->add_option("--id", options->id, "Idempotency key; with --lines, line N gets ID#N");
+  add_message_options(*send, *options);
   send->add_option("--retry-for", options->retry_for, "How long to retry a line after the first (default: 5m)")
       ->type_name("DURATION")
       ->needs("--lines");
-  send->add_option("-H,--header", options->headers, "Add a header, like 'Name: value'; can be repeated")
-      ->allow_extra_args(false);
-  send->add_option("--source", options->source, "Source name, if the configuration has several");
   tree.add_json(send);
   tree.on_run(send, [&tree, options] { return run_send(tree.common(), *options); });
 }
@@ -182,10 +176,21 @@ void add_gateway_init_command(CommandTree& tree, CLI::App& gateway) {
   tree.on_run(init, [options] { return run_init(*options, initialize_gateway); });
 }
 
+void add_message_options(CLI::App& command, SendOptions& options) {
+  command.add_option("subject", options.subject, "Subject of the message, like pump.7")->required();
+  command.add_option("file", options.file, "File with the payload (default: standard input)");
+  command.add_flag("--lines", options.lines, "Take each line that is not empty as one message");
+  command.add_option("--id", options.id, "Idempotency key; with --lines, line N gets ID#N");
+  command.add_option("-H,--header", options.headers, "Add a header, like 'Name: value'; can be repeated")
+      ->allow_extra_args(false);
+  command.add_option("--source", options.source, "Source name, if the configuration has several");
+}
+
 void add_setup_commands(CommandTree& tree) {
   add_init_command(tree);
   add_install_command(tree);
   add_send_command(tree);
+  add_preview_command(tree);
 }
 
 }  // namespace holdfast

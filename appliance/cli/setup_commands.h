@@ -2,10 +2,14 @@
 #pragma once
 
 #include "appliance/cli/command_tree.h"
+#include "appliance/setup/send.h"
 
 namespace holdfast {
 
 void add_gateway_init_command(CommandTree& tree, CLI::App& gateway);
 void add_install_command(CommandTree& tree);
+void add_preview_command(CommandTree& tree);
+// The arguments that `send` and `preview` share.
+void add_message_options(CLI::App& command, SendOptions& options);
 
 }  // namespace holdfast

@@ -1,6 +1,7 @@
 // What a source type needs to show `holdfast preview` the messages that it would make of a producer's input.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>
@@ -16,7 +17,8 @@ struct SourcePreview {
   std::function<void(Incoming message, std::string_view detail)> take;
   std::string file_name{};  // of the input, without its directory; empty for standard input
   OriginCounter origins{};
-  Json csv{};  // output: the settings with which a CSV file was read
+  std::uint64_t inputs = 0;  // for a source that numbers them
+  Json csv{};                // output: the settings with which a CSV file was read
 };
 
 }  // namespace holdfast

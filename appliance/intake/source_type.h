@@ -14,6 +14,7 @@
 #include "appliance/intake/own_output.h"
 #include "appliance/intake/sender.h"
 #include "appliance/intake/source.h"
+#include "appliance/intake/source_preview.h"
 #include "appliance/intake/spool_gate.h"
 #include "forwarder/target_type.h"
 
@@ -86,6 +87,11 @@ class SourceFactory {
   // For `holdfast send`.
   virtual Result<std::unique_ptr<Sender>> create_sender() const {
     return Error{ErrorKind::invalid, "this type of source does not support `holdfast send`"};
+  }
+  // For `holdfast preview`: passes on what the source would make of the message, or says why it would refuse it. No
+  // I/O.
+  virtual Result<void> preview(OutgoingMessage&& /*message*/, SourcePreview& /*into*/) const {
+    return Error{ErrorKind::invalid, "this type of source does not support `holdfast preview`"};
   }
   // Where it reads or listens, for the status page. It must hold no login.
   virtual std::string address() const {

@@ -84,8 +84,8 @@ Router router_by_position(const Config& config) {
 
 IntakeRules preview_intake_rules(const Config& config, const SourceConfig* source) {
   if (source == nullptr) return {kPreviewDevice, IdentityRule{Strategy::request}};
-  IntakeRules rules{config.appliance.site, source->identity, source->batch, source->on_conflict, source->on_duplicate,
-                    config.spool.limits.max_record_bytes};
+  IntakeRules rules{config.appliance.site, source->identity,     source->batch,
+                    source->on_conflict,   source->on_duplicate, config.spool.limits.max_record_bytes};
   rules.source_id = source->id;
   rules.source_name = source->name;
   return rules;
@@ -102,7 +102,10 @@ Incoming message_from_device(OutgoingMessage message, OriginCounter& origins) {
 class PreviewRun {
  public:
   PreviewRun(const Config& config, const SourceConfig* source, std::uint64_t limit)
-      : config_(config), router_(router_by_position(config)), rules_(preview_intake_rules(config, source)), limit_(limit) {}
+      : config_(config),
+        router_(router_by_position(config)),
+        rules_(preview_intake_rules(config, source)),
+        limit_(limit) {}
 
   void take(Incoming incoming, std::string_view detail) {
     ++total_;
@@ -124,7 +127,8 @@ class PreviewRun {
     const auto number = static_cast<std::uint32_t>(arrival.route);
     const RouteConfig* route = number == 0 || config_.routes.empty() ? nullptr : &config_.routes[number - 1];
     const Envelope& envelope = arrival.envelope;
-    Json json = Json::Fields{{"number", total_}, {"subject", envelope.subject}, {"key", wire_key(arrival.identity.key)}};
+    Json json =
+        Json::Fields{{"number", total_}, {"subject", envelope.subject}, {"key", wire_key(arrival.identity.key)}};
     if (const auto line = parse_decimal<std::uint64_t>(find_header(envelope, kLineHeader).value_or("")))
       json.set("line", *line);
     set_text_or_base64(json, "payload_text", "payload_base64", envelope.payload);
@@ -224,7 +228,8 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
   const auto read = read_messages(options, most, warn, take);
   if (!read) return read.error();
   if (source != nullptr && !source->may_produce(options.subject))
-    warn("source " + source->name + " never has the subject " + options.subject + "; it has " + source->subjects.front());
+    warn("source " + source->name + " never has the subject " + options.subject + "; it has " +
+         source->subjects.front());
   Json report = run.report();
   if (!preview.csv.is_null()) report.set("csv", preview.csv);
   if (const std::optional<Error>& failure = *read) report.set("blocked", failure->text);

@@ -34,7 +34,8 @@ Error bad_argument(std::string text) {
 // Splits the input into payloads of at most `limit` bytes: its lines, or all of it.
 class PayloadReader {
  public:
-  PayloadReader(int fd, bool lines, std::uint64_t limit) : fd_(fd), lines_(lines), limit_(limit) {}
+  PayloadReader(int fd, bool lines, std::uint64_t limit, const char* limit_name = "spool.max_record_bytes")
+      : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {}
 
   // Returns false at the end of the input.
   Result<bool> next(Bytes& payload) {
@@ -74,7 +75,7 @@ class PayloadReader {
   }
 
   Error too_large() const {
-    return bad_argument(fmt::format("the message is larger than spool.max_record_bytes, {}", bytes_text(limit_)));
+    return bad_argument(fmt::format("the message is larger than {}, {}", limit_name_, bytes_text(limit_)));
   }
 
   Result<void> read_more() {
@@ -90,6 +91,7 @@ class PayloadReader {
   const int fd_;
   const bool lines_;
   const std::uint64_t limit_;
+  const char* const limit_name_;
   std::string buffer_;
   std::size_t start_ = 0;  // of the next payload in the buffer
   bool ended_ = false;
@@ -140,13 +142,13 @@ Result<OutgoingMessage> message_from(const SendOptions& options) {
 }
 
 // A valid subject that is probably not what was meant; empty if it looks right.
-std::string subject_warning(const SendOptions& options) {
+std::string subject_warning(const SendOptions& options, const char* command) {
   struct stat facts{};
   if (options.file.empty() && ::stat(options.subject.c_str(), &facts) == 0 && S_ISREG(facts.st_mode))
     return fmt::format(
-        "{0} is taken as the subject, and the payload is standard input; to send that file, "
-        "use `holdfast send SUBJECT {0}`",
-        options.subject);
+        "{0} is taken as the subject, and the payload is standard input; to {1} that file, "
+        "use `holdfast {1} SUBJECT {0}`",
+        options.subject, command);
   if (options.subject.find('/') == std::string::npos) return "";
   std::string dotted = options.subject;
   std::ranges::replace(dotted, '/', '.');
@@ -223,7 +225,7 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
   if (!source) return source.error();
   const auto input = open_input(options.file);
   if (!input) return input.error();
-  if (const std::string warning = subject_warning(options); !warning.empty()) warn(warning);
+  if (const std::string warning = subject_warning(options, "send"); !warning.empty()) warn(warning);
 
   SendReport report;
   if (const auto own = check_own_listener(config, **source); !own) {
@@ -262,6 +264,32 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
     ++(receipt->ignored ? report.ignored : receipt->duplicate ? report.duplicates : report.stored);
     report.reference = receipt->reference;
   }
+}
+
+Result<const SourceConfig*> source_for(const Config& config, const SendOptions& options) {
+  return choose_source(config, options.source);
+}
+
+Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+                                           const std::function<void(const std::string&)>& warn,
+                                           const std::function<Result<void>(OutgoingMessage)>& take) {
+  const auto common = message_from(options);
+  if (!common) return common.error();
+  const auto input = open_input(options.file);
+  if (!input) return input.error();
+  if (const std::string warning = subject_warning(options, "preview"); !warning.empty()) warn(warning);
+  PayloadReader reader(input->get(), options.lines, limit, "the limit of a preview");
+  for (std::uint64_t line = 1;; ++line) {
+    OutgoingMessage message = *common;
+    const auto more = reader.next(message.payload);
+    if (more && !*more) break;
+    if (more && options.lines && message.payload.empty()) continue;
+    if (options.lines && !options.id.empty()) message.id = fmt::format("{}#{}", options.id, line);
+    if (const Result<void> taken = more ? take(std::move(message)) : more.error(); !taken)
+      return std::optional(options.lines ? within(fmt::format("line {}", line), taken.error()) : taken.error());
+  }
+  if (reader.saw_carriage_return()) warn(fmt::format("{}; {}", kCarriageReturnProblem, kCarriageReturnRemedy));
+  return std::optional<Error>();
 }
 
 }  // namespace holdfast

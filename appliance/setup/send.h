@@ -35,4 +35,11 @@ struct SendReport {
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn);
 
+// These two are for `holdfast preview`. Their errors mean that an argument is wrong.
+Result<const SourceConfig*> source_for(const Config& config, const SendOptions& options);
+// Passes on each message of the input, of at most `limit` bytes. Returns the failure that stopped it, if any.
+Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+                                           const std::function<void(const std::string&)>& warn,
+                                           const std::function<Result<void>(OutgoingMessage)>& take);
+
 }  // namespace holdfast

@@ -4,6 +4,7 @@
 #include "appliance/intake/source_type.h"
 #include "appliance/sources/http/http_sender.h"
 #include "appliance/sources/http/http_source.h"
+#include "appliance/sources/http/http_source_preview.h"
 
 namespace holdfast {
 namespace {
@@ -62,6 +63,9 @@ class HttpSourceFactory final : public SourceFactory {
     return listener_dependencies(options_.server, options_.token_file);
   }
   Result<std::string> discover_subject() const override { return options_.subject.pattern(); }
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
+    return preview_http_source(options_, std::move(message), into);
+  }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_http_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
 

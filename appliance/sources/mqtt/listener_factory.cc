@@ -5,6 +5,7 @@
 #include "appliance/sources/mqtt/listener_sender.h"
 #include "appliance/sources/mqtt/listener_source.h"
 #include "appliance/sources/mqtt/mqtt_incoming.h"
+#include "appliance/sources/mqtt/mqtt_sending.h"
 #include "forwarder/clients/mqtt/mqtt_source_origin.h"
 
 namespace holdfast {
@@ -49,6 +50,9 @@ class ListenerFactory final : public StatefulSourceFactory {
     return needs;
   }
   Result<std::string> discover_subject() const override { return std::string(">"); }
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
+    return preview_publish(std::move(message), MqttVersion::v5, into);
+  }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_listener_sender(options_); }
   std::optional<ListenAddress> listen_address() const override { return options_.server.listen; }
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "spool/record/identity.h"
@@ -21,6 +22,14 @@ Result<MqttPublish> publish_of(const OutgoingMessage& message, std::uint16_t pac
     return Error{ErrorKind::invalid, "a header is not valid in MQTT; use UTF-8 without control characters"};
   publish.properties = properties_of_headers(std::move(headers));
   return publish;
+}
+
+Result<void> preview_publish(OutgoingMessage message, MqttVersion version, SourcePreview& preview) {
+  auto publish = publish_of(message, 1, version);
+  if (!publish) return publish.error();
+  publish->payload = std::move(message.payload);
+  preview.take(incoming_of(*std::move(publish), "", "", preview.origins), "");
+  return {};
 }
 
 Result<MqttAck> await_puback(MqttConnection& connection, std::uint16_t packet_id, std::size_t size) {

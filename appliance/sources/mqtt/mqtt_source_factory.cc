@@ -8,6 +8,7 @@
 #include "appliance/sources/mqtt/listener_options.h"
 #include "appliance/sources/mqtt/mqtt_incoming.h"
 #include "appliance/sources/mqtt/mqtt_own_output.h"
+#include "appliance/sources/mqtt/mqtt_sending.h"
 #include "appliance/sources/mqtt/qos0_losses.h"
 #include "appliance/sources/mqtt/session_losses.h"
 #include "appliance/sources/mqtt/subscriber.h"
@@ -84,6 +85,10 @@ class SubscriberFactory final : public StatefulSourceFactory {
   }
 
   Result<std::string> discover_subject() const override { return subjects_of_filters(options_.filters).front(); }
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
+    return preview_publish(std::move(message),
+                           options_.client.protocol == MqttVersion::v311 ? MqttVersion::v311 : MqttVersion::v5, into);
+  }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_subscriber_sender(options()); }
   std::string address() const override { return options_.client.url.text(); }
 

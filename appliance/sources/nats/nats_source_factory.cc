@@ -272,6 +272,23 @@ Result<SourceBacklog> NatsSourceFactory::count_waiting(const std::string& site, 
   return count_stream_backlog(options, stop);
 }
 
+Result<void> NatsSourceFactory::preview(OutgoingMessage&& message, SourcePreview& into) const {
+  Incoming incoming;
+  Envelope& envelope = incoming.envelope;
+  envelope = {"", message.subject, std::move(message.headers), std::move(message.payload),
+              into.origins.next(system_clock().wall().since_1970.count())};
+  envelope.origin.stream = options_.stream;
+  envelope.origin.sequence = ++into.inputs;
+  if (!message.id.empty()) envelope.headers.insert(envelope.headers.begin(), {"Nats-Msg-Id", message.id});
+  if (options_.consumer.headers_only) {
+    envelope.headers.push_back({"Nats-Msg-Size", std::to_string(envelope.payload.size())});
+    envelope.payload.clear();
+  }
+  note_omitted_payload(envelope);
+  into.take(std::move(incoming), "");
+  return {};
+}
+
 Result<std::unique_ptr<Sender>> NatsSourceFactory::create_sender() const {
   if (options_.provenance)
     return Error{ErrorKind::invalid, "a source with provenance accepts only forwarded records; send from a device"};

@@ -19,6 +19,7 @@ class NatsSourceFactory final : public SourceFactory {
   std::unique_ptr<DeadLetters> create_dead_letters(const std::string& site) const override;
   Result<SourceBacklog> count_waiting(const std::string& site, const std::stop_token& stop) const override;
   Result<std::string> discover_subject() const override;
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override;
   Result<std::unique_ptr<Sender>> create_sender() const override;
   std::string address() const override;
 

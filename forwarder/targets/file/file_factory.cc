@@ -121,6 +121,11 @@ std::unique_ptr<Target> FileTargetFactory::create() const {
   return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
 }
 
+TargetPreview FileTargetFactory::preview(const Delivery& delivery) const {
+  if (archive_) return {.destination = "a line of the archive in " + directory_};
+  return preview_of_object(record_path(delivery, options_));
+}
+
 CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subject*/) const {
   const OpenDirectory open = directory_at(directory_);
   CertifiedTarget target;

@@ -15,6 +15,7 @@ class FileTargetFactory final : public TargetFactory {
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override;
+  TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   bool uses_network() const override { return false; }
   std::string local_directory() const override { return directory_; }

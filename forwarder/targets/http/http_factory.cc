@@ -9,6 +9,7 @@
 #include "forwarder/clients/http/url_template.h"
 #include "forwarder/settings/environment.h"
 #include "forwarder/settings/file_keys.h"
+#include "forwarder/targets/http/http_preview.h"
 #include "forwarder/targets/http/http_readback.h"
 #include "forwarder/targets/http/kept_headers.h"
 #include "spool/base/ascii.h"
@@ -220,6 +221,7 @@ HttpTargetFactory::HttpTargetFactory(ConfigTable& in, const TargetContext& conte
   read_url_template(in, "verify_url", verify_url_, allow_plain);
   if (url_before_variables(verify_url_) != verify_url_) in.complain("verify_url", "cannot have variables; remove them");
   options_.client.https_only = !is_http_in_the_clear(server_url(options_));
+  masked_ = with_variables_masked(options_, in);
 }
 
 void HttpTargetFactory::validate(const TargetConfig& target, SourceList inputs, Findings& findings) const {
@@ -260,6 +262,10 @@ std::vector<std::string_view> HttpTargetFactory::rejectable_codes() const {
   std::vector<std::string_view> codes = {"forbidden", "in_progress", "server_error", "unknown_status"};
   if (server_url(options_) != options_.url) codes.emplace_back("no_endpoint");
   return codes;
+}
+
+TargetPreview HttpTargetFactory::preview(const Delivery& delivery) const {
+  return preview_http(options_, masked_, delivery);
 }
 
 CertifiedTarget HttpTargetFactory::for_certification(const std::string& /*subject*/) const {

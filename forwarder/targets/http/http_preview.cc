@@ -44,7 +44,8 @@ std::string with_query_masked(std::string_view url) {
   for (char joint = '?'; !url.empty(); joint = '&') {
     const std::string_view parameter = take_until(url, "&"), name = parameter.substr(0, parameter.find('='));
     masked += joint;
-    masked += name != parameter && suggests_secret(name) ? std::string(name) + '=' + kPreviewMask : std::string(parameter);
+    masked +=
+        name != parameter && suggests_secret(name) ? std::string(name) + '=' + kPreviewMask : std::string(parameter);
   }
   return masked;
 }

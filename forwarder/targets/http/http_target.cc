@@ -61,9 +61,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
   records.reserve(places.size());
   for (const std::size_t place : places) records.push_back(delivery(place));
   std::optional<BuiltRequest> built = builder_.build(records, form_at(places.front()));
-  if (!built)
-    return rejected(Reason::unencodable,
-                    "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
+  if (!built) return rejected(Reason::unencodable, kNoRequestForRecord);
   for (const Delivery& one : records) {
     if (builder_.omits_query(one.record->envelope))
       note_dropped_query(retention_, one.record->envelope, "to pass it on, end url with {query}");

@@ -21,6 +21,10 @@ struct BuiltRequest {
   std::optional<Bytes> body;  // nothing: the payload of the one record, unchanged
 };
 
+// Why build() returns nothing.
+inline constexpr const char* kNoRequestForRecord =
+    "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid";
+
 class RequestBuilder {
  public:
   // `options` must outlive the builder, and its URL must be a valid template.

@@ -80,6 +80,7 @@ class MqttTargetFactory final : public TargetFactory {
     return certified_mqtt_target(options_, subject);
   }
   std::string address() const override { return options_.client.url.text(); }
+  TargetPreview preview(const Delivery& delivery) const override { return preview_mqtt(options_, delivery); }
   bool may_loop_back() const override { return true; }
 
  private:

@@ -44,7 +44,25 @@ MqttPacketLimit mqtt_packet_limit(const MqttTargetOptions& options, std::size_t 
   return lowest;
 }
 
+constexpr const char* kNoMqttMessage = "the record gives no valid MQTT topic or user properties";
+
+Outcome oversize_packet(std::size_t bytes, const MqttPacketLimit& limit) {
+  const std::string why = fmt::format("a packet of {} bytes, above the {} of {}", bytes, limit.bytes, limit.origin);
+  return with_detail(rejected(Reason::oversize, why), why);
+}
+
 }  // namespace
+
+TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& delivery) {
+  MqttMessage message;
+  if (!message.assign(delivery, options)) return {.failure = rejected(Reason::unencodable, kNoMqttMessage)};
+  message.head().packet_id = 1;
+  const MqttVersion version = options.has_properties() ? MqttVersion::v5 : MqttVersion::v311;
+  const std::size_t bytes = mqtt_publish_size(version, message.head(), message.payload().size());
+  if (const MqttPacketLimit limit = mqtt_packet_limit(options, 0); bytes > limit.bytes)
+    return {.failure = oversize_packet(bytes, limit)};
+  return {.destination = message.head().topic, .note = "the destination is a topic at " + options.client.url.text()};
+}
 
 class MqttTarget::Round {
  public:
@@ -131,7 +149,7 @@ class MqttTarget::Round {
   bool publish(std::size_t place) {
     const Delivery& delivery = window_[place];
     if (!message_.assign(delivery, options_)) {
-      report_unsent(place, rejected(Reason::unencodable, "the record gives no valid MQTT topic or user properties"));
+      report_unsent(place, rejected(Reason::unencodable, kNoMqttMessage));
       return false;
     }
     MqttPublish& head = message_.head();
@@ -139,8 +157,7 @@ class MqttTarget::Round {
     head.packet_id = static_cast<std::uint16_t>(target_.published_ % kPacketIds + 1);
     const std::size_t bytes = mqtt_publish_size(connection_.version(), head, message_.payload().size());
     if (const MqttPacketLimit& limit = target_.packet_limit_; bytes > limit.bytes) {
-      const std::string why = fmt::format("a packet of {} bytes, above the {} of {}", bytes, limit.bytes, limit.origin);
-      report_unsent(place, with_detail(rejected(Reason::oversize, why), why));
+      report_unsent(place, oversize_packet(bytes, limit));
       return false;
     }
     if (!options_.sends_envelope && !(options_.has_properties() && options_.sends_all_properties))

@@ -11,6 +11,7 @@
 
 #include "forwarder/clients/mqtt/mqtt_connection.h"
 #include "forwarder/target.h"
+#include "forwarder/target_preview.h"
 #include "forwarder/targets/mqtt/mqtt_options.h"
 #include "forwarder/targets/mqtt/publish_pace.h"
 #include "forwarder/targets/mqtt/suspect_records.h"
@@ -21,6 +22,9 @@ struct MqttPacketLimit {
   std::size_t bytes = 0;
   const char* origin = "";  // who set it, for the error
 };
+
+// Assumes that the broker announces no size limit.
+TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& delivery);
 
 class MqttTarget final : public Target {
  public:

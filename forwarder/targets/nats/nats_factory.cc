@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/targets/nats/nats_conditions.h"
 #include "forwarder/targets/nats/nats_readback.h"
@@ -123,6 +124,13 @@ void NatsTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::string NatsTargetFactory::address() const {
   return nats_servers_text(options_.nats.url);
+}
+
+TargetPreview NatsTargetFactory::preview(const Delivery& delivery) const {
+  const auto wire = wire_for(delivery, options_.to, options_.site);
+  if (!wire || !subject_fits_wire(wire->subject))
+    return {.failure = rejected(Reason::unencodable, "the record gives no valid NATS subject or key")};
+  return {.destination = wire->subject, .note = "the destination is a subject at " + address()};
 }
 
 CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject) const {

@@ -13,6 +13,7 @@ class NatsTargetFactory final : public TargetFactory {
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::unique_ptr<Target> create() const override { return std::make_unique<NatsTarget>(options_); }
+  TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   bool may_loop_back() const override { return true; }

@@ -167,6 +167,10 @@ std::string S3TargetFactory::address() const {
   return http_origin_text(options_.place.endpoint) + ", bucket " + options_.place.bucket;
 }
 
+TargetPreview S3TargetFactory::preview(const Delivery& delivery) const {
+  return preview_of_object(s3_object(delivery, options_.naming).key);
+}
+
 CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*/) const {
   auto url = parse_s3_endpoint(options_.place.endpoint);
   if (url && options_.place.virtual_host) url->host = options_.place.bucket + '.' + url->host;

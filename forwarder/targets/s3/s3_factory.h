@@ -14,6 +14,7 @@ class S3TargetFactory final : public TargetFactory {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::size_t records_at_once() const override { return options_.client.window; }
   std::unique_ptr<Target> create() const override { return std::make_unique<S3Target>(options_); }
+  TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
 

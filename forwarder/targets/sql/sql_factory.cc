@@ -13,6 +13,7 @@
 #include "forwarder/targets/sql/sql_dialect.h"
 #include "forwarder/targets/sql/sql_fit.h"
 #include "forwarder/targets/sql/sql_name.h"
+#include "forwarder/targets/sql/sql_preview.h"
 #include "forwarder/targets/sql/sql_privileges.h"
 #include "forwarder/targets/sql/sql_readback.h"
 #include "forwarder/targets/sql/sql_row.h"
@@ -610,6 +611,10 @@ std::string SqlTargetFactory::address() const {
   }
   return fmt::format("{}, port {}{}{}", server.host, server.port, server.database.empty() ? "" : ", database ",
                      server.database);
+}
+
+TargetPreview SqlTargetFactory::preview(const Delivery& delivery) const {
+  return preview_sql(dialect_, options_, delivery);
 }
 
 CertifiedTarget SqlTargetFactory::for_certification(const std::string& subject) const {

@@ -17,6 +17,7 @@ class SqlTargetFactory : public TargetFactory, public KeepsTargetState {
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::size_t records_at_once() const override { return options_.batch; }
   std::unique_ptr<Target> create() const override;
+  TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
   std::vector<std::string> subjects() const override;
