@@ -70,7 +70,7 @@ An acknowledged message survives a power cut, reaches every required target at
 least once under one stable key, and is never dropped silently.")
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 # apt installs the first alternative only if none is installed. So a container gets no systemd, and a host keeps its own.
-set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd-standalone-sysusers | systemd | systemd-sysusers")
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "systemd-standalone-sysusers | systemd | systemd-sysusers, tzdata")
 # Of public upstreams: without them no certificate is believed, where a target names no `tls_ca`.
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 # unixODBC is loaded only by an odbc target.

@@ -113,7 +113,7 @@ packages_for() {
         echo "libboost${boost:-1.81}-dev" "libboost-json${boost:-1.81}-dev" \
           libnats-dev libsodium-dev libsqlite3-dev libsystemd-dev libcurl4-openssl-dev libpq-dev libmariadb-dev \
           zlib1g-dev libzstd-dev libfmt-dev libspdlog-dev libtomlplusplus-dev libcli11-dev \
-          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev ;;
+          prometheus-cpp-dev libssl-dev libnghttp2-dev libprotozero-dev unixodbc-dev libcctz-dev ;;
       demo) echo nats-server ;;
       test-build) echo ccache lld libgtest-dev patch ;;
       test)
@@ -121,7 +121,7 @@ packages_for() {
         echo nats-server nginx tinyproxy-bin postgresql pgbouncer mariadb-server-core mariadb-client-core \
           ca-certificates openssl systemd python3 xz-utils odbc-postgresql odbc-mariadb curl iproute2 zsh rsync \
           e2fsprogs btrfs-progs dosfstools exfat-fuse exfatprogs fusefat python3-grpcio python3-werkzeug \
-          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs ;;
+          mosquitto mosquitto-clients python3-paho-mqtt python3-pyftpdlib bindfs tzdata ;;
       # For tests/extended_cases.txt.
       test-extended)
         echo swift-proxy swift-account swift-container swift-object libh2-java default-jdk-headless \
@@ -155,6 +155,7 @@ minimum_versions='
 g++                   12      GCC
 cmake                 3.25    CMake
 libboost*-dev         1.81    Boost, with Boost.JSON
+libcctz-dev           2.3     cctz
 libcli11-dev          2.1     CLI11
 libcurl4-openssl-dev  7.88    libcurl, built with OpenSSL
 libfmt-dev            9.1     fmt

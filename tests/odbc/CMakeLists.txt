@@ -12,7 +12,8 @@ set(cases_target "*Inbox_Claims*:*.Insert*:*.Append*:*.Upsert*:*EveryKind*:*Pois
 set(cases_value "*EverySource*:*Json*:*TimeZone*")
 set(cases_fault "*AnswerIsLost*:*GaveUp*:*WithinTheLimit/Postgres:*WrongPassword*:*MissingDatabase*:*TheNameAnd*")
 set(cases_deployment "Mysql.ServerDefaults*:*RowThatA*/Direct:*RefusedLogin*/Direct")
-foreach(suite target value fault deployment)
+set(cases_rows "*EveryMode*:*Conflict*:*ReadBack*")
+foreach(suite target value rows fault deployment)
   set(program forwarder_sql_${suite}_test)
   add_entry(${program}_odbc ${program} ARGUMENTS --gtest_filter=${cases_${suite}} LABELS repeat
             ENVIRONMENT HOLDFAST_TEST_ODBC=1)

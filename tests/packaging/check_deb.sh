@@ -72,7 +72,7 @@ LINES
   if grep -E '^\[\[' "$scratch/files/usr/share/holdfast/holdfast.toml"; then fail "the first configuration has an active placeholder"; fi
   local depends
   depends=$(dpkg-deb -f "$deb" Depends)
-  for wanted in libmariadb3 libnats libpq5 libsodium23 libsqlite3-0 libsystemd0 systemd-sysusers; do
+  for wanted in libcctz2 libmariadb3 libnats libpq5 libsodium23 libsqlite3-0 libsystemd0 systemd-sysusers tzdata; do
     [[ "$depends" == *"$wanted"* ]] || fail "Depends does not name $wanted: $depends"
   done
   local version

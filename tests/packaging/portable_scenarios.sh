@@ -176,8 +176,17 @@ budget_is_spent() {
   grep -q '^https a' servers.log && [[ $(holdfast status --json -c "$config") =~ \"wait\":\ ?\"budget\" ]]
 }
 
+table_finds_its_zone() {
+  configure table '[[target]]' 'name = "db"' 'type = "postgres"' 'host = "hub.test"' 'database = "ops"' \
+    'user = "holdfast"' '[[target.table]]' 'table = "readings"' 'columns = { at = "header:At" }' \
+    'types = { at = "timestamptz" }' 'time_zone = "Europe/Berlin"'
+  [[ $(holdfast preview a "$config" -H 'At: 2026-07-01 12:00' -c "$config") == *'at = 2026-07-01 10:00:00Z'* ]] ||
+    fail "time_zone does not use the bundled zones"
+}
+
 # Kiritimati is 14 hours ahead, so the window is closed in UTC.
 zones_are_bundled() {
+  table_finds_its_zone
   local variables=("${variables[@]}" TZ=Pacific/Kiritimati) hour
   hour=$(($(date -u +%-H) + 14))
   configure zone 'uplinks = ["night"]' '[[uplink]]' 'name = "night"' 'trust_clock = true' \
