@@ -22,7 +22,8 @@ struct CsvShape {
   std::uint64_t line = 0, next_line = 0;
   std::size_t width = 0, filled = 0;
   bool has_measurement = false;
-  bool is_padding = false;  // the delimiter is a tab that only follows the real one
+  bool is_padding = false;   // the delimiter is a tab that only follows the real one
+  bool is_like_row = false;  // it has several cells, and begins with a measurement
 
   bool may_be_header() const { return filled >= 2 && !has_measurement && !is_padding; }
 };
@@ -92,7 +93,8 @@ class CsvHeaderSearch {
                       cells.size(),
                       count_filled_cells(cells),
                       std::ranges::any_of(cells, is_csv_measurement),
-                      is_padding};
+                      is_padding,
+                      cells.size() >= 2 && is_csv_measurement(cells[0])};
     }
   };
 
@@ -182,7 +184,8 @@ class CsvHeaderSearch {
     const CsvShape &last = shapes.back(), &before = shapes[shapes.size() - 2];
     const bool alike =
         (last.has_measurement && before.has_measurement) || (last.filled >= 2 && last.filled == before.filled);
-    saw_rows_ = saw_rows_ || alike || last.line > kCsvHeaderSearchLines;
+    saw_rows_ = saw_rows_ || alike || std::ranges::count_if(shapes, &CsvShape::is_like_row) >= 2 ||
+                last.line > kCsvHeaderSearchLines;
   }
 
   bool repeats(const CsvShape& shape, const CsvShape& header) const {
@@ -232,7 +235,7 @@ class CsvHeaderSearch {
   bool toa5_ = false;
   Candidate best_;
   std::size_t names_without_rows_ = 0;  // of a line that becomes the header if a row follows
-  bool saw_rows_ = false;               // the text does not end in titles
+  bool saw_rows_ = false;               // the text has more than titles and a header
 };
 
 }  // namespace

@@ -1,0 +1,185 @@
+// CSV files in the shapes that loggers write, whole and while they grow.
+#include "appliance/intake/csv_splitter.h"
+
+#include <gtest/gtest.h>
+
+#include "crypto/text.h"
+#include "forwarder/settings/config_table.h"
+
+namespace holdfast {
+namespace {
+
+using namespace std::string_literals;
+
+// Each row as "LINE PAYLOAD\n", with '!' before a bad one.
+std::string rows_of(std::string_view text, const CsvOptions& options = {}, bool ended = true) {
+  auto opened = CsvSplitter::open(options, text, ended);
+  if (!opened) return "blocked";
+  std::optional<CsvSplitter>& splitter = *opened;
+  if (!splitter) return "";
+  std::string rows;
+  std::string_view rest = text.substr(splitter->layout().data_offset);
+  for (std::uint64_t line = splitter->layout().data_line; const auto row = splitter->next(rest, line, ended);)
+    rows.append(std::to_string(row->line)).append(row->problem == nullptr ? " " : " !").append(as_text(row->payload)) +=
+        '\n';
+  return rows;
+}
+
+std::string joined(std::initializer_list<std::string_view> lines) {
+  std::string text;
+  for (const std::string_view line : lines) text.append(line) += '\n';
+  return text;
+}
+
+std::string times(std::size_t count, std::string_view part) {
+  std::string text;
+  while (count-- > 0) text += part;
+  return text;
+}
+
+// The text in each encoding and with each line ending. It has only characters of Latin-1.
+std::vector<std::string> encodings_of(std::string_view text) {
+  std::string crlf, latin, little = "\xff\xfe", big = "\xfe\xff";
+  for (const char c : text) crlf.append(c == '\n' ? "\r" : "") += c;
+  for (std::string_view rest = crlf; !rest.empty(); rest.remove_prefix(utf8_length(rest))) {
+    const auto c = static_cast<char>(code_point_of(rest.substr(0, utf8_length(rest))));
+    latin += c;
+    little += {c, '\0'};
+    big += {'\0', c};
+  }
+  return {std::string(text), crlf, std::string(kUtf8Bom) + crlf, latin, little, big, little.substr(2)};
+}
+
+struct Sample {
+  std::string text, rows;
+};
+
+std::vector<Sample> logger_samples() {
+  return {
+      {joined({R"("TOA5","mast","CR300","17")", R"("TIMESTAMP","RECORD","Wind")", R"("TS","RN","m/s")",
+               R"("","","Avg")", R"("2026-03-01 10:00:00",0,4.25)", R"("2026-03-01 10:10:00",1,"NAN")"}),
+       joined({R"(5 {"TIMESTAMP":"2026-03-01 10:00:00","RECORD":0,"Wind":4.25})",
+               R"(6 {"TIMESTAMP":"2026-03-01 10:10:00","RECORD":1,"Wind":null})"})},
+      {"TOA5;mast;;\nAt;Wind;;\nTS;m/s;;\n;;;\n01/03/2026;4,5;;\n", joined({R"(5 {"At":"01/03/2026","Wind":4.5})"})},
+      {joined({R"("Plot: pond")", R"("Date, GMT-04:00","Temp, °C","Depth")", "03/01/26 11:25:04,4.70,"}),
+       joined({R"(3 {"Date, GMT-04:00":"03/01/26 11:25:04","Temp, °C":4.70,"Depth":null})"})},
+      {"Serial:\n4711\nOffset: 0,5 cm\nUNIT: °C\nDate;Time;Level\n2026/03/01;19:00:00;181,03\n",
+       joined({R"(6 {"Date":"2026/03/01","Time":"19:00:00","Level":181.03})"})},
+      {"12-3456\nREV: 2.1\nTime,  Volts,  Oxygen\n1772359200,+3.50, +9.125\n",
+       joined({R"(4 {"Time":1772359200,"Volts":3.50,"Oxygen":9.125})"})},
+      {"n\tnote\n1\t\"two\nlines, \"\"quoted\"\"\"\n2\t5\" pipe\n",
+       joined({R"(2 {"n":1,"note":"two\nlines, \"quoted\""})", R"(4 {"n":2,"note":"5\" pipe"})"})}};
+}
+
+TEST(CsvSplitter, LoggerFiles_NeedNoSetting_InAnyEncoding) {
+  for (const Sample& sample : logger_samples()) {
+    for (const std::string& text : encodings_of(sample.text)) EXPECT_EQ(rows_of(text), sample.rows) << text;
+  }
+}
+
+TEST(CsvSplitter, GrowingFile_NeverGivesAWrongRowOrAnError) {
+  for (const Sample& sample : logger_samples()) {
+    for (const std::string& text : encodings_of(sample.text)) {
+      for (std::size_t size = 0; size < text.size(); ++size) {
+        const std::string rows = rows_of(text.substr(0, size), {}, false);
+        ASSERT_TRUE(sample.rows.starts_with(rows) && rows != sample.rows) << rows << " from " << text.substr(0, size);
+      }
+      EXPECT_EQ(rows_of(text, {}, false), sample.rows);
+    }
+  }
+}
+
+TEST(CsvSplitter, RestartOfTheLogger_RepeatsOnlyItsRows) {
+  for (const Sample& sample : logger_samples()) {
+    const std::string rows = rows_of(sample.text + "\0\0\0\n \n"s + std::string(kUtf8Bom) + sample.text + '\x1a');
+    EXPECT_EQ(std::ranges::count(rows, '\n'), 2 * std::ranges::count(sample.rows, '\n')) << rows;
+  }
+  EXPECT_EQ(rows_of("a,b\na,b\n1,2\n"), joined({R"(3 {"a":1,"b":2})"}));
+}
+
+TEST(CsvSplitter, Cell_KeepsItsDigits_OrStaysText) {
+  CsvOptions options;
+  options.missing = {"-9999"};
+  const auto expect = [&](const std::string& cell, const std::string& json) {
+    EXPECT_EQ(rows_of("n;v\n1;" + cell, options), R"(2 {"n":1,"v":)" + json + "}\n");
+  };
+  for (const char* same : {"0", "-0.50", "1E+05", "123456789012345", "0.12345678901234567890"}) expect(same, same);
+  for (const char* none : {"", " ", "nAn", "-9999", R"("")"}) expect(none, "null");
+  for (const char* text : {"007", "-01", "1234567890123456", "12E4567", "1.234,5", "-", ".", "1e", "true", "0x1f"})
+    expect(text, "\""s + text + '"');
+  expect("-.5", "-0.5");
+  expect("007,5", "7.5");
+  expect("5.", "5");
+  expect("\x80 \x96", R"("€ –")");
+}
+
+TEST(CsvSplitter, DecimalMark_IsDecidedForEachRow_UnlessItIsSet) {
+  const std::string text = "a;b\n1,5;1.234\n2;1.234\n";
+  EXPECT_EQ(rows_of(text), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":1.234})"}));
+  EXPECT_EQ(rows_of("a,b\n\"1,5\",2.5\n"), joined({R"(2 {"a":"1,5","b":2.5})"}));
+  CsvOptions options;
+  options.decimal = ',';
+  EXPECT_EQ(rows_of(text, options), joined({R"(2 {"a":1.5,"b":"1.234"})", R"(3 {"a":2,"b":"1.234"})"}));
+}
+
+TEST(CsvSplitter, Names_AreUnique_AndMayContainOtherDelimiters) {
+  EXPECT_EQ(rows_of(",a,a,a_2,a,,\n1,2,3,4\n"), joined({R"(2 {"column_1":1,"a":2,"a_3":3,"a_2":4,"a_4":null})"}));
+  EXPECT_EQ(rows_of("h, m;t, C\n1,5;2,5\n"), joined({R"(2 {"h, m":1.5,"t, C":2.5})"}));
+  EXPECT_EQ(rows_of("0-10cm,\t2.5um\n1,\t2\n"), joined({R"(2 {"0-10cm":1,"2.5um":2})"}));
+}
+
+TEST(CsvSplitter, BadRow_IsKeptUnchanged_AndCostsNoOtherRow) {
+  EXPECT_EQ(rows_of("a,b\n1,2,,\n3, 4,\xb0\n5,\"torn\n6,\"x\"\n7,\"open"),
+            joined({R"(2 {"a":1,"b":2})", "3 !3, 4,\xb0", R"(4 !5,"torn)", R"(5 {"a":6,"b":"x"})", R"(6 !7,"open)"}));
+  const std::string open = "a,b\n1,2\n3,\"x" + times(19, "\n"), first = joined({R"(2 {"a":1,"b":2})"});
+  EXPECT_EQ(rows_of(open, {}, false), first);
+  EXPECT_EQ(rows_of(open + "\"\n", {}, false), first + joined({R"(3 {"a":3,"b":"x"})"}));
+  EXPECT_EQ(rows_of(open + "4,5\n", {}, false), first + joined({R"(3 !3,"x)", R"(22 {"a":4,"b":5})"}));
+}
+
+TEST(CsvSplitter, FileWithoutAClearHeader_IsBlocked_ButOneWithoutRowsIsEmpty) {
+  for (const std::string& text : {"1,2\n3,4\n"s, "name,town\nAda,Ely\n"s, "at,level\ns,m\n1,2\n"s, "level\n1\n2\n"s,
+                                  "1,2\n3,4\nend,of,file\n"s, times(100, "title\n") + "a,b\n1,2\n", "\x1f\x8b\x08 "s,
+                                  times(kMaxCsvColumns, "a,") + "a\n1\n", times(kCsvStartBytes + 1, "a")}) {
+    for (const bool ended : {true, false}) EXPECT_EQ(rows_of(text, {}, ended), "blocked") << text.substr(0, 40);
+  }
+  EXPECT_EQ(rows_of("a,b\rx,y\r"), "blocked");
+  EXPECT_NE(CsvSplitter::open({}, "1,2\n", true).error().text.find("header_line"), std::string::npos);
+  for (const char* text : {"", "\n\n", "a,b", "title\na;b\n\n", "TOA5,x\na,b\nTS,m\n,Avg\n"})
+    EXPECT_EQ(rows_of(text), "");
+  EXPECT_TRUE(rows_of(times(kMaxCsvColumns, "a,") + "\n1\n").ends_with("\"a_4096\":null}\n"));
+}
+
+// The rows, or the key at fault.
+std::string rows_with(const std::string& setting, std::string_view text = "") {
+  Findings findings;
+  CsvOptions options;
+  const auto read = [&](ConfigTable& in) { options = read_csv_options(in, true); };
+  EXPECT_FALSE(ConfigTable::parse("csv = " + setting, findings, read));
+  return findings.errors().empty() ? rows_of(text, options) : findings.errors().front().key;
+}
+
+TEST(CsvSplitter, Settings_OverrideTheDetection) {
+  const std::string row = joined({R"(3 {"a":1,"b":2})"});
+  EXPECT_EQ(rows_with("{ header_line = 1, data_line = 3 }", "a;b\ns;m\n1;2\n"), row);
+  EXPECT_EQ(rows_with("{ data_line = 3 }", "a;b\ns;m\n1;2\n"), row);
+  EXPECT_EQ(rows_with("{ header_line = 2, names = ['a', 'b'] }", "x,y,z\n400,500\n1,2\n"), row);
+  EXPECT_EQ(rows_with("{ header_line = 0, data_line = 3, names = ['a', 'b'] }", "1\t2\n\n1\t2\n"), row);
+  EXPECT_EQ(rows_with("{ delimiter = '|' }", "\na|b\n1|2\n"), row);
+  EXPECT_EQ(rows_with("{ delimiter = ' ' }", "\n  a   b\n 1  2 \n"), row);
+  EXPECT_EQ(rows_with("{ header_line = 1 }", "a\nx\n"), joined({R"(2 {"a":"x"})"}));
+  EXPECT_EQ(rows_with("{ header_line = 9 }", "a,b\n1,2\n"), "blocked");
+}
+
+TEST(CsvSplitter, WrongSetting_IsRefusedByItsName) {
+  EXPECT_EQ(rows_with("true"), "csv");
+  EXPECT_EQ(rows_with("{ delimiter = ';;' }"), "csv.delimiter");
+  EXPECT_EQ(rows_with("{ decimal = ';' }"), "csv.decimal");
+  EXPECT_EQ(rows_with("{ decimal = ',', delimiter = ',' }"), "csv.decimal");
+  EXPECT_EQ(rows_with("{ header_line = 0 }"), "csv.names");
+  EXPECT_EQ(rows_with("{ names = ['a', 'a'] }"), "csv.names");
+  EXPECT_EQ(rows_with("{ header_line = 2, data_line = 2 }"), "csv.data_line");
+}
+
+}  // namespace
+}  // namespace holdfast

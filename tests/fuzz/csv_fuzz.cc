@@ -1,0 +1,52 @@
+// Any bytes as a CSV file; the first chooses the settings. A good row is JSON, and the rows are the same whether they
+// arrive whole or in pieces.
+#include <string>
+#include <vector>
+
+#include "appliance/intake/csv_splitter.h"
+#include "spool/base/check.h"
+#include "spool/record/payload_field.h"
+#include "tests/fuzz/fuzz_case.h"
+
+namespace holdfast {
+namespace {
+
+CsvOptions options_of(std::uint8_t bits) {
+  CsvOptions options;
+  if ((bits & 3U) != 0) options.header_line = (bits & 3U) - 1;
+  if ((bits & 3U) == 1) options.names = {"a", "b", "c"};
+  if ((bits & 4U) != 0) options.data_line = 4;
+  if ((bits & 8U) != 0) options.delimiter = ' ';
+  return options;
+}
+
+std::vector<std::string> rows_of(CsvSplitter splitter, std::string_view text, std::size_t step) {
+  std::vector<std::string> rows;
+  std::uint64_t line = splitter.layout().data_line;
+  for (std::size_t start = splitter.layout().data_offset, arrived = start;; arrived += step) {
+    const bool ended = arrived >= text.size();
+    std::string_view rest = text.substr(0, arrived).substr(start);
+    const std::size_t before = rest.size();
+    while (const auto row = splitter.next(rest, line, ended)) {
+      CHECK(row->problem != nullptr || payload_as_written(row->payload).has_value());
+      rows.push_back(std::to_string(row->line).append(row->raw).append(as_text(row->payload)));
+    }
+    start += before - rest.size();
+    CHECK(!ended || rest.empty());
+    if (ended) return rows;
+  }
+}
+
+}  // namespace
+}  // namespace holdfast
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  if (size == 0) return 0;
+  const std::string_view text = as_text(ByteView(data, size).subspan(1));
+  const auto opened = CsvSplitter::open(options_of(data[0]), text, (data[0] & 16U) == 0);
+  if (!opened) return 0;
+  if (const std::optional<CsvSplitter>& splitter = *opened)
+    CHECK(rows_of(*splitter, text, 1 + size / 64) == rows_of(*splitter, text, size));
+  return 0;
+}

@@ -1,0 +1,29 @@
+// Any bytes as a payload to make rows of, and as a time format with a value on the next line.
+#include <set>
+
+#include "forwarder/targets/sql/sql_items.h"
+#include "forwarder/targets/sql/sql_local_time.h"
+#include "forwarder/targets/sql/sql_time_format.h"
+#include "forwarder/targets/sql/sql_time_parser.h"
+#include "spool/base/ascii.h"
+#include "spool/record/payload_field.h"
+#include "tests/fuzz/fuzz_case.h"
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  using namespace holdfast;
+  Envelope envelope;
+  envelope.payload.assign(data, data + size);
+  for (const FieldPath& path : {FieldPath(), FieldPath{"r", {"r"}}}) {
+    const auto found = sql_items(path, envelope);
+    const auto* items = std::get_if<std::vector<SqlItem>>(&found);
+    if (items == nullptr) continue;
+    std::set<std::string> keys;
+    for (const SqlItem& item : *items)
+      CHECK(payload_as_written(as_bytes(item.json)) == item.json && keys.insert(sql_item_key("k", item)).second);
+  }
+  std::string_view text = as_text(envelope.payload);
+  const auto format = SqlTimeFormat::parse(take_until(text, "\n"));
+  if (const auto time = format ? format->read(text) : std::nullopt)
+    CHECK(parse_written_time(*time).has_value() && SqlLocalZone().to_utc(*time, false).ok());
+  return 0;
+}
