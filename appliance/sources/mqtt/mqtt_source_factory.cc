@@ -86,8 +86,7 @@ class SubscriberFactory final : public StatefulSourceFactory {
 
   Result<std::string> discover_subject() const override { return subjects_of_filters(options_.filters).front(); }
   Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
-    return preview_publish(std::move(message),
-                           options_.client.protocol == MqttVersion::v311 ? MqttVersion::v311 : MqttVersion::v5, into);
+    return preview_publish(std::move(message), options_.client.protocol, into);
   }
   Result<std::unique_ptr<Sender>> create_sender() const override { return make_subscriber_sender(options()); }
   std::string address() const override { return options_.client.url.text(); }

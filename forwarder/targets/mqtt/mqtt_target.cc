@@ -57,8 +57,7 @@ TargetPreview preview_mqtt(const MqttTargetOptions& options, const Delivery& del
   MqttMessage message;
   if (!message.assign(delivery, options)) return {.failure = rejected(Reason::unencodable, kNoMqttMessage)};
   message.head().packet_id = 1;
-  const MqttVersion version = options.has_properties() ? MqttVersion::v5 : MqttVersion::v311;
-  const std::size_t bytes = mqtt_publish_size(version, message.head(), message.payload().size());
+  const std::size_t bytes = mqtt_publish_size(options.client.protocol, message.head(), message.payload().size());
   if (const MqttPacketLimit limit = mqtt_packet_limit(options, 0); bytes > limit.bytes)
     return {.failure = oversize_packet(bytes, limit)};
   return {.destination = message.head().topic, .note = "the destination is a topic at " + options.client.url.text()};
