@@ -93,6 +93,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::source, "source_file_blocked", "a dropped file cannot be taken",
      "A directory source cannot read, move, split or delete a file, or enter a subdirectory. The file stays. Other "
      "files pass. Correct the permissions, or give a mount below the directory a source of its own."},
+    {AlertGroup::source, "source_file_changing", "a dropped file keeps changing",
+     "Warning: a file has kept changing for eight times `quiet`, so it is not taken. If its producer replaces it, "
+     "shorten `quiet` or change `ready`. For a growing log, set `follow`."},
     {AlertGroup::source, "source_file_lost", "another program removed a dropped file before it was stored",
      "A file that a directory source had claimed and not yet stored has disappeared, perhaps while holdfast was "
      "stopped. If its disk is absent, mount it; otherwise drop the file again, and keep other programs out of "
