@@ -50,6 +50,7 @@ int main(int argc, char** argv) {
                               {"gateway_failover", measure_gateway_failover, false, false},
                               {"stick_parts", measure_stick_parts, false, false},
                               {"drop_waiting", measure_drop_waiting, false, false},
+                              {"drop_delay", measure_drop_delay, false, false},
                               {"web", measure_web, false},
                               {"restart_rss", measure_restart_memory, false},
                               {"wire_bytes", measure_wire_bytes, false},

@@ -1,7 +1,9 @@
 // The processor time of the whole program while 100,000 files wait in a drop directory, for each reason to wait.
+// Also the delay of a new file beside 40,000 empty directories.
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 
@@ -43,6 +45,34 @@ void measure_waiting(const Scale& scale, const std::string& drop, const std::str
 }
 
 }  // namespace
+
+void measure_drop_delay(const Scale& scale) {
+  constexpr int kDirectories = 40'000;
+  const std::string drop = scale.directory + "/cameras";
+  for (int n = 0; n < kDirectories; ++n)
+    std::filesystem::create_directories(fmt::format("{}/{}/{}/{}", drop, n / 1440, n / 60 % 24, n % 60));
+  const std::string source =
+      fmt::format("[[source]]\nname = 'camera'\ntype = 'directory'\ndirectory = '{}'\nquiet = '2s'\n", drop);
+  Appliance box(holdfast_binary(), {source + nats_target("hub", "nats://127.0.0.1:1")});
+  box.start();
+  double longest = 0;
+  std::uint64_t dropped = 0;
+  for (const char* place : {"/27/0/0", "/0/0/0", "/13/7/31", "/28/0/0", ""}) {
+    std::filesystem::create_directories(drop + place);
+    std::ofstream(drop + place + "/picture.jpg") << ++dropped;
+    const Nanoseconds began = system_clock().monotonic();
+    CHECK(eventually([&] { return box.status()["accounting"]["taken"].count() == dropped; }, 10min, 50ms));
+    longest = std::max(longest, seconds_since(began));
+  }
+  report("drop_delay", longest - 2, 5, "s beyond quiet");
+  const Nanoseconds began = system_clock().monotonic();
+  const double before = processor_seconds(box.pid());
+  CHECK(!eventually([&] { return !box.running(); }, scale.quick ? 10s : 60s, 1s));
+  report("drop_delay_idle", 100 * (processor_seconds(box.pid()) - before) / seconds_since(began), kPercentLimit,
+         "% of a core");
+  box.kill9();
+  remove_tree(drop);
+}
 
 void measure_drop_waiting(const Scale& scale) {
   const std::string drop = scale.directory + "/drop";

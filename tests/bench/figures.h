@@ -37,6 +37,7 @@ void measure_mqtt_intake(const Scale& scale);
 void measure_http(const Scale& scale);
 void measure_web(const Scale& scale);
 void measure_drop_waiting(const Scale& scale);
+void measure_drop_delay(const Scale& scale);
 void measure_databases(const Scale& scale);
 void measure_odbc(const Scale& scale);
 void measure_s3(const Scale& scale);

@@ -286,6 +286,7 @@ void DirectorySource::publish_status() {
   if (catches_up_) assessed = assess_catch_up(status.alerts);
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
+  if (auto alert = scanner_.never_quiet_alert()) status.alerts.push_back(*std::move(alert));
   if (clock_.monotonic() < line_alert_until_)
     status.alerts.push_back(
         {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});

@@ -1,5 +1,7 @@
 #include "appliance/sources/directory/drop_scanner.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <unordered_set>
 #include <utility>
@@ -7,13 +9,14 @@
 #include "appliance/intake/drop_directory.h"
 #include "appliance/sources/directory/file_messages.h"
 #include "appliance/sources/directory/name_filter.h"
+#include "forwarder/settings/quantity.h"
+#include "spool/fs/path.h"
 
 namespace holdfast {
 namespace {
 
-constexpr Nanoseconds kShortestScanPause = std::chrono::milliseconds(500);
-// Each is about 300 times what the work takes on a small server.
-constexpr Nanoseconds kPausePerName = std::chrono::microseconds(500), kPausePerCall = std::chrono::milliseconds(2);
+constexpr int kQuietPeriodsBeforeAlert = 8;                  // most uploads end sooner
+constexpr int kChangesBeforeAlert = 3;                       // with rare scans, one change can span those periods
 constexpr Nanoseconds kScanSlice = std::chrono::seconds(1);  // a cold card can take minutes for a whole scan
 constexpr Nanoseconds kRetryBlockedFile = std::chrono::seconds(30);
 constexpr std::size_t kMostTrackedFiles = 200'000;  // about 40 MiB
@@ -29,18 +32,21 @@ Result<void> DropScanner::scan(FileSystem& fs) {
     ++scan_;
     marks_ = must_mark_;
     hurries_ = false;
-    directories_.emplace_back();
+    is_scanning_ = true;
+    tree_.begin_scan(fs, marks_);
   }
-  while (is_scanning()) {
+  for (;;) {
     if (clock_.monotonic() >= until) return {};
-    std::vector<std::string>& work = to_stamp_.empty() ? directories_ : to_stamp_;
-    const std::string path = std::move(work.back());
-    work.pop_back();
-    if (&work == &to_stamp_) {
-      stamp_for_scan(fs, path);
-    } else if (auto listed = list(fs, path); !listed) {
-      if (path.empty()) return listed;
-      if (listed.error().kind != ErrorKind::not_found) unlisted_.note_error(path, "enter", listed.error());
+    if (!to_stamp_.empty()) {
+      stamp_for_scan(fs, to_stamp_.back());
+      to_stamp_.pop_back();
+      continue;
+    }
+    const std::optional<std::string> path = tree_.next();
+    if (!path) break;
+    if (auto listed = list(fs, *path); !listed) {
+      if (path->empty()) return listed;
+      if (listed.error().kind != ErrorKind::not_found) unlisted_.note_error(*path, "enter", listed.error());
     }
   }
   finish_scan();
@@ -81,7 +87,7 @@ void DropScanner::reset() {
   hurries_ = false;
   entries_.clear();
   ready_.clear();
-  directories_.clear();
+  tree_.reset();
   to_stamp_.clear();
   newly_ready_.clear();
   counted_ = {};
@@ -91,33 +97,33 @@ void DropScanner::reset() {
 }
 
 Result<void> DropScanner::list(FileSystem& fs, const std::string& directory) {
-  const std::string prefix = directory.empty() ? "" : directory + '/';
+  using enum DirectoryTree::Interest;
   const Nanoseconds now = clock_.monotonic();
+  const bool needs_marker = options_.ready == Ready::marker;
   std::unordered_set<std::string> marked;
-  if (options_.ready == Ready::marker) {
+  Result<void> listed_markers;
+  if (needs_marker) {
     // A listing of its own, so that files without a marker take no memory.
-    HOLDFAST_TRY(fs.list(directory, [&](std::string_view name, NameType type) {
+    listed_markers = fs.list(directory, [&](std::string_view name, NameType type) {
+      if (type != NameType::file) return true;
       pause_ += kPausePerName / 4;
-      if (type == NameType::file && name.ends_with(kMarkerSuffix))
-        marked.emplace(name.substr(0, name.size() - kMarkerSuffix.size()));
+      if (name.ends_with(kMarkerSuffix)) marked.emplace(name.substr(0, name.size() - kMarkerSuffix.size()));
       return true;
-    }));
+    });
   }
-  pause_ += 2 * kPausePerCall;
-  return fs.list(directory, [&](std::string_view name, NameType type) {
-    pause_ += kPausePerName;
-    std::string path = prefix + std::string(name);
-    if (type == NameType::directory) {
-      if (enters_directory(path, options_.exclude)) directories_.push_back(std::move(path));
-    } else if (type != NameType::file || !takes_file(options_, path)) {
-      if (options_.ready != Ready::marker || !name.ends_with(kMarkerSuffix)) ++counted_.skipped;
-    } else if (options_.ready == Ready::marker && !marked.contains(std::string(name))) {
+  const auto pause = tree_.list(fs, directory, [&](std::string path, NameType type) {
+    if (type != NameType::file || !takes_file(options_, path))
+      return needs_marker && path.ends_with(kMarkerSuffix) ? none : skipped;
+    if (needs_marker && !marked.contains(last_name(path))) {
       ++counted_.without_marker;
     } else {
       see_file(std::move(path), now);
     }
-    return true;
+    return wanted;
   });
+  if (!pause) return pause.error();
+  pause_ += *pause;
+  return listed_markers;
 }
 
 void DropScanner::see_file(std::string path, Nanoseconds now) {
@@ -155,6 +161,14 @@ DropScanner::Entry* DropScanner::observe(FileSystem& fs, const std::string& path
   if (entry.marking == Marking::observed && waits && *stamp != entry.stamp) entry.marking = Marking::changing;
   if (entry.marking == Marking::unobserved) entry.marking = Marking::observed;
   if (entry.state == State::unstamped || *stamp != entry.stamp) {
+    if (entry.state != State::waiting) {
+      entry.waits_since = before;
+      entry.changes = 0;
+    }
+    if (entry.changes < kChangesBeforeAlert) ++entry.changes;
+    if (waits && entry.changes == kChangesBeforeAlert &&
+        before - entry.waits_since >= kQuietPeriodsBeforeAlert * options_.quiet)
+      never_quiet_.insert(path);
     entry.stamp = *stamp;
     entry.state = State::waiting;
     entry.ready_at = waits ? clock_.monotonic() + options_.quiet : before;
@@ -188,6 +202,10 @@ void DropScanner::finish_scan() {
   std::ranges::sort(newly_ready_);
   for (auto& [modified, path] : std::exchange(newly_ready_, {})) ready_.push_back(std::move(path));
   to_stamp_.shrink_to_fit();
+  std::erase_if(never_quiet_,
+                [&](const std::string& path) { return is_gone(path) || entries_.at(path).state != State::waiting; });
+  is_scanning_ = false;
+  counted_.skipped = tree_.skipped();
   untracked_ = std::exchange(counted_, {});
   blocked_directories_ = std::exchange(unlisted_, {});
   early_stamps_ = 0;
@@ -231,6 +249,21 @@ std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std:
   entry.ready_at = Nanoseconds::max();
   blocked_files_.note_not_text(path, lines.error());
   return std::nullopt;
+}
+
+std::optional<Alert> DropScanner::never_quiet_alert() const {
+  if (never_quiet_.empty()) return std::nullopt;
+  const std::size_t others = never_quiet_.size() - 1;
+  return Alert{
+      "source_file_changing",
+      "",
+      fmt::format("{}{} is not taken, because it never stays unchanged for {}", printable_path(*never_quiet_.begin()),
+                  others > 0 ? fmt::format(" (and {} more)", count_text(others)) : "", duration_text(options_.quiet)),
+      "if it is replaced regularly, set a shorter `quiet`, or `ready = \"renamed\"` if its producer renames it. "
+      "For a growing log, set `follow = true`. A long upload needs no action",
+      Health::attention,
+      false,
+      "content that is overwritten meanwhile is not stored"};
 }
 
 void DropScanner::forget(const std::string& path) {

@@ -10,12 +10,13 @@
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
 
 #include "appliance/sources/directory/blocked_files.h"
-#include "appliance/sources/directory/directory_options.h"
+#include "appliance/sources/directory/directory_tree.h"
 #include "appliance/sources/directory/marked_files.h"
 #include "spool/fs/file_times.h"
 
@@ -33,7 +34,7 @@ class DropScanner {
   // Both outlive it.
   DropScanner(const DirectoryOptions& options, const Clock& clock) : options_(options), clock_(clock) {}
 
-  bool is_scanning() const { return !directories_.empty() || !to_stamp_.empty(); }
+  bool is_scanning() const { return is_scanning_; }
   Nanoseconds next_scan() const { return hurries_ ? Nanoseconds::min() : next_scan_; }
   // Starts a scan or continues it, for about a second at most. An error is about the drop directory itself.
   Result<void> scan(FileSystem& fs);
@@ -57,6 +58,8 @@ class DropScanner {
   const UntrackedNames& untracked() const { return untracked_; }
   const BlockedFiles& blocked_files() const { return blocked_files_; }
   const BlockedFiles& blocked_directories() const { return blocked_directories_; }
+  // About files that have kept changing for many quiet periods, if there are any.
+  std::optional<Alert> never_quiet_alert() const;
 
  private:
   enum class State : std::uint8_t { unstamped, waiting, ready, blocked };
@@ -65,9 +68,11 @@ class DropScanner {
   struct Entry {
     PathStamp stamp;
     Nanoseconds ready_at{0};  // if it has not changed by then
-    std::uint32_t scan = 0;   // that saw it last
+    Nanoseconds waits_since{0};
+    std::uint32_t scan = 0;  // that saw it last
     State state = State::unstamped;
     Marking marking = Marking::none;
+    std::uint8_t changes = 0;  // since waits_since; it stops at the number that an alert needs
   };
 
   Result<void> list(FileSystem& fs, const std::string& directory);
@@ -81,7 +86,9 @@ class DropScanner {
 
   const DirectoryOptions& options_;
   const Clock& clock_;
+  DirectoryTree tree_{options_, clock_};
   std::unordered_map<std::string, Entry> entries_;
+  std::set<std::string> never_quiet_;
   std::deque<std::string> ready_;
   UntrackedNames untracked_;
   BlockedFiles blocked_files_, blocked_directories_;
@@ -90,8 +97,8 @@ class DropScanner {
 
   // Of the scan in progress.
   std::uint32_t scan_ = 0;
-  bool marks_ = false;
-  std::vector<std::string> directories_, to_stamp_;
+  bool is_scanning_ = false, marks_ = false;
+  std::vector<std::string> to_stamp_;
   std::vector<std::pair<std::int64_t, std::string>> newly_ready_;  // with their modification times
   UntrackedNames counted_;
   BlockedFiles unlisted_;

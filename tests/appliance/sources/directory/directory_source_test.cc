@@ -928,6 +928,59 @@ TEST(DirectorySource, WaitingFiles_CostABoundedNumberOfCallsASecond) {
   EXPECT_EQ(drop.count("files_not_quiet"), std::uint64_t{kFiles});
 }
 
+TEST(DirectorySource, SnapshotThatIsAlwaysOverwritten_IsNamedWithinTenQuietPeriods) {
+  Drop drop(Ready::quiet);
+  for (int picture = 0; picture < 30; ++picture) {
+    drop.put("snapshot.jpg", std::to_string(picture));
+    drop.after(10s);
+    EXPECT_TRUE(picture > 10 || drop.alerts().empty());
+  }
+  for (const char* part : {"source_file_changing: snapshot.jpg", "shorter `quiet`", "ready = \"renamed\""})
+    EXPECT_TRUE(has(drop.alerts(), part)) << drop.alerts();
+  drop.after(30s);
+  EXPECT_EQ(drop.records(), (Files{{"snapshot.jpg", "29"}}));
+  EXPECT_EQ(drop.alerts(), "");
+}
+
+TEST(DirectorySource, EmptyDirectoriesWithoutInotify_DelayAFileByAtMostFiveSeconds) {
+  Drop drop(Ready::quiet);
+  drop.options.quiet = 2s;
+  for (int n = 0; n < 2000; ++n) drop.disk.plant_directory(fmt::format("{}/{}", n / 50, n % 50));
+  drop.put("3/3/.index", "skipped");
+  drop.after(0s);
+  Files expected;
+  for (const char* path : {"7/7/a.jpg", "39/new/b.jpg", "c.jpg"}) {
+    drop.put(path, "x");
+    expected.emplace(path, "x");
+    for (int half_seconds = 0; half_seconds < 14; ++half_seconds) drop.after(500ms);
+    EXPECT_EQ(drop.records(), expected);
+    EXPECT_EQ(drop.count("files_skipped"), 1U);
+  }
+  drop.put("8/8/d.jpg", "x");
+  drop.source->begin_catch_up();
+  drop.after(0s);
+  EXPECT_EQ(drop.count("files_not_quiet"), 1U) << "a catch-up lists every directory";
+}
+
+TEST(DirectorySource, WatchedDirectories_ShowAFileInTheNextScan_AlsoAfterTheyAreReplaced) {
+  const TemporaryDirectory directory, elsewhere;
+  if (!reports_all_changes(**open_posix_file_system(directory.path()))) GTEST_SKIP() << "needs a local file system";
+  Drop drop(Ready::renamed);
+  drop.real_directory = drop.options.directory = directory.path();
+  for (int n = 0; n < 200; ++n) stdfs::create_directories(directory / fmt::format("{}/{}", n / 10, n % 10));
+  drop.after(0s);
+  drop.after(1s);
+  stdfs::rename(directory / "1", elsewhere / "1");
+  stdfs::remove_all(directory / "2");
+  for (const std::string path : {"0/0", "1/1", "2/2", "3/new/deep", "1/1", "2/2"}) {
+    stdfs::create_directories(directory / path);
+    std::ofstream(directory / (path + "/a.jpg")) << "x";
+    drop.order.clear();
+    drop.after(1s);
+    EXPECT_EQ(drop.order, Texts{path + "/a.jpg"});
+  }
+}
+
 // --- With a real spool
 
 class DirectoryIntake : public testing::Test {

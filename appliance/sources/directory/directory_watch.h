@@ -1,0 +1,34 @@
+// Hints from inotify that a directory has new names. A watch does not keep its disk from being unmounted.
+//
+// Threads: one.
+#pragma once
+
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "spool/fs/posix_file.h"
+
+namespace holdfast {
+
+// Whether every change on this file system passes through this kernel. On a network share, it does not.
+bool reports_all_changes(FileSystem& fs);
+
+class DirectoryWatch {
+ public:
+  struct Change {
+    std::string path;
+    bool includes_subdirectories = false;
+  };
+
+  // Watches `root`/`path` until it is removed. False if it cannot, such as at the kernel's limit.
+  bool add(const std::string& root, const std::string& path);
+  // Does not wait.
+  std::vector<Change> take_changes();
+
+ private:
+  Descriptor inotify_;
+  std::unordered_map<int, std::string> paths_;
+};
+
+}  // namespace holdfast
