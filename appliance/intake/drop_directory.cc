@@ -40,6 +40,12 @@ std::optional<std::string> why_not_renamable_in(const std::string& directory) {
   return std::nullopt;
 }
 
+std::optional<std::string> why_not_listable(const std::string& directory) {
+  if (::faccessat(AT_FDCWD, directory.c_str(), R_OK | X_OK, AT_EACCESS) == 0 || errno == ENOENT) return std::nullopt;
+  const char* cause = std::strerror(errno);
+  return fmt::format("cannot read {}: {}; give the service's user read access", printable_path(directory), cause);
+}
+
 }  // namespace
 
 bool is_temporary_name(std::string_view name) {
@@ -71,10 +77,11 @@ std::string printable_path(std::string_view path) {
   return hex_escaped(path, '%', [](char c, std::size_t) { return c >= ' ' && c <= '~' && c != '%'; });
 }
 
-std::optional<std::string> why_files_cannot_be_taken(const std::string& directory,
-                                                     std::span<const std::string> exclude) {
-  if (auto why = why_not_renamable_in(directory)) return why;
-  if (auto why = why_not_renamable_in(directory + '/' + kClaimsDirectory)) return why;
+std::optional<std::string> why_files_cannot_be_taken(const std::string& directory, std::span<const std::string> exclude,
+                                                     bool only_reads) {
+  const auto why_unusable = only_reads ? why_not_listable : why_not_renamable_in;
+  if (auto why = why_unusable(directory)) return why;
+  if (auto why = only_reads ? std::nullopt : why_unusable(directory + '/' + kClaimsDirectory)) return why;
   const auto fs = open_posix_file_system(directory);
   if (!fs) return std::nullopt;
   std::optional<std::string> why;
@@ -85,7 +92,7 @@ std::optional<std::string> why_files_cannot_be_taken(const std::string& director
       std::string path = (parent.empty() ? "" : parent + '/') + std::string(name);
       if (type == NameType::directory && enters_directory(path, exclude)) {
         left.push_back(std::move(path));
-        why = why_not_renamable_in(directory + '/' + left.back());
+        why = why_unusable(directory + '/' + left.back());
       }
       return !why && ++names < kMostCheckedNames;
     });
@@ -97,7 +104,7 @@ std::optional<std::string> why_files_cannot_be_taken(const std::string& director
 }
 
 std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user,
-                                                      std::span<const std::string> exclude) {
+                                                      std::span<const std::string> exclude, bool only_reads) {
   const passwd* account = ::geteuid() == 0 ? ::getpwnam(user.c_str()) : nullptr;
   std::array<int, 2> ends{};
   if (account == nullptr || ::pipe2(ends.data(), O_CLOEXEC) != 0) return std::nullopt;
@@ -108,7 +115,7 @@ std::optional<std::string> why_user_cannot_take_files(const std::string& directo
   const pid_t child = ::fork();
   if (child == 0) {
     if (::initgroups(user.c_str(), gid) != 0 || ::setgid(gid) != 0 || ::setuid(uid) != 0) ::_exit(1);
-    const std::string why = why_files_cannot_be_taken(directory, exclude).value_or("");
+    const std::string why = why_files_cannot_be_taken(directory, exclude, only_reads).value_or("");
     ::_exit(::write(to_parent.get(), why.data(), why.size()) < 0 ? 1 : 0);
   }
   if (child < 0) return std::nullopt;

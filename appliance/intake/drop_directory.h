@@ -1,4 +1,4 @@
-// What the configuration's checks know about a directory whose files a source takes and deletes.
+// What the configuration's checks know about a directory whose files a source takes and deletes, or follows.
 #pragma once
 
 #include <optional>
@@ -13,6 +13,7 @@ namespace holdfast {
 struct DropDirectory {
   std::string path;
   std::vector<std::string> exclude{};
+  bool only_reads = false;
 };
 
 // Below a drop directory, where its source keeps the files that it has taken.
@@ -35,11 +36,14 @@ std::string printable_path(std::string_view path);
 
 // Tests that this process may rename files in the directory and in its first subdirectories. Changes nothing. The text
 // continues a sentence that begins with the user: "cannot rename files in /srv/drop: ...".
+// With `only_reads`, it need only list them.
 std::optional<std::string> why_files_cannot_be_taken(const std::string& directory,
-                                                     std::span<const std::string> exclude = {});
+                                                     std::span<const std::string> exclude = {},
+                                                     bool only_reads = false);
 // The same for another user, in a child process. Needs root and a process without other threads. Nothing if the user
 // does not exist or cannot be tried.
 std::optional<std::string> why_user_cannot_take_files(const std::string& directory, const std::string& user,
-                                                      std::span<const std::string> exclude = {});
+                                                      std::span<const std::string> exclude = {},
+                                                      bool only_reads = false);
 
 }  // namespace holdfast

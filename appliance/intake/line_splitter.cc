@@ -1,6 +1,7 @@
 #include "appliance/intake/line_splitter.h"
 
 #include <algorithm>
+#include <array>
 #include <string>
 
 namespace holdfast {
@@ -17,6 +18,13 @@ bool shows_encoding(std::string_view start) {
          start.find_first_of("\0\xfe\xff"sv) == std::string_view::npos;
 }
 
+// gzip, zstd, xz, LZ4 and ZIP.
+bool is_compressed_text(std::string_view start) {
+  constexpr std::array kSignatures{"\x1f\x8b\x08"sv, "\x28\xb5\x2f\xfd"sv, "\xfd\x37zX"sv, "\x04\x22\x4d\x18"sv,
+                                   "PK\x03\x04"sv};
+  return std::ranges::any_of(kSignatures, [start](std::string_view one) { return start.starts_with(one); });
+}
+
 // Finds a one-byte or two-byte code unit at a multiple of its size.
 std::size_t find_code_unit(std::string_view text, std::string_view unit, std::size_t from) {
   std::size_t at = text.find(unit, from);
@@ -26,8 +34,9 @@ std::size_t find_code_unit(std::string_view text, std::string_view unit, std::si
 
 }  // namespace
 
-Result<void> LineSplitter::begin(std::string_view& rest) {
-  if (rest.starts_with("\x1f\x8b\x08") || rest.starts_with("\x28\xb5\x2f\xfd"))
+Result<bool> LineSplitter::begin(std::string_view& rest, bool ended) {
+  if (!ended && !shows_encoding(rest)) return false;
+  if (is_compressed_text(rest))
     return Error{ErrorKind::invalid, "the text is compressed and cannot be split into lines; decompress it first"};
   encoding_ = detect_encoding(rest.substr(0, kSignatureBytes));
   if (encoding_ == TextEncoding::utf32) return Error{ErrorKind::invalid, "the text is UTF-32; save it as UTF-8"};
@@ -40,14 +49,20 @@ Result<void> LineSplitter::begin(std::string_view& rest) {
   }
   if (rest.starts_with(mark)) rest.remove_prefix(mark.size());
   begun_ = true;
-  return {};
+  return true;
+}
+
+void LineSplitter::skip_zeros(std::string_view& rest) const {
+  const std::size_t zeros = std::min(rest.find_first_not_of('\0'), rest.size());
+  rest.remove_prefix(zeros - zeros % line_feed_.size());
 }
 
 Result<std::optional<std::string_view>> LineSplitter::next(std::string_view& rest, bool ended) {
   using MaybeLine = std::optional<std::string_view>;
   if (!begun_) {
-    if (!ended && !shows_encoding(rest)) return MaybeLine();
-    HOLDFAST_TRY(begin(rest));
+    const auto begun = begin(rest, ended);
+    if (!begun) return begun.error();
+    if (!*begun) return MaybeLine();
   }
   const std::size_t unit = line_feed_.size(), end = find_code_unit(rest, line_feed_, searched_);
   if (end == std::string_view::npos && (!ended || rest.empty())) {

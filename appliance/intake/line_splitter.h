@@ -26,6 +26,12 @@ class LineSplitter {
   // An error means that the input is not text that can be split.
   Result<std::optional<std::string_view>> next(std::string_view& rest, bool ended);
 
+  // For a caller that continues in the middle of the input; otherwise next() does this. Finds the encoding in the start
+  // of the input, and removes its byte order mark. False if that takes more input.
+  Result<bool> begin(std::string_view& rest, bool ended);
+  // Removes the NUL characters that a power loss or a truncation can leave before a line.
+  void skip_zeros(std::string_view& rest) const;
+
   // The payload of a line that next() returned. Fails for malformed UTF-16.
   Result<Bytes> payload(std::string_view line) const;
   // Whether payload() converts lines, and so can fail.
@@ -34,8 +40,6 @@ class LineSplitter {
   bool saw_carriage_return() const { return saw_carriage_return_; }
 
  private:
-  Result<void> begin(std::string_view& rest);
-
   bool begun_ = false;
   TextEncoding encoding_ = TextEncoding::utf8;
   std::string_view line_feed_ = "\n", carriage_return_ = "\r";  // in that encoding

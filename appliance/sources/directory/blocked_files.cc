@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "appliance/intake/drop_directory.h"
+#include "appliance/intake/line_splitter.h"
 #include "forwarder/settings/quantity.h"
 
 namespace holdfast {
@@ -27,23 +28,44 @@ std::string and_others(std::size_t count) {
   return count > 1 ? fmt::format(" (and {} more)", count_text(count - 1)) : "";
 }
 
+// The error names the file too, but unescaped.
+std::string printable_cause(const Error& error) {
+  return printable_path(*error.cause != '\0' ? error.cause : error.text);
+}
+
 }  // namespace
+
+Alert line_ending_alert() {
+  return {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)};
+}
+
+void append_files(std::string& text, std::uint64_t count, const char* what) {
+  if (count > 0) text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count_text(count), what);
+}
 
 void BlockedFiles::note_too_large(const std::string& path, std::uint64_t size) {
   other_.erase(path);
   too_large_[path] = size;
 }
 
-void BlockedFiles::note_error(const std::string& path, const char* verb, const Error& error) {
-  // The error names the file too, but unescaped.
-  const std::string cause = *error.cause != '\0' ? error.cause : error.text;
+void BlockedFiles::note_problem(const std::string& path, const char* verb, std::string cause, std::string remedy) {
   too_large_.erase(path);
-  other_.insert_or_assign(path, Problem{verb, printable_path(cause), remedy_for_file(error.kind)});
+  other_.insert_or_assign(path, Problem{verb, std::move(cause), std::move(remedy)});
+}
+
+void BlockedFiles::note_error(const std::string& path, const char* verb, const Error& error) {
+  note_problem(path, verb, printable_cause(error), remedy_for_file(error.kind));
+}
+
+void BlockedFiles::note_unreadable(const std::string& path, const Error& error) {
+  note_problem(path, "read", printable_cause(error),
+               error.kind == ErrorKind::invalid
+                   ? "let the service's user read it; another mount needs a source of its own"
+                   : "check its disk");
 }
 
 void BlockedFiles::note_not_text(const std::string& path, const Error& error) {
-  too_large_.erase(path);
-  other_.insert_or_assign(path, Problem{"split", error.text, ""});
+  note_problem(path, "split", error.text, "");
 }
 
 void BlockedFiles::clear(const std::string& path) {
@@ -63,11 +85,13 @@ std::vector<Alert> BlockedFiles::alerts(const std::vector<const BlockedFiles*>& 
   std::vector<Alert> alerts;
   if (with_large != nullptr) {
     const auto& [path, size] = *with_large->too_large_.begin();
-    alerts.push_back(
-        {"source_file_too_large", "",
-         fmt::format("{}{} stays in the directory, because its {} and headers exceed spool.max_record_bytes, {}",
-                     printable_path(path), and_others(too_large), bytes_text(size), bytes_text(max_record_bytes)),
-         remedy_for_large_file(path), Health::attention, true, "other files pass"});
+    const std::string why =
+        size == 0 ? "is not read further, because a line exceeds"
+                  : fmt::format("stays in the directory, because its {} and headers exceed", bytes_text(size));
+    alerts.push_back({"source_file_too_large", "",
+                      fmt::format("{}{} {} spool.max_record_bytes, {}", printable_path(path), and_others(too_large),
+                                  why, bytes_text(max_record_bytes)),
+                      remedy_for_large_file(path), Health::attention, true, "other files pass"});
   }
   if (with_other != nullptr) {
     const auto& [path, problem] = *with_other->other_.begin();

@@ -11,13 +11,24 @@
 
 namespace holdfast {
 
+inline constexpr std::chrono::minutes kLineEndingAlertLasts{10};
+Alert line_ending_alert();
+
+// Adds a part such as "3 blocked" to a list, unless the count is 0.
+void append_files(std::string& text, std::uint64_t count, const char* what);
+
 // Paths are relative to the drop directory. A path has one problem at a time.
 class BlockedFiles {
  public:
   void note_too_large(const std::string& path, std::uint64_t size);
+  // Of a followed file.
+  void note_long_line(const std::string& path) { note_too_large(path, 0); }
+  void note_problem(const std::string& path, const char* verb, std::string cause, std::string remedy);
+  // Like note_error(), for a source that needs no write access.
+  void note_unreadable(const std::string& path, const Error& error);
   // `error` is from a FileSystem. `verb` is what could not be done, like "read".
   void note_error(const std::string& path, const char* verb, const Error& error);
-  // `error` is from count_lines().
+  // `error` is from a splitter, and has the remedy.
   void note_not_text(const std::string& path, const Error& error);
   void clear(const std::string& path);
   template <typename Predicate>
@@ -39,7 +50,7 @@ class BlockedFiles {
     std::string remedy;  // empty if the cause has one
   };
 
-  std::map<std::string, std::uint64_t> too_large_;  // their sizes
+  std::map<std::string, std::uint64_t> too_large_;  // their sizes, or 0 for a long line
   std::map<std::string, Problem> other_;
 };
 

@@ -39,7 +39,8 @@ std::vector<Incoming> ClaimTracker::read(std::size_t max, std::uint64_t bytes) {
   std::vector<Incoming> batch;
   for (std::uint64_t sum = 0; batch.size() < max && sum < bytes;) {
     if (reading_) {
-      batch.push_back({.envelope = reading_->messages.next(), .receipt = std::to_string(reading_->receipt)});
+      batch.push_back(reading_->messages.next());
+      batch.back().receipt = std::to_string(reading_->receipt);
       if (Incoming& message = batch.back(); reading_->subject != message.envelope.subject)
         message.routed_as = std::exchange(message.envelope.subject, reading_->subject);
       sum += batch.back().envelope.payload.size();

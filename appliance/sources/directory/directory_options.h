@@ -2,9 +2,11 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "appliance/intake/csv_options.h"
 #include "spool/base/clock.h"
 
 namespace holdfast {
@@ -29,10 +31,14 @@ struct DirectoryOptions {
   Ready ready = Ready::quiet;
   Nanoseconds quiet = std::chrono::seconds(30);
   bool split_lines = false;
+  std::optional<CsvOptions> csv{};  // with split = "csv"
+  bool follows = false;
   std::uint64_t max_record_bytes = std::uint64_t{64} << 20;
   bool has_default_subject = false;
   std::string id{};  // as in SourceConfig
+  Nanoseconds ledger_window = std::chrono::days(7);
 
+  bool splits() const { return split_lines || csv.has_value(); }
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };
 

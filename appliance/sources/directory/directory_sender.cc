@@ -32,7 +32,7 @@ class DirectorySender final : public Sender {
     if (!name) return name.error();
     if (!fits_in_record(options_, *name, message.payload.size()))
       return refusal("cannot take the file, because with its headers it exceeds spool.max_record_bytes");
-    if (options_.split_lines) HOLDFAST_TRY(count_lines(message.payload));
+    HOLDFAST_TRY(count_messages(options_, message.payload, 1));
     const std::string temporary = '.' + unique;
     // A generated name is free, and FAT under FUSE has no other kind of rename.
     const auto dropped =

@@ -18,11 +18,6 @@ constexpr std::size_t kMostFilesInClaim = 256;
 constexpr std::size_t kMostClaimedFiles = 200'000;  // about 50 MiB
 constexpr Nanoseconds kRetryClaims = std::chrono::seconds(5);
 constexpr Nanoseconds kRecoverySlice = std::chrono::seconds(1);
-constexpr Nanoseconds kLineEndingAlertLasts = std::chrono::minutes(10);
-
-void append_files(std::string& text, std::uint64_t count, const char* what) {
-  if (count > 0) text += fmt::format("{}{} {}", text.empty() ? "" : ", ", count_text(count), what);
-}
 
 }  // namespace
 
@@ -287,9 +282,7 @@ void DirectorySource::publish_status() {
   unstored_.save(clock_.monotonic());  // so that a loss is on disk before it is shown
   unstored_.report(status);
   if (auto alert = scanner_.never_quiet_alert()) status.alerts.push_back(*std::move(alert));
-  if (clock_.monotonic() < line_alert_until_)
-    status.alerts.push_back(
-        {"source_line_endings", "", std::string(kCarriageReturnProblem), std::string(kCarriageReturnRemedy)});
+  if (clock_.monotonic() < line_alert_until_) status.alerts.push_back(line_ending_alert());
 
   // A blocked file that is being tried again is also ready, or kept.
   const auto minus = [](std::uint64_t count, std::uint64_t part) { return count - std::min(count, part); };

@@ -8,6 +8,7 @@
 #include "appliance/intake/source_state.h"
 #include "appliance/sources/directory/directory_sender.h"
 #include "appliance/sources/directory/directory_source.h"
+#include "appliance/sources/directory/follow_source.h"
 #include "appliance/sources/directory/name_filter.h"
 #include "forwarder/settings/file_keys.h"
 #include "spool/record/subject.h"
@@ -34,9 +35,10 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     in.choice<Ready>("ready", options_.ready,
                      {{"quiet", Ready::quiet}, {"renamed", Ready::renamed}, {"marker", Ready::marker}});
     in.duration("quiet", options_.quiet, std::chrono::milliseconds(100), std::chrono::days(7));
-    in.choice<bool>("split", options_.split_lines, {{"none", false}, {"lines", true}});
+    read_split(in);
     if (valid_subject(options_.subject)) traits.subjects = {options_.subject};
-    if (!options_.directory.empty()) traits.origin = DropDirectory{options_.directory, options_.exclude};
+    if (!options_.directory.empty())
+      traits.origin = DropDirectory{options_.directory, options_.exclude, options_.follows};
   }
 
   void validate(const SourceConfig& source, std::span<const AppliedIdentity> identities,
@@ -61,16 +63,18 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
                                                                 : " is not a directory; choose another path"));
     // Only warnings: its disk may be mounted later, and the service may run as another user.
     if (!check_file(directory, "directory", lines, findings)) return;
-    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude))
+    if (const auto why = why_files_cannot_be_taken(directory, options_.exclude, options_.follows))
       findings.warning(lines, "directory", "this user " + *why);
   }
 
   std::unique_ptr<Source> create(const SourceConfig& /*source*/, SpoolGate& /*gate*/) const override {
+    if (options_.follows) return std::make_unique<FollowSource>(options());
     return std::make_unique<DirectorySource>(options());
   }
 
-  Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& /*stop*/) const override {
+  Result<SourceBacklog> count_waiting(const std::string& /*site*/, const std::stop_token& stop) const override {
     const DirectoryOptions complete = options();
+    if (complete.follows) return count_unread_lines(complete, stop);
     DropScanner scanner(complete, system_clock());
     const auto files = open_posix_file_system(complete.directory);
     const Result<void> scanned = files ? scanner.scan(**files) : files.error();
@@ -94,19 +98,38 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
     return SourceInput{kUnstoredClaimsKind};
   }
   Dependencies dependencies(const std::string& site) const override {
-    return {site + ' ' + std::to_string(context().max_record_bytes)};
+    return {site + ' ' + std::to_string(context().max_record_bytes) + ' ' +
+            std::to_string(options_.follows ? context().ledger_window.count() : 0)};
   }
   Result<std::string> discover_subject() const override { return options_.subject; }
-  Result<std::unique_ptr<Sender>> create_sender() const override { return make_directory_sender(options()); }
+  Result<std::unique_ptr<Sender>> create_sender() const override {
+    if (!options_.follows) return make_directory_sender(options());
+    return Error{ErrorKind::invalid,
+                 "a source with `follow` only reads its directory; append the line to a file there"};
+  }
   std::string address() const override { return options_.directory; }
 
  private:
+  void read_split(ConfigTable& in) {
+    enum class Split : std::uint8_t { none, lines, csv } split = Split::none;
+    in.choice<Split>("split", split, {{"none", Split::none}, {"lines", Split::lines}, {"csv", Split::csv}});
+    options_.split_lines = split == Split::lines;
+    CsvOptions csv = read_csv_options(in, split == Split::csv);
+    if (split == Split::csv) options_.csv = std::move(csv);
+    in.flag("follow", options_.follows);
+    if (!options_.follows) return;
+    if (!options_.splits()) in.complain("follow", R"(needs split = "lines" or split = "csv"; add one of them)");
+    if (in.has("ready"))
+      in.complain("ready", "cannot be used with `follow`, which reads each line once it is complete; remove the key");
+  }
+
   DirectoryOptions options() const {
     DirectoryOptions options = options_;
     options.id = context().id;
     options.site = context().site;
     options.state_dir = context().state_dir;
     options.max_record_bytes = context().max_record_bytes;
+    options.ledger_window = context().ledger_window;
     return options;
   }
 

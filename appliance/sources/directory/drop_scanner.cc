@@ -224,7 +224,7 @@ std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t fil
     // Again, because a full spool may have kept it waiting for days.
     Entry* entry = observe(fs, path);
     if (entry == nullptr) continue;
-    const std::optional<std::size_t> count = count_records(fs, path, *entry);
+    const std::optional<std::size_t> count = count_records(fs, path, *entry, records);
     if (!count) continue;
     entry->state = State::waiting;
     taken_records += *count;
@@ -235,15 +235,16 @@ std::vector<std::string> DropScanner::take_ready(FileSystem& fs, std::size_t fil
 }
 
 // Tried before the claim, so that a file which cannot be sent stays where its producer put it.
-std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std::string& path, Entry& entry) {
+std::optional<std::size_t> DropScanner::count_records(FileSystem& fs, const std::string& path, Entry& entry,
+                                                      std::size_t enough) {
   Bytes content;
   const auto read =
-      read_range(fs, path, 0, options_.split_lines ? static_cast<std::size_t>(entry.stamp.size) : 1, content);
+      read_range(fs, path, 0, options_.splits() ? static_cast<std::size_t>(entry.stamp.size) : 1, content);
   if (!read) {
     block(path, "read", read.error());
     return std::nullopt;
   }
-  const auto lines = options_.split_lines ? count_lines(content) : std::size_t{1};
+  const auto lines = count_messages(options_, content, enough);
   if (lines) return *lines;
   entry.state = State::blocked;
   entry.ready_at = Nanoseconds::max();

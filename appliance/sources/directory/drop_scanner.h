@@ -82,7 +82,7 @@ class DropScanner {
   void stamp_for_scan(FileSystem& fs, const std::string& path);
   void finish_scan();
   // Nothing if the file cannot be sent, which blocks it.
-  std::optional<std::size_t> count_records(FileSystem& fs, const std::string& path, Entry& entry);
+  std::optional<std::size_t> count_records(FileSystem& fs, const std::string& path, Entry& entry, std::size_t enough);
 
   const DirectoryOptions& options_;
   const Clock& clock_;

@@ -9,15 +9,7 @@
 #include "spool/record/identity.h"
 
 namespace holdfast {
-
-bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
-  constexpr std::uint64_t kMostOverhead = std::uint64_t{64} << 10;  // with a path of PATH_MAX, encoded twice
-  if (size > options.max_record_bytes) return false;
-  if (options.split_lines || options.max_record_bytes - size >= kMostOverhead) return true;
-  const Envelope empty = FileMessages::of(options, "", path, 0, {})->next();
-  const auto identified = identify(IdentityRule{Strategy::request}, options.site, empty);
-  return size + encoded_size(std::get<Identity>(identified).key, empty) <= options.max_record_bytes;
-}
+namespace {
 
 Result<std::size_t> count_lines(ByteView text) {
   LineSplitter splitter;
@@ -32,15 +24,52 @@ Result<std::size_t> count_lines(ByteView text) {
   }
 }
 
+// If a change leaves the checksum as it was, the spool finds the conflict and keeps both.
+std::string id_with_checksum(const std::string& file_id, const Envelope& message) {
+  return fmt::format("{}-{:08x}", file_id, crc32c(message.payload));
+}
+
+}  // namespace
+
+bool fits_in_record(const DirectoryOptions& options, const std::string& path, std::uint64_t size) {
+  constexpr std::uint64_t kMostOverhead = std::uint64_t{64} << 10;  // with a path of PATH_MAX, encoded twice
+  if (size > options.max_record_bytes) return false;
+  if (options.splits() || options.max_record_bytes - size >= kMostOverhead) return true;
+  const Envelope empty = FileMessages::of(options, "", path, 0, {})->next().envelope;
+  const auto identified = identify(IdentityRule{Strategy::request}, options.site, empty);
+  return size + encoded_size(std::get<Identity>(identified).key, empty) <= options.max_record_bytes;
+}
+
+Result<std::size_t> count_messages(const DirectoryOptions& options, ByteView content, std::size_t enough) {
+  if (!options.csv) return options.split_lines ? count_lines(content) : std::size_t{1};
+  auto opened = CsvSplitter::open(*options.csv, as_text(content), true);
+  if (!opened) return opened.error();
+  std::optional<CsvSplitter>& csv = *opened;
+  std::size_t count = 0;
+  if (!csv) return count;
+  std::string_view rest = as_text(content).substr(csv->layout().data_offset);
+  for (std::uint64_t line = csv->layout().data_line; count < enough && csv->next(rest, line, true);) ++count;
+  return count;
+}
+
+void add_line_headers(Envelope& message, const std::string& file_id, std::uint64_t line, std::uint64_t count) {
+  message.headers.push_back({std::string(kLineHeader), std::to_string(line)});
+  message.headers.push_back(
+      {std::string(kIdempotencyKeyHeader), fmt::format("{}#{}", id_with_checksum(file_id, message), count)});
+}
+
 Result<FileMessages> FileMessages::of(const DirectoryOptions& options, const std::string& claim_id,
                                       const std::string& path, std::int64_t modified_ns, Bytes content) {
   constexpr std::size_t kIdBytes = 12;
   FileMessages messages;
-  if (options.split_lines) {
-    const auto lines = count_lines(content);
-    if (!lines) return lines.error();
-    messages.left_ = *lines;
-    messages.split_ = true;
+  const auto count = count_messages(options, content);
+  if (!count) return count.error();
+  messages.left_ = *count;
+  messages.split_ = options.splits();
+  if (options.csv) messages.csv_ = *CsvSplitter::open(*options.csv, as_text(content), true);
+  if (messages.csv_) {
+    messages.offset_ = messages.csv_->layout().data_offset;
+    messages.next_line_ = messages.csv_->layout().data_line;
   }
   const auto digest = sha256(as_bytes(claim_id + '/' + path));
   messages.id_ = to_hex(ByteView(digest).first(kIdBytes));
@@ -54,20 +83,31 @@ Result<FileMessages> FileMessages::of(const DirectoryOptions& options, const std
   return messages;
 }
 
-Envelope FileMessages::next() {
+Incoming FileMessages::next() {
   CHECK(left_ > 0);
   --left_;
-  Envelope message = common_;
-  message.payload = split_ ? next_line() : std::move(content_);
-  message.origin.sequence += line_;
-  // If a change leaves the checksum as it was, the spool finds the conflict and keeps both.
-  std::string id = fmt::format("{}-{:08x}", id_, crc32c(message.payload));
-  if (split_) {
-    id += fmt::format("#{}", line_);
-    message.headers.push_back({std::string(kLineHeader), std::to_string(line_)});
+  Incoming incoming;
+  Envelope& message = incoming.envelope = common_;
+  if (!split_) {
+    message.payload = std::move(content_);
+    message.headers.push_back({std::string(kIdempotencyKeyHeader), id_with_checksum(id_, message)});
+    return incoming;
   }
-  message.headers.push_back({std::string(kIdempotencyKeyHeader), std::move(id)});
-  return message;
+  message.payload = csv_ ? next_row(*csv_) : next_line();
+  message.origin.sequence += line_;
+  add_line_headers(message, id_, line_, line_);
+  if (problem_ != nullptr) incoming.unreadable = Reason::bad_row;
+  return incoming;
+}
+
+Bytes FileMessages::next_row(CsvSplitter& csv) {
+  std::string_view rest = as_text(content_).substr(offset_);
+  CsvRow row = csv.next(rest, next_line_, true).value_or(CsvRow());
+  CHECK(row.line > 0);
+  offset_ = content_.size() - rest.size();
+  line_ = row.line;
+  problem_ = row.problem;
+  return std::move(row.payload);
 }
 
 // count_lines() has found that there is one, and that it can be converted.

@@ -46,4 +46,11 @@ bool takes_file(const DirectoryOptions& options, const std::string& path) {
   return options.include.empty() || matches_any_pattern(options.include, path);
 }
 
+bool takes_path(const DirectoryOptions& options, const std::string& path) {
+  for (std::string directory = parent_path(path); !directory.empty(); directory = parent_path(directory)) {
+    if (!enters_directory(directory, options.exclude)) return false;
+  }
+  return takes_file(options, path);
+}
+
 }  // namespace holdfast

@@ -17,5 +17,7 @@ const char* exclude_rule(std::string_view pattern);
 
 // `path` is relative to the drop directory. Its directories are not examined, except by patterns with a slash.
 bool takes_file(const DirectoryOptions& options, const std::string& path);
+// The same for a path that no listing has led to, so its directories are examined too.
+bool takes_path(const DirectoryOptions& options, const std::string& path);
 
 }  // namespace holdfast

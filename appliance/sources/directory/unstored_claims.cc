@@ -30,7 +30,8 @@ std::string lost_file_names(const LossNotice& lost) {
   std::size_t named = 0;
   // The latest first, so that an alert which was never cleared still names a new loss.
   for (auto location = lost.details().rbegin(); location != lost.details().rend(); ++location) {
-    const std::string_view path = dropped_path_of(*location);
+    const std::string_view path =
+        location->starts_with(kFollowedLossPrefix) ? std::string_view(*location).substr(1) : dropped_path_of(*location);
     if (path.empty()) continue;
     names.append(named == 0 ? "" : ", ").append(printable_path(path));
     if (++named == kMostNamedLostFiles) break;
@@ -43,6 +44,15 @@ std::string lost_file_names(const LossNotice& lost) {
 
 void report_lost_files(const LossNotice& lost, SourceStatus& status) {
   if (lost.count() == 0) return;
+  if (!lost.details().empty() && lost.details().back().starts_with(kFollowedLossPrefix)) {
+    status.alerts.push_back(
+        {"source_file_lost", "", lost_file_names(lost) + " was deleted or overwritten before all its lines were stored",
+         "if you have a copy, put it back under that name; stored lines are skipped. Keep rotated files uncompressed "
+         "in the directory until they are read. " +
+             lost.how_to_clear(),
+         Health::attention, true, "those lines may be lost", std::nullopt, lost.tally()});
+    return;
+  }
   status.alerts.push_back(
       {"source_file_lost", "", fmt::format("{} disappeared from {}", lost_file_names(lost), kClaimsDirectory),
        fmt::format("if the disk was removed, mount it again. If `directory` was changed, look in the old one's {0}. "

@@ -20,6 +20,8 @@
 namespace holdfast {
 
 inline constexpr const char* kUnstoredClaimsKind = "unstored claims";
+// In a LossNotice, before the path of a followed file.
+inline constexpr const char* kFollowedLossPrefix = "/";
 
 // Adds the alert, if the notice has a loss.
 void report_lost_files(const LossNotice& lost, SourceStatus& status);

@@ -1,0 +1,52 @@
+// How far a followed file has been read, and how it is recognised. POSITIONS.md has the format and the rules. Pure.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "crypto/digest.h"
+#include "spool/base/result.h"
+
+namespace holdfast {
+
+inline constexpr std::size_t kAnchorBytes = 4096;
+inline constexpr std::size_t kLeadingRows = 16;
+inline constexpr std::size_t kDigestsInBlock = 511;  // with the checksum, one page
+
+struct RowCursor {
+  std::uint64_t offset = 0, line = 1;
+};
+
+// Bytes that a file must still have, if it was only appended to.
+struct FileAnchor {
+  std::uint64_t offset = 0, size = 0, digest = 0;
+};
+
+struct FilePosition {
+  std::array<std::uint8_t, 12> id{};
+  ShortDigestKey key{};
+  std::string first_path, path;
+  bool is_rotated = false, is_matching = false, is_missing = false;
+  std::int64_t created_ns = 0, missing_since_ns = 0, modified_ns = 0;
+  std::uint64_t inode = 0, size = 0, examined = 0;
+  RowCursor cursor;
+  std::uint64_t count = 0;
+  FileAnchor head, tail;
+  std::uint64_t first = 0, blocks = 0, run_start = 0, run_length = 0;
+  std::vector<std::uint64_t> leading, recent;
+
+  std::uint64_t history_end() const { return blocks * kDigestsInBlock + recent.size(); }
+  std::uint64_t digest(ByteView bytes) const { return short_digest(key, bytes); }
+};
+
+// With a random id and key.
+FilePosition new_file_position(const std::string& path, std::int64_t now_ns);
+
+// `recent` must be shorter than a block.
+Bytes encode_file_position(const FilePosition& position);
+// The only error is `corrupt`.
+Result<FilePosition> decode_file_position(ByteView bytes);
+
+}  // namespace holdfast
