@@ -98,6 +98,13 @@ Mac Namer::manifest_mac(ByteView manifest) const {
   return {keyed<16>(manifest_key_, {manifest})};
 }
 
+std::uint64_t short_digest(const ShortDigestKey& key, ByteView bytes) {
+  static_assert(sizeof key == crypto_shorthash_siphash24_KEYBYTES);
+  std::array<std::uint8_t, crypto_shorthash_siphash24_BYTES> digest{};
+  crypto_shorthash_siphash24(digest.data(), bytes.data(), bytes.size(), key.data());
+  return load_le<std::uint64_t>(digest.data());
+}
+
 std::array<std::uint8_t, 32> sha256(ByteView bytes) {
   std::array<std::uint8_t, 32> digest;
   crypto_hash_sha256(digest.data(), bytes.data(), bytes.size());

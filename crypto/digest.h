@@ -64,6 +64,10 @@ std::array<std::uint8_t, 32> sha256(ByteView bytes);
 // HMAC-SHA-256 (RFC 2104), a key of any length: only for what others have laid down (signatures of object stores).
 std::array<std::uint8_t, 32> hmac_sha256(ByteView key, ByteView bytes);
 
+// SipHash-2-4, for recognising data that was seen before.
+using ShortDigestKey = std::array<std::uint8_t, 16>;
+std::uint64_t short_digest(const ShortDigestKey& key, ByteView bytes);
+
 // CRC32C (Castagnoli, RFC 3720 appendix B.4). Finds rot; proves nothing.
 std::uint32_t crc32c(ByteView bytes);
 

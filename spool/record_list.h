@@ -63,7 +63,7 @@ struct NewWay {
 };
 
 // Why a record stays in quarantine.
-enum class RequeueFailure : std::uint8_t { no_route, unreadable, duplicate_identity, too_large, not_writable };
+enum class RequeueFailure : std::uint8_t { no_route, unreadable, duplicate_identity, too_large, not_writable, bad_row };
 
 struct Requeued {
   std::uint64_t changed = 0;

@@ -100,11 +100,12 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "A file that a directory source had claimed and not yet stored has disappeared, perhaps while holdfast was "
      "stopped. If its disk is absent, mount it; otherwise drop the file again, and keep other programs out of "
      "`.holdfast`. This loss alert stays until it is cleared. It names the latest ten files, and misses a file if a "
-     "crash interrupted the claiming itself.",
+     "crash interrupted the claiming itself. With `follow`, a file was deleted or overwritten before all the lines "
+     "that holdfast had seen in it were stored.",
      DataEffect::loss},
     {AlertGroup::source, "source_file_too_large", "a dropped file is too large",
      "A file in a source's directory exceeds `max_record_bytes`, and stays there. Other files pass. The limit "
-     "applies to the whole file, also with `split`. Raise it, or remove the file."},
+     "applies to the whole file, also with `split`, but to each line with `follow`. Raise it, or remove the file."},
     {AlertGroup::source, "source_hung", "a source hangs",
      "A call of the source has not returned, usually because a network share hangs. Other sources keep working, and "
      "this one continues when the call returns. If the cause is gone and the alert stays, restart holdfast."},
@@ -123,6 +124,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "The NATS consumer cannot be created or used, or an HTTP source cannot listen or read its tokens. For a "
      "directory source, the directory is missing, read-only or failing, or another process has claims there. The "
      "alert gives the cause, and holdfast retries by itself."},
+    {AlertGroup::source, "source_position_damaged", "a followed file is read again",
+     "Warning: in the last 24 hours, the position of a followed file was found damaged. The file is read again, and "
+     "its lines get new keys. Check the disk, and remove repeated lines at the destination."},
     {AlertGroup::source, "source_requests_refused", "it refuses a producer's requests",
      "Warning: an HTTP source or MQTT listener has refused a producer's requests in the last 10 minutes. The alert "
      "names the producer, the cause and the remedy."},
@@ -130,6 +134,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Messages are waiting, but the consumer makes no progress."},
     {AlertGroup::source, "source_state_unsaved", "a source cannot save its state",
      "Warning: a directory source cannot write its list of claimed files in the state directory. Files still pass. "
+     "With `follow`, it cannot write a position, and new lines wait. "
      "Free space there, or make it writable."},
     {AlertGroup::target, "budget_wasted", "failed attempts have used up its budget",
      "Warning: records wait for an uplink's budget, and over a fifth of what was spent went on failed attempts. Fix "

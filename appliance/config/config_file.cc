@@ -151,7 +151,8 @@ SourceConfig read_source(ConfigTable& in, const Config& config) {
     std::unique_ptr<SourceFactory> factory = type.parse(keys, source);
     if (auto* stateful = dynamic_cast<StatefulSourceFactory*>(factory.get()))
       stateful->set_context(
-          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id});
+          {config.appliance.site, config.appliance.state_dir, config.spool.limits.max_record_bytes, source.id,
+           false, config.spool.ledger_window});
     source.factory = std::move(factory);
   });
   source.identity = read_identity(in, type.default_identity);

@@ -100,7 +100,7 @@ const char* better_place_for(PathUse use) {
 }
 
 // The loader's own ConfiguredPaths is not visible from outside, so the keys are read once more.
-void read_device_paths(ConfigTable& top, std::map<int, std::vector<std::string>>& exclude_by_line) {
+void read_device_paths(ConfigTable& top, std::map<int, DropDirectory>& drops_by_line) {
   Config config;
   top.section("appliance", false, [&](ConfigTable& in) { read_installation(in, config.appliance, site_rule); });
   top.section("spool", false, [&](ConfigTable& in) { in.text("key_file", config.key.file, path_rule); });
@@ -112,7 +112,7 @@ void read_device_paths(ConfigTable& top, std::map<int, std::vector<std::string>>
     traits.lines = in.lines();
     if (const auto type = in.required_choice("type", types)) (void)source_types()[*type].parse(in, traits);
     if (const auto* drop = std::any_cast<DropDirectory>(&traits.origin))
-      exclude_by_line[in.lines().of("directory")] = drop->exclude;
+      drops_by_line[in.lines().of("directory")] = *drop;
   });
   top.each("target", [&](ConfigTable& in) { (void)read_target(in, config); });
 }
@@ -143,17 +143,20 @@ std::vector<ConfiguredPath> configured_paths(const std::string& config_file) {
   const auto file = read_config_text(config_file);
   if (!file || file->text.size() > kMaxConfigBytes) return {};
   ConfiguredPaths collected;
-  std::map<int, std::vector<std::string>> exclude_by_line;
+  std::map<int, DropDirectory> drops_by_line;
   if (is_gateway_config(config_file)) {
     (void)parse_gateway_config(file->text, file->directory, {});
   } else {
     Findings ignored;
-    const auto read = [&](ConfigTable& top) { read_device_paths(top, exclude_by_line); };
+    const auto read = [&](ConfigTable& top) { read_device_paths(top, drops_by_line); };
     (void)ConfigTable::parse(file->text, ignored, read, file->directory);
   }
   std::vector<ConfiguredPath> paths = collected.all();
   std::erase_if(paths, [](const ConfiguredPath& path) { return !path.certain; });
-  for (ConfiguredPath& path : paths) path.exclude = exclude_by_line[path.line];
+  for (ConfiguredPath& path : paths) {
+    path.exclude = drops_by_line[path.line].exclude;
+    path.only_reads = drops_by_line[path.line].only_reads;
+  }
   return paths;
 }
 
@@ -179,7 +182,7 @@ std::optional<std::string> why_sandbox_refuses(const ServiceUnit& unit, const Co
     return fmt::format("{} is in {}, which the packaged unit empties at each stop; {}", path.path, emptied, remedy);
   if (const std::string hidden = innermost_holding(hidden_directories(unit), path.path); !hidden.empty())
     return fmt::format("{} is in {}, which the packaged unit hides from the service; {}", path.path, hidden, remedy);
-  if (use == PathUse::read || !is_read_only_in(unit, path.path)) return std::nullopt;
+  if (use == PathUse::read || path.only_reads || !is_read_only_in(unit, path.path)) return std::nullopt;
   return fmt::format("the packaged unit cannot {} {}; {}, or add it to ReadWritePaths with `systemctl edit {}`",
                      use == PathUse::take_files ? "rename files in" : "write to", path.path, remedy, unit.name());
 }
@@ -191,7 +194,7 @@ void check_against_packaged_unit(const std::string& config_file, Findings& findi
     if (why_transient(path.path)) continue;  // inside the unit it is already an error
     if (const auto why = why_sandbox_refuses(unit, path)) findings.warning(path.line, path.key, *why);
     if (use_of_path(path) != PathUse::take_files) continue;
-    if (const auto why = why_user_cannot_take_files(path.path, "holdfast", path.exclude))
+    if (const auto why = why_user_cannot_take_files(path.path, "holdfast", path.exclude, path.only_reads))
       findings.warning(path.line, path.key, "the user holdfast " + *why);
   }
 }

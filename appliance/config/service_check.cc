@@ -135,7 +135,7 @@ std::optional<std::string> why_user_is_refused(const ServiceUser& user, const Co
     case PathUse::read:
       return why_not_readable(user, configured);
     case PathUse::take_files:
-      if (const auto why = why_files_cannot_be_taken(configured.path, configured.exclude))
+      if (const auto why = why_files_cannot_be_taken(configured.path, configured.exclude, configured.only_reads))
         return fmt::format("the user {} {}; but {}", user.name, *why, mount_first_advice(path));
       return std::nullopt;
     case PathUse::deliver:

@@ -201,6 +201,8 @@ const char* requeue_failure_text(RequeueFailure cause) {
       return "too_large";
     case RequeueFailure::not_writable:
       return "not_writable";
+    case RequeueFailure::bad_row:
+      return "bad_row";
   }
   return "unknown";
 }

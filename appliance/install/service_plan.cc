@@ -166,7 +166,8 @@ class TrialConverter {
           fmt::format("Gave the directory {} to the user {}.", shell_word(directory), kInstalledUser));
       return point_to(named, directory);
     }
-    std::optional<std::string> why = why_user_cannot_take_files(directory, kInstalledUser, named.exclude);
+    std::optional<std::string> why =
+        why_user_cannot_take_files(directory, kInstalledUser, named.exclude, named.only_reads);
     if (is_output && !is_present(directory)) why = "cannot write to " + directory + ", which does not exist";
     if (!why) return point_to(named, directory);
     std::string text =

@@ -55,8 +55,7 @@ Bytes CsvReader::unchanged(std::string_view raw) const {
 
 std::optional<CsvRecord> CsvReader::next(std::string_view& rest, std::uint64_t& line, bool ended) {
   for (;;) {
-    const std::size_t zeros = std::min(rest.find_first_not_of('\0'), rest.size());
-    rest.remove_prefix(lines_.converts() ? zeros - zeros % 2 : zeros);
+    lines_.skip_zeros(rest);
     auto record = take_record(rest, line, ended);
     if (!record || record->problem != nullptr) return record;
     if (!record->cells.empty() && text_ != "\x1a") return record;  // DOS ends a file with Ctrl-Z

@@ -51,6 +51,7 @@ struct SourceContext {
   std::uint64_t max_record_bytes = 0;
   std::string id{};             // as in SourceConfig
   bool may_be_renamed = false;  // as in KnownSource
+  Nanoseconds ledger_window{0};
 };
 
 // A factory that needs settings from outside its table. They are set right after parsing, before validate().

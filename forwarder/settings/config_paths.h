@@ -14,6 +14,7 @@ struct ConfiguredPath {
   bool certain = false;  // read with path_rule; otherwise it only looks like a path, as an ODBC `driver` can
   // Of a drop directory: what the service leaves alone, and so needs no access to. ConfiguredPaths does not fill it.
   std::vector<std::string> exclude{};
+  bool only_reads = false;  // likewise: its source has `follow`
 };
 
 // While it lives, it gets every path that a ConfigTable reads on this thread. One at a time on a thread.

@@ -399,6 +399,7 @@ Result<bool> Quarantine::requeue_one(const QuarantinedRecord& record, const Spoo
     ++failures[cause];
     return false;
   };
+  if (record.reason == Reason::bad_row) return stays(RequeueFailure::bad_row);
   auto bytes = storage_.files.read_quarantined(record.id, record.sequence);
   if (!bytes && is_no_record(bytes.error().kind)) return stays(RequeueFailure::unreadable);
   if (!bytes) return bytes.error();

@@ -17,7 +17,11 @@ struct PathStamp {
   std::uint64_t size = 0;
   std::int64_t modified_ns = 0;  // since 1970; a program can set it
   std::int64_t changed_ns = 0;   // of the inode; a rename or a new mode changes it too
-  bool operator==(const PathStamp&) const = default;
+  std::uint64_t inode = 0;       // 0: unknown. It is not compared, because FAT and some shares make up new ones
+  bool operator==(const PathStamp& other) const {
+    return type == other.type && size == other.size && modified_ns == other.modified_ns &&
+           changed_ns == other.changed_ns;
+  }
 };
 
 // Equal for two open file systems exactly if they are rooted in the same directory.

@@ -330,7 +330,7 @@ Result<PathStamp> PosixFileSystem::stamp(const std::string& path) {
   if (!parent || ::fstatat(parent.get(), last_name(path).c_str(), &about, AT_SYMLINK_NOFOLLOW) != 0)
     return failed("inspect", path, errno, Effect::looks);
   return PathStamp{name_type(about.st_mode), static_cast<std::uint64_t>(about.st_size), nanoseconds_of(about.st_mtim),
-                   nanoseconds_of(about.st_ctim)};
+                   nanoseconds_of(about.st_ctim), about.st_ino};
 }
 
 Result<void> PosixFileSystem::set_modified(const std::string& path, std::int64_t modified_ns) {

@@ -24,6 +24,7 @@ constexpr auto kReasons = std::to_array<std::pair<Reason, std::string_view>>({
     {Reason::field_absurd_number, "field_absurd_number"},
     {Reason::field_repeated, "field_repeated"},
     {Reason::no_provenance, "no_provenance"},
+    {Reason::bad_row, "bad_row"},
     {Reason::conflict, "conflict"},
     {Reason::duplicate_record, "duplicate_record"},
     {Reason::duplicate, "duplicate"},

@@ -27,6 +27,8 @@ enum class Reason : std::uint16_t {
   field_repeated = 14,       // an object on the way to it has the same key twice
   // the source has `provenance = true`
   no_provenance = 15,  // the message does not begin with a valid Holdfast-Provenance header
+  // the source has `split = "csv"`
+  bad_row = 16,  // the payload is the text of a row that could not be converted
   // found in custody
   conflict = 20,          // same identity as an earlier record, other content
   duplicate_record = 21,  // of 0.1.0: same identity and content as an earlier record

@@ -28,7 +28,7 @@ TEST(Reason, EveryOne_HasATextOfItsOwn_ThatLeadsBackToIt) {
     EXPECT_TRUE(texts.insert(std::string(text)).second) << text << " twice";
     EXPECT_EQ(reason_from_text(text), reason) << text;
   }
-  EXPECT_EQ(texts.size(), 29U);
+  EXPECT_EQ(texts.size(), 30U);
 }
 
 TEST(Reason, Texts_AreSnakeCase) {
@@ -56,6 +56,7 @@ TEST(Reason, Numbers_StayWhatTheyWere) {
       {13, "field_absurd_number"},
       {14, "field_repeated"},
       {15, "no_provenance"},
+      {16, "bad_row"},
       {20, "conflict"},
       {21, "duplicate_record"},
       {22, "damaged"},
