@@ -6,6 +6,7 @@
 
 #include "appliance/intake/drop_directory.h"
 #include "appliance/intake/source_state.h"
+#include "appliance/sources/directory/directory_preview.h"
 #include "appliance/sources/directory/directory_sender.h"
 #include "appliance/sources/directory/directory_source.h"
 #include "appliance/sources/directory/follow_source.h"
@@ -102,6 +103,9 @@ class DirectorySourceFactory final : public StatefulSourceFactory {
             std::to_string(options_.follows ? context().ledger_window.count() : 0)};
   }
   Result<std::string> discover_subject() const override { return options_.subject; }
+  Result<void> preview(OutgoingMessage&& message, SourcePreview& into) const override {
+    return preview_file(options(), std::move(message), into);
+  }
   Result<std::unique_ptr<Sender>> create_sender() const override {
     if (!options_.follows) return make_directory_sender(options());
     return Error{ErrorKind::invalid,
