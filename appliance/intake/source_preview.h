@@ -15,6 +15,7 @@ namespace holdfast {
 struct SourcePreview {
   // Called for each message. `detail` says more about an unreadable one.
   std::function<void(Incoming message, std::string_view detail)> take;
+  std::function<void(const std::string&)> warn;
   std::string file_name{};  // of the input, without its directory; empty for standard input
   OriginCounter origins{};
   std::uint64_t inputs = 0;  // for a source that numbers them

@@ -217,7 +217,7 @@ Result<Json> preview_messages(const Config& config, const SendOptions& options, 
     source = *chosen;
   }
   PreviewRun run(config, source, limit);
-  SourcePreview preview{[&](Incoming message, std::string_view detail) { run.take(std::move(message), detail); }};
+  SourcePreview preview{[&](Incoming message, std::string_view detail) { run.take(std::move(message), detail); }, warn};
   if (options.file != "-") preview.file_name = options.file.substr(options.file.rfind('/') + 1);
   const auto take = [&](OutgoingMessage message) -> Result<void> {
     if (source != nullptr) return source->factory->preview(std::move(message), preview);

@@ -1,0 +1,47 @@
+#include "appliance/sources/directory/directory_preview.h"
+
+#include <utility>
+
+#include "appliance/sources/directory/file_messages.h"
+#include "appliance/sources/directory/name_filter.h"
+#include "spool/base/ascii.h"
+#include "spool/record/identity.h"
+
+namespace holdfast {
+namespace {
+
+Json csv_settings_json(const CsvSplitter& csv) {
+  const CsvLayout& layout = csv.layout();
+  return Json::Fields{{"delimiter", std::string(1, layout.delimiter)},
+                      {"decimal", csv.saw_decimal_comma() ? "," : "."},
+                      {"header_line", layout.header_line},
+                      {"data_line", layout.data_line},
+                      {"names", json_list(layout.names)}};
+}
+
+}  // namespace
+
+Result<void> preview_file(const DirectoryOptions& options, OutgoingMessage file, SourcePreview& preview) {
+  const bool is_named = file.headers.size() == 1 && equal_ignoring_case(file.headers.front().name, kPathHeader);
+  if (!file.id.empty() || (!file.headers.empty() && !is_named))
+    return Error{ErrorKind::invalid, "a file has no id or headers; only --header 'Holdfast-Path: NAME' can be used"};
+  std::string name = is_named ? file.headers.front().value : preview.file_name;
+  if (name.empty()) {
+    name = "input";
+  } else if (preview.inputs++ == 0 && !takes_file(options, name)) {
+    preview.warn("the source would skip a file of this name; see its `include` and `exclude`");
+  }
+  if (!options.follows && !fits_in_record(options, name, file.payload.size()))
+    return Error{ErrorKind::invalid, "the file exceeds spool.max_record_bytes; raise that, or make smaller files"};
+  const std::int64_t now = system_clock().wall().since_1970.count();
+  auto messages = FileMessages::of(options, "preview", name, now, std::move(file.payload));
+  if (!messages) return messages.error();
+  while (messages->left() > 0) {
+    Incoming message = messages->next();
+    preview.take(std::move(message), messages->problem() == nullptr ? "" : messages->problem());
+  }
+  if (const std::optional<CsvSplitter>& csv = messages->csv()) preview.csv = csv_settings_json(*csv);
+  return {};
+}
+
+}  // namespace holdfast
