@@ -7,11 +7,16 @@
 
 #include <algorithm>
 #include <cstring>
+#include <thread>
 
 #include "appliance/control/control_client.h"
 #include "appliance/intake/line_splitter.h"
+#include "crypto/nonce.h"
+#include "crypto/text.h"
 #include "forwarder/settings/quantity.h"
+#include "spool/base/error_code.h"
 #include "spool/fs/posix_file.h"
+#include "spool/record/identity.h"
 #include "spool/record/subject.h"
 
 namespace holdfast {
@@ -19,6 +24,8 @@ namespace {
 
 constexpr std::size_t kReadSize = std::size_t{64} << 10;
 constexpr std::size_t kLongestId = 200;  // leaves space for a line number within the usual limit of 255
+constexpr std::size_t kDrawnIdBytes = 12;
+constexpr Nanoseconds kSendRetryPause = std::chrono::milliseconds(500);  // a restart takes about a second
 
 Error bad_argument(std::string text) {
   return {ErrorKind::invalid, std::move(text)};
@@ -27,7 +34,8 @@ Error bad_argument(std::string text) {
 // Splits the input into payloads of at most `limit` bytes: its lines, or all of it.
 class PayloadReader {
  public:
-  PayloadReader(int fd, bool lines, std::uint64_t limit) : fd_(fd), lines_(lines), limit_(limit) {}
+  PayloadReader(int fd, bool lines, std::uint64_t limit, const char* limit_name = "spool.max_record_bytes")
+      : fd_(fd), lines_(lines), limit_(limit), limit_name_(limit_name) {}
 
   // Returns false at the end of the input.
   Result<bool> next(Bytes& payload) {
@@ -67,7 +75,7 @@ class PayloadReader {
   }
 
   Error too_large() const {
-    return bad_argument(fmt::format("the message is larger than spool.max_record_bytes, {}", bytes_text(limit_)));
+    return bad_argument(fmt::format("the message is larger than {}, {}", limit_name_, bytes_text(limit_)));
   }
 
   Result<void> read_more() {
@@ -83,6 +91,7 @@ class PayloadReader {
   const int fd_;
   const bool lines_;
   const std::uint64_t limit_;
+  const char* const limit_name_;
   std::string buffer_;
   std::size_t start_ = 0;  // of the next payload in the buffer
   bool ended_ = false;
@@ -133,13 +142,13 @@ Result<OutgoingMessage> message_from(const SendOptions& options) {
 }
 
 // A valid subject that is probably not what was meant; empty if it looks right.
-std::string subject_warning(const SendOptions& options) {
+std::string subject_warning(const SendOptions& options, const char* command) {
   struct stat facts{};
   if (options.file.empty() && ::stat(options.subject.c_str(), &facts) == 0 && S_ISREG(facts.st_mode))
     return fmt::format(
-        "{0} is taken as the subject, and the payload is standard input; to send that file, "
-        "use `holdfast send SUBJECT {0}`",
-        options.subject);
+        "{0} is taken as the subject, and the payload is standard input; to {1} that file, "
+        "use `holdfast {1} SUBJECT {0}`",
+        options.subject, command);
   if (options.subject.find('/') == std::string::npos) return "";
   std::string dotted = options.subject;
   std::ranges::replace(dotted, '/', '.');
@@ -176,29 +185,61 @@ Result<void> check_own_listener(const Config& config, const SourceConfig& source
   return {};
 }
 
+// Line N is sent with the id "RESULT#N". Empty: lines have none.
+std::string id_of_lines(const OutgoingMessage& message, const Sender& sender) {
+  if (!message.id.empty() || !sender.takes_id() || std::ranges::any_of(message.headers, is_id_header, &Header::name))
+    return message.id;
+  const Nonce random = fresh_nonce();
+  return to_hex(ByteView(random).first(kDrawnIdBytes));
+}
+
+// Each attempt has a new sender, because a restart ends the connection and may bring another token or certificate.
+Result<SendReceipt> resend(const Config& config, const SourceConfig& source, const OutgoingMessage& message,
+                           Nanoseconds limit, std::unique_ptr<Sender>& sender) {
+  const auto attempt = [&]() -> Result<SendReceipt> {
+    if (const auto own = check_own_listener(config, source); !own)
+      return with_kind(ErrorKind::unavailable, own.error());
+    auto created = source.factory->create_sender();
+    if (!created) return created.error();
+    sender = *std::move(created);
+    return sender->send(message);
+  };
+  const Nanoseconds began = system_clock().monotonic();
+  for (;;) {
+    Result<SendReceipt> receipt = attempt();
+    const Nanoseconds left = limit - (system_clock().monotonic() - began);
+    if (receipt || receipt.error().kind != ErrorKind::unavailable || left <= Nanoseconds(0)) return receipt;
+    std::this_thread::sleep_for(std::min(left, kSendRetryPause));
+  }
+}
+
 }  // namespace
 
 Result<SendReport> send_messages(const Config& config, const SendOptions& options,
                                  const std::function<void(const std::string&)>& warn) {
   auto message = message_from(options);
   if (!message) return message.error();
+  const auto retry_for = parse_duration(options.retry_for);
+  if (!retry_for) return bad_argument("--retry-for " + duration_problem(options.retry_for));
   const auto source = choose_source(config, options.source);
   if (!source) return source.error();
   const auto input = open_input(options.file);
   if (!input) return input.error();
-  if (const std::string warning = subject_warning(options); !warning.empty()) warn(warning);
+  if (const std::string warning = subject_warning(options, "send"); !warning.empty()) warn(warning);
 
   SendReport report;
   if (const auto own = check_own_listener(config, **source); !own) {
     report.failure = own.error();
     return report;
   }
-  const auto sender = (*source)->factory->create_sender();
+  auto sender = (*source)->factory->create_sender();
   if (!sender) {
     if (sender.error().kind == ErrorKind::invalid) return sender.error();
     report.failure = sender.error();
     return report;
   }
+  const std::string id = options.lines ? id_of_lines(*message, **sender) : "";
+  bool may_retry = false;
   PayloadReader reader(input->get(), options.lines, config.spool.limits.max_record_bytes);
   for (std::uint64_t line = 1;; ++line) {
     const bool warned = reader.saw_carriage_return();
@@ -207,15 +248,48 @@ Result<SendReport> send_messages(const Config& config, const SendOptions& option
       warn(fmt::format("line {}: {}; {}", line, kCarriageReturnProblem, kCarriageReturnRemedy));
     if (more && !*more) return report;
     if (more && options.lines && message->payload.empty()) continue;
-    if (options.lines && !options.id.empty()) message->id = fmt::format("{}#{}", options.id, line);
-    const Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
+    if (!id.empty()) message->id = fmt::format("{}#{}", id, line);
+    Result<SendReceipt> receipt = more ? (*sender)->send(*message) : more.error();
+    if (more && may_retry && !receipt && receipt.error().kind == ErrorKind::unavailable) {
+      warn(fmt::format("line {}: {}; retrying for up to {}", line, receipt.error().text,
+                       exact_duration_text(*retry_for)));
+      receipt = resend(config, **source, *message, *retry_for, *sender);
+      if (receipt && options.id.empty()) receipt->duplicate = false;  // only this run can have used the id
+    }
     if (!receipt) {
       report.failure = options.lines ? within(fmt::format("line {}", line), receipt.error()) : receipt.error();
       return report;
     }
-    ++(receipt->duplicate ? report.duplicates : report.stored);
+    may_retry = !id.empty() && *retry_for > Nanoseconds(0);
+    ++(receipt->ignored ? report.ignored : receipt->duplicate ? report.duplicates : report.stored);
     report.reference = receipt->reference;
   }
+}
+
+Result<const SourceConfig*> source_for(const Config& config, const SendOptions& options) {
+  return choose_source(config, options.source);
+}
+
+Result<std::optional<Error>> read_messages(const SendOptions& options, std::uint64_t limit,
+                                           const std::function<void(const std::string&)>& warn,
+                                           const std::function<Result<void>(OutgoingMessage)>& take) {
+  const auto common = message_from(options);
+  if (!common) return common.error();
+  const auto input = open_input(options.file);
+  if (!input) return input.error();
+  if (const std::string warning = subject_warning(options, "preview"); !warning.empty()) warn(warning);
+  PayloadReader reader(input->get(), options.lines, limit, "the limit of a preview");
+  for (std::uint64_t line = 1;; ++line) {
+    OutgoingMessage message = *common;
+    const auto more = reader.next(message.payload);
+    if (more && !*more) break;
+    if (more && options.lines && message.payload.empty()) continue;
+    if (options.lines && !options.id.empty()) message.id = fmt::format("{}#{}", options.id, line);
+    if (const Result<void> taken = more ? take(std::move(message)) : more.error(); !taken)
+      return std::optional(options.lines ? within(fmt::format("line {}", line), taken.error()) : taken.error());
+  }
+  if (reader.saw_carriage_return()) warn(fmt::format("{}; {}", kCarriageReturnProblem, kCarriageReturnRemedy));
+  return std::optional<Error>();
 }
 
 }  // namespace holdfast

@@ -20,6 +20,7 @@ inline constexpr std::uint16_t kListenerReceiveMaximum = 512;
 // prefixes and the record's key. If the message was quarantined, the PUBACK has a failure code and names the reason.
 inline constexpr std::string_view kListenerReportProperty = "Holdfast-Full-Response";
 inline constexpr std::string_view kListenerStoredPrefix = "stored ", kListenerDuplicatePrefix = "duplicate ";
+inline constexpr std::string_view kListenerIgnoredReport = "ignored";  // the whole reason string
 
 struct MqttListenerOptions {
   std::string name;
@@ -29,6 +30,7 @@ struct MqttListenerOptions {
   std::string state_dir{};
   OnConflict on_conflict = OnConflict::quarantine;  // only explains verdicts to `holdfast send`
   std::string id{};                                 // as in SourceConfig
+  bool keeps_wills = false;
 
   const std::string& id_or_name() const { return id.empty() ? name : id; }
 };
