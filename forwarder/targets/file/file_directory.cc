@@ -71,6 +71,15 @@ Result<void> check_write_permission(const std::string& path) {
                      "cannot write to the target's directory: Permission denied");
 }
 
+void remove_temporary_files(FileSystem& fs, const std::string& writer) {
+  std::vector<std::string> leftovers;
+  (void)fs.list("", [&](std::string_view name, NameType type) {
+    if (type == NameType::file && is_temporary_file_of(writer, name)) leftovers.emplace_back(name);
+    return true;
+  });
+  for (const std::string& name : leftovers) (void)fs.remove(name);
+}
+
 void check_file_system(FileSystem& directory, RetentionCheck& retention) {
   (void)retention.verify("", system_clock(), [&] {
     std::vector<RetentionFinding> findings = findings_of(directory.space());

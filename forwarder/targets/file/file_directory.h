@@ -45,6 +45,9 @@ class WithWriteCheck final : public Base {
   const std::string path_;
 };
 
+// Best effort: a leftover of this writer does no harm.
+void remove_temporary_files(FileSystem& fs, const std::string& writer);
+
 // Reports a file system whose syncs do not make files durable. Never holds records.
 void check_file_system(FileSystem& directory, RetentionCheck& retention);
 

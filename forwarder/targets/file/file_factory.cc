@@ -2,9 +2,12 @@
 
 #include <utility>
 
+#include "forwarder/clients/batches/batch_certification.h"
+#include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/path_layout_rules.h"
 #include "forwarder/settings/file_keys.h"
 #include "forwarder/settings/quantity.h"
+#include "forwarder/targets/file/batch_directory.h"
 #include "forwarder/targets/file/file_directory.h"
 #include "forwarder/targets/file/file_readback.h"
 #include "spool/fs/transient_path.h"
@@ -78,23 +81,27 @@ FileTargetFactory::FileTargetFactory(ConfigTable& in, const TargetContext& conte
                          {"subject", FileLayout::subject},
                          {"path", FileLayout::path}});
   const bool by_path = options_.layout == FileLayout::path;
-  std::optional<FileFormat> format = by_path ? FileFormat::raw : FileFormat::json;  // none: an archive
-  in.choice<std::optional<FileFormat>>(
-      "format", format, {{"json", FileFormat::json}, {"raw", FileFormat::raw}, {"ndjson", std::nullopt}});
-  options_.format = format.value_or(FileFormat::json);
+  enum class Format : std::uint8_t { json, raw, ndjson, batches };
+  Format format = by_path ? Format::raw : Format::json;
+  in.choice<Format>(
+      "format", format,
+      {{"json", Format::json}, {"raw", Format::raw}, {"ndjson", Format::ndjson}, {"batches", Format::batches}});
+  options_.format = format == Format::raw ? FileFormat::raw : FileFormat::json;
   in.flag("keep_case", options_.keep_case);
   in.choice<Compression>("compression", options_.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
+  batches_ = read_batch_options(in, context, format == Format::batches, options_.compression);
+  if (batches_) options_.layout = FileLayout::date;  // check_permissions() then checks the subdirectories
   read_on_existing(in, options_.on_existing);
   options_.keeps_both = by_path && !in.has("on_existing");
-  if (!format && options_.on_existing == OnExisting::replace)
+  if (format == Format::ndjson && options_.on_existing == OnExisting::replace)
     in.complain("on_existing", "cannot replace a line of an append-only archive; use \"fail\" or \"skip\"", "format");
   ArchiveOptions archive{.writer = options_.writer};
   archive.site = context.site;
   archive.skips_other_content = options_.on_existing == OnExisting::skip;
   in.bytes("rotate_bytes", archive.rotate_bytes, kMiB, 16 * kGiB);
   in.duration("rotate_after", archive.rotate_after, std::chrono::seconds(1), std::chrono::hours(24 * 365));
-  if (!format) archive_ = std::move(archive);
+  if (format == Format::ndjson) archive_ = std::move(archive);
   for (const char* key : {"layout", "compression"}) {
     if (archive_ && in.has(key)) in.complain(key, "is not supported with format = \"ndjson\"", "format");
   }
@@ -117,11 +124,16 @@ void FileTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::unique_ptr<Target> FileTargetFactory::create() const {
   OpenDirectory open = directory_for_writer(directory_, permissions_, options_.writer);
+  if (batches_) {
+    auto store = std::make_unique<WithWriteCheck<BatchDirectory>>(directory_, std::move(open), options_.writer);
+    return std::make_unique<BatchTarget>(std::move(store), *batches_);
+  }
   if (archive_) return std::make_unique<WithWriteCheck<ArchiveTarget>>(directory_, std::move(open), *archive_);
   return std::make_unique<WithWriteCheck<FileTarget>>(directory_, std::move(open), options_);
 }
 
 TargetPreview FileTargetFactory::preview(const Delivery& delivery) const {
+  if (batches_) return batches_->preview(delivery);
   if (archive_) return {.destination = "a line of the archive in " + directory_};
   return preview_of_object(record_path(delivery, options_));
 }
@@ -142,13 +154,18 @@ CertifiedTarget FileTargetFactory::for_certification(const std::string& /*subjec
     return target;
   }
   // Two that write to one directory need two names.
-  target.make = [path = directory_, permissions = permissions_, options = options_,
-                 writers = 0](const std::string&) mutable {
+  target.make = [path = directory_, permissions = permissions_, options = options_, in_batches = batches_.has_value(),
+                 writers = 0](const std::string&) mutable -> std::unique_ptr<Target> {
     FileTargetOptions own = options;
     own.writer += "-certify-" + std::to_string(++writers);
     OpenDirectory for_writing = directory_for_writer(path, permissions, own.writer);
+    if (in_batches) return std::make_unique<BatchDirectory>(std::move(for_writing), own.writer);
     return std::make_unique<FileTarget>(std::move(for_writing), std::move(own));
   };
+  if (batches_) {
+    target.readback = make_batch_directory_readback(open);
+    return certified_in_batches(std::move(target), *batches_);
+  }
   target.readback = make_file_readback(open, options_);
   return target;
 }

@@ -1,6 +1,7 @@
 // [[target]] of type "file" (docs/targets/file.md).
 #pragma once
 
+#include "forwarder/clients/batches/batch_options.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/file/archive_target.h"
 #include "forwarder/targets/file/file_permissions.h"
@@ -17,6 +18,8 @@ class FileTargetFactory final : public TargetFactory {
   std::unique_ptr<Target> create() const override;
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
+  TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
+  std::size_t records_per_object() const override { return batches_ ? batches_->records : 0; }
   bool uses_network() const override { return false; }
   std::string local_directory() const override { return directory_; }
 
@@ -30,6 +33,7 @@ class FileTargetFactory final : public TargetFactory {
   std::string directory_;
   std::optional<FilePermissions> permissions_;  // without `mode` and `group`, files are private
   std::optional<ArchiveOptions> archive_;       // with format = "ndjson", used instead of options_
+  std::optional<BatchOptions> batches_;
 };
 
 }  // namespace holdfast

@@ -376,16 +376,6 @@ Result<void> Round::sync_names() {
   return {};
 }
 
-// Best effort: what is left behind is in nobody's way, and is written over.
-void sweep(FileSystem& fs, const std::string& writer) {
-  std::vector<std::string> leftovers;
-  (void)fs.list("", [&](std::string_view name, NameType type) {
-    if (type == NameType::file && is_temporary_file_of(writer, name)) leftovers.emplace_back(name);
-    return true;
-  });
-  for (const std::string& name : leftovers) (void)fs.remove(name);
-}
-
 // The file system's type does not tell: ext4 and network shares can be either.
 Result<bool> is_case_sensitive(FileSystem& fs, const std::string& writer) {
   const std::string name = temporary_file_name(writer, 0);
@@ -481,7 +471,7 @@ Result<void> FileTarget::deliver(std::span<const Delivery> window, const Report&
     for (const Delivery& delivery : window)
       note_dropped_query(retention(), delivery.record->envelope, "set format = \"json\"");
   }
-  if (!std::exchange(swept_, true)) sweep(**directory, options_.writer);
+  if (!std::exchange(swept_, true)) remove_temporary_files(**directory, options_.writer);
   const auto options = options_for_directory(**directory, options_, window);  // the disk may have been swapped
   if (!options.ok()) return fail_window("write to", options.error(), window.size(), report);
   Round round(**directory, *options, window, report, interrupted_);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "forwarder/clients/batches/batch_certification.h"
+#include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/http/http_config.h"
 #include "forwarder/clients/path_layout_rules.h"
 #include "forwarder/encoding/hex_escape.h"
@@ -82,7 +84,11 @@ const char* kms_key_rule(std::string_view value) {
 
 void read_naming(ConfigTable& in, S3Naming& naming) {
   in.text("prefix", naming.prefix, prefix_rule);
-  in.choice<FileFormat>("format", naming.format, {{"raw", FileFormat::raw}, {"json", FileFormat::json}});
+  std::optional<FileFormat> format = naming.format;
+  in.choice<std::optional<FileFormat>>(
+      "format", format, {{"raw", FileFormat::raw}, {"json", FileFormat::json}, {"batches", std::nullopt}});
+  naming.format = format.value_or(FileFormat::json);
+  naming.in_batches = !format;
   in.choice<Compression>("compression", naming.compression,
                          {{"none", Compression::none}, {"gzip", Compression::gzip}, {"zstd", Compression::zstd}});
   naming.suffix = std::string(file_suffix(naming.format)) + compression_suffix(naming.compression);
@@ -128,6 +134,13 @@ S3TargetFactory::S3TargetFactory(ConfigTable& in, const TargetContext& context) 
   in.choice<S3Conditional>("conditional", options_.conditional,
                            {{"required", S3Conditional::required}, {"if_supported", S3Conditional::if_supported}});
   in.flag("compare", options_.compare);
+  batches_ = read_batch_options(in, context, options_.naming.in_batches, options_.naming.compression);
+  if (batches_) {
+    options_.naming.compression = batches_->compression;
+    if (in.has("suffix")) in.complain("suffix", "does not apply to format = \"batches\"; remove it", "format");
+    if (!options_.compare)
+      in.complain("compare", "cannot be false with format = \"batches\", which must check existing objects", "format");
+  }
   read_keeping(in, options_.headers);
   read_http_client(in, options_.client, options_.proxy_login_file);
   options_.client.https_only = !options_.place.endpoint.starts_with("http://");
@@ -150,7 +163,7 @@ void S3TargetFactory::validate(const TargetConfig& target, SourceList inputs, Fi
   if (options_.place.virtual_host && options_.client.https_only && options_.place.bucket.find('.') != std::string::npos)
     findings.warning(lines, "bucket", "has dots, which wildcard certificates do not match; use addressing = \"path\"",
                      "addressing");
-  if (options_.client.window > target.window)
+  if (!batches_ && options_.client.window > target.window)
     findings.warning(lines, "window", "is less than in_flight, which limits concurrency; raise it", "in_flight");
   if (options_.naming.format == FileFormat::raw) warn_of_empty_payloads(target, "format", inputs, findings);
 }
@@ -163,11 +176,18 @@ void S3TargetFactory::check_environment(const KeyLines& lines, Findings& finding
   if (!read.ok()) findings.error(lines, "credentials_file", secret_problem(read.error()));
 }
 
+std::unique_ptr<Target> S3TargetFactory::create() const {
+  auto target = std::make_unique<S3Target>(options_);
+  if (batches_) return std::make_unique<BatchTarget>(std::move(target), *batches_);
+  return target;
+}
+
 std::string S3TargetFactory::address() const {
   return http_origin_text(options_.place.endpoint) + ", bucket " + options_.place.bucket;
 }
 
 TargetPreview S3TargetFactory::preview(const Delivery& delivery) const {
+  if (batches_) return batches_->preview(delivery, options_.naming.prefix);
   return preview_of_object(s3_object(delivery, options_.naming).key);
 }
 
@@ -177,6 +197,14 @@ CertifiedTarget S3TargetFactory::for_certification(const std::string& /*subject*
   CertifiedTarget target = certified_over_http<S3Target>(options_, url);
   target.readback = make_s3_readback(options_);
   target.stores_by_key = true;
+  if (batches_) {
+    std::vector<Condition> conditions;
+    if (options_.conditional == S3Conditional::if_supported)
+      conditions.push_back({"conditional",
+                            "without conditional writes, a late upload can repeat rows, with equal key; safe if "
+                            "readers keep one row per key, or with conditional = \"required\""});
+    return certified_in_batches(std::move(target), *batches_, std::move(conditions));
+  }
   target.conditions = [options = options_](const DueRecord& record) { return ask_s3_conditions(options, record); };
   return target;
 }

@@ -1,6 +1,7 @@
 // [[target]] of type "s3" (docs/targets/s3.md).
 #pragma once
 
+#include "forwarder/clients/batches/batch_options.h"
 #include "forwarder/target_type.h"
 #include "forwarder/targets/s3/s3_target.h"
 
@@ -13,7 +14,10 @@ class S3TargetFactory final : public TargetFactory {
   void validate(const TargetConfig& target, SourceList inputs, Findings& findings) const override;
   void check_environment(const KeyLines& lines, Findings& findings) const override;
   std::size_t records_at_once() const override { return options_.client.window; }
-  std::unique_ptr<Target> create() const override { return std::make_unique<S3Target>(options_); }
+  std::unique_ptr<Target> create() const override;
+  TargetDefaults defaults() const override { return batches_ ? batches_->defaults() : TargetDefaults(); }
+  std::size_t records_per_object() const override { return batches_ ? batches_->records : 0; }
+  bool compresses() const override { return batches_ && batches_->compression != Compression::none; }
   TargetPreview preview(const Delivery& delivery) const override;
   CertifiedTarget for_certification(const std::string& subject) const override;
   std::string address() const override;
@@ -22,6 +26,7 @@ class S3TargetFactory final : public TargetFactory {
 
  private:
   S3TargetOptions options_;
+  std::optional<BatchOptions> batches_;
 };
 
 }  // namespace holdfast

@@ -111,7 +111,18 @@ std::string s3_object_key(std::string_view prefix, std::string_view wire_key, st
   return std::string(prefix).append(name).append(suffix);
 }
 
+S3Object s3_batch_object(std::string key, Bytes content) {
+  S3Object object;
+  object.key = std::move(key);
+  object.content = std::move(content);
+  object.sha256 = to_hex(sha256(object.content));
+  object.crc32c = crc32c_text(object.content);
+  object.metadata = {{std::string(kS3Metadata) + "digest", object.sha256}};
+  return object;
+}
+
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming) {
+  if (naming.in_batches) return s3_batch_object(naming.prefix + delivery.wire_key, delivery.record->envelope.payload);
   S3Object object;
   const std::string& site = delivery.record->site(naming.site);
   const bool as_it_is = naming.compression == Compression::none;

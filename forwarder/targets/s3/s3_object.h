@@ -34,11 +34,13 @@ struct S3Naming {
   Compression compression = Compression::none;
   bool by_path = false;     // layout = "path"
   bool keeps_both = false;  // of two records with one path
+  bool in_batches = false;  // each delivery is a finished object of a BatchTarget
 };
 
 // No byte of the name has two spellings in a URL, so no client, proxy or server can disagree on it or on its signature.
 std::string s3_object_key(std::string_view prefix, std::string_view wire_key, std::string_view suffix);
 S3Object s3_object(const Delivery& delivery, const S3Naming& naming);
+S3Object s3_batch_object(std::string key, Bytes content);
 
 enum class S3Likeness : std::uint8_t {
   same_try,      // this very record put it there

@@ -4,6 +4,8 @@
 #include <array>
 #include <map>
 
+#include "crypto/text.h"
+#include "forwarder/clients/batches/batch_target.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/code.h"
 #include "forwarder/producer_request.h"
@@ -52,6 +54,7 @@ std::optional<Outcome> hold_for_any_put(const HttpResponse& response) {
 const char* content_type(const S3Naming& naming) {
   if (naming.compression == Compression::gzip) return "application/gzip";
   if (naming.compression == Compression::zstd) return "application/zstd";
+  if (naming.in_batches) return "application/x-ndjson";
   return naming.format == FileFormat::json ? "application/json" : "application/octet-stream";
 }
 
@@ -92,6 +95,9 @@ class S3Target::Round : public RequestLoop {
   void judge(const Places& places, const HttpResponse& response) override;
 
   Step first_step() const;
+  Step batch_step(const S3Object& object) const;
+  void prove_with_batch(std::size_t place);
+  void batch_look_ended(std::size_t place, const Going& going, const HttpResponse& response);
   Going& going_of(std::size_t place);  // valid until the record is settled
   bool is_contested(std::size_t place, const std::string& key);
   void use_second_key(std::size_t place);
@@ -122,6 +128,32 @@ S3Target::Round::Step S3Target::Round::first_step() const {
   return of_.condition_ == Condition::unproven ? Step::put : Step::put_bare;
 }
 
+// Lines may overwrite anything under their name. An empty object must not be sent to a store that may ignore the
+// condition, because it could arrive late and replace confirmed lines. Under `required`, such a store confirms nothing.
+S3Target::Round::Step S3Target::Round::batch_step(const S3Object& object) const {
+  if (options_.conditional == S3Conditional::required || of_.condition_ == Condition::kept) return Step::put;
+  if (!batch_has_lines(object.content.size())) return Step::look_first;
+  return of_.condition_ == Condition::unproven ? Step::put : Step::put_bare;
+}
+
+void S3Target::Round::prove_with_batch(std::size_t place) {
+  if (options_.conditional == S3Conditional::if_supported) return confirm(place, accepted());
+  S3Object& object = going_of(place).object;
+  object = s3_batch_object(object.key, compress_batch("", options_.naming.compression));
+  go_on(place, Step::prove);
+}
+
+void S3Target::Round::batch_look_ended(std::size_t place, const Going& going, const HttpResponse& response) {
+  const bool first = going.step == Step::look_first;
+  if (response.status == 404) return settle(place, first ? accepted() : retry("in_progress"));
+  if (response.status != 200) return refused(place, going, response);
+  const auto size = parse_decimal<std::uint64_t>(response.header("Content-Length").value_or(""));
+  // Without a 412 before it, the response may be a captive portal's.
+  if (!size || (first && !response.header(std::string(kS3Metadata) + "digest")))
+    return hold(place, hold_target("not_an_object_store"), response);
+  confirm(place, outcome_of_taken_name(*size, going.object.content.size()));
+}
+
 // Until it is known what the store makes of the condition, one record goes at a time, unless that one is slow.
 void S3Target::Round::limit_capacity(HttpCapacity& capacity) const {
   if (of_.condition_ == Condition::unproven && options_.on_existing != OnExisting::replace) capacity.advised = 1;
@@ -133,6 +165,7 @@ S3Target::Round::Going& S3Target::Round::going_of(std::size_t place) {
     note_dropped_query(of_.retention(), delivery(place).record->envelope, "set format = \"json\"");
   const bool checksum = of_.checksum_ != Checksum::refused;
   Going going{s3_object(delivery(place), options_.naming), first_step(), checksum};
+  if (options_.naming.in_batches) going.step = batch_step(going.object);
   going.contested = !going.object.second_key.empty() && is_contested(place, going.object.key);
   return keep(place, std::move(going));
 }
@@ -199,7 +232,7 @@ void S3Target::Round::judge(const Places& places, const HttpResponse& response) 
       return proof_ended(place, going, response);
     case Step::look_first:
     case Step::look_after:
-      return look_ended(place, going, response);
+      return options_.naming.in_batches ? batch_look_ended(place, going, response) : look_ended(place, going, response);
     case Step::read:
       return read_ended(place, going, response);
   }
@@ -210,7 +243,8 @@ void S3Target::Round::put_ended(std::size_t place, const Going& going, const Htt
   if (is_stored(response)) {
     if (!is_intact(going.object, response)) return settle(place, retry("upload_damaged"));
     of_.checksum_ = going.checksum ? Checksum::accepted : Checksum::refused;
-    if (conditional && of_.condition_ == Condition::unproven) return go_on(place, Step::prove);
+    if (conditional && of_.condition_ == Condition::unproven)
+      return options_.naming.in_batches ? prove_with_batch(place) : go_on(place, Step::prove);
     return confirm(place, accepted());
   }
   if (response.status / 100 == 2) return hold(place, hold_target("not_an_object_store"), response);
@@ -260,6 +294,7 @@ void S3Target::Round::proof_ended(std::size_t place, const Going& going, const H
   }
   if (!is_stored(response)) return put_refused(place, response);
   of_.condition_ = Condition::ignored;
+  if (options_.naming.in_batches) return conclude({place}, hold_target("condition_ignored"));  // its lines are gone
   confirm(place, outcome);
   if (options_.conditional == S3Conditional::required) stop(hold_target("condition_ignored"));
 }
@@ -304,6 +339,7 @@ void S3Target::Round::condition_unknown(std::size_t place, const HttpResponse& r
   if (options_.conditional == S3Conditional::required)
     return hold(place, hold_target("condition_unsupported"), response);
   of_.condition_ = Condition::unknown_to_it;
+  if (options_.naming.in_batches) return go_on(place, batch_step(going_of(place).object));
   go_on(place, options_.compare ? Step::look_first : Step::put_bare);
 }
 

@@ -10,6 +10,8 @@
 // (once, where it was there already): a store that takes it the second time, too, ignores the condition. What follows
 // says `conditional`. An object that is put twice has the same bytes and metadata both times.
 //
+// With `in_batches` it is the store of a BatchTarget, and the second put has no lines, which saves an upload.
+//
 // What says something about the target and not about a record ends the delivery: what was not sent yet waits with it.
 // The credentials are read again when their file was renewed.
 //

@@ -1,0 +1,110 @@
+#include "forwarder/clients/batches/batch_object.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <iterator>
+#include <map>
+
+#include "crypto/text.h"
+#include "forwarder/encoding/file_content.h"
+#include "forwarder/encoding/json_string.h"
+#include "forwarder/encoding/utc_time.h"
+#include "spool/base/ascii.h"
+#include "spool/record/payload_field.h"
+
+namespace holdfast {
+namespace {
+
+// Other text is read as Latin-1, because one invalid byte makes a query fail for all objects.
+std::string batch_utf8(std::string_view text) {
+  if (is_utf8(text)) return std::string(text);
+  std::string converted;
+  for (const std::uint8_t byte : as_bytes(text)) {
+    if (byte >= 0x80) converted += static_cast<char>(0xc0 | byte >> 6);
+    converted += static_cast<char>(byte >= 0x80 ? byte & 0xbf : byte);
+  }
+  return converted;
+}
+
+std::string batch_string(std::string_view text) {
+  return json_quoted(batch_utf8(text), JsonEscapes::shortest);
+}
+
+// To the millisecond. Further digits are noise that does not compress, and would add a seventh to a typical object.
+std::string batch_time(std::int64_t ns) {
+  return format_time(ns).substr(0, std::string_view("2026-03-01T08:15:02.250").size()) + 'Z';
+}
+
+// Query engines ignore the case of names, and refuse an object that has one twice.
+std::string batch_headers(const std::vector<Header>& headers) {
+  std::map<std::string, Header> joined;
+  for (const Header& header : headers) {
+    const Header text{batch_utf8(header.name), batch_utf8(header.value)};
+    std::string folded = text.name;
+    for (char& c : folded) c = ascii_lower(c);
+    const auto [entry, is_first] = joined.try_emplace(std::move(folded), text);
+    if (!is_first) entry->second.value.append(", ").append(text.value);
+  }
+  std::string members;
+  for (const auto& [folded, header] : joined) {
+    if (!members.empty()) members += ',';
+    members.append(batch_string(header.name)).append(":").append(batch_string(header.value));
+  }
+  return members;
+}
+
+void append_batch_payload(std::string& lines, ByteView payload) {
+  const std::string_view text = as_text(payload);
+  if (!is_utf8(text)) {
+    lines.append(R"("payload_base64":")").append(to_base64(payload)) += '"';
+    return;
+  }
+  const auto value = read_json_value(text);
+  if (const Reason* why = std::get_if<Reason>(&value); why != nullptr && *why == Reason::not_json) {
+    append_json_escaped(lines.append(R"("payload_text":")"), text, JsonEscapes::shortest);
+    lines += '"';
+    return;
+  }
+  // JSON has line ends only between its tokens.
+  lines += R"("payload":)";
+  std::copy_if(text.begin(), text.end(), std::back_inserter(lines), [](char c) { return c != '\n' && c != '\r'; });
+}
+
+}  // namespace
+
+std::string BatchName::text() const {
+  const std::chrono::year_month_day date{std::chrono::sys_days(std::chrono::days(day))};
+  return fmt::format("date={:04}-{:02}-{:02}/{}.ndjson{}", static_cast<int>(date.year()),
+                     static_cast<unsigned>(date.month()), static_cast<unsigned>(date.day()), to_hex(id),
+                     compression_suffix(compression));
+}
+
+std::int32_t batch_day(const DueRecord& record) {
+  const Nanoseconds time(record.envelope.origin.timestamp_ns);
+  return static_cast<std::int32_t>(std::chrono::floor<std::chrono::days>(time).count());
+}
+
+void append_batch_line(std::string& lines, const Delivery& delivery, const std::string& site) {
+  const DueRecord& record = *delivery.record;
+  const Envelope& envelope = record.envelope;
+  lines +=
+      fmt::format(R"({{"key":{},"site":{},"subject":{},"time":"{}","clock":"{}","headers":{{{}}},)",
+                  batch_string(delivery.wire_key), batch_string(record.site(site)), batch_string(envelope.subject),
+                  batch_time(envelope.origin.timestamp_ns), timestamp_trust(record), batch_headers(envelope.headers));
+  if (envelope.payload_omitted) {
+    lines += fmt::format(R"("payload_omitted":true,"original_size":{})", envelope.original_size);
+  } else {
+    append_batch_payload(lines, envelope.payload);
+  }
+  lines += "}\n";
+}
+
+Bytes compress_batch(std::string_view lines, Compression compression) {
+  constexpr int kLevelForReadings = 9;
+  if (compression == Compression::gzip) return gzip(as_bytes(lines), kLevelForReadings);
+  return compress(as_bytes(lines), compression);
+}
+
+}  // namespace holdfast
