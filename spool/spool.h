@@ -107,6 +107,10 @@ class Spool {
   // What became of them, in any order; a record that is not due for the target any more is passed over. A record leaves
   // with the word of its last required target: delivered, or for the quarantine when one of them rejected it (I2).
   Result<void> settle(TargetNumber target, std::span<const Settlement> settlements);
+  // Makes every settlement so far durable. After `full`, some may not be.
+  Result<void> sync_settlements();
+  // A keyed digest of the record's key, subject and payload. A rotation of the spool's key does not change it.
+  ContentDigest content_digest(const DueRecord& record) const;
   // Changes whenever records may have stopped being due without a settlement: they expired, or were evicted, discarded
   // or retargeted. A caller that holds records then asks which of them those are. The result keeps their order.
   std::uint64_t removals() const;

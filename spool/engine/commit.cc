@@ -442,6 +442,7 @@ Result<void> Commit::append() {
   if (!first) return first.error();
   const Nanoseconds took = storage_.clock.monotonic() - before;
   take_custody(*first);
+  if (frames_ > puts) catalog_.lock_state()->unwritten.done_lists_are_durable(1);
   frames_ = 0;
   commit_lock_->batch.assign(kBatchHeaderSize, 0);
   if (took >= kSlowSync) {
@@ -533,6 +534,7 @@ Result<void> write_done_frames(Storage& storage, Catalog& catalog) {
   // Without room there is no frame: a cut then costs a duplicate, and the settling goes on.
   if (!storage.journal->fits(size)) return {};
   HOLDFAST_TRY(storage.journal->append(done, 1, 0));
+  catalog.lock_state()->unwritten.done_lists_are_durable(1);
   return {};
 }
 

@@ -38,7 +38,13 @@ class Unwritten {
   void add_done(const TargetSettlement& settlement, Nanoseconds now);
   std::size_t done() const { return done_.size(); }
   bool done_is_due(Nanoseconds now) const;
-  std::vector<TargetSettlement> take_done() { return std::exchange(done_, {}); }
+  std::vector<TargetSettlement> take_done() {
+    taken_done_lists_ += done_.empty() ? 0U : 1U;
+    return std::exchange(done_, {});
+  }
+  // Lists that were taken and are not known to be durable.
+  std::size_t taken_done_lists() const { return taken_done_lists_; }
+  void done_lists_are_durable(std::size_t count) { taken_done_lists_ -= count; }
 
   // Of a record in a file: the index decides; until it has, the record is not due for this target.
   void add_filed(const TargetSettlement& settlement);
@@ -78,6 +84,7 @@ class Unwritten {
   JournalCustody& custody_;
   std::vector<TargetSettlement> done_;
   Nanoseconds done_since_{0};
+  std::size_t taken_done_lists_ = 0;
   std::deque<TargetSettlement> filed_;
   HiddenRecords hidden_;
   std::deque<Rejection> rejections_;

@@ -61,4 +61,8 @@ bool is_failed_sync(const Error& error) {
   return has_code(error, kFailedSyncCode);
 }
 
+Error failed_sync(const Error& error) {
+  return coded_error(ErrorKind::io, kFailedSyncCode, error.text);
+}
+
 }  // namespace holdfast

@@ -36,5 +36,7 @@ Result<void> overwrite_file(FileSystem& fs, const std::string& path, ByteView by
 
 // Whether an error of these functions comes from a sync, which must not be repeated (I4).
 bool is_failed_sync(const Error& error);
+// Marks the error of another sync in the same way.
+Error failed_sync(const Error& error);
 
 }  // namespace holdfast

@@ -1,0 +1,38 @@
+// What a target needs from the spool to recognise repeats by itself: digests, and settlements that are durable.
+#include "spool/engine/parts.h"
+
+namespace holdfast {
+namespace {
+
+// With the commit lock, no list is on its way into the journal.
+std::size_t count_lost_done_lists(Storage& storage, Catalog& catalog) {
+  const auto commit_lock = storage.lock_commit();
+  return catalog.lock_state()->unwritten.taken_done_lists();
+}
+
+Result<void> write_all_settlements(Spool::Parts& parts) {
+  const auto upkeep = parts.upkeep.lock();
+  HOLDFAST_TRY(write_done_frames(parts.storage, parts.catalog));
+  // Settlements that found no space in the journal become durable when their records' segments are retired.
+  if (const std::size_t lost = count_lost_done_lists(parts.storage, parts.catalog); lost > 0) {
+    for (std::size_t left = parts.storage.journal->in_use().size(); left > 0; --left)
+      HOLDFAST_TRY(upkeep->flusher.retire_oldest());
+    parts.catalog.lock_state()->unwritten.done_lists_are_durable(lost);
+  }
+  HOLDFAST_TRY(apply_settled(parts.catalog, upkeep->changes.leaving));
+  IndexChange nothing;  // a durable transaction covers the lazy ones before it
+  return parts.catalog.apply(nothing, Durability::durable);
+}
+
+}  // namespace
+
+Result<void> Spool::sync_settlements() {
+  if (const auto error = parts_->storage.life.over()) return *error;
+  return parts_->storage.life.checked(write_all_settlements(*parts_));
+}
+
+ContentDigest Spool::content_digest(const DueRecord& record) const {
+  return parts_->storage.keyring.namer().content_digest(record.id, record.envelope.subject, record.envelope.payload);
+}
+
+}  // namespace holdfast
