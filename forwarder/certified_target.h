@@ -40,6 +40,7 @@ struct CertifiedTarget {
   std::string to_see;                  // what would make it visible ("set verify_url"); empty: nothing
   bool keeps_order = false;            // records of one window arrive in their order
   bool stores_by_key = false;  // a repeat goes to the same row or object, even if it is not reported as a duplicate
+  bool stores_other_content = false;  // by design, a different record with a known key is stored too
   // A delivery to an upstream from which nothing comes ends by itself within so long, its connect included.
   Nanoseconds deadline = std::chrono::seconds(30);
   // What the upstream says of itself that bears on safety, or shows with a record that is not sent otherwise. Asked

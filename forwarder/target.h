@@ -38,6 +38,13 @@ struct Delivery {
   std::string wire_key;
 };
 
+// For a target that recognises repeats by a file of its own. The pointers outlive the target, and may be null.
+struct SpoolAccess {
+  Spool* spool = nullptr;
+  TargetNumber target{};
+  FileSystem* state_files = nullptr;
+};
+
 // What a target knows about this device, for example to tell a gateway.
 struct DeviceContext {
   std::function<DeviceHealth()> health;  // may be empty; can wait for the spool's locks
@@ -45,6 +52,7 @@ struct DeviceContext {
   std::function<Sequence()> next_sequence = {};
   // May be empty. Called when a gateway has confirmed a result of `health`.
   std::function<void(const DeviceHealth&)> health_confirmed = {};
+  SpoolAccess storage = {};
 };
 
 // Called once for a record of the window, by its place in it; from the thread that called deliver.
@@ -80,7 +88,7 @@ class Target {
   // Likewise, for keep_order. True if a call may then hold several records of a subject: the upstream gets them in
   // order, and once one has failed, those that follow it are not sent again in that call.
   virtual bool keep_subjects_in_order() { return false; }
-  RetentionCheck& retention() { return retention_; }
+  virtual RetentionCheck& retention() { return retention_; }
 
  protected:
   bool urgent_first() const { return urgent_first_; }

@@ -14,6 +14,11 @@ namespace holdfast {
 // The code of a finding that is kept this way, and of its alert.
 inline constexpr const char* kColumnNeverFilled = "column_never_filled";
 
+// In the state directory, for format = "batches".
+inline std::string plan_file_name(const std::string& target) {
+  return "plans-" + target + ".state";
+}
+
 // Threads and processes: any.
 class TargetStateStore {
  public:

@@ -275,7 +275,9 @@ TEST(Tidy, OnlyListedFilesSyncOrRename) {
       "appliance/terminal/data_output.cc", "forwarder/targets/file/archive_keys.cc",
       "forwarder/targets/file/archive_segment.cc", "forwarder/targets/file/archive_target.cc",
       "forwarder/targets/file/file_permissions.cc", "forwarder/targets/file/file_target.cc",
+      "forwarder/targets/file/batch_directory.cc",
       // They rename or remove a state file.
+      "forwarder/clients/batches/plan_store.cc",
       "appliance/carry/carried_lists.cc", "forwarder/delivery/sent_records.cc", "forwarder/uplink/uplink_store.cc",
       "spool/fs/slot_file.cc",
       // Directories, keys, owners and installed files.

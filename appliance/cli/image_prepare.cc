@@ -63,6 +63,7 @@ std::vector<FilePlace> state_to_remove(const std::shared_ptr<FileSystem>& state,
   for (const TargetConfig& target : config.targets) {
     places.push_back({state, "sent-" + target.name + ".state", config.appliance.state_dir});
     places.push_back({state, target_state_name(target.name), config.appliance.state_dir});
+    places.push_back({state, plan_file_name(target.name), config.appliance.state_dir});
   }
   // Also those of removed sources, whose client ids every copy could otherwise take over.
   for (const std::string& name : source_state_owners(config.appliance.state_dir))

@@ -186,6 +186,8 @@ TargetConfig read_relay_target(ConfigTable& in, GatewayConfig& config, const Cla
   context.appliance.site = writer ? writer->text() : config.appliance.site;
   context.appliance.state_dir = config.state_dir;
   TargetConfig target = read_target(in, context);
+  if (target.factory->records_per_object() > 0)
+    in.complain("format", "\"batches\" needs a [spool] in which records can gather; add one, or use another format");
   if (!in.has("window")) target.window = kGatewayWindow;
   if (!in.has("backlog_bytes")) target.backlog.bytes = kGatewayBacklogBytes;
   config.writers.push_back(writer);

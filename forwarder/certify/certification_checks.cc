@@ -189,6 +189,8 @@ Judgement check_delivery(Trial& trial) {
 
 // The first stays, or somebody is told: the forwarder by a refusal, the operator by what is said here.
 Judgement check_other_content(Trial& trial) {
+  if (trial.about().stores_other_content)
+    return {Proof::not_applicable, "this format also stores a different record with the same key"};
   if (trial.options().payload) return {Proof::not_applicable, "not tested with --payload"};
   const TrialBatch first = trial.make_records("other_content", 1);
   const auto target = trial.make_target();

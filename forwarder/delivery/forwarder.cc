@@ -7,6 +7,7 @@
 #include "forwarder/code.h"
 #include "forwarder/delivery/fault_report.h"
 #include "forwarder/delivery/waiting_report.h"
+#include "spool/fs/state_file.h"
 #include "forwarder/producer_request.h"
 
 namespace holdfast {
@@ -325,6 +326,7 @@ Result<void> Forwarder::deliver() {
       target_.deliver(batch_.deliveries(), [&](std::size_t place, const Outcome& outcome) { report(place, outcome); });
   if (!result.ok()) note_target_error(result.error());
   batch_.finish(result, clock_.monotonic());
+  if (!result.ok() && is_failed_sync(result.error())) return result;  // of the target's state file (I4)
   HOLDFAST_TRY(settle());
   HOLDFAST_TRY(spool_result_);
   HOLDFAST_TRY(forget_removed());

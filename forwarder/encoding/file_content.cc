@@ -34,15 +34,19 @@ void append_rest(std::string& out, const DueRecord& record, std::string_view sit
   if (envelope.payload_omitted) {
     out.append(",\"payload_omitted\":true,\"original_size\":").append(std::to_string(envelope.original_size));
   }
-  // The timestamp is the object's only time, and that of a file or a stream is never corrected.
-  const bool is_trusted =
-      record.first_accepted().clock_trusted && Nanoseconds(envelope.origin.timestamp_ns) >= kEarliestTrueTime;
-  if (form == JsonForm::current) append_text(out.append(","), "clock", is_trusted ? "trusted" : "untrusted");
+  if (form == JsonForm::current) append_text(out.append(","), "clock", timestamp_trust(record));
   if (form != JsonForm::without_site) append_text(out.append(","), "site", site);
   out.append("}\n");
 }
 
 }  // namespace
+
+// The timestamp of a file or a stream is never corrected.
+const char* timestamp_trust(const DueRecord& record) {
+  const bool is_trusted =
+      record.first_accepted().clock_trusted && Nanoseconds(record.envelope.origin.timestamp_ns) >= kEarliestTrueTime;
+  return is_trusted ? "trusted" : "untrusted";
+}
 
 const char* file_suffix(FileFormat format) {
   return format == FileFormat::json ? ".json" : "";

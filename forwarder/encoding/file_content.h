@@ -15,6 +15,9 @@ enum class FileFormat : std::uint8_t { raw, json };
 
 const char* file_suffix(FileFormat format);
 
+// The field `clock`, for JSON whose only time is the timestamp: "trusted" or "untrusted".
+const char* timestamp_trust(const DueRecord& record);
+
 // The JSON object as this release writes it, and as earlier ones did, newest first.
 enum class JsonForm : std::uint8_t { current, without_clock, without_site };
 

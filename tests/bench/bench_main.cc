@@ -33,6 +33,7 @@ int main(int argc, char** argv) {
                               {"intake_sequential", measure_sequential_intake, false},
                               {"drain_cpu", measure_drain_cpu, false},
                               {"s3", measure_s3, false},
+                              {"s3_batches", measure_s3_batches, false},
                               {"coherence", measure_coherence, false},
                               {"drain_mqtt", measure_mqtt_drain, false},
                               {"databases", measure_databases, false},

@@ -42,6 +42,7 @@ void measure_drop_delay(const Scale& scale);
 void measure_databases(const Scale& scale);
 void measure_odbc(const Scale& scale);
 void measure_s3(const Scale& scale);
+void measure_s3_batches(const Scale& scale);
 void measure_coherence(const Scale& scale);
 void measure_mqtt_drain(const Scale& scale);
 void measure_far(const Scale& scale);         // the targets again, 100 ms away

@@ -15,6 +15,8 @@
 # Two long benchmarks run only when named: backlog_10m (ten million pending records) and capacity_4g (five million on a
 # 4 GiB ext4; needs root). As root, the benchmarks of small records use loop disks, whose images are in DIRECTORY.
 #
+# s3_batches counts the objects and bytes of a day of readings with format = "batches".
+#
 # https_wire_bytes sends readings through nginx and tinyproxy. https_fleet (1,000 devices over HTTPS, 50 of them
 # uploading slowly) runs only when named.
 #
@@ -58,6 +60,7 @@ while [ $# -gt 0 ]; do
       [ $# -ge 2 ] || die "--dir needs a directory"
       directory=$2
       shift ;;
+    s3_batches) names+=("$1") ;;
     commits | servers | intake_http | http | s3 | databases | odbc | far | identities | backlog | web | device) names+=("$1") ;;
     backlog_bytes | backlog_wear | wear_by_rate | backlog_speed | backlog_10m | capacity_4g) names+=("$1") ;;
     https_wire_bytes | https_fleet) names+=("$1") ;;

@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <fstream>
+#include <regex>
 
 #include "crypto/digest.h"
 #include "crypto/text.h"
@@ -297,6 +299,42 @@ TEST_F(Minio, PlainBucket_IsSafe) {
   const Certified certified = certify(target());
   EXPECT_EQ(certified.answer["safety"].text(), "safe") << certified;
   EXPECT_FALSE(certified.answer["may_be_left"].flag());
+}
+
+TEST_F(Minio, Batches_AreSafeWhileThePlansLast) {
+  ASSERT_TRUE(make_bucket());
+  const Certified certified = certify(target("format = 'batches'"));
+  EXPECT_EQ(certified.code, 0) << certified;
+  EXPECT_EQ(certified.with("conditional"), Texts{"plans"}) << certified;
+}
+
+// DuckDB reads a copy of the bucket, because it refuses conda-forge's unsigned build of its S3 extension.
+TEST_F(Minio, DuckDbReadsBatchesWithNoOptions) {
+  const char* duckdb = std::getenv("HOLDFAST_DUCKDB");
+  if (duckdb == nullptr) GTEST_SKIP() << "HOLDFAST_DUCKDB is not set";
+  ASSERT_TRUE(make_bucket());
+  for (int n = 1; n <= 100; ++n) publish(fmt::format("{{\n \"n\": {},\n \"depth\": {}.5\n}}", n, n), {{"Unit", "m"}});
+  publish("not JSON");
+  publish("\xff");
+  Appliance& box = run(target("format = 'batches'\nbatch = 40\ngather = '1s'"));
+  ASSERT_TRUE(eventually([&] { return box.status()["accounting"]["delivered"].count() == 102; }));
+
+  S3Bucket bucket({url(""), "records"}, system_clock());
+  const std::string listing = send(bucket.request("GET", "", login_)).body;
+  const std::regex key("<Key>([^<]+)</Key>");
+  for (std::sregex_iterator match(listing.begin(), listing.end(), key), end; match != end; ++match) {
+    const std::string name = (*match)[1];
+    const HttpResponse object = send(bucket.request("GET", name, login_));
+    EXPECT_FALSE(object.header("Content-Encoding"));
+    std::filesystem::create_directories(std::filesystem::path(directory_ / ("copy/" + name)).parent_path());
+    write("copy/" + name, object.body);
+  }
+  const std::string query =
+      "SELECT count(*), count(DISTINCT key), sum(payload.depth), max(payload_text), max(payload_base64), "
+      "bool_and(date = time::TIMESTAMP::DATE) FROM '" +
+      directory_ / "copy/*/*.ndjson.gz'";
+  const ProgramAnswer answer = run_program({duckdb, "-list", "-noheader", "-c", query});
+  EXPECT_EQ(answer.out, "102|102|5100.0|not JSON|/w==|true\n") << answer.err;
 }
 
 TEST_F(Minio, CertifyWithObjectLock_ReportsRemainingVersions) {

@@ -244,7 +244,7 @@ const BadFile kBadFiles[] = {
      "uplink, web\n"},
     {"KeyOfAnotherType", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nurl = \"nats://h\"",
      "h.toml:25: target.url: unknown key in [target]; valid keys: allow_discard, backlog_bytes, backlog_records, "
-     "compression, directory, format, fresh_share, gather, "
+     "batch, compression, directory, format, fresh_share, gather, "
      "group, keep_case, keep_order, layout, mode, name, on_existing, "
      "order, required, rotate_after, rotate_bytes, type, "
      "uplinks, window, window_bytes\n"},
@@ -419,7 +419,7 @@ const BadFile kBadFiles[] = {
      "\"mysql\", \"gateway\", \"oracle_nosql\", \"coherence\", \"odbc\", \"oracle\", \"mqtt\"\n"},
     {"NoDirectory", "directory = \"/media/shelf\"", "", "h.toml:21: target.directory: is missing; it has no default\n"},
     {"Format", "directory = \"/media/shelf\"", "directory = \"/media/shelf\"\nformat = \"xml\"",
-     "h.toml:25: target.format: \"xml\" is invalid; must be one of \"json\", \"raw\", \"ndjson\"\n"},
+     "h.toml:25: target.format: \"xml\" is invalid; must be one of \"json\", \"raw\", \"ndjson\", \"batches\"\n"},
     {"Window", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nwindow = 0",
      "h.toml:20: target.window: must be from 1 to 65,536\n"},
     {"WindowBytes", "url = \"nats://hub.example:4222\"", "url = \"nats://hub.example:4222\"\nwindow_bytes = \"1B\"",

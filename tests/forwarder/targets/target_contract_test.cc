@@ -15,6 +15,7 @@
 #include "forwarder/targets/file/file_target.h"
 #include "forwarder/targets/nats/nats_target.h"
 #include "forwarder/targets/registry.h"
+#include "tests/forwarder/clients/batches/batch_worlds.h"
 #include "tests/forwarder/delivered.h"
 #include "tests/forwarder/targets/coherence/coherence_world.h"
 #include "tests/forwarder/targets/file/file_worlds.h"
@@ -187,6 +188,8 @@ std::vector<TargetCase> all_targets() {
       {"S3", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept); }},
       {"S3InGzip", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::kept, Compression::gzip); }},
       {"S3WithoutConditions", [] { return std::make_unique<S3StubWorld>(S3Stub::Condition::ignored); }},
+      {"FileBatches", [] { return std::make_unique<FileBatchWorld>(); }},
+      {"S3Batches", [] { return std::make_unique<S3BatchWorld>(); }},
       {"S3Swift", [] { return std::make_unique<SwiftWorld>(); }, why_no_swift},
   };
   for (TargetCase& one : sql_worlds()) all.push_back(std::move(one));
@@ -299,7 +302,7 @@ TEST_P(TargetContract, OtherContentUnderAKeyItHas_IsNeverTakenForTheRecord) {
   expect_all(deliver(*target, {made_record(1, "first")}), 1, OutcomeKind::delivered);
   const auto before = world->upstream();
   const Delivered other = deliver(*target, {made_record(1, "second")});
-  if (!world->deduplicates()) {
+  if (!world->deduplicates() || world->writes_batches()) {
     EXPECT_EQ(other.kinds(), (Kinds{OutcomeKind::delivered}));
     EXPECT_EQ(world->upstream(), (std::multimap<std::string, std::string>{{"msg:1", "first"}, {"msg:1", "second"}}));
     return;
@@ -339,7 +342,9 @@ TEST_P(TargetContract, ABrokenUpstream_RejectsNothing_AndTakesEverythingWhenItIs
   const auto target = world->target();
   expect_all(deliver(*target, records(5)), 5, OutcomeKind::delivered);
   world->break_upstream();
-  const Delivered broken = deliver(*target, records(20));
+  std::vector<DueRecord> offered = records(20);
+  if (world->writes_batches()) offered.erase(offered.begin(), offered.begin() + 5);
+  const Delivered broken = deliver(*target, offered);
   for (const auto& outcome : broken.outcomes) {
     EXPECT_TRUE(outcome || !broken.result.ok()) << "not reported, and all is said to be well";
     if (!outcome) continue;
@@ -407,6 +412,7 @@ TEST_P(TargetContract, UnreachableUpstream_EveryRecordIsNotedAsUnsent) {
 }
 
 TEST_P(TargetContract, SilentUpstream_IsNoReasonToStopAskingForRecords) {
+  if (world->writes_batches()) GTEST_SKIP() << "an object goes as a whole";
   if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
   const auto target = world->target();
   expect_all(deliver(*target, records(1)), 1, OutcomeKind::delivered);
@@ -462,6 +468,7 @@ TEST_P(TargetContract, UnansweredRecord_TimesOutAlone_WhileOthersFlow) {
 
 // The records of a batch are reported in any order, so only a clear lead can be required.
 TEST_P(TargetContract, UrgentRecord_OvertakesThoseThatHaveNotStarted) {
+  if (world->writes_batches()) GTEST_SKIP() << "an object goes as a whole";
   if (!world->uses_network()) GTEST_SKIP() << "there is no link to wait for";
   world->set_serial();
   const auto target = world->target();

@@ -25,6 +25,8 @@ class TargetWorld {
   virtual bool tells_conflicts() const { return true; }
   // False for a broker, which passes on a repeat like a new record, under the same key.
   virtual bool deduplicates() const { return true; }
+  // A call is one object, which does not grow, and the target itself knows the records that it has delivered.
+  virtual bool writes_batches() const { return false; }
   // The upstream cannot be used until it is repaired.
   virtual void break_upstream() = 0;
   virtual void repair_upstream() = 0;
