@@ -42,6 +42,7 @@ struct RouteConfig {
   std::optional<IdentityRule> identity;  // none: that of the source
   Nanoseconds expire_after{0};           // 0: never
   KeyLines lines;
+  bool ignore = false;  // its messages are acknowledged and not stored; it has no targets
 };
 
 struct ControlConfig {
@@ -60,6 +61,8 @@ struct Config {
   std::vector<RouteConfig> routes;  // none were written: one that sends everything everywhere
   ControlConfig control;
   WebConfig web;
+  // It is a gateway's, with [spool]. appliance.state_dir is then "custody" in the configured directory.
+  bool takes_custody = false;
 };
 
 inline std::string spool_directory(const Config& config) {

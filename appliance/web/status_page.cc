@@ -265,6 +265,7 @@ Html sources_section(const PageInput& page) {
     append_count(details, source.verdicts.duplicates(), "repeated");
     append_count(details, source.verdicts.refused + source.verdicts.conflicts, "rejected");
     const SourceStatus& status = source.view.status;
+    append_count(details, status.ignored, "ignored");
     append_count(details, status.pending,
                  status.labels.contains("directory") ? "waiting in the directory" : "waiting at the source");
     if (status.labels.contains("listen"))
@@ -398,11 +399,14 @@ Html page_footer(const PageInput& page) {
 }  // namespace
 
 std::string render_status_page(const ApplianceStatus& status, const HealthReport& report, const BacklogHistory& history,
-                               std::string_view query) {
+                               std::string_view query, const Html& gateway_sections) {
   const PageInput page{status, report, history, query_value(query, "range="), query_value(query, "refresh=") != "off"};
   const std::string& site = status.configured_site.empty() ? status.site : status.configured_site;
   Html sections;
-  for (const auto& section : kPageSections) sections += section(page);
+  for (const auto& section : kPageSections) {
+    if (section == history_section) sections += gateway_sections;
+    sections += section(page);
+  }
   return page_document({fmt::format("{} · {} · holdfast", page_headline(report), site), site, status.version,
                         page.refresh ? kPageRefresh : std::chrono::seconds(0), sections, page_footer(page)});
 }

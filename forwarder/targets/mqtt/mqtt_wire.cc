@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "forwarder/clients/http/record_headers.h"
+#include "forwarder/clients/mqtt/mqtt_headers.h"
 #include "forwarder/clients/mqtt/mqtt_own_target.h"
 #include "forwarder/clients/mqtt/mqtt_topic.h"
 #include "forwarder/encoding/file_content.h"
@@ -17,10 +18,12 @@ bool MqttMessage::assign(const Delivery& delivery, const MqttTargetOptions& opti
   if (!topic || (options.has_properties() && !assign_properties(delivery, options))) return false;
   head_.topic = *std::move(topic);
   head_.qos = 1;
+  head_.retain = options.keeps_retain && was_retained(delivery.record->envelope);
   payload_ = delivery.record->envelope.payload;
-  if (options.sends_envelope) {
-    envelope_ =
-        FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.site_or(options.site)).take_bytes();
+  // Only an empty payload clears a retained message.
+  if (options.sends_envelope && !(head_.retain && payload_.empty())) {
+    envelope_ = FileContent(*delivery.record, delivery.wire_key, FileFormat::json, delivery.record->site(options.site))
+                    .take_bytes();
     payload_ = envelope_;
   }
   return true;
@@ -43,7 +46,7 @@ bool MqttMessage::assign_properties(const Delivery& delivery, const MqttTargetOp
     append_message_headers(envelope, has_type ? std::span(&*type, 1) : std::span<const Header>(), properties.user);
   }
   // The names and the other values are escaped or generated, so only their size can be wrong.
-  return is_mqtt_text(delivery.wire_key) && is_mqtt_text(delivery.site_or(options.site)) &&
+  return is_mqtt_text(delivery.wire_key) && is_mqtt_text(delivery.record->site(options.site)) &&
          std::ranges::all_of(properties.user, [](const Header& property) {
            return std::max(property.name.size(), property.value.size()) <= kMqttMaxString;
          });

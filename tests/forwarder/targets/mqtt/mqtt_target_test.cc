@@ -194,6 +194,7 @@ TEST(MqttResponses, NoSubscriber_HoldsTheLane_UnlessDiscardIsAllowed) {
   MqttTarget target(mqtt_options(broker.port()));
   const std::vector records{made_record(1, "a", "unread"), made_record(2, "b", "read")};
   EXPECT_EQ(results(deliver(target, records)), (Lines{"hold the lane `no_subscriber`", "delivered"}));
+  EXPECT_EQ(scope_of(hold_lane("no_subscriber")), FailureScope::subject);
   EXPECT_EQ(findings(target), Lines{"not_verified retention"});
 
   target.retention().allow_discard(true);
@@ -464,8 +465,8 @@ TEST(SuspectRecords, BeyondTheFirst_NeedASecondLoss_AndEndWithAResponse) {
   EXPECT_FALSE(suspects.blame(window.front()));
   EXPECT_FALSE(suspects.blame(window.front()));
   EXPECT_TRUE(suspects.contains(window.back())) << "the same subject";
-  const std::string other_site = "truck-08";
-  EXPECT_FALSE(suspects.contains({&records.back(), "other", &other_site}));
+  const DueRecord of_other_site = relayed_from("truck-08", records.back());
+  EXPECT_FALSE(suspects.contains({&of_other_site, "other"}));
 }
 
 // --- Flow control
