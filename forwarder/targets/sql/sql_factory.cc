@@ -227,7 +227,7 @@ void add_source(SqlTable& table, const std::string& name, const std::string& tex
   }
 }
 
-void read_rows(ConfigTable& in, SqlTable& table) {
+void read_rows_key(ConfigTable& in, SqlTable& table) {
   if (std::string text; in.text("rows", text, any_text_rule)) {
     table.rows = FieldPath{text, {}};
     if (has_prefix(text, kField)) return in.complain("rows", "must be a path without \"field:\", like \"readings\"");
@@ -393,7 +393,7 @@ SqlTable read_table(ConfigTable& in) {
   in.text("version_column", table.version_column, column_rule);
   in.flag("allow_duplicates", allow_duplicates);
   read_columns(in, table);
-  read_rows(in, table);
+  read_rows_key(in, table);
   read_local_times(in, table);
   check_table(in, table, allow_duplicates);
   read_update_columns(in, table);
