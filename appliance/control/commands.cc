@@ -204,6 +204,8 @@ const char* requeue_failure_text(RequeueFailure cause) {
       return "too_large";
     case RequeueFailure::not_writable:
       return "not_writable";
+    case RequeueFailure::bad_row:
+      return "bad_row";
   }
   return "unknown";
 }
@@ -396,7 +398,8 @@ std::string about(const Json& arguments) {
     const std::string name = condition.substr(0, condition.find('='));
     if (name == "subject") {
       add("subject=(a pattern)");
-    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason") {
+    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason" ||
+               name == "site") {
       add(condition);
     }
   }

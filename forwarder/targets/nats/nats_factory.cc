@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "forwarder/clients/nats/nats_config.h"
+#include "forwarder/clients/nats/nats_limits.h"
 #include "forwarder/net/nats_url.h"
 #include "forwarder/targets/nats/nats_conditions.h"
 #include "forwarder/targets/nats/nats_readback.h"
@@ -56,7 +57,7 @@ std::optional<NatsBucket> read_bucket(ConfigTable& in, std::string& key_template
   for (const char* key : {"existing", "on_existing"}) read_on_existing(in, bucket.existing, key);
   if (in.has("existing") && in.has("on_existing"))
     in.complain("existing", "is another name for on_existing; remove one of them", "on_existing");
-  for (const char* key : {"stream", "subject", "domain"}) {
+  for (const char* key : {"stream", "subject", "domain", "provenance"}) {
     if (in.has("bucket") && in.has(key)) in.complain(key, "cannot be combined with bucket", "bucket");
   }
   for (const char* key : {"key", "existing", "on_existing"}) {
@@ -99,6 +100,7 @@ NatsTargetFactory::NatsTargetFactory(ConfigTable& in, const TargetContext& conte
   options_.nats = read_address(in, context.name);
   in.text("stream", options_.to.stream, nats_name_rule);
   in.text("domain", options_.to.domain, nats_name_rule);
+  in.flag("provenance", options_.to.provenance);
   std::string subject;
   in.text("subject", subject, subject_template_rule);
   options_.to.subject = SubjectTemplate::parse(subject);  // nothing of an empty one
@@ -122,6 +124,13 @@ void NatsTargetFactory::check_environment(const KeyLines& lines, Findings& findi
 
 std::string NatsTargetFactory::address() const {
   return nats_servers_text(options_.nats.url);
+}
+
+TargetPreview NatsTargetFactory::preview(const Delivery& delivery) const {
+  const auto wire = wire_for(delivery, options_.to, options_.site);
+  if (!wire || !subject_fits_wire(wire->subject))
+    return {.failure = rejected(Reason::unencodable, "the record gives no valid NATS subject or key")};
+  return {.destination = wire->subject, .note = "the destination is a subject at " + address()};
 }
 
 CertifiedTarget NatsTargetFactory::for_certification(const std::string& subject) const {
