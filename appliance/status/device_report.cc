@@ -117,10 +117,10 @@ DeviceHealth device_report(const ApplianceStatus& status, const TargetConfig& ta
   health.version = status.version;
   const auto queue = std::ranges::find(status.spool.targets, target.name, &TargetStatus::name);
   if (queue != status.spool.targets.end()) {
-    health.backlog_records = queue->waiting_records;
-    health.backlog_bytes = queue->waiting_bytes;
+    health.backlog_records = queue->waiting_records - queue->settling_records;
+    health.backlog_bytes = health.backlog_records == 0 ? 0 : queue->waiting_bytes;
     const auto age = oldest_age(status, *queue);
-    if (age && queue->waiting_records > 0) health.oldest_age = std::chrono::floor<std::chrono::seconds>(*age);
+    if (age && health.backlog_records > 0) health.oldest_age = std::chrono::floor<std::chrono::seconds>(*age);
   }
   health.quarantined = status.spool.quarantined;
   health.quarantine_reasons = status.spool.quarantined_by_reason;

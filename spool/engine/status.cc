@@ -42,6 +42,7 @@ void tell_of_targets(const IndexLock& index, const StateLock& state, SpoolStatus
     target.active = known.active;
     target.optional = state->lag.has_limit(number);
     target.waiting_records = filed.records + known.journal_records;
+    target.settling_records = std::min<std::uint64_t>(filed.records, state->unwritten.filed_for(number));
     target.waiting_bytes = filed.bytes + known.journal_bytes;
     target.lagging_records = state->lag.used(number).records;
     target.may_lag = state->lag.limit(number).records;

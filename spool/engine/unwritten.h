@@ -3,6 +3,7 @@
 // Threads: the spool holds its state lock.
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <optional>
@@ -43,6 +44,9 @@ class Unwritten {
   // Of a record in a file: the index decides; until it has, the record is not due for this target.
   void add_filed(const TargetSettlement& settlement);
   std::vector<TargetSettlement> take_filed(std::size_t limit);
+  std::uint64_t filed_for(TargetNumber target) const {
+    return static_cast<std::uint64_t>(std::ranges::count(filed_, target, &TargetSettlement::target));
+  }
   void put_back_filed(const std::vector<TargetSettlement>& settlements);
   void filed_is_written(const std::vector<TargetSettlement>& settlements);
 
