@@ -194,7 +194,15 @@ RequestLoop::Places RequestLoop::take_resumed(bool urgent, Slot slot) {
   const std::set<std::string_view> busy = busy_subjects();
   if (std::ranges::any_of(first->second, [&](std::size_t place) { return busy.contains(subject_at(place)); }))
     return {};
-  return std::move(resumed_.extract(first).mapped());
+  Places places = std::move(resumed_.extract(first).mapped());
+  auto rest = places.begin() + 1;
+  for (std::size_t size = batch_size_at(places.front()); rest != places.end(); ++rest) {
+    size += batch_size_at(*rest);
+    if (size > most_batch_size()) break;
+  }
+  if (rest != places.end()) send_again({rest, places.end()});
+  places.erase(rest, places.end());
+  return places;
 }
 
 // Large and small records never share a request.
@@ -203,7 +211,7 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot) {
   const std::size_t most_bytes = slot == Slot::small ? kLargeRecordBytes - 1 : kBatchBytes;
   Places places, passed;
   std::set<std::string_view> blocked = busy_subjects();  // and those of passed records that must not be overtaken
-  for (std::size_t bytes = 0; !queue.empty() && places.size() < settings_.batch; queue.pop_front()) {
+  for (std::size_t bytes = 0, size = 0; !queue.empty() && places.size() < settings_.batch; queue.pop_front()) {
     const DueRecord& record = *window_[queue.front()].record;
     if (places.empty() && blocked.contains(record.envelope.subject)) {
       passed.push_back(queue.front());
@@ -222,6 +230,8 @@ RequestLoop::Places RequestLoop::take_waiting(bool urgent, Slot slot) {
     }
     bytes += record.envelope.payload.size();
     if (bytes > most_bytes && (slot == Slot::small || !places.empty())) break;
+    size += batch_size_at(queue.front());
+    if (size > most_batch_size() && !places.empty()) break;
     places.push_back(queue.front());
   }
   queue.insert(queue.begin(), passed.begin(), passed.end());
@@ -290,6 +300,23 @@ void RequestLoop::split(const Places& places) {
     entries_[*boundary(part)].allowance = allowance;
     send_again({boundary(part), boundary(part + 1)});
   }
+}
+
+std::size_t RequestLoop::batch_size_at(std::size_t place) const {
+  return BatchSizeLimit::size_of(window_[place].record->envelope.payload.size());
+}
+
+bool RequestLoop::shrinks_after(const Places& places, bool is_forbidden) {
+  const Nanoseconds now = system_clock().monotonic();
+  if (!is_forbidden) {
+    settings_.size_limit->note_passed(now);
+    return false;
+  }
+  std::size_t size = 0;
+  for (const std::size_t place : places) size += batch_size_at(place);
+  if (!settings_.size_limit->note_forbidden(places.size(), size, now)) return false;
+  send_again(places);
+  return true;
 }
 
 void RequestLoop::react_to(const Outcome& outcome) {

@@ -22,6 +22,7 @@
 #include <variant>
 #include <vector>
 
+#include "forwarder/clients/http/batch_size_limit.h"
 #include "forwarder/clients/http/http_client.h"
 #include "forwarder/send_queue.h"
 
@@ -62,6 +63,7 @@ class RequestLoop {
     const char* (*fault_text)(HttpFault) = http_fault_text;
     // A subject is in one request at a time. When a record fails, those that follow it are reported too.
     bool keep_order = false;
+    BatchSizeLimit* size_limit = nullptr;  // for shrinks_after(); it outlives the call
   };
 
   RequestLoop(const RequestTarget& target, std::span<const Delivery> window, const Report& report, Options options);
@@ -98,6 +100,8 @@ class RequestLoop {
   void send_again(Places places);
   // Sends a rejected batch again in halves, or as single records if many of them seem to be affected.
   void split(const Places& places);
+  // Call it with each response. Returns true if it sends the records again, in smaller batches.
+  bool shrinks_after(const Places& places, bool is_forbidden);
   // Takes no further records. finish() reports the remaining ones with the hold that asks for the longest wait.
   void stop(const Outcome& hold);
   bool is_failing() const { return hold_ || paused_ || no_contact_; }
@@ -148,6 +152,10 @@ class RequestLoop {
   Places take_resumed(bool urgent, Slot slot);
   Places take_waiting(bool urgent, Slot slot);
   std::size_t payload_bytes(const Places& places) const;
+  std::size_t batch_size_at(std::size_t place) const;
+  std::size_t most_batch_size() const {
+    return settings_.size_limit != nullptr ? settings_.size_limit->most() : SIZE_MAX;
+  }
   void pause(const Outcome& outcome);
   void report(std::size_t place, const Outcome& outcome);
   Places take_remaining(bool resumed_too);

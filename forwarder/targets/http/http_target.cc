@@ -27,7 +27,8 @@ class HttpTarget::Round : public RequestLoop {
                     {.in_flight = target.options_.client.window,
                      .batch = target.options_.batch,
                      .batch_key = [&target](const Delivery& one) { return target.builder_.batch_key(one); },
-                     .keep_order = target.keeps_order_}),
+                     .keep_order = target.keeps_order_,
+                     .size_limit = &target.size_limit_}),
         options_(target.options_),
         builder_(target.builder_),
         retention_(target.retention()),
@@ -92,6 +93,8 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   const std::uint64_t serial = token_serials_.extract(places.front()).mapped();
   if (token_.note_response(serial, response.status) && reauthorized_.insert(places.front()).second)
     return send_again(places);
+  const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
+  if (shrinks_after(places, response.status == 403 && !declared && !response.header("Retry-After"))) return;
   HttpExpect expect = options_.expect;
   HttpVerdicts verdicts;
   if (options_.batch > 1 && options_.body == HttpBody::envelope) {
@@ -101,7 +104,6 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
   if (verdicts.present && response.fault == HttpFault::none && is_expected(response, expect)) {
     return hear_verdicts(places, std::move(verdicts));
   }
-  const std::optional<Outcome> declared = outcome_of_rules(response, options_.rules);
   const Outcome outcome = with_http_status(
       declared ? *declared : apply_retry_after(outcome_of_response(response, expect), response), response);
   // A declared duplicate, like a rejection, may be about only one record of the batch.

@@ -42,6 +42,7 @@ class HttpTarget : public RequestTarget {
   OAuth2Token token_;
   HttpClient client_;
   bool keeps_order_ = false;
+  BatchSizeLimit size_limit_;
 };
 
 }  // namespace holdfast
