@@ -206,10 +206,15 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
     {AlertGroup::gateway, "not_listening", "", "The HTTP transport has failed. The gateway retries it until it works."},
     {AlertGroup::gateway, "not_subscribed", "",
      "The NATS transport has failed. The gateway retries it until it works."},
+    {AlertGroup::gateway, "records_dropped", "",
+     "Warning: an optional target will never get some records. The alert lasts for 10 minutes after the last one."},
     {AlertGroup::gateway, "restart_needed", "",
      "Warning: a reload found changed settings that only a restart applies."},
     {AlertGroup::gateway, "shared_key_site", "",
      "Several devices send keys of one foreign site, as after flashing one image. The alert lasts for 25 hours."},
+    {AlertGroup::gateway, "spool_advised", "",
+     "Warning: a required target is slow, or has failed for a minute, so devices wait or upload records again. "
+     "With `[spool]`, the gateway stores and retries them."},
 });
 
 // The code of an alert. It is empty for a wait that raises none.
