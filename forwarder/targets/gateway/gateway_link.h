@@ -60,6 +60,9 @@ class GatewayLink {
   // Before each delivery or probe, when no request is open. A link that can tell gateways apart chooses one here.
   virtual void choose_gateway(const Channel& /*channel*/, bool /*last_call_failed*/) {}
 
+  // `make` returns a small message without any effect, with which a link can test whether only large ones are refused.
+  virtual void set_probe(const std::function<Bytes()>& /*make*/) {}
+
   virtual bool alive() const = 0;
   // It can fall with any response.
   virtual std::size_t max_payload() const = 0;

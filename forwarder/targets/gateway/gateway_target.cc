@@ -41,7 +41,12 @@ class GatewayTarget::Exchange {
         choice_(target.choice_),
         channel_(channel),
         parts_(link_, channel, target.pacing_, target.open_transfers(), target.control(),
-               target.options_.bundles.compress) {}
+               target.options_.bundles.compress) {
+    link_.set_probe([this] { return seal({}, false).message; });
+  }
+  ~Exchange() { link_.set_probe({}); }
+  Exchange(const Exchange&) = delete;
+  Exchange& operator=(const Exchange&) = delete;
 
   Result<void> deliver(std::span<const Delivery> window, const Report& report) {
     enqueue(window, report);
@@ -91,6 +96,7 @@ class GatewayTarget::Exchange {
     Bytes message;
     std::optional<Moment> health_at;  // if it carries a health report
     std::optional<DeviceHealth> health{};
+    bool checked_backlog = false;
   };
   struct SentBundle {
     BundlePlanner::Plan records;
@@ -290,6 +296,12 @@ class GatewayTarget::Exchange {
       origin.health = sealed.health = device.health();
       origin.health->asks_time = asks_time_;
       sealed.health_at = now;
+    } else if (may_add_health && !plan.empty() && is_backlog_check_due(now)) {
+      sealed.checked_backlog = true;
+      if (DeviceHealth health = device.health(); target_.reported_.misses_backlog(health, uncounted_records(plan))) {
+        origin.health = sealed.health = std::move(health);
+        sealed.health_at = now;
+      }
     }
     std::vector<Delivery> records;
     records.reserve(plan.size());
@@ -308,6 +320,21 @@ class GatewayTarget::Exchange {
     };
     return target_.device_.health && !is_recent(target_.health_received_) && !is_recent(first_sent_at_) &&
            std::ranges::none_of(in_flight_, [&](const auto& entry) { return is_recent(entry.second.health_at); });
+  }
+
+  bool is_backlog_check_due(Moment now) const {
+    const std::optional<Moment>& checked = target_.backlog_checked_;
+    return target_.device_.health && (!checked || now - *checked >= target_.options_.backlog_every);
+  }
+
+  // Those of the plan and in flight that the last report did not count. A trickle of them needs no report.
+  std::uint64_t uncounted_records(const BundlePlanner::Plan& plan) const {
+    const auto is_uncounted = [this](const BundlePlanner::Entry& entry) {
+      return !target_.reported_.counts(window_[entry.place].record->sequence);
+    };
+    auto records = std::ranges::count_if(plan, is_uncounted);
+    for (const auto& entry : in_flight_) records += std::ranges::count_if(entry.second.records, is_uncounted);
+    return static_cast<std::uint64_t>(records);
   }
 
   // For a report that counts exactly what is left: no bundle may be in flight.
@@ -329,6 +356,7 @@ class GatewayTarget::Exchange {
     const auto request = link_.send(sealed.message, std::ranges::any_of(plan, &BundlePlanner::Entry::urgent));
     if (!request.ok()) return request.error();
     if (sealed.health_at) report_is_inexact_ = first_sent_at_.has_value();
+    if (sealed.health_at || sealed.checked_backlog) target_.backlog_checked_ = std::chrono::steady_clock::now();
     if (!first_sent_at_) first_sent_at_ = std::chrono::steady_clock::now();
     BundlePlanner::Load load{sealed.message.size(), 0};
     for (const BundlePlanner::Entry& entry : plan) load.bundled += entry.bundled;

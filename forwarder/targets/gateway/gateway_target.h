@@ -41,6 +41,7 @@ struct GatewayTargetOptions {
   BundleSettings bundles;
   Nanoseconds silence_limit = std::chrono::seconds(15);  // three of the gateway's keep-alives
   Nanoseconds health_every = std::chrono::minutes(1);
+  Nanoseconds backlog_every = std::chrono::seconds(5);          // a report in between, if the backlog has grown
   Nanoseconds report_transfer_after = std::chrono::seconds(2);  // if the last report lacks its record
 };
 
@@ -82,6 +83,7 @@ class GatewayTarget final : public ResumableTarget,
   GatewayPatience patience_;
   ReportedState reported_;
   std::optional<Moment> health_received_;  // when the last report that the gateway confirmed was made
+  std::optional<Moment> backlog_checked_;  // when it was last compared with that report
   std::optional<Outcome> gateway_hold_;    // the last hold_target in a receipt, until a probe succeeds
   bool hold_lasts_ = false;                // it has made the last call fail
   bool site_accepted_ = false;             // by the gateway, when it last responded to the configured site

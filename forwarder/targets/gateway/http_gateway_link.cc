@@ -5,6 +5,7 @@
 
 #include "forwarder/bundle/bundle_path.h"
 #include "forwarder/bundle/key_files.h"
+#include "forwarder/bundle/part.h"
 #include "forwarder/bundle/sealed_message.h"
 #include "forwarder/clients/http/http_outcome.h"
 #include "forwarder/clients/http/http_url.h"
@@ -16,6 +17,9 @@ namespace {
 constexpr Nanoseconds kHttpPoll = std::chrono::milliseconds(250);
 constexpr std::size_t kFirstHttpPayload = kMaxHttpMessageBytes - (std::size_t{64} << 10);
 constexpr std::size_t kLeastHttpPayload = std::size_t{1} << 10;
+// Halving stops here once, because the smallest part of a large record still fits.
+constexpr std::size_t kPayloadForOnePart = kPartUnit + (std::size_t{1} << 10);
+constexpr std::size_t kProbeTag = 0;  // the caller's messages are numbered from 1
 // A lowered limit doubles after this time, in case the proxy has been changed. That wastes at most one upload.
 constexpr Nanoseconds kPayloadRecovery = std::chrono::hours(1);
 // A proxy can acknowledge bytes long before it passes them on. They get the time that they need at this rate, but at
@@ -135,31 +139,51 @@ bool HttpGatewayLink::may_start(bool urgent) const {
 }
 
 void HttpGatewayLink::start_waiting() {
-  while (!failure_ && !waiting_.empty() && may_start(waiting_.front().urgent)) {
-    auto login = proxy_login_.read_if_named();
-    if (!login.ok()) {
-      failure_ = login.error();
-      return;
+  if (!failure_ && !forbidden_.empty() && !open_.contains(kProbeTag) && may_start(true)) {
+    Message probe{kProbeTag, make_probe_(), forbidden_.front().first.url};
+    start(probe);
+  }
+  while (!failure_ && forbidden_.empty() && !waiting_.empty() && may_start(waiting_.front().urgent)) {
+    start(waiting_.front());
+    if (!failure_) waiting_.pop_front();
+  }
+}
+
+// Takes the message, unless it sets failure_.
+void HttpGatewayLink::start(Message& message) {
+  auto login = proxy_login_.read_if_named();
+  if (!login.ok()) {
+    failure_ = login.error();
+    return;
+  }
+  HttpRequest request;
+  request.tag = static_cast<std::size_t>(message.number);
+  request.method = "POST";
+  request.url = message.url;
+  request.body = message.body;
+  request.proxy_login = *std::move(login);
+  if (const Result<void> begun = client_.begin(request); !begun.ok()) {
+    failure_ = begun.error();
+    return;
+  }
+  message.replies_before = replies_;
+  open_.emplace(request.tag, std::move(message));  // the body's bytes stay where they are
+}
+
+void HttpGatewayLink::on_probe_end(bool has_passed) {
+  for (const auto& [message, outcome] : std::exchange(forbidden_, {})) {
+    if (has_passed) {
+      on_too_large(message);
+    } else {
+      hold(message, outcome);
     }
-    HttpRequest request;
-    request.tag = static_cast<std::size_t>(waiting_.front().number);
-    request.method = "POST";
-    request.url = waiting_.front().url;
-    request.body = waiting_.front().body;
-    request.proxy_login = *std::move(login);
-    if (const Result<void> begun = client_.begin(request); !begun.ok()) {
-      failure_ = begun.error();
-      return;
-    }
-    waiting_.front().replies_before = replies_;
-    open_.emplace(request.tag, std::move(waiting_.front()));  // the body's bytes stay where they are
-    waiting_.pop_front();
   }
 }
 
 void HttpGatewayLink::on_end(std::size_t tag, const HttpResponse& response) {
   Message message = std::move(open_.extract(tag).mapped());
   const bool is_reply = response.status == 200 && is_gateway_reply(response.body);
+  if (tag == kProbeTag) return on_probe_end(is_reply);
   if (is_reply && response.fault == HttpFault::none) {
     ++replies_;
     responses_.push_back({message.number, nullptr, Bytes(response.body.begin(), response.body.end())});
@@ -177,7 +201,9 @@ void HttpGatewayLink::on_end(std::size_t tag, const HttpResponse& response) {
   const bool from_proxy = !options_.client.proxy.empty() && is_http_in_the_clear(options_.url);
   Outcome outcome = with_http_status(hold_target(code_of_http_status(response.status, from_proxy)), response);
   outcome.retry_after = retry_after(response);
-  hold(message, outcome);
+  const bool can_shrink = message.within_limit && message.body.size() > kLeastHttpPayload;
+  if (response.status != 403 || outcome.retry_after || !can_shrink || !make_probe_) return hold(message, outcome);
+  forbidden_.emplace_back(std::move(message), std::move(outcome));
 }
 
 void HttpGatewayLink::on_no_status(Message message, const HttpResponse& response) {
@@ -213,7 +239,8 @@ void HttpGatewayLink::on_no_status(Message message, const HttpResponse& response
 void HttpGatewayLink::on_too_large(const Message& message) {
   if (message.body.size() <= kLeastHttpPayload || !message.within_limit)
     return hold(message, with_http_status(hold_target(kRequestTooLarge), 413));
-  patience_.max_payload = std::min(max_payload(), std::max(kLeastHttpPayload, message.body.size() / 2));
+  const std::size_t least = message.body.size() > kPayloadForOnePart ? kPayloadForOnePart : kLeastHttpPayload;
+  patience_.max_payload = std::min(max_payload(), std::max(least, message.body.size() / 2));
   patience_.max_payload_set_at = system_clock().monotonic();
   responses_.push_back({.request = message.number, .failure = kRequestTooLarge, .reply = {}, .too_large = true});
   std::erase_if(waiting_, [this](const Message& other) {

@@ -2,6 +2,9 @@
 //
 // Messages wait in the link until a connection is free, urgent ones first. On a metered uplink there is one connection,
 // and a further one only for an urgent message that finds it silent. Nothing moves between the caller's calls.
+//
+// Some firewalls refuse a large body with 403. So a small probe follows that status, and if it passes, 403 counts as
+// 413.
 #pragma once
 
 #include <atomic>
@@ -24,10 +27,11 @@ class HttpGatewayLink final : public GatewayLink {
 
   // Opens no connection: the first request does.
   Result<void> connect(const std::stop_token& stop) override;
+  void set_probe(const std::function<Bytes()>& make) override { make_probe_ = make; }
   bool alive() const override { return !failure_ && !aborted_ && !outdated_; }
   std::size_t max_payload() const override;
   bool max_payload_is_known() const override { return false; }
-  bool is_busy() const override { return !waiting_.empty() || !may_start(false); }
+  bool is_busy() const override { return !waiting_.empty() || !forbidden_.empty() || !may_start(false); }
   Result<std::uint64_t> send(ByteView message, bool urgent) override;
   Result<std::vector<Response>> receive(const std::function<void()>& meanwhile) override;
   std::vector<Response> take_responses() override;
@@ -46,6 +50,8 @@ class HttpGatewayLink final : public GatewayLink {
   void advance(Nanoseconds wait);
   bool may_start(bool urgent) const;
   void start_waiting();
+  void start(Message& message);
+  void on_probe_end(bool has_passed);
   void on_end(std::size_t tag, const HttpResponse& response);
   void on_no_status(Message message, const HttpResponse& response);
   void on_too_large(const Message& message);
@@ -61,6 +67,8 @@ class HttpGatewayLink final : public GatewayLink {
 
   std::deque<Message> waiting_;
   std::map<std::size_t, Message> open_;  // by the client's tag
+  std::function<Bytes()> make_probe_;
+  std::vector<std::pair<Message, Outcome>> forbidden_;  // they await the probe's result, and nothing else starts
   std::vector<Response> responses_;
   std::optional<Response> hold_;  // among them. Until the caller has seen it, new messages end likewise
   std::uint64_t last_number_ = 0, replies_ = 0;

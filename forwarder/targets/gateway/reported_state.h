@@ -19,6 +19,11 @@ class ReportedState {
   // Whether the report's backlog included the record.
   bool counts(std::uint64_t sequence) const { return known_.stamp && sequence < known_.stamp->next_sequence; }
 
+  // Whether the gateway's count would still be too low after `arriving` records that the report did not count.
+  bool misses_backlog(const DeviceHealth& now, std::uint64_t arriving) const {
+    return now.backlog_records > known_.backlog_records + arriving;
+  }
+
   // A backlog that only grows is no news, except once when it begins to wait for the budget.
   bool is_outdated_by(const DeviceHealth& now, bool waits_for_budget) const {
     if (!std::ranges::is_permutation(now.holds, known_.holds) || now.waiting != known_.waiting) return true;

@@ -402,6 +402,25 @@ TEST_P(GatewayTransport, News_IsWhatTheGatewayCannotWorkOutItself) {
   EXPECT_TRUE(reports_once(false));
 }
 
+TEST(GatewayHealth, IsReportedEarly_OnlyForABacklogThatTheGatewayDoesNotKnow) {
+  GatewayWorld world(Transport::http);
+  GatewayTargetOptions options = world.options();
+  options.backlog_every = 0s;
+  GatewayTarget target(options);
+  DeviceHealth health;
+  target.set_device({[&] { return health; }});
+  const auto reports = [&](std::uint64_t sequence, std::uint64_t next_sequence) {
+    health.backlog_records = next_sequence - sequence;
+    health.stamp = ReportStamp{1, 1, sequence, next_sequence};
+    expect_delivered(target, random_records(1, 10, sequence));
+    return world.requests().back().bundle.origin.health.has_value();
+  };
+  EXPECT_TRUE(reports(1, 2));
+  EXPECT_FALSE(reports(2, 3)) << "nothing is left";
+  EXPECT_TRUE(reports(3, 6003));
+  EXPECT_FALSE(reports(4, 6003)) << "the gateway subtracts it";
+}
+
 TEST(GatewayHealth, IsReportedAgain_AfterAFailureOverHttp) {
   GatewayWorld world(Transport::http);
   const auto target = world.target();
@@ -625,6 +644,25 @@ TEST(GatewayOverHttp, Status413_HalvesBundles_ForLaterConnectionsToo) {
   // This responder takes no parts.
   const Delivered large = deliver(*target, random_records(1, 10'000, 2000));
   EXPECT_EQ(large.count(OutcomeKind::hold_lane) + large.count(OutcomeKind::hold_target), 1U);
+}
+
+TEST(GatewayOverHttp, Status403_LowersTheSize_OnlyIfASmallRequestPasses) {
+  GatewayWorld world(Transport::http);
+  std::atomic<std::size_t> limit = 0, refused = 0;
+  world.http().answer_with([&](const StubRequest& request) {
+    if (request.body.size() <= limit) return world.answer_post(request);
+    ++refused;
+    return StubAnswer{403, {}, ""};
+  });
+  const auto target = world.target();
+  EXPECT_EQ(deliver(*target, random_records(200, 1000)).count(OutcomeKind::hold_target), 200U);
+  EXPECT_EQ(refused.exchange(0), 2U) << "one bundle and the probe";
+  limit = 6000;
+  expect_delivered(*target, random_records(200, 1000));
+  EXPECT_GE(refused.exchange(0), 1U);
+  target->disconnect();
+  expect_delivered(*target, random_records(200, 1000, 1000));
+  EXPECT_EQ(refused, 0U);
 }
 
 TEST(GatewayOverHttp, OnABudget_OneConnectionCarriesEverything_UntilAnUrgentRecordFindsItStalled) {
