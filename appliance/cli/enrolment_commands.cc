@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <memory>
 
+#include "appliance/base/quoting.h"
 #include "appliance/cli/gateway_config_option.h"
 #include "appliance/config/gateway_config.h"
 #include "appliance/gateway/devices/claim_acceptance.h"
 #include "appliance/gateway/devices/enrolment_tokens.h"
+#include "appliance/gateway/fleet_notes.h"
 #include "appliance/status/status_text.h"
 #include "appliance/terminal/console.h"
 #include "appliance/terminal/terminal_text.h"
@@ -37,10 +39,30 @@ Json enrolled_device_json(const EnrolledDevice& device) {
   return json;
 }
 
+// What a removed device still holds. `row` is null if the fleet view cannot be read.
+std::string stranded_text(const FleetRow* row, Nanoseconds now) {
+  if (row == nullptr || !row->health) return "It is not known whether it still holds records.";
+  const std::string queued =
+      row->knows_backlog() ? count_text(row->health->backlog_records - row->unloaded) : "an unknown number of";
+  return fmt::format("At its last contact, {} ago, it had {} queued and {} quarantined records.",
+                     duration_text(now - row->last_contact.value_or(now)), queued,
+                     count_text(row->health->quarantined));
+}
+
+std::string enrol_again_command(const EnrolledDevice& device, bool has_other_key, const std::string& config_file) {
+  std::string command = "holdfast gateway add " + shell_word(device.key.text()) + ' ' + shell_word(device.site);
+  for (const std::string& subject : device.subjects) command += ' ' + shell_word(subject);
+  return command + (has_other_key ? " --another-key" : "") + " --config " + shell_word(config_file);
+}
+
 class EnrolmentCommand {
  public:
-  EnrolmentCommand(const GatewayConfig& config, const EnrolmentArguments& arguments, bool json)
-      : config_(config), arguments_(arguments), json_(json), claims_(config.state_dir) {}
+  EnrolmentCommand(const GatewayConfig& config, const EnrolmentArguments& arguments, const CommonOptions& options)
+      : config_(config),
+        arguments_(arguments),
+        config_file_(options.config),
+        json_(options.json),
+        claims_(config.state_dir) {}
 
   Result<int> add() const {
     const auto key = public_key_argument(arguments_.key, "the key");
@@ -69,22 +91,9 @@ class EnrolmentCommand {
   }
 
   Result<int> remove() const {
-    auto file = DevicesFile::lock(config_.devices);
-    if (!file) return file.error();
-    const auto removed = file->remove(arguments_.names);
-    if (!removed) return removed.error();
-    std::vector<PublicKey> keys;
-    keys.reserve(removed->size());
-    std::string text;
-    for (const EnrolledDevice& device : *removed) {
-      keys.push_back(device.key);
-      text += fmt::format("Removed {} with fingerprint {}.\n", device.site, device.key.fingerprint());
-    }
-    // A failure here must not keep a stolen device enrolled.
-    if (const auto noted = remember_removed_keys(config_.state_dir, keys); !noted)
-      say("holdfast: warning: `accept --all` may enrol it again: " + noted.error().text);
-    HOLDFAST_TRY(save(*file));
-    print(Json::Fields{{"removed", json_list(*removed, enrolled_device_json)}}, text);
+    const auto revoked = revoke();  // first, because the fleet's store may be slow or out of reach
+    if (!revoked) return revoked.error();
+    print_revocation(*revoked);
     if (const auto tokens = EnrolmentTokens::read(config_.state_dir); tokens && !tokens->tokens.empty())
       say("If a device was stolen, revoke the enrolment token that it holds: `holdfast gateway token revoke NAME`.");
     return kExitGood;
@@ -127,9 +136,12 @@ class EnrolmentCommand {
       row.set("authenticated", !claim.token.empty());
       row.set("token", claim.token.empty() ? Json() : Json(claim.token));
       row.set("first_seen", std::int64_t{claim.first_seen.count()});
+      row.set("revoked", claim.was_removed);
       row.set("note", doubts[index]);
     }
     print(Json::Fields{{"claims", std::move(rows)}}, claims->empty() ? "No claim is pending.\n" : aligned_table(lines));
+    if (!json_ && std::ranges::any_of(*claims, &PendingClaim::was_removed))
+      say("A key that was removed earlier is revoked. Accept it only if you trust that device again.");
     if (!json_ && std::ranges::count(*claims, "", &PendingClaim::token) > 0)
       say("Anybody can make a claim without a token. Compare its fingerprint with the device's before you accept it.");
     return kExitGood;
@@ -195,6 +207,50 @@ class EnrolmentCommand {
   }
 
  private:
+  struct Revocation {
+    std::vector<EnrolledDevice> removed;
+    std::vector<FleetMember> members;  // before it
+  };
+
+  Result<Revocation> revoke() const {
+    auto file = DevicesFile::lock(config_.devices);
+    if (!file) return file.error();
+    std::vector<FleetMember> members = fleet_members(file->table(), config_.fleet);
+    const auto removed = file->remove(arguments_.names);
+    if (!removed) return removed.error();
+    std::vector<PublicKey> keys;
+    keys.reserve(removed->size());
+    for (const EnrolledDevice& device : *removed) keys.push_back(device.key);
+    // A failure here must not keep a stolen device enrolled.
+    if (const auto noted = remember_removed_keys(config_.state_dir, keys); !noted)
+      say("holdfast: warning: `accept --all` may enrol it again: " + noted.error().text);
+    HOLDFAST_TRY(save(*file));
+    return Revocation{*removed, std::move(members)};
+  }
+
+  void print_revocation(const Revocation& revoked) const {
+    Result<FleetView> read = read_fleet_store(fleet_options(config_).place, revoked.members);
+    if (!read && read.error().kind != ErrorKind::not_found) say("holdfast: warning: " + read.error().text);
+    const FleetView view = read ? *std::move(read) : FleetView();
+    std::string text;
+    Json::List entries;
+    for (const EnrolledDevice& device : revoked.removed) {
+      const auto found = std::ranges::find(view.rows, device.key.fingerprint(), &FleetRow::fingerprint);
+      const FleetRow* row = found == view.rows.end() ? nullptr : &*found;
+      const bool has_other_key = std::ranges::count(revoked.members, device.site, &FleetMember::site) > 1;
+      const std::string command = enrol_again_command(device, has_other_key, config_file_);
+      text += fmt::format("Removed {} with fingerprint {}.\n{}\nTo enrol this key again:\n  {}\n", device.site,
+                          device.key.fingerprint(), stranded_text(row, view.now), escape_line(command));
+      const DeviceHealth* health = row != nullptr && row->health ? &*row->health : nullptr;
+      Json& entry = entries.emplace_back(enrolled_device_json(device));
+      entry.set("backlog_records",
+                health != nullptr && row->knows_backlog() ? Json(health->backlog_records - row->unloaded) : Json());
+      entry.set("quarantined", health != nullptr ? Json(health->quarantined) : Json());
+      entry.set("enrol_command", command);
+    }
+    print(Json::Fields{{"removed", std::move(entries)}}, text);
+  }
+
   SiteUse site_use() const { return arguments_.another_key ? SiteUse::another_key : SiteUse::first_key; }
 
   void print(const Json& answer, const std::string& text) const {
@@ -255,6 +311,7 @@ class EnrolmentCommand {
 
   const GatewayConfig& config_;
   const EnrolmentArguments& arguments_;
+  const std::string config_file_;
   const bool json_;
   const PendingClaims claims_;
 };
@@ -266,7 +323,7 @@ int run_enrolment_command(const CommonOptions& options, const EnrolmentArguments
   const LoadedGatewayConfig loaded = load_gateway_config(options.config);
   for (const Finding& finding : loaded.errors) say(finding_text(options.config, finding));
   if (!loaded.ok()) return kExitUsage;
-  const Result<int> code = (EnrolmentCommand(loaded.config, arguments, options.json).*action)();
+  const Result<int> code = (EnrolmentCommand(loaded.config, arguments, options).*action)();
   if (code) return *code;
   const Error& error = code.error();
   return fail(error, error.kind == ErrorKind::io || error.kind == ErrorKind::full ? kExitFailed : exit_code(error));

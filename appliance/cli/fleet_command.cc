@@ -27,7 +27,7 @@ using GatewayKeyFiles = std::map<std::string, std::string>;  // by key id
 
 TableLine fleet_cells(const FleetRow& row, Nanoseconds now) {
   TableLine cells(11, "-");
-  cells[0] = row.site;
+  cells[0] = row.label();
   cells[1] = fleet_state_text(row, now);
   if (row.last_contact) cells[2] = duration_text(now - *row.last_contact) + " ago";
   if (!row.gateway_key.empty()) cells[kGatewayKeyColumn] = row.gateway_key;

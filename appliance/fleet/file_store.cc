@@ -13,7 +13,7 @@ constexpr Nanoseconds kFileExchangeEvery = std::chrono::milliseconds(200), kFile
 
 }  // namespace
 
-FleetFileStore::FleetFileStore(const std::string& path, Log& log)
+FleetFileStore::FleetFileStore(const std::string& path, Log* log)
     : path_(path),
       file_(path),
       problem_("fleet_file", "set `fleet_file` to a file that the gateway's user may write, or free disk space", log),

@@ -13,7 +13,7 @@ namespace holdfast {
 
 class FleetFileStore final : public FleetStore {
  public:
-  FleetFileStore(const std::string& path, Log& log);
+  FleetFileStore(const std::string& path, Log* log);
 
   void put(const std::string& fingerprint, FleetContact value) override;
   FleetEntry find(const std::string& fingerprint) const override;

@@ -16,7 +16,7 @@ constexpr unsigned kQuietFailures = 3;
 
 }  // namespace
 
-FleetMonitor::FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log& log)
+FleetMonitor::FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log* log)
     : server_(std::move(server)),
       bucket_(std::move(bucket)),
       alerts_(alerts),

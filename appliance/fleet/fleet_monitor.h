@@ -14,7 +14,7 @@ namespace holdfast {
 class FleetMonitor {
  public:
   // Unless `alerts` is set, it fails silently.
-  FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log& log);
+  FleetMonitor(NatsOptions server, std::string bucket, bool alerts, Log* log);
 
   FleetView view(std::span<const FleetMember> members, Nanoseconds now) const;
   // Empty until the bucket has been read.

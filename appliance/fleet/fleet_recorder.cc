@@ -18,7 +18,7 @@ constexpr BackoffOptions kWriteBackoff{.first = std::chrono::milliseconds(500), 
 
 }  // namespace
 
-FleetRecorder::FleetRecorder(NatsOptions server, std::string bucket, Log& log)
+FleetRecorder::FleetRecorder(NatsOptions server, std::string bucket, Log* log)
     : server_(std::move(server)),
       bucket_(std::move(bucket)),
       problem_(kFleetBucketAlert, kFleetBucketAction, log),

@@ -14,7 +14,7 @@ namespace holdfast {
 
 class FleetRecorder {
  public:
-  FleetRecorder(NatsOptions server, std::string bucket, Log& log);
+  FleetRecorder(NatsOptions server, std::string bucket, Log* log);
   // Waits up to two seconds for pending writes, unless writing fails.
   ~FleetRecorder();
   FleetRecorder(const FleetRecorder&) = delete;

@@ -12,7 +12,8 @@ constexpr Nanoseconds kFirstReadLimit = std::chrono::seconds(10);
 }  // namespace
 
 FleetService::FleetService(const FleetOptions& options, Log& log)
-    : store_(open_fleet_store(options.place, options.shown, log)), updater_(options.by_stick, options.contact_every) {
+    : store_(open_fleet_store(options.place, options.shown, options.by_stick ? &log : nullptr)),
+      updater_(options.by_stick, options.contact_every) {
   // A stick's reports may be older than the stored ones.
   if (options.by_stick) store_->wait_until_read(kFirstReadLimit);
 }

@@ -25,7 +25,8 @@ struct FleetOptions {
 // Every `device` and `site` is from a line of the devices file.
 class FleetService {
  public:
-  // Logs when a problem begins and ends. `log` outlives it. It takes up to two seconds to write what is pending.
+  // Only for a stick does it log its problems; a gateway logs alert() with its other alerts. `log` outlives it.
+  // It takes up to two seconds to write what is pending.
   FleetService(const FleetOptions& options, Log& log);
 
   // Call for each authentic message that is not refused, whether or not its records can be delivered. It ends a

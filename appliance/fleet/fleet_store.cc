@@ -13,7 +13,7 @@ namespace {
 
 class FleetBucketStore final : public FleetStore {
  public:
-  FleetBucketStore(const NatsOptions& server, const std::string& bucket, bool shown, Log& log)
+  FleetBucketStore(const NatsOptions& server, const std::string& bucket, bool shown, Log* log)
       : recorder_(server, bucket, log), monitor_(server, bucket, shown, log) {}
 
   void put(const std::string& fingerprint, FleetContact value) override {
@@ -64,7 +64,7 @@ Result<FleetView> read_fleet_file(const std::string& path, std::span<const Fleet
 
 }  // namespace
 
-std::unique_ptr<FleetStore> open_fleet_store(const FleetPlace& place, bool shown, Log& log) {
+std::unique_ptr<FleetStore> open_fleet_store(const FleetPlace& place, bool shown, Log* log) {
   if (place.server) return std::make_unique<FleetBucketStore>(*place.server, place.bucket, shown, log);
   return std::make_unique<FleetFileStore>(place.file, log);
 }

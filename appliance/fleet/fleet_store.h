@@ -40,8 +40,8 @@ class FleetStore {
   virtual std::optional<Alert> alert() const = 0;
 };
 
-// Unless the view is `shown`, a bucket that cannot be read is no alert. `log` outlives the store.
-std::unique_ptr<FleetStore> open_fleet_store(const FleetPlace& place, bool shown, Log& log);
+// Unless the view is `shown`, a bucket that cannot be read is no alert. `log` is null or outlives the store.
+std::unique_ptr<FleetStore> open_fleet_store(const FleetPlace& place, bool shown, Log* log);
 
 // Reads the store once, and creates nothing. `not_found` if it does not exist. An error names the store and the remedy.
 Result<FleetView> read_fleet_store(const FleetPlace& place, std::span<const FleetMember> members);

@@ -46,7 +46,7 @@ struct SiteList {
     if (last == &row) return;
     last = &row;
     if (first == nullptr) first = &row;
-    if (count++ < kMostNamed) named.push_back(row.site);
+    if (count++ < kMostNamed) named.push_back(row.label());
   }
   // "device a", "devices a and b", or "devices a, b, c and 5 more".
   std::string text() const {
@@ -74,14 +74,6 @@ struct HeldSites {
   Health severity = Health::waiting;
 };
 
-// While the gateway refuses a device's records, its alerts about delivery only repeat that.
-bool has_own_fault(const FleetRow& row) {
-  return row.health && !row.health->waiting && std::ranges::any_of(row.health->holds, [&](const std::string& code) {
-           const AlertType type = AlertCode::find(code).type();
-           return row.refused.empty() || type.group != AlertGroup::target || type.effect != DataEffect::none;
-         });
-}
-
 std::string faults_text(const SiteList& failing) {
   std::string text = fmt::format("{} report{} a fault", failing.text(), failing.count == 1 ? "s" : "");
   const std::optional<DeviceHealth>& health = failing.first->health;
@@ -89,7 +81,8 @@ std::string faults_text(const SiteList& failing) {
   std::vector<std::string> phrases;
   phrases.reserve(health->holds.size());
   for (const std::string& code : health->holds) phrases.push_back(device_alert_phrase(code));
-  return fmt::format("{} ({}{})", text, failing.count == 1 ? "" : failing.first->site + ": ", fmt::join(phrases, "; "));
+  return fmt::format("{} ({}{})", text, failing.count == 1 ? "" : failing.first->label() + ": ",
+                     fmt::join(phrases, "; "));
 }
 
 std::string quarantine_counts(const DeviceHealth& health, std::string_view (*name_of)(Reason)) {
@@ -192,17 +185,33 @@ std::string_view reason_phrase(Reason reason) {
   return found == kPhrases.end() ? "for an unknown reason" : found->second;
 }
 
-std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
+std::string targets_text(const std::vector<std::string>& names) {
+  if (names.size() < 2) return fmt::format("target {}", fmt::join(names, ""));
+  return fmt::format("targets {} and {}", fmt::join(names.begin(), names.end() - 1, ", "), names.back());
+}
+
+// While the gateway refuses a device's records, its alerts about delivery only repeat that.
+bool has_own_fault(const FleetRow& row, const AwaitedTargets& awaited) {
+  const bool is_held = !row.refused.empty() || awaited.contains(&row);
+  return row.health && !row.health->waiting && std::ranges::any_of(row.health->holds, [&](const std::string& code) {
+           const AlertType type = AlertCode::find(code).type();
+           return !is_held || type.group != AlertGroup::target || type.effect != DataEffect::none;
+         });
+}
+
+std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited) {
+  std::map<std::vector<std::string>, SiteList> by_targets;
   std::map<std::string_view, HeldSites> refused;  // by the gateway's own codes
   HeldSites held;
   SiteList late, failing;
   for (const FleetRow& row : view.rows) {
     for (const std::string& code : row.refused) (is_gateway_code(code) ? refused[code] : held).add(row, code);
     if (row.state == FleetState::late) late.add(row);
-    if (has_own_fault(row)) failing.add(row);
+    if (const auto found = awaited.find(&row); found != awaited.end()) by_targets[found->second].add(row);
+    if (has_own_fault(row, awaited)) failing.add(row);
   }
   std::vector<Alert> alerts;
-  alerts.reserve(refused.size() + 4);
+  alerts.reserve(refused.size() + by_targets.size() + 4);
   for (const auto& [code, sites] : refused) {
     Alert& alert = alerts.emplace_back(explain_refusal(code));
     alert.code = "devices_refused";
@@ -210,10 +219,12 @@ std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails) {
     if (sites.on_stick.count > 0)
       alert.action += alert.action.empty() ? "unload the stick again" : ", then unload the stick again";
   }
-  if (held.by_link.count > 0 && target_fails)
-    alerts.push_back({kDevicesHeld, "", fmt::format("a target has not taken records of {}", held.by_link.text()),
+  for (const auto& [names, sites] : by_targets)
+    alerts.push_back({kDevicesHeld, "",
+                      fmt::format("{} {} not taken records of {}", targets_text(names),
+                                  names.size() == 1 ? "has" : "have", sites.text()),
                       "repair the target, and the records are sent again", held.severity});
-  if (held.by_link.count > 0 && !target_fails)
+  if (held.by_link.count > 0 && by_targets.empty())
     alerts.push_back({kDevicesHeld, "",
                       fmt::format("records of {} wait for a retry after a target failed, and no target of this gateway "
                                   "reports a failure now",

@@ -1,6 +1,7 @@
 // The fleet as JSON, and in words for the terminal and the page. Pure.
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -22,9 +23,16 @@ std::string quarantine_in_words(const DeviceHealth& health);
 // What is wrong with such a record: "too large for a target".
 std::string_view reason_phrase(Reason reason);
 
+// For rows of one FleetView: the names of the gateway's failing or slow targets for which the device waits.
+using AwaitedTargets = std::map<const FleetRow*, std::vector<std::string>>;
+// "target a", or "targets a and b".
+std::string targets_text(const std::vector<std::string>& names);
+// Whether the device reports a fault that the hub does not explain.
+bool has_own_fault(const FleetRow& row, const AwaitedTargets& awaited);
+
 inline constexpr AlertCode kDevicesHeld = "devices_held";
 // Alerts that name the devices that are refused, held, late or in need of attention. `view` has all rows.
 // Records stay held until their device tries again, so the advice depends on whether a target still fails.
-std::vector<Alert> fleet_alerts(const FleetView& view, bool target_fails = true);
+std::vector<Alert> fleet_alerts(const FleetView& view, const AwaitedTargets& awaited = {});
 
 }  // namespace holdfast

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <numeric>
 #include <tuple>
+#include <unordered_map>
 
 #include "appliance/fleet/alert_phrases.h"
 
@@ -122,6 +123,10 @@ void count_row(FleetTotals& totals, const FleetRow& row) {
 
 }  // namespace
 
+std::string FleetRow::label() const {
+  return shares_site ? site + " (" + fingerprint.substr(0, 2 * sizeof(KeyId)) + ')' : site;
+}
+
 Health FleetRow::reported() const {
   Health worst = health ? reported_health(*health) : Health::ok;
   for (const std::string& code : refused) worst = std::max(worst, severity_of(code));
@@ -157,6 +162,9 @@ FleetView make_fleet_view(std::span<const FleetMember> members, const FleetEntri
   rows.reserve(members.size());
   for (const FleetMember& member : members)
     count_row(view.totals, rows.emplace_back(make_fleet_row(member, entries, now)));
+  std::unordered_map<std::string_view, std::size_t> keys_by_site;
+  for (const FleetMember& member : members) ++keys_by_site[member.site];
+  for (FleetRow& row : rows) row.shares_site = keys_by_site[row.site] > 1;
 
   std::vector<std::size_t> order(rows.size());
   std::iota(order.begin(), order.end(), std::size_t{0});

@@ -38,7 +38,10 @@ struct FleetRow {
   std::vector<std::string> unconfirmed;
   bool bytes_are_exact = true;        // false: the backlog's bytes are an upper limit
   std::vector<std::string> on_stick;  // of `refused`: the records are on a stick, which must be unloaded again
+  bool shares_site = false;           // another enrolled key has the same site
 
+  // The site, with as much of the fingerprint as `gateway remove` needs if the site has several keys.
+  std::string label() const;
   // The worst of the report and of `refused`.
   Health reported() const;
   // A refused bundle brings no report, so an empty backlog from before it means nothing.

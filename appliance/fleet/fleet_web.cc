@@ -17,6 +17,7 @@ namespace {
 
 constexpr std::size_t kMostRowsBytes = std::size_t{26} << 10;
 constexpr std::size_t kShownKeyDigits = 8;
+constexpr std::size_t kMostNamedInGroup = 12;
 
 const char* fleet_tone(const FleetRow& row) {
   if (row.state == FleetState::late) return health_name(Health::attention);
@@ -41,11 +42,14 @@ std::string reported_details(const FleetRow& row, const DeviceHealth& health, Na
   return text + " · version " + health.version;
 }
 
-Html fleet_problems(const FleetRow& row) {
+Html fleet_problems(const FleetRow& row, const AwaitedTargets& awaited) {
+  const auto names = awaited.find(&row);
+  const std::string held = names == awaited.end() ? "a target did not take its records: "
+                                                  : "it waits for " + targets_text(names->second) + ": ";
   Html lines;
   const auto add = [&](const std::string& text) { lines += Html::markup("<p>{}</p>", {html_sentence(text)}); };
   for (const std::string& code : row.refused)
-    add((is_gateway_code(code) ? "refused: " : "a target does not take its records: ") + explain_refusal(code).problem);
+    add((is_gateway_code(code) ? "refused: " : held) + explain_refusal(code).problem);
   if (!row.on_stick.empty()) add("those records are still on a stick; unload it again");
   if (!row.unconfirmed.empty())
     add(
@@ -62,8 +66,8 @@ Html fleet_problems(const FleetRow& row) {
   return lines;
 }
 
-Html fleet_item(const FleetRow& row, Nanoseconds now, bool shows_key) {
-  Html lines = fleet_problems(row);
+Html fleet_item(const FleetRow& row, const AwaitedTargets& awaited, Nanoseconds now, bool shows_key) {
+  Html lines = fleet_problems(row, awaited);
   const auto add = [&](const std::string& line) { lines += Html::markup("<small>{}</small>", {line}); };
   if (row.last_contact) {
     std::string text = fmt::format("Last contact {} ago", unbroken_duration(now - *row.last_contact));
@@ -76,7 +80,7 @@ Html fleet_item(const FleetRow& row, Nanoseconds now, bool shows_key) {
   if (row.last_contact && !row.health) add("No report has arrived yet");
   if (row.health) add(reported_details(row, *row.health, now));
   return Html::markup(R"(<li><div class="head"><b>{}</b><span class="badge {}">{}</span></div>{}</li>)",
-                      {row.site, fleet_tone(row), fleet_state_text(row, now), lines});
+                      {row.label(), fleet_tone(row), fleet_state_text(row, now), lines});
 }
 
 // Only during a rotation.
@@ -97,14 +101,55 @@ Html gateway_keys_line(const FleetTotals& totals) {
                       {fmt::format("{}", fmt::join(parts, ", "))});
 }
 
-Html fleet_list(const FleetView& view) {
-  Html items;
-  std::uint64_t shown = 0;
+bool only_waits(const FleetRow& row, const AwaitedTargets& awaited) {
+  return awaited.contains(&row) && row.state != FleetState::late && row.on_stick.empty() &&
+         std::ranges::none_of(row.refused, is_gateway_code) && !has_own_fault(row, awaited);
+}
+
+Html waiting_group(const std::vector<std::string>& targets, const std::vector<const FleetRow*>& rows) {
+  std::string devices;
+  for (const FleetRow* row : std::span(rows).first(std::min(rows.size(), kMostNamedInGroup))) {
+    devices.append(devices.empty() ? "" : " · ").append(row->label());
+    if (row->health && row->knows_backlog())
+      devices += fmt::format(", {} queued", count_text(row->health->backlog_records - row->unloaded));
+  }
+  if (rows.size() > kMostNamedInGroup)
+    devices += fmt::format(" · and {} more", count_text(rows.size() - kMostNamedInGroup));
+  return Html::markup(
+      R"(<li><div class="head"><b>{} {} for {}</b><span class="badge waiting">waiting</span></div>)"
+      "<p>The fault is at the hub. Nothing needs doing on a device.</p><small>{}</small></li>",
+      {count_text(rows.size()), rows.size() == 1 ? "device waits" : "devices wait", targets_text(targets), devices});
+}
+
+// The totals, with the devices of the groups counted as waiting.
+FleetTotals grouped_totals(const FleetView& view, const AwaitedTargets& awaited) {
+  FleetTotals totals = view.totals;
   for (const FleetRow& row : view.rows) {
-    const Html item = fleet_item(row, view.now, uses_several_keys(view.totals));
-    if (shown == kWorstDevices || items.source().size() + item.source().size() > kMostRowsBytes) break;
+    if (!only_waits(row, awaited) || row.reported() == Health::waiting) continue;
+    if (row.reported() == Health::attention) --totals.attention;
+    if (row.is_unknown()) --totals.unknown;
+    ++totals.waiting;
+  }
+  return totals;
+}
+
+Html fleet_list(const FleetView& view, const AwaitedTargets& awaited) {
+  Html items;
+  std::uint64_t shown = 0, listed = 0;  // devices, and items
+  const auto add = [&](const Html& item, std::size_t devices) {
+    if (listed == kWorstDevices || items.source().size() + item.source().size() > kMostRowsBytes) return false;
     items += item;
-    ++shown;
+    shown += devices;
+    ++listed;
+    return true;
+  };
+  std::map<std::vector<std::string>, std::vector<const FleetRow*>> groups;
+  for (const FleetRow& row : view.rows) {
+    if (only_waits(row, awaited)) groups[awaited.at(&row)].push_back(&row);
+  }
+  for (const auto& [targets, rows] : groups) add(waiting_group(targets, rows), rows.size());
+  for (const FleetRow& row : view.rows) {
+    if (!only_waits(row, awaited) && !add(fleet_item(row, awaited, view.now, uses_several_keys(view.totals)), 1)) break;
   }
   if (shown < view.totals.devices)
     items += Html::markup("<li><small>And {} more. <code>holdfast fleet</code> lists all.</small></li>",
@@ -170,14 +215,14 @@ void add_fleet_row_metrics(MetricSet& out, const FleetRow& row, Nanoseconds now)
 
 }  // namespace
 
-Html fleet_section(const FleetView& view) {
-  Html body = Html::markup("<p>{}</p>", {fleet_summary(view.totals)});
+Html fleet_section(const FleetView& view, const AwaitedTargets& awaited) {
+  Html body = Html::markup("<p>{}</p>", {fleet_summary(grouped_totals(view, awaited))});
   if (!view.known) {
     body += Html::markup("<small>The state of the devices has not been read yet.</small>");
   } else if (view.totals.devices > 0) {
     body += Html::markup("<small>{}{}</small>{}{}",
                          {queued_text(view.totals), view.current ? "" : " This may be out of date.",
-                          gateway_keys_line(view.totals), fleet_list(view)});
+                          gateway_keys_line(view.totals), fleet_list(view, awaited)});
   }
   return Html::markup(R"(<section id="fleet" class="rows" style="grid-column:1/-1"><h2>Fleet</h2>{}</section>)",
                       {body});

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "appliance/fleet/fleet_view.h"
+#include "appliance/fleet/fleet_text.h"
 #include "appliance/web/html.h"
 
 namespace holdfast {
@@ -14,7 +14,8 @@ inline constexpr std::size_t kWorstDevices = 40;
 inline constexpr std::size_t kMostDevicesWithMetrics = 2000;
 
 // A <section> for the <main> of a page with kPageStyle. At most 32 KiB, whatever the devices report.
-Html fleet_section(const FleetView& view);
+// Devices that only wait for the same targets share a row.
+Html fleet_section(const FleetView& view, const AwaitedTargets& awaited = {});
 // Whole metric families, named holdfast_fleet_*, in the Prometheus text format.
 std::string fleet_metrics(const FleetView& view);
 

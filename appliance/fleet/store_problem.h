@@ -1,4 +1,4 @@
-// Why one activity on the fleet's bucket or file fails, if it does. Logs each change. Threads: any.
+// Why one activity on the fleet's bucket or file fails, if it does. Threads: any.
 #pragma once
 
 #include <mutex>
@@ -17,14 +17,15 @@ inline constexpr const char* kFleetBucketAction =
 
 class StoreProblem {
  public:
-  StoreProblem(AlertCode code, const char* action, Log& log) : code_(code), action_(action), log_(log) {}
+  // Logs each change, unless `log` is null.
+  StoreProblem(AlertCode code, const char* action, Log* log) : code_(code), action_(action), log_(log) {}
 
   // An empty text ends the problem.
   void set(const std::string& text) {
-    if (const std::lock_guard lock(mutex_); std::exchange(text_, text) == text) return;
-    if (text.empty()) return log_.info("resolved", {{"code", OwnWords{code_}}});
-    log_.warning("needs attention",
-                 {{"code", OwnWords{code_}}, {"what", OwnWords{Alert{code_, "", text, action_}.text()}}});
+    if (const std::lock_guard lock(mutex_); std::exchange(text_, text) == text || log_ == nullptr) return;
+    if (text.empty()) return log_->info("resolved", {{"code", OwnWords{code_}}});
+    log_->warning("needs attention",
+                  {{"code", OwnWords{code_}}, {"what", OwnWords{Alert{code_, "", text, action_}.text()}}});
   }
   std::optional<Alert> alert() const {
     const std::lock_guard lock(mutex_);
@@ -34,7 +35,7 @@ class StoreProblem {
  private:
   const AlertCode code_;
   const char* const action_;
-  Log& log_;
+  Log* const log_;
   mutable std::mutex mutex_;
   std::string text_;
 };

@@ -53,6 +53,23 @@ tests:
           - {labels: '{alertname="HoldfastDeviceNeedsAttention"}', value: 1}
           - {labels: '{alertname="HoldfastDeviceBacklogOld"}', value: 1}
 
+  - name: a slow target and one that fails on some records are degraded, and one that is down is only down
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_gateway_target_up{instance="a", target="slow"}', values: '1x70'}
+      - {series: 'holdfast_gateway_alert{instance="a", about="slow", code="spool_advised"}', values: '1x70'}
+      - {series: 'holdfast_gateway_target_up{instance="a", target="some"}', values: '1x58 0x3 1x7'}
+      - {series: 'holdfast_gateway_alert{instance="a", about="some", code="server_error"}', values: '1x70'}
+      - {series: 'holdfast_gateway_target_up{instance="a", target="down"}', values: '0x70'}
+      - {series: 'holdfast_gateway_alert{instance="a", about="down", code="unreachable"}', values: '1x70'}
+    promql_expr_test:
+      - expr: count by (alertname, target) (ALERTS{alertstate="firing"})
+        eval_time: 1h
+        exp_samples:
+          - {labels: '{alertname="HoldfastGatewayTargetDegraded", target="slow"}', value: 1}
+          - {labels: '{alertname="HoldfastGatewayTargetDegraded", target="some"}', value: 1}
+          - {labels: '{alertname="HoldfastGatewayTargetDown", target="down"}', value: 1}
+
   - name: a device that is never seen raises an alert after a week
     interval: 5m
     input_series:

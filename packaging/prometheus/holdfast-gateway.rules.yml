@@ -40,6 +40,20 @@ groups:
           summary: "The gateway {{ $labels.instance }} cannot deliver to {{ $labels.target }}"
           description: "Its page gives the cause. The devices keep their records."
 
+      # A slow target, or one that fails on some records. Such an alert can lapse between two attempts of a device.
+      - alert: HoldfastGatewayTargetDegraded
+        expr: >-
+          max by (job, instance, target) (label_replace(
+            max_over_time(holdfast_gateway_alert{about!="", code!="records_dropped"}[2m]),
+            "target", "$1", "about", "(.*)"))
+          and on (job, instance, target) max_over_time(holdfast_gateway_target_up[15m]) == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The target {{ $labels.target }} of {{ $labels.instance }} works, but has a lasting alert"
+          description: "It may be slow, or fail on some records. The gateway's page gives the cause and the remedy."
+
       # The fleet's rules and the rules above cover the other codes.
       - alert: HoldfastGatewayFault
         expr: holdfast_gateway_alert{about="", code!~"devices_(refused|held|late|need_attention)|no_devices"} == 1
@@ -56,7 +70,7 @@ groups:
           severity: warning
         annotations:
           summary: "The optional target {{ $labels.target }} of {{ $labels.instance }} has missed records"
-          description: "Repair the target, or raise its backlog_bytes."
+          description: "Repair the target, raise its backlog_bytes, or give the gateway a [spool]."
 
       - alert: HoldfastGatewayUnknownDevices
         expr: increase(holdfast_gateway_refusals_total{code="device_unknown"}[30m]) > 0

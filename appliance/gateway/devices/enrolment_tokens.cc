@@ -96,9 +96,6 @@ Result<void> revoke_enrolment_token(const std::string& state_dir, const std::str
 }
 
 Result<void> remember_removed_keys(const std::string& state_dir, std::span<const PublicKey> keys) {
-  const auto current = EnrolmentTokens::read(state_dir);
-  if (!current) return current.error();
-  if (current->tokens.empty()) return {};
   return change_tokens_file(state_dir, [&](EnrolmentTokens& content) -> Result<void> {
     for (const PublicKey& key : keys) content.removed.insert(key.fingerprint());
     return {};

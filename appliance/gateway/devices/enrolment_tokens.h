@@ -37,7 +37,7 @@ struct EnrolmentTokens {
 Result<std::string> create_enrolment_token(const std::string& state_dir, const std::string& name);
 // `not_found` if there is none of that name.
 Result<void> revoke_enrolment_token(const std::string& state_dir, const std::string& name);
-// Does nothing while there is no token.
+// So that `gateway pending` marks their claims, and `accept --all` skips them.
 Result<void> remember_removed_keys(const std::string& state_dir, std::span<const PublicKey> keys);
 
 }  // namespace holdfast

@@ -2,6 +2,8 @@
 
 #include <pthread.h>
 
+#include <utility>
+
 #include "appliance/base/progress.h"
 #include "appliance/gateway/relay/relay_job.h"
 
@@ -18,9 +20,9 @@ EarlyAnswers::EarlyAnswers() : thread_([this](const std::stop_token& stop) { run
   (void)::pthread_setname_np(thread_.native_handle(), "early answers");
 }
 
-void EarlyAnswers::watch(const std::shared_ptr<RelayJob>& job) {
+void EarlyAnswers::watch(const std::shared_ptr<RelayJob>& job, bool may_be_repeated) {
   const std::lock_guard lock(mutex_);
-  added_.push_back({job, Progress::now() + kSilentTargetsChance});
+  added_.push_back({job, Progress::now() + kSilentTargetsChance, may_be_repeated});
   if (added_.size() == 1) changed_.notify_one();
 }
 
@@ -35,6 +37,10 @@ void EarlyAnswers::run(const std::stop_token& stop) {
       added_.clear();
     }
     const Nanoseconds now = Progress::now();
+    for (Watched& one : watched) {
+      if (now < one.from || !std::exchange(one.may_be_repeated, false)) continue;
+      if (const std::shared_ptr<RelayJob> job = one.job.lock()) job->expect_repeat();
+    }
     std::erase_if(watched, [now](const Watched& one) {
       const std::shared_ptr<RelayJob> job = one.job.lock();
       return job == nullptr || (now >= one.from && job->answer_if_only_silent_remain(now));

@@ -39,8 +39,9 @@ std::optional<Outcome> LateOutcome::get() const {
 }
 
 std::shared_ptr<LateOutcome> LateOutcomes::add(const AuthenticBundle& bundle, const DueRecord& record) {
-  const Entry entry{identity_of(bundle, record), std::make_shared<LateOutcome>()};
+  Entry entry{identity_of(bundle, record), std::make_shared<LateOutcome>()};
   const std::lock_guard lock(mutex_);
+  entry.deliveries_before = deliveries_;
   entries_.set({bundle.channel.device(), record.sequence}, entry);
   return entry.outcome;
 }
@@ -52,8 +53,16 @@ std::shared_ptr<LateOutcome> LateOutcomes::find(const AuthenticBundle& bundle, c
   if (entry == nullptr || entry->identity != identity_of(bundle, record)) return nullptr;
   std::shared_ptr<LateOutcome> late = entry->outcome;
   const std::optional<Outcome> outcome = late->get();
-  if (outcome) entries_.erase(key);
-  return !outcome || is_accepted(outcome) || outcome->kind == OutcomeKind::rejected ? late : nullptr;
+  if (!outcome) return late;
+  const std::uint64_t* last = last_deliveries_.find(key.first);
+  const bool is_current = late->was_retried() || last == nullptr || *last <= entry->deliveries_before;
+  entries_.erase(key);
+  return is_accepted(outcome) || (outcome->kind == OutcomeKind::rejected && is_current) ? late : nullptr;
+}
+
+void LateOutcomes::note_delivery(const KeyId& device) {
+  const std::lock_guard lock(mutex_);
+  if (!entries_.empty()) last_deliveries_.set(device, ++deliveries_);
 }
 
 }  // namespace holdfast

@@ -136,6 +136,9 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
                              Done done) {
   const auto current = setup();
   const Targets& targets = current->targets;
+  // The parts' cache keeps the outcome of a joined record.
+  const bool may_be_repeated = mode_ == RelayMode::live && !bundle->is_joined;
+  if (may_be_repeated) open_jobs_.prepare_for(*bundle);
   std::unique_ptr<SharedRecords> shared;
   if (mode_ == RelayMode::live && current->tracks_records())
     shared = std::make_unique<SharedRecords>(bundle, places, memories_of(targets));
@@ -181,8 +184,14 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
   const bool may_answer_early = shared != nullptr;
   const auto job =
       std::make_shared<RelayJob>(std::move(outcomes), std::move(reports), std::move(done), std::move(shared));
+  job->keep_outcomes_with(
+      [bundle, places = std::vector(places.begin(), places.end()), late = current->late](std::size_t index) {
+        return late->add(*bundle, bundle->content.records[places[index]]);
+      });
+  if (repeated.size() < places.size()) current->late->note_delivery(bundle->channel.device());
   for (const auto& [index, late] : repeated) job->follow(index, *late);
-  if (may_answer_early) early_answers_.watch(job);
+  if (may_be_repeated) open_jobs_.add(*bundle, job);
+  if (may_answer_early || may_be_repeated) early_answers_.watch(job, may_be_repeated);
   for (std::size_t number = 0; number < targets.size(); ++number) {
     RelayTarget& target = *targets[number];
     TargetItems& own = items[number];
@@ -192,12 +201,9 @@ Relay::Interim Relay::submit(const std::shared_ptr<const AuthenticBundle>& bundl
     for (const RelayWork::Item& item : own.unsent)
       job->report(item.index, limited_to_routes(retry("no_answer"), target), number);
   }
-  return [weak = std::weak_ptr(job), bundle, places = std::vector(places.begin(), places.end()), late = current->late] {
-    const auto make_late = [&](std::size_t index) {
-      return late->add(*bundle, bundle->content.records[places[index]]);
-    };
+  return [weak = std::weak_ptr(job)] {
     const auto running = weak.lock();
-    return running ? running->interim(make_late) : std::nullopt;
+    return running ? running->interim() : std::nullopt;
   };
 }
 

@@ -22,6 +22,8 @@
 #include "appliance/gateway/relay/early_answers.h"
 #include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/late_outcomes.h"
+#include "appliance/gateway/relay/open_jobs.h"
+#include "appliance/gateway/relay/target_progress.h"
 
 namespace holdfast {
 
@@ -34,14 +36,16 @@ struct RelayTargetStatus {
   std::string error{};
   std::uint64_t queued = 0;  // records without an outcome
   std::uint64_t delivered = 0, duplicates = 0, rejected = 0, held = 0;
-  std::uint64_t dropped = 0;  // not offered to an optional target, because its backlog was full
+  std::uint64_t dropped = 0;  // by an optional target: its backlog was full, or its one attempt failed
   std::vector<RetentionFinding> retention{};
   std::vector<HoldCause> holds{};  // why single subjects wait
   bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
   std::string type{};
-  // It responds, but its latest records have all failed as in an outage, such as HTTP 503, and some still wait.
+  // It has records and accepts none: it refuses or rejects them all, or does not respond.
   bool accepts_nothing = false;
   HoldCause failure{};  // explains `code`
+  ProgressReport progress{};
+  std::uint64_t recently_missed = 0;  // see MissedRecords
 };
 
 enum class RelayMode : std::uint8_t {
@@ -134,6 +138,7 @@ class Relay {
   const PrepareThread prepare_;
   mutable std::mutex mutex_;
   std::shared_ptr<const Setup> setup_ = std::make_shared<const Setup>();
+  OpenJobs open_jobs_;
   EarlyAnswers early_answers_;
 };
 

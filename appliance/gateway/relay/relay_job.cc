@@ -84,22 +84,44 @@ void RelayJob::answer(std::unique_lock<std::mutex> lock) {
   is_answered_ = true;
   if (shared_) shared_->conclude(outcomes_);
   std::vector<Outcome> outcomes = std::move(outcomes_);
+  const MakeLate released = std::exchange(make_late_, {});  // it holds the bundle
   const auto late = std::exchange(late_, {});
   lock.unlock();
   for (const auto& [index, outcome] : late) outcome->set(outcomes[index]);
   done_(std::move(outcomes));
 }
 
-std::optional<std::vector<Outcome>> RelayJob::interim(
-    const std::function<std::shared_ptr<LateOutcome>(std::size_t)>& make_late) {
+void RelayJob::keep_unfinished() {
+  for (std::size_t index = 0; index < outcomes_.size(); ++index) {
+    if (awaited_by_record_[index] > 0 && !following_.contains(index) && !late_.contains(index))
+      late_.emplace(index, make_late_(index));
+  }
+}
+
+void RelayJob::expect_repeat() {
+  std::vector<std::pair<std::shared_ptr<LateOutcome>, Outcome>> finished;
+  {
+    const std::lock_guard lock(mutex_);
+    if (is_answered_ || std::exchange(expects_repeat_, true)) return;
+    keep_unfinished();
+    for (std::size_t index = 0; index < outcomes_.size(); ++index) {
+      if (awaited_by_record_[index] == 0 && is_accepted(outcomes_[index]) && !late_.contains(index))
+        finished.emplace_back(make_late_(index), outcomes_[index]);
+    }
+  }
+  for (const auto& [late, outcome] : finished) late->set(outcome);  // a listener locks its own job
+}
+
+std::optional<std::vector<Outcome>> RelayJob::interim() {
   const std::lock_guard lock(mutex_);
   if (is_answered_) return std::nullopt;
+  keep_unfinished();
   std::vector<Outcome> outcomes = outcomes_;
   const Outcome unfinished = retry("in_progress");
   for (std::size_t index = 0; index < outcomes.size(); ++index) {
     if (awaited_by_record_[index] == 0) continue;
     if (precedence_of(outcomes[index]) < precedence_of(unfinished)) outcomes[index] = unfinished;
-    if (!following_.contains(index) && !late_.contains(index)) late_.emplace(index, make_late(index));
+    if (const auto late = late_.find(index); late != late_.end()) late->second->note_retry();
   }
   return outcomes;
 }

@@ -18,6 +18,8 @@ void combine_outcomes(Outcome& combined, Outcome outcome);
 
 class RelayJob : public std::enable_shared_from_this<RelayJob> {
  public:
+  using MakeLate = std::function<std::shared_ptr<LateOutcome>(std::size_t index)>;
+
   // A record that targets will report starts as a harmless duplicate, which any other outcome replaces. `reports`
   // has the number of calls of report() for each record. The last call of all calls `done`. `shared` may be null.
   RelayJob(std::vector<Outcome> outcomes, std::vector<std::size_t> reports, Relay::Done done,
@@ -27,14 +29,18 @@ class RelayJob : public std::enable_shared_from_this<RelayJob> {
   // In place of the targets' reports: the record is counted once in `reports`, and gets the outcome of an earlier
   // delivery. Call it before anything else.
   void follow(std::size_t index, LateOutcome& late);
-  // See Relay::Interim. `make_late` is called once for each unfinished record, and its result gets the outcome.
-  std::optional<std::vector<Outcome>> interim(
-      const std::function<std::shared_ptr<LateOutcome>(std::size_t)>& make_late);
+  // Call it before the job is shared. `make` is called at most once for a record, and its result gets the outcome.
+  void keep_outcomes_with(MakeLate make) { make_late_ = std::move(make); }
+  // Lets a repeat of the records join this delivery, or take its outcome.
+  void expect_repeat();
+  // See Relay::Interim.
+  std::optional<std::vector<Outcome>> interim();
   // Calls `done` now if SharedRecords::awaits_only_silent(). Returns whether it has been called, now or before.
   bool answer_if_only_silent_remain(Nanoseconds now);
 
  private:
   void combine(std::unique_lock<std::mutex> lock, std::size_t index, Outcome outcome);
+  void keep_unfinished();
   void answer(std::unique_lock<std::mutex> lock);
 
   std::mutex mutex_;
@@ -45,7 +51,8 @@ class RelayJob : public std::enable_shared_from_this<RelayJob> {
   const std::unique_ptr<SharedRecords> shared_;
   std::set<std::size_t> following_;                           // indexes that await an earlier delivery
   std::map<std::size_t, std::shared_ptr<LateOutcome>> late_;  // by index
-  bool is_answered_ = false;
+  MakeLate make_late_;
+  bool is_answered_ = false, expects_repeat_ = false;
 };
 
 // One target's part of a bundle.

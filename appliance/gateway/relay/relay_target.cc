@@ -18,12 +18,18 @@ constexpr Nanoseconds kIdleContactInterval = std::chrono::seconds(5);
 // In plain mode. Each failed window may have cost a connection timeout.
 constexpr unsigned kFailuresToGiveUp = 3;
 constexpr std::size_t kDevicesToGiveUpForAll = 3;
-constexpr std::uint64_t kOutagesToAcceptNothing = 2;                   // one failed record says little about the target
+constexpr Nanoseconds kSilenceToBeDown = std::chrono::seconds(30);
 constexpr std::uint64_t kSilentBacklogBytes = std::uint64_t{4} << 20;  // a tenth of the gateway's memory for bundles
 constexpr Nanoseconds kPredecessorPoll = std::chrono::milliseconds(100);
 
 Outcome stopping_outcome() {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), "the gateway is stopping");
+}
+
+Outcome as_unproven(const Outcome& rejection) {
+  Outcome outcome = retry(kRejectedUnproven);
+  outcome.response = rejection.response;
+  return outcome;
 }
 
 }  // namespace
@@ -41,6 +47,7 @@ RelayTarget::RelayTarget(const TargetConfig& config, std::unique_ptr<Target> tar
       factory_(config.factory),
       target_(std::move(target)),
       memory_(std::make_shared<TargetMemory>(name_)),
+      missed_(predecessors.empty() ? std::make_shared<MissedRecords>() : predecessors.back()->missed_),
       window_(config.window, config.window_bytes, std::bind_front(&RelayTarget::observe, this), lane_pauses_) {
   target_->let_grow([this] {
     take_offers();
@@ -62,10 +69,12 @@ RelayTarget::~RelayTarget() {
 void RelayTarget::offer(RelayWork work) {
   const std::size_t records = work.items.size(), bytes = work.bundle->bytes;
   std::unique_lock lock(mutex_);
+  const Nanoseconds now = Progress::now();
   const bool fits =
       backlog_records_ + records <= backlog_limit_.records && backlog_bytes_ + bytes <= backlog_limit_.bytes;
   if (!required_ && (stopping_ || !fits)) {
     dropped_ += records;
+    missed_->add(records, now);
     return;
   }
   if (stopping_) {
@@ -79,13 +88,14 @@ void RelayTarget::offer(RelayWork work) {
   if (work.bundle->is_joined) {
     joined_bytes_ += bytes;
     ++queued_joined_;
-    memory_->note_large_request(bytes, Progress::now());
+    memory_->note_large_request(bytes, now);
   } else {
-    memory_->note_request(Progress::now());
+    memory_->note_request(now);
   }
-  offers_.emplace_back(new RelayWork(std::move(work)), [this](const RelayWork* released) {
+  if (is_timed(work)) progress_.begin_wait(now);
+  offers_.emplace_back(new RelayWork(std::move(work)), [this, now](const RelayWork* released) {
     const std::unique_ptr<const RelayWork> owned(released);
-    finish(*owned);
+    finish(*owned, now);
   });
   lock.unlock();
   offered_.notify_one();
@@ -106,8 +116,9 @@ bool RelayTarget::holds_its_routes(bool is_joined) const {
   return serves_some_routes_ && memory_->is_unresponsive(is_joined, Progress::now());
 }
 
-void RelayTarget::finish(const RelayWork& work) {
+void RelayTarget::finish(const RelayWork& work, Nanoseconds offered_at) {
   const std::lock_guard lock(mutex_);
+  if (is_timed(work)) progress_.end_wait(offered_at, Progress::now());
   backlog_records_ -= work.items.size();
   backlog_bytes_ -= work.bundle->bytes;
   if (work.bundle->is_joined) joined_bytes_ -= work.bundle->bytes;
@@ -144,13 +155,22 @@ RelayTargetStatus RelayTarget::status() const {
   status.dropped = dropped_;
   status.skipped = skipped_;
   status.retention = target_->retention().findings();
-  status.holds = held_subjects_.causes(Progress::now());
-  status.accepts_nothing =
-      outages_in_a_row_ >= kOutagesToAcceptNothing &&
-      std::ranges::any_of(status.holds, [](const HoldCause& hold) { return is_outage(hold.code); });
-  const bool holds_routes = status.queued > 0 && holds_its_routes(true);
+  const Nanoseconds now = Progress::now();
+  status.holds = held_subjects_.causes(now);
+  status.recently_missed = missed_->recent(now);
+  const auto add_hold = [&](const HoldCause& cause) {
+    const auto is_same = [&](const HoldCause& other) { return std::string_view(other.code) == cause.code; };
+    if (std::ranges::none_of(status.holds, is_same)) status.holds.push_back(cause);
+  };
+  const auto was_silent_at = [&](Nanoseconds time) {
+    return status.queued > 0 && (memory_->is_silent(time) || memory_->is_overdue(time));
+  };
   const std::lock_guard lock(mutex_);
-  if (holds_routes && status.holds.empty() && *failure_.code == '\0') status.holds.push_back({"no_answer", ""});
+  status.progress = progress_.report(now);
+  if (status.progress.refuses_all) add_hold(*status.progress.refuses_all);
+  if (was_silent_at(now) && *failure_.code == '\0') add_hold({"no_answer"});
+  status.accepts_nothing =
+      status.progress.refuses_all || was_silent_at(now - (kSilenceToBeDown - TargetMemory::kSilentAfter));
   status.code = failure_.code;
   status.failure = failure_;
   status.error = error_;
@@ -246,13 +266,19 @@ void RelayTarget::contact() {
 
 void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record, Outcome& outcome) {
   const KeyId device = bundle.channel.device();
+  const bool is_unproven = outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key);
   {
     const std::lock_guard lock(mutex_);  // so that offer() cannot come between the counts and their use
+    Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
+    if (now == Nanoseconds::max()) now = Progress::now();  // between calls, as at a stop
+    if (is_unproven) {
+      progress_.note(device, record.sequence, as_unproven(outcome), now);
+    } else {
+      progress_.note(device, record.sequence, outcome, now);
+    }
     --queued_;
     if (bundle.is_joined) --queued_joined_;
     if (const std::string_view code = outcome.state; code != "no_answer" && code != "unreachable") {
-      Nanoseconds now = heard_at_.load(std::memory_order_relaxed);
-      if (now == Nanoseconds::max()) now = Progress::now();  // between calls, as at a stop
       memory_->note_latency(bundle.is_joined, now);
       memory_->note_response(queued_ > queued_joined_, now);
       if (bundle.is_joined || queued_joined_ == 0) memory_->note_large_response(queued_joined_ > 0, now);
@@ -262,16 +288,11 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
         memory_->note_large_response(false, Progress::now());  // or each failed attempt would add to the allowed time
     }
   }
-  if (is_accepted(outcome) || outcome.kind == OutcomeKind::rejected) {
-    outages_in_a_row_.store(0, std::memory_order_relaxed);
-  } else if (is_outage(outcome.state)) {
-    ++outages_in_a_row_;
-  }
   if (is_accepted(outcome)) {
     ++(outcome.kind == OutcomeKind::delivered ? delivered_ : duplicates_);
     proof_.note_accepted();
     first_refused_key_.reset();
-    refuses_several_records_ = false;
+    keeps_refusing_ = false;
     held_subjects_.note(device, record.envelope.subject, outcome, heard_at_.load(std::memory_order_relaxed));
     // Not only at the end of the window, which can keep growing for a long time.
     if (std::exchange(accepted_any_, true)) return;
@@ -280,11 +301,11 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
     return;
   }
   if (pauses_lanes_) lane_pauses_.note(device, record.envelope.subject, outcome, Progress::now());
-  if (serves_some_routes_ && outcome.kind == OutcomeKind::rejected && !proof_.note_rejected(record.key))
-    outcome = retry(kRejectedUnproven);
+  if (serves_some_routes_ && is_unproven) outcome = as_unproven(outcome);
   if (outcome.kind != OutcomeKind::rejected) outcome = at_hub_target(std::move(outcome), name_);
   held_subjects_.note(device, record.envelope.subject, outcome, Progress::now());
-  ++(outcome.kind == OutcomeKind::rejected ? rejected_ : held_);
+  ++(outcome.kind == OutcomeKind::rejected ? rejected_ : required_ ? held_ : dropped_);
+  if (!required_) missed_->add(1, Progress::now());
   if (outcome.kind == OutcomeKind::hold_target) {
     held_devices_.insert(device);
     if (!hold_) hold_ = outcome;
@@ -292,14 +313,18 @@ void RelayTarget::observe(const AuthenticBundle& bundle, const DueRecord& record
   if (serves_some_routes_ && outcome.kind != OutcomeKind::rejected) limit_to_subject(record.key, outcome);
 }
 
-// Keeps a device from holding its records for the other targets too, as it would after `hold_target`. After `retry` for
-// several records, it would blame those records, because it sees the other targets accept theirs (D3).
+// Keeps a device from holding its records for the other targets too, as it would after `hold_target`. After repeated
+// `retry`, it would blame the record, because it sees the other targets accept theirs (D3). So only the first failure
+// after an acceptance stays a retry. So does a lone rejection, whose lane must go on to bring the proof.
 void RelayTarget::limit_to_subject(const std::string& key, Outcome& outcome) {
-  if (!first_refused_key_) first_refused_key_ = key;
-  refuses_several_records_ = refuses_several_records_ || key != first_refused_key_;
+  if (!first_refused_key_) {
+    first_refused_key_ = key;
+  } else if (key != first_refused_key_ || std::string_view(outcome.state) != kRejectedUnproven) {
+    keeps_refusing_ = true;
+  }
   const bool is_stopping = std::string_view(outcome.state) == refusal_code(Refusal::gateway_busy).code;
   if (is_stopping) return;
-  if (outcome.kind != OutcomeKind::retry || refuses_several_records_) outcome.kind = OutcomeKind::hold_lane;
+  if (outcome.kind != OutcomeKind::retry || keeps_refusing_) outcome.kind = OutcomeKind::hold_lane;
   outcome.scope = FailureScope::hub_target;
 }
 

@@ -70,7 +70,9 @@ class RelayTarget {
   bool skip_given_up();
   void set_failure(HoldCause failure, std::string error = {});
   void set_failure(const Error& error);
-  void finish(const RelayWork& work);
+  void finish(const RelayWork& work, Nanoseconds offered_at);
+  // A record that arrived in parts may take long without any fault.
+  bool is_timed(const RelayWork& work) const { return required_ && !work.bundle->is_joined; }
   Outcome own_hold(const char* code) const { return at_hub_target(hold_target(code), name_, FailureScope::hub_target); }
 
   const std::string name_, type_;
@@ -81,18 +83,19 @@ class RelayTarget {
   const std::shared_ptr<const TargetFactory> factory_;  // outlives the target, even after a reload
   const std::unique_ptr<Target> target_;
   const std::shared_ptr<TargetMemory> memory_;
+  const std::shared_ptr<MissedRecords> missed_;  // shared with its predecessors, so that a reload ends no alert
 
   mutable std::mutex mutex_;
   std::condition_variable offered_, finished_;
   std::vector<std::shared_ptr<const RelayWork>> offers_;
   std::uint64_t backlog_records_ = 0, backlog_bytes_ = 0;  // of bundles that are not yet freed
   std::uint64_t queued_joined_ = 0, joined_bytes_ = 0;     // the share of records that arrived in parts
+  TargetProgress progress_;
   HoldCause failure_;
   std::string error_;
   bool stopping_ = false, ended_ = false;
 
   std::atomic<std::uint64_t> queued_{0}, delivered_{0}, duplicates_{0}, rejected_{0}, held_{0}, dropped_{0};
-  std::atomic<std::uint64_t> outages_in_a_row_{0};  // records
   std::atomic<bool> skipped_{false};
   std::atomic<Nanoseconds> heard_at_{Nanoseconds::max()};  // max between calls
 
@@ -111,7 +114,7 @@ class RelayTarget {
   unsigned failures_ = 0;                                  // windows in a row
   std::optional<KeyId> first_failed_;
   bool several_failed_ = false;
-  bool refuses_several_records_ = false;
+  bool keeps_refusing_ = false;
   std::optional<std::string> first_refused_key_;  // since the last accepted record
   std::set<KeyId> given_up_for_;
   Outcome pause_outcome_;

@@ -11,20 +11,24 @@ namespace {
 Json relay_target_fields(const RelayTargetStatus& target) {
   const Health health = relay_health(target);
   const char* state = health != Health::ok ? "holding" : target.queued > 0 ? "flowing" : "idle";
-  return Json::Fields{{"name", target.name},
-                      {"type", target.type},
-                      {"configured", true},
-                      {"required", target.required},
-                      {"state", state},
-                      {"health", health_name(health)},
-                      {"condition", health == Health::ok ? state : health_text(health)},
-                      {"code", worst_code(target)},
-                      {"waiting_records", target.queued},
-                      {"delivered", target.delivered},
-                      {"duplicates", target.duplicates},
-                      {"rejected", target.rejected},
-                      {"held", target.held},
-                      {"dropped", target.dropped}};
+  const std::optional<Nanoseconds> since_success = target.progress.since_success;
+  return Json::Fields{
+      {"name", target.name},
+      {"type", target.type},
+      {"configured", true},
+      {"required", target.required},
+      {"state", state},
+      {"health", health_name(health)},
+      {"condition", health == Health::ok ? state : health_text(health)},
+      {"code", worst_code(target)},
+      {"waiting_records", target.queued},
+      {"last_success_age_s",
+       since_success ? Json(std::int64_t{std::chrono::floor<std::chrono::seconds>(*since_success).count()}) : Json()},
+      {"delivered", target.delivered},
+      {"duplicates", target.duplicates},
+      {"rejected", target.rejected},
+      {"held", target.held},
+      {"dropped", target.dropped}};
 }
 
 Json transport_fields(const RequestServer::State& transport) {

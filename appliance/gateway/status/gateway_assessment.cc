@@ -7,9 +7,35 @@
 #include <utility>
 
 #include "appliance/fleet/fleet_text.h"
+#include "appliance/gateway/status/target_waits.h"
+#include "appliance/status/status_text.h"
+#include "forwarder/settings/quantity.h"
 
 namespace holdfast {
 namespace {
+
+// What follows from having no spool.
+void add_stateless_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
+  if (target.recently_missed > 0)
+    alerts.push_back(
+        {"records_dropped", target.name,
+         fmt::format("the optional target {} has missed {}", target.name, counted(target.recently_missed, "record")),
+         "to have such records retried, make the target required or add `[spool]` to the gateway's file",
+         Health::attention, false, "they were dropped for this target, and are not sent again"});
+  if (target.required && keeps_failing(target)) {
+    alerts.push_back(
+        {"spool_advised", target.name,
+         fmt::format("target {} has failed for over a minute, and devices must upload its records again", target.name),
+         "add `[spool]` to the gateway's file, so that the hub stores and retries them", Health::waiting});
+  } else if (*worst_code(target) == '\0' && delays_receipts(target)) {
+    alerts.push_back(
+        {"spool_advised", target.name,
+         fmt::format("target {} is slow: it delays receipts by {}, and so holds up the devices", target.name,
+                     duration_text(target.progress.delay)),
+         "speed up the target, or add `[spool]` to the gateway's file, so that receipts wait for no target",
+         Health::waiting});
+  }
+}
 
 void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alerts) {
   const auto add = [&](const char* name, const HoldCause& hold, const char* effect) {
@@ -29,6 +55,7 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
     if (std::string_view(hold.code) != target.code)
       add(hold.code, hold, target.required ? ". Some records are held" : "");
   }
+  add_stateless_alerts(target, alerts);
   for (const RetentionFinding& finding : target.retention) {
     if (finding.risk <= Risk::weak)
       alerts.push_back({AlertCode::of_target(finding.code), target.name, "target " + target.name + ": " + finding.text,
@@ -41,9 +68,7 @@ void add_relay_alerts(const RelayTargetStatus& target, std::vector<Alert>& alert
 GatewayStatus assess_gateway(GatewayStatus status, const FleetView& fleet) {
   std::vector<Alert>& alerts = status.alerts;
   for (const RelayTargetStatus& target : status.targets) add_relay_alerts(target, alerts);
-  const auto fails = [](const RelayTargetStatus& target) { return relay_health(target) != Health::ok; };
-  for (Alert& alert : fleet_alerts(fleet, std::ranges::any_of(status.targets, fails)))
-    alerts.push_back(std::move(alert));
+  for (Alert& alert : fleet_alerts(fleet, awaited_targets(status.targets, fleet))) alerts.push_back(std::move(alert));
   for (Alert& alert : alerts) {
     if (alert.safety.empty()) alert.safety = "devices keep their records until a target has them";
   }

@@ -9,6 +9,8 @@
 #include "appliance/fleet/fleet_text.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/status/gateway_assessment.h"
+#include "appliance/gateway/status/target_waits.h"
+#include "appliance/status/status_text.h"
 #include "appliance/web/page_summary.h"
 #include "appliance/web/read_only_server.h"
 #include "crypto/text.h"
@@ -82,22 +84,33 @@ Html gateway_row(std::string_view name, Health health, std::string_view badge, c
 
 Html gateway_section(const char* id, const char* title, const std::vector<Html>& rows) {
   if (rows.empty()) return {};
-  return Html::markup(R"(<section id="{}" class="rows"><h2>{}</h2>{}</section>)", {id, title, gateway_list(rows)});
+  return Html::markup(R"(<section id="{}" class="rows" style="grid-column:1/-1"><h2>{}</h2>{}</section>)",
+                      {id, title, gateway_list(rows)});
 }
 
-Html gateway_targets(const GatewayStatus& status) {
+Html relay_target_row(const RelayTargetStatus& target, const FleetView& fleet) {
+  const std::optional<Nanoseconds> since = target.progress.since_success;
+  std::string note = since ? "Last success " + duration_text(*since) + " ago" : "No success since the start";
+  if (const std::uint64_t lacking = lacking_records(target, fleet); lacking > 0)
+    note += " · lacks at least " + counted(lacking, "record");
+  note += fmt::format(" · {} delivered", count_text(target.delivered));
+  if (target.duplicates > 0) note += fmt::format(" · {} duplicate", count_text(target.duplicates));
+  if (target.rejected > 0) note += " · " + counted(target.rejected, "rejection");
+  if (target.dropped > 0) note += fmt::format(" · {} dropped", count_text(target.dropped));
+  if (!target.required) note += " · optional";
+  const Health health = relay_health(target);
+  if (target.recently_missed > 0) return gateway_row(target.name, Health::attention, "missed records", note);
+  if (health == Health::ok && delays_receipts(target)) return gateway_row(target.name, Health::waiting, "slow", note);
+  return gateway_row(target.name, health, health_text(health), note);
+}
+
+Html gateway_targets(const GatewayStatus& status, const FleetView& fleet) {
   std::vector<Html> rows;
   rows.reserve(status.targets.size());
-  for (const RelayTargetStatus& target : status.targets) {
-    const Health health = relay_health(target);
-    std::string counts = count_text(target.delivered) + " delivered";
-    for (const auto& [count, what] : {std::pair{target.duplicates, "duplicate"},
-                                      {target.rejected, "rejected"},
-                                      {target.held, "returned for a retry"},
-                                      {target.dropped, "dropped"}}) {
-      if (count > 0) counts += fmt::format(" · {} {}", count_text(count), what);
+  for (const Health health : {Health::attention, Health::waiting, Health::ok}) {
+    for (const RelayTargetStatus& target : status.targets) {
+      if (relay_health(target) == health) rows.push_back(relay_target_row(target, fleet));
     }
-    rows.push_back(gateway_row(target.name, health, health_text(health), counts));
   }
   return gateway_section("targets", "Targets", rows);
 }
@@ -126,26 +139,33 @@ Html gateway_claims(const GatewayDetails& details) {
                       {html_sentence(text)});
 }
 
-// Empty if it has ended.
-std::optional<Health> refusal_severity(const RecentRefusal& refusal, const FleetView& fleet) {
-  if (refusal.is_rejection) return Health::waiting;
-  const std::string key = refusal.device ? to_hex(*refusal.device) : "";
+// Null unless the sender is enrolled now.
+const FleetRow* row_of_sender(const RecentRefusal& refusal, const FleetView& fleet) {
+  if (!refusal.device) return nullptr;
+  const std::string key = to_hex(*refusal.device);
   const auto row =
       std::ranges::find_if(fleet.rows, [&](const FleetRow& one) { return one.fingerprint.starts_with(key); });
-  if (key.empty() || row == fleet.rows.end()) return Health::waiting;
+  return row == fleet.rows.end() ? nullptr : &*row;
+}
+
+// Empty if it has ended.
+std::optional<Health> refusal_severity(const RecentRefusal& refusal, const FleetRow* row, Nanoseconds now) {
+  if (refusal.is_rejection || row == nullptr) return Health::waiting;
   if (std::ranges::count(row->refused, refusal.code) > 0) return severity_of(refusal.code);
   // The fleet view does not show these at once, because anybody can cause them.
   const bool is_unproven = refusal.code == refusal_code(Refusal::gateway_key_unknown).code ||
                            refusal.code == refusal_code(Refusal::bundle_altered).code;
-  if (is_unproven && row->last_contact < fleet.now - refusal.age) return Health::waiting;
+  if (is_unproven && row->last_contact < now - refusal.age) return Health::waiting;
   return std::nullopt;
 }
 
 Html gateway_refusals(const FleetView& fleet, const GatewayDetails& details) {
   std::vector<Html> rows, ended;
   for (const RecentRefusal& refusal : details.refusals) {
-    const std::optional<Health> severity = refusal_severity(refusal, fleet);
-    std::string sender = refusal.site;
+    const FleetRow* row = row_of_sender(refusal, fleet);
+    if (row != nullptr && refusal.code == refusal_code(Refusal::device_unknown).code) continue;
+    const std::optional<Health> severity = refusal_severity(refusal, row, fleet.now);
+    std::string sender = row != nullptr ? row->label() : refusal.site;
     if (sender.empty()) sender = refusal.device ? "Unknown key " + to_hex(*refusal.device) : "Unknown sender";
     std::string cause =
         refusal.is_rejection
@@ -170,8 +190,9 @@ std::string gateway_page(const std::string& name, const GatewayStatus& status, c
                          const GatewayDetails& details) {
   Html sections;
   for (const Html& section :
-       {gateway_summary(status), fleet_section(fleet), gateway_claims(details), gateway_figures(status, details),
-        gateway_targets(status), gateway_transports(status, details), gateway_refusals(fleet, details)})
+       {gateway_summary(status), gateway_targets(status, fleet),
+        fleet_section(fleet, awaited_targets(status.targets, fleet)), gateway_claims(details),
+        gateway_figures(status, details), gateway_transports(status, details), gateway_refusals(fleet, details)})
     sections += section;
   return page_document({name + " · holdfast gateway", name, HOLDFAST_VERSION, kGatewayPageRefresh, sections});
 }

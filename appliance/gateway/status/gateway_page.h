@@ -1,4 +1,4 @@
-// A gateway's page: what is wrong and what to do, then the fleet, then the gateway itself. Pure.
+// A gateway's page: what is wrong and what to do, then the targets, the fleet and the gateway itself. Pure.
 #pragma once
 
 #include <string>

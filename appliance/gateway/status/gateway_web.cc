@@ -15,8 +15,8 @@ namespace {
 
 void add_relay_metrics(MetricSet& out, const RelayTargetStatus& target) {
   const MetricLabels labels{{"target", target.name}};
-  out.add("gateway_target_up", "0 while the target as a whole fails.", *target.code == '\0' && !target.accepts_nothing,
-          labels);
+  out.add("gateway_target_up", "0 while the target fails as a whole, or has records and accepts none.",
+          *target.code == '\0' && !target.accepts_nothing, labels);
   out.add("gateway_target_queued_records", "Records that await the target's outcome.", target.queued, labels);
   for (const auto& [outcome, count] : {std::pair{"delivered", target.delivered},
                                        {"duplicate", target.duplicates},

@@ -409,6 +409,42 @@ TEST_F(FleetViews, GatewayPage_SaysWhatIsWrong_WithoutCodes_AndShowsTheFleetFirs
   EXPECT_LT(assessed_page(status, make_fleet_view(members, entries, kNoon), details).size(), 50U << 10);
 }
 
+TEST_F(FleetViews, GatewayPage_GroupsDevicesUnderTheirTarget_AndStillShowsOtherFaults) {
+  GatewayStatus status;
+  status.requests.receiving = true;
+  status.targets = {{"warehouse"}, {"webhook"}};
+  RelayTargetStatus& webhook = status.targets[1];
+  webhook.holds = {{"rejected_unproven"}};
+  webhook.accepts_nothing = true;
+  webhook.progress.since_success = 40s;
+  store(enrol("pump"), 1min, health_of(0, 25h, {"slow_disk"}));
+  for (const auto& [trucks, count] : {std::pair{5U, "5"}, {1000U, "1,000"}}) {
+    while (members.size() <= trucks) {
+      const FleetMember truck = enrol(fmt::format("truck-{}", members.size()));
+      store(truck, 1min, health_of(1, 25h, {"target_on_hold"}));
+      webhook.progress.lacking[truck.key.id()] = 1;
+    }
+    const std::string page = assessed_page(status, make_fleet_view(members, entries, kNoon), {});
+    for (const std::string& text :
+         Texts{fmt::format("{} devices wait for target webhook", count),
+               fmt::format("Last success 40 s ago · lacks at least {} records", count),
+               fmt::format("1 needs attention, {} waiting", count), "Target webhook has not taken records of devices",
+               "Device pump reports a fault", "<b>pump</b>"})
+      EXPECT_NE(page.find(text), std::string::npos) << text << page;
+    EXPECT_EQ(page.find("<b>truck-"), std::string::npos) << page;
+    EXPECT_LT(page.find("id=\"targets\""), page.find("id=\"fleet\""));
+    EXPECT_LT(page.size(), 16U << 10);
+  }
+}
+
+TEST_F(FleetViews, GatewayPage_OmitsTheRefusalsOfAKeyThatHasBeenEnrolledSince) {
+  GatewayDetails details;
+  details.refusals.push_back({"device_unknown", false, enrol().key.id(), "", "", 3});
+  EXPECT_NE(assessed_page({}, {}, details).find("id=\"refusals\""), std::string::npos);
+  EXPECT_EQ(assessed_page({}, make_fleet_view(members, entries, kNoon), details).find("id=\"refusals\""),
+            std::string::npos);
+}
+
 TEST_F(FleetViews, GatewayPage_WaitsForATarget_OnlyIfOneFails) {
   GatewayStatus status;
   status.requests.receiving = true;
@@ -715,7 +751,9 @@ TEST_F(FleetUpdates, HoldOnAStick_PassesToTheLink_WhenThatSendsTheSameRecords) {
   EXPECT_TRUE(fleet_alerts(view()).at(0).action.ends_with(", then unload the stick again"));
   restart();
   conclude("a", 2, "server_error", 11);
-  EXPECT_EQ(fleet_alerts(view()).at(0).action, "repair the target, and the records are sent again");
+  const FleetView held = view();
+  EXPECT_EQ(fleet_alerts(held, {{held.rows.data(), {"out"}}}).at(0).action,
+            "repair the target, and the records are sent again");
   conclude("a", 2, "", 11);
   EXPECT_EQ(row().state, FleetState::ok);
 }

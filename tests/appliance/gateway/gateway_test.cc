@@ -465,6 +465,18 @@ TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesSeveralRecords_HoldsOnlyTheirLanes) {
   }
 }
 
+TEST_F(Hub, TargetOfSomeRoutes_ThatRefusesOneRecordAgain_HoldsItsLane_UnlessItHasAcceptedAnother) {
+  start(split_routes());
+  targets[1]->script(
+      [](const Delivery& one) { return one.record->envelope.subject == "t.bad" ? retry("server_error") : accepted(); });
+  const auto bad = bundle(a, a.records({"t.bad"}));
+  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+  EXPECT_EQ(deliver(a, {"t.alarm"}), "delivered");
+  EXPECT_TRUE(is_route_hold(relay->deliver(bad).at(0)));
+  EXPECT_EQ(deliver(a, {"t.x"}), "delivered");
+  EXPECT_EQ(words_of(relay->deliver(bad)), "retry:server_error");
+}
+
 TEST_F(Hub, OfferOfParts_ForAFailingTargetOfSomeRoutes_GetsARouteHold) {
   start(split_routes());
   targets[0]->script([](const Delivery&) {
@@ -846,6 +858,16 @@ TEST_F(Hub, LateOutcome_IsNotThatOfOtherContent_AndIsAwaitedEvenIfTargetsAreSile
   EXPECT_FALSE(job->answer_if_only_silent_remain(2h));
   late->set(retry("no_answer"));
   EXPECT_EQ(answer, "retry:no_answer");
+}
+
+TEST_F(Hub, RejectionThatAReceiptMayHaveCarried_IsNotRepeatedAfterOtherRecordsOfItsDevice) {
+  const auto sent = bundle(a, a.records({"t.x"}));
+  for (const TestDevice* sender : {&a, &b}) {
+    LateOutcomes outcomes;
+    outcomes.add(*sent, sent->content.records[0])->set(rejected(Reason::rejected));
+    outcomes.note_delivery(sender->key.public_key().id());
+    EXPECT_EQ(outcomes.find(*sent, sent->content.records[0]) == nullptr, sender == &a);
+  }
 }
 
 TEST_F(Hub, Questions_AreAnsweredWithoutADelivery_AndAWorkingTargetIsEnough) {
