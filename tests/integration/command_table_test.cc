@@ -9,7 +9,7 @@
 #include "appliance/control/commands.h"
 #include "appliance/control/control_wire.h"
 #include "spool/base/error_code.h"
-#include "tests/integration/gateway_scene.h"
+#include "tests/integration/custody_scene.h"
 
 namespace holdfast {
 namespace {
@@ -121,10 +121,44 @@ TEST(CommandTableAtGateway, RunsOnlyTheRowsThatNeedNoSpool) {
       const ProgramAnswer answer = run_first_example(row, gateway.config_file(), "1f2e3d4c");
       EXPECT_EQ(answer.code != 0, row.needs_spool) << answer.out << answer.err;
       if (!row.needs_spool) continue;
+      EXPECT_TRUE(answer.code == 2 && has(answer.err, "[spool]")) << answer.err;
     }
     const auto answer = ask_service(socket, std::string(row.name), request_arguments());
     EXPECT_TRUE(row.needs_spool ? !answer && has_code(answer.error(), kUnknownCommand) : answer.ok());
   }
+}
+
+// A gateway has no uplinks, and loads no sticks.
+void expect_each_row_at_hub(bool is_running) {
+  CustodyScene hub;
+  const std::string nobody = fmt::format("nats://127.0.0.1:{}", free_port());
+  const std::string targets = nats_target("hub", nobody) + nats_target("old-hub", nobody);
+  hub.start(targets + route({"routed"}, {"old-hub"}));
+  ASSERT_TRUE(hub.takes(hub.truck, 2, "routed") && hub.takes(hub.truck, 3, "other"));
+  hub.configure(targets);
+  ASSERT_EQ(is_running ? hub.command({"reload"}).code : hub.stop(), 0);
+  for (const Command& row : command_table()) {
+    if (row.help == nullptr || has(row.examples, "satellite")) continue;
+    SCOPED_TRACE(row.name);
+    std::string id;
+    if (has(row.examples, "1f2e3d4c")) {
+      const ProgramAnswer list =
+          hub.command({row.area == SpoolArea::custody ? "spool" : "quarantine", "list", "--json"});
+      id = parse_json(list.out).value_or(Json())["records"].list().at(0)["id"].text();
+    }
+    const bool is_status = row.form == AnswerForm::status;
+    if (is_running && is_status) {
+      ASSERT_TRUE(eventually([&] { return hub.status()["on_hold"].flag(); }));
+    }
+    const ProgramAnswer answer = run_first_example(row, hub.gateway.config_file(), id);
+    const int if_running = is_status ? 1 : 0, if_stopped = is_status || row.needs_service ? 75 : 0;
+    EXPECT_EQ(answer.code, is_running ? if_running : if_stopped) << answer.out << answer.err;
+  }
+}
+
+TEST(CommandTableAtGateway, WithASpool_RunsTheRowsOfADevice) {
+  expect_each_row_at_hub(true);
+  expect_each_row_at_hub(false);
 }
 
 }  // namespace

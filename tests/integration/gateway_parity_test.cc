@@ -14,7 +14,7 @@
 #include "forwarder/bundle/key_files.h"
 #include "tests/forwarder/targets/oracle_nosql/nosql_proxy.h"
 #include "tests/forwarder/targets/sql/odbc_scene.h"
-#include "tests/integration/scene.h"
+#include "tests/integration/custody_scene.h"
 #include "tests/support/servers/coherence_server.h"
 #include "tests/support/servers/database_server.h"
 #include "tests/support/servers/s3_stub.h"
@@ -178,7 +178,7 @@ void publish_varied(const NatsServer& edge, const std::string& stream, const std
   }
 }
 
-TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
+void expect_parity(bool has_spool) {
   if (const std::string why = DatabaseServer::why_none(DatabaseKind::postgres); !why.empty()) GTEST_SKIP() << why;
   if (const std::string why = why_no_coherence(); !why.empty()) GTEST_SKIP() << why;
   const DatabaseServer database({});
@@ -191,7 +191,7 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
   const std::string listen = fmt::format("127.0.0.1:{}", free_port());
   std::ofstream(keys / "gateway.toml") << fmt::format(
       "[gateway]\nurl = \"{}\"\nlisten = \"{}\"\nkey_files = [\"office.key\"]\ndevices = \"devices\"\n{}", hub.url(),
-      listen, relayed.targets() + relayed.odbc_target());
+      listen, relayed.targets() + relayed.odbc_target() + (has_spool ? gateway_spool_table(keys.path()) : ""));
 
   const auto setup = [&](const std::string& site, const std::string& stream, const std::string& key) {
     const std::string gateway = fmt::format(
@@ -220,6 +220,10 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
   ASSERT_TRUE(delivered(plain, kRecordsPerDevice)) << pretty_json_text(plain.status()) << file_text(keys / "log");
   ASSERT_TRUE(delivered(renamed, kRecordsPerDevice)) << pretty_json_text(renamed.status()) << file_text(keys / "log");
 
+  if (has_spool) {
+    const ProgramAnswer synced = run_program({holdfast_binary(), "sync", "--config", keys / "gateway.toml"});
+    ASSERT_EQ(synced.code, 0) << synced.out << synced.err;
+  }
   auto expected = direct.received(), actual = relayed.received();
   if (!direct.odbc_target().empty()) {
     EXPECT_TRUE(actual["odbc"] == expected["postgres"]);
@@ -237,6 +241,14 @@ TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
     if (std::set<std::string>{"oracle_nosql", "coherence"}.contains(type)) continue;
     EXPECT_EQ(std::ranges::count_if(actual[type], has_only_new_name), kRecordsPerDevice);
   }
+}
+
+TEST(GatewayParity, EachTargetType_ReceivesWhatDirectDeliverySends) {
+  expect_parity(false);
+}
+
+TEST(GatewayParity, WithASpool_EachTargetType_ReceivesWhatDirectDeliverySends) {
+  expect_parity(true);
 }
 
 TEST(Keygen, Pair_WritesBothFiles_AndOverwritesNeither) {

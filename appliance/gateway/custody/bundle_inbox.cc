@@ -7,7 +7,6 @@
 
 #include "appliance/base/progress.h"
 #include "appliance/status/spool_use.h"
-#include "crypto/frame.h"
 #include "crypto/text.h"
 #include "forwarder/uplink/target_link.h"
 
@@ -159,11 +158,6 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
     }
     Incoming incoming = incoming_of(bundle, record, taken_.size());
     const std::size_t size = encoded_size(incoming.key, incoming.envelope);
-    // Not even the quarantine could keep all of it.
-    if (size > kMaxFrameBody) {
-      set_outcome(slot, rejected(Reason::oversize, "it is too large for the gateway's spool"));
-      continue;
-    }
     bytes += size;
     unmeasured_.add(size);
     batch.push_back(std::move(incoming));

@@ -108,7 +108,8 @@ class GatewayProcess {
     if (form == AnswerForm::status) return {status()};
     if (!right_of(call.command)) return {unknown_command()};
     if (form != AnswerForm::reloaded)
-      return {Error{ErrorKind::invalid, "the running gateway has no [spool]; add one, and restart the gateway"}};
+      return {Error{ErrorKind::invalid, "the running gateway has no [spool]; add one, and restart the gateway",
+                    kUnknownCommand}};
     if (may(Right::change, peer.uid, ::geteuid())) return {reload()};
     log_.warning("command denied", {{"command", OwnWords{call.command}}, {"uid", peer.uid}});
     return {Error{ErrorKind::invalid, "permission denied; run as root or as the gateway's user"}, 403};

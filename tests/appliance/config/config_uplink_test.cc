@@ -221,6 +221,7 @@ TEST(KeepOrder, DoesNotHoldOnAStick) {
   const LoadedConfig linked = load("", office + "url = 'tls://hub.example'\nuplinks = 'sat'");
   EXPECT_EQ(listed(linked.errors), "");
   EXPECT_TRUE(is_only(linked.warnings, "target.keep_order: holds only over the network"));
+  EXPECT_TRUE(linked.warnings.at(0).text.ends_with("[spool], set keep_order on its targets too"));
 }
 
 TEST(UplinkWarnings, UnusedUplink) {
