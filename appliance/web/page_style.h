@@ -66,7 +66,7 @@ footer{padding:1rem .25rem}
 footer a{display:inline-block;padding:.6rem 0}
 @media(max-width:22.5rem){body{padding:.6rem}h1{font-size:1.3rem}dd b{font-size:1.2rem}nav a{padding:.45rem .4rem}}
 @media(min-width:46rem){body{padding:1.5rem}main{grid-template-columns:1fr 1fr;gap:1rem}section{padding:1.25rem}
-#summary,#figures,#history,#uplinks,#quarantine,#dropped,#claims,#refusals{grid-column:1/-1}
+#summary,#figures,#received,#history,#uplinks,#quarantine,#dropped,#claims,#refusals{grid-column:1/-1}
 dl{grid-template-columns:repeat(auto-fit,minmax(8rem,1fr));gap:1.25rem}
 h1{font-size:1.8rem}dd b{font-size:1.55rem}.chart svg{height:11rem}}
 )css";
