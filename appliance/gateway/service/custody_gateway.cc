@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "appliance/base/alert_texts.h"
 #include "appliance/base/worker.h"
 #include "appliance/fleet/fleet_web.h"
 #include "appliance/gateway/custody/bundle_source.h"

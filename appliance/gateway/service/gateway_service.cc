@@ -11,6 +11,7 @@
 #include <mutex>
 #include <utility>
 
+#include "appliance/base/alert_texts.h"
 #include "appliance/base/allocator.h"
 #include "appliance/base/exit_code.h"
 #include "appliance/base/quoting.h"
