@@ -45,7 +45,8 @@ class HubEndpoint {
     return keys_.size();
   }
   bool gets(std::size_t count) const {
-    return eventually([&] { return distinct() == count; });
+    // Limit: a working target's backlog must flow within a minute.
+    return eventually([&] { return distinct() == count; }, std::chrono::minutes(1));
   }
   HttpStub& stub() { return stub_; }
 

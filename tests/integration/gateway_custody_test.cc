@@ -223,7 +223,7 @@ TEST_P(GatewayCustody, BesideAHungTarget_EachRecordCrossesTheUplinkOnce_AndTheOt
   Truck device(office, url, "truck-3");
   office.enroll(device.identity.line());
   webhook.answer(HubEndpoint::kHangs);
-  start(warehouse.table() + webhook.table("timeout = \"5m\""));
+  start(warehouse.table() + webhook.table("timeout = \"8m\""));
   for (std::uint64_t round = 1; round <= 3; ++round) {
     device.publish(100 * round, 100);
     device.box.start();
@@ -237,7 +237,7 @@ TEST_P(GatewayCustody, BesideAHungTarget_EachRecordCrossesTheUplinkOnce_AndTheOt
 
 TEST_F(CustodyHub, SlowTarget_GetsAllItsRequestsAtOnce) {
   webhook.answer(HubEndpoint::kHangs);
-  start(webhook.table("timeout = \"5m\"\nin_flight = 16"));
+  start(webhook.table("timeout = \"8m\"\nin_flight = 16"));
   std::vector<DueRecord> photos = readings(truck, 20);
   for (DueRecord& photo : photos) photo.envelope.payload.resize(30'000);
   EXPECT_EQ(send(truck, photos), words_of(std::vector<Outcome>(20, accepted())));
@@ -279,6 +279,9 @@ TEST_F(CustodyHub, CheckKeyRotationAndSync_UseTheGatewaysSpool) {
   ASSERT_EQ(command({"target", "hold", "warehouse"}).code, 0);
   ASSERT_TRUE(takes(truck, 2));
   ASSERT_EQ(stop(), 0);
+  const Json stopped = parse_json(command({"status", "--json"}).out).value_or(Json());
+  EXPECT_TRUE(stopped["custody"].flag());
+  EXPECT_EQ(stopped["targets"].list().at(0)["type"].text(), "http");
   EXPECT_EQ(command({"key", "rotate"}).code, 0);
   EXPECT_TRUE(has(command({"check"}).out, "with a spool"));
   EXPECT_EQ(command({"sync"}).code, 0);

@@ -1,7 +1,5 @@
 #include "appliance/gateway/custody/bundle_inbox.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 
@@ -16,7 +14,6 @@ namespace {
 constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copies its records twice
 constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
 constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
-constexpr std::size_t kMostSitesNamed = 5;
 
 Outcome busy_hold(const char* detail) {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), detail);
@@ -98,16 +95,7 @@ std::optional<Alert> BundleInbox::alert() const {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> sites = shares_.sites_over();
   if (is_paused_ || sites.empty()) return std::nullopt;
-  const std::size_t unnamed = sites.size() - std::min(sites.size(), kMostSitesNamed);
-  sites.resize(sites.size() - unnamed);
-  return Alert{"site_over_share",
-               "",
-               fmt::format("records of {}{} are held, so that the rest of the spool stays free for other sites",
-                           fmt::join(sites, ", "), unnamed == 0 ? "" : fmt::format(" and {} more", unnamed)),
-               "restore delivery, free disk space or raise the spool's limits",
-               Health::attention,
-               true,
-               "they stay on their devices"};
+  return site_over_share_alert(std::move(sites));
 }
 
 bool BundleInbox::await(Nanoseconds wait) {

@@ -1,5 +1,7 @@
 #include "appliance/gateway/custody/site_shares.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 namespace holdfast {
@@ -32,6 +34,20 @@ std::vector<std::string> SiteShares::sites_over() const {
     if (is_over(site)) sites.push_back(site);
   }
   return sites;
+}
+
+Alert site_over_share_alert(std::vector<std::string> sites) {
+  constexpr std::size_t kMostSitesNamed = 5;
+  const std::size_t unnamed = sites.size() - std::min(sites.size(), kMostSitesNamed);
+  sites.resize(sites.size() - unnamed);
+  return Alert{"site_over_share",
+               "",
+               fmt::format("records of {}{} are held, so that the rest of the spool stays free for other sites",
+                           fmt::join(sites, ", "), unnamed == 0 ? "" : fmt::format(" and {} more", unnamed)),
+               "restore delivery, free disk space or raise the spool's limits",
+               Health::attention,
+               true,
+               "they stay on their devices"};
 }
 
 }  // namespace holdfast

@@ -9,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "appliance/base/alert.h"
+
 namespace holdfast {
 
 struct StoredAmount {
@@ -41,5 +43,7 @@ class SiteShares {
   StoredAmount total_;
   std::map<std::string, StoredAmount> by_site_;
 };
+
+Alert site_over_share_alert(std::vector<std::string> sites);
 
 }  // namespace holdfast

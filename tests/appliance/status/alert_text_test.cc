@@ -7,6 +7,7 @@
 
 #include "appliance/base/alert_texts.h"
 #include "appliance/carry/carry_service.h"
+#include "appliance/gateway/custody/site_shares.h"
 #include "appliance/gateway/status/gateway_answer.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 #include "appliance/gateway/status/gateway_page.h"
@@ -211,6 +212,7 @@ std::vector<Alert> gateway_samples() {
                    unusable_file_alert("cannot read gateway.key"),
                    bad_lines_alert(2, 17),
                    no_devices_alert(),
+                   site_over_share_alert({"truck-07"}),
                    unstored_claims_alert("No space left on device"),
                    restart_needed_alert("gateway.listen"),
                    shared_key_site_alert(3, "truck-07", "truck-08", "image"),
