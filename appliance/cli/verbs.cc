@@ -124,6 +124,13 @@ Result<Json> ask_for_list(Respondent& respondent, const Config& config, const st
   return respondent.ask(command, arguments);  // a service of an earlier release
 }
 
+Json with_types(Json::List targets, const Config& config) {
+  for (Json& one : targets) {
+    if (const TargetConfig* target = find_target(config, one["name"].text())) one.set("type", target->type);
+  }
+  return targets;
+}
+
 Result<Json> list_targets(Respondent& respondent, const Config& config) {
   Json::List targets;
   if (respondent.is_running()) {
@@ -137,16 +144,15 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
       targets.emplace_back(Json::Fields{
           {"name", target.name}, {"configured", true}, {"required", target.required}, {"state", "stopped"}});
   }
-  for (Json& one : targets) {
-    if (const TargetConfig* target = find_target(config, one["name"].text())) one.set("type", target->type);
-  }
-  return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", std::move(targets)}});
+  return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", with_types(std::move(targets), config)}});
 }
 
 int print_status(const CommonOptions& options, const Json& arguments) {
   Result<Json> answer = Json();
-  const auto ask = [&](Respondent& respondent, const Config&) {
+  const auto ask = [&](Respondent& respondent, const Config& config) {
     answer = respondent.ask("status", arguments);
+    if (answer && config.takes_custody && !respondent.is_running())
+      answer->set("targets", with_types((*answer)["targets"].list(), config));
     return !respondent.is_running();
   };
   return with_respondent_and_survey(options, ask, [&](const Json& survey) {
