@@ -145,7 +145,7 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "record, and large records that the link keeps cutting."},
     {AlertGroup::target, "query_dropped", "records are delivered without their query",
      "Warning: a target has delivered a record without the query of the HTTP request that produced it. The alert "
-     "names the setting that keeps the query, and lasts until a restart or reload.",
+     "names the setting that keeps the query, and lasts until a restart, or a reload that changes the target.",
      DataEffect::risk},
     {AlertGroup::target, "record_exceeds_budget", "a record is larger than its budget",
      "A record is too large for the budget of the target's uplink, even after a renewal. Raise the budget, or use "
@@ -212,6 +212,9 @@ inline constexpr auto kAlertTypes = std::to_array<AlertType>({
      "Warning: a reload found changed settings that only a restart applies."},
     {AlertGroup::gateway, "shared_key_site", "",
      "Several devices send keys of one foreign site, as after flashing one image. The alert lasts for 25 hours."},
+    {AlertGroup::gateway, "site_over_share", "",
+     "The gateway's spool is over half full, and a site has since added more than is left free. Its records wait on "
+     "the device. Restore delivery, or give the spool more space."},
     {AlertGroup::gateway, "spool_advised", "",
      "Warning: a required target is slow, or has failed for a minute, so devices wait or upload records again. "
      "With `[spool]`, the gateway stores and retries them."},

@@ -113,13 +113,22 @@ bool may_decrypt(const Respondent& respondent, const Config& config) {
 Result<Json> ask_for_list(Respondent& respondent, const Config& config, const std::string& command,
                           const Json& arguments, bool json) {
   const std::string search = find_command(command).area == SpoolArea::custody ? "spool search" : "quarantine search";
-  const auto is_subject = [](const Json& word) { return word.text().starts_with("subject="); };
-  if (std::ranges::any_of(arguments["filter"].list(), is_subject))
+  const auto needs_body = [](const Json& word) {
+    return word.text().starts_with("subject=") || word.text().starts_with("site=");
+  };
+  if (std::ranges::any_of(arguments["filter"].list(), needs_body))
     return ask_with_progress(respondent, search, arguments);
   if (json || !may_decrypt(respondent, config)) return respondent.ask(command, arguments);
   Result<Json> answer = respondent.ask(search, arguments);
   if (answer || !has_code(answer.error(), kUnknownCommand)) return answer;
   return respondent.ask(command, arguments);  // a service of an earlier release
+}
+
+Json with_types(Json::List targets, const Config& config) {
+  for (Json& one : targets) {
+    if (const TargetConfig* target = find_target(config, one["name"].text())) one.set("type", target->type);
+  }
+  return targets;
 }
 
 Result<Json> list_targets(Respondent& respondent, const Config& config) {
@@ -135,16 +144,15 @@ Result<Json> list_targets(Respondent& respondent, const Config& config) {
       targets.emplace_back(Json::Fields{
           {"name", target.name}, {"configured", true}, {"required", target.required}, {"state", "stopped"}});
   }
-  for (Json& one : targets) {
-    if (const TargetConfig* target = find_target(config, one["name"].text())) one.set("type", target->type);
-  }
-  return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", std::move(targets)}});
+  return Json(Json::Fields{{"running", respondent.is_running()}, {"targets", with_types(std::move(targets), config)}});
 }
 
 int print_status(const CommonOptions& options, const Json& arguments) {
   Result<Json> answer = Json();
-  const auto ask = [&](Respondent& respondent, const Config&) {
+  const auto ask = [&](Respondent& respondent, const Config& config) {
     answer = respondent.ask("status", arguments);
+    if (answer && config.takes_custody && !respondent.is_running())
+      answer->set("targets", with_types((*answer)["targets"].list(), config));
     return !respondent.is_running();
   };
   return with_respondent_and_survey(options, ask, [&](const Json& survey) {
@@ -178,7 +186,8 @@ int target_schema(const CommonOptions& options, const std::string& name) {
 
 int operate(const CommonOptions& options, const std::string& command, const Json& arguments) {
   const Command& row = find_command(command);
-  if (const auto socket = row.needs_spool ? std::nullopt : find_gateway_socket(options.config)) {
+  const bool uses_spool = row.needs_spool || is_custody_gateway_config(options.config);
+  if (const auto socket = uses_spool ? std::nullopt : find_gateway_socket(options.config)) {
     const auto answer = ask_gateway(options.config, *socket, command);
     return answer ? print_answer(options, command, *answer) : fail(answer.error(), exit_code(answer.error()));
   }

@@ -37,7 +37,10 @@ Json with_sticks(const Premises& premises, Json answer) {
 }
 
 Result<Json> status(const Premises& premises, const Json&) {
-  return with_sticks(premises, status_answer(premises.status()));
+  const ApplianceStatus current = premises.status();
+  Json answer = status_answer(current);
+  if (premises.add_status_fields) premises.add_status_fields(current, answer);
+  return with_sticks(premises, std::move(answer));
 }
 
 Result<Json> begin_catch_up(const Premises& premises, const Json&) {
@@ -393,7 +396,8 @@ std::string about(const Json& arguments) {
     const std::string name = condition.substr(0, condition.find('='));
     if (name == "subject") {
       add("subject=(a pattern)");
-    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason") {
+    } else if (name == "all" || name == "id" || name == "target" || name == "sequence" || name == "reason" ||
+               name == "site") {
       add(condition);
     }
   }

@@ -159,7 +159,8 @@ Json failing_record_fields(const FailingRecord& record, Nanoseconds now) {
 Json cause_fields(const WaitCause& cause, Nanoseconds now) {
   Json json = Json::Fields{{"code", cause.code}, {"detail", cause.detail}, {"for_s", seconds(now - cause.since)}};
   if (!cause.hub_target.empty()) json.set("hub_target", cause.hub_target);
-  if (!cause.holds_all) json.set("records", cause.records);
+  if (cause.is_last_known) json.set("last_known", true);
+  if (!cause.holds_all && !cause.is_last_known) json.set("records", cause.records);
   return json;
 }
 
@@ -335,6 +336,10 @@ Json status_answer(const ApplianceStatus& status) {
   const std::vector<Alert>& looks = assessment.alerts;
   Json json;
   json.set("running", status.running);
+  if (status.is_gateway) {
+    json.set("gateway", true);
+    json.set("custody", true);
+  }
   json.set("health", health_name(status.running ? assessment.health : Health::attention));
   json.set("good", looks.empty());
   json.set("on_hold", std::ranges::any_of(looks, &Alert::on_hold));
@@ -422,6 +427,14 @@ Json opened_answer(const OpenedRecord& record, const TargetNames& names, Payload
   if (!record.readable) json.set("unreadable", true);
   add_exact_text(json, "key", record.body.key);
   const Envelope& envelope = record.body.envelope;
+  json.set("site", record.site);
+  if (envelope.provenance) {
+    const Acceptance& first = envelope.provenance->accepted;
+    json.set("provenance", Json::Fields{{"sequence", first.sequence},
+                                        {"accepted", wall_text(first.wall_ns)},
+                                        {"accepted_ns", first.wall_ns},
+                                        {"clock", first.clock_trusted ? "trusted" : "untrusted"}});
+  }
   json.set("source", envelope.source);
   json.set("stream", envelope.origin.stream);
   // Without a stream, the sequence is only a random number that keeps keys unique.

@@ -47,6 +47,10 @@ class GatewayConfigs {
   std::map<std::string, std::string> targets_;  // the running ones: their values, by name
 };
 
+// The changed keys that a stateless gateway cannot apply.
+std::vector<std::string> keys_for_restart(const ConfigValues& before, const ConfigValues& after);
+Finding switch_needs_restart();  // C11
+
 // The text that the file has now; empty if it cannot be read.
 std::string current_config_text(const std::string& path);
 

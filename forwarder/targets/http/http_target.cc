@@ -67,7 +67,7 @@ HttpTarget::Round::RequestOrOutcome HttpTarget::Round::request(const Places& pla
                     "a variable of the URL has no value, the path has a dot segment, or Content-Encoding is invalid");
   for (const Delivery& one : records) {
     if (builder_.omits_query(one.record->envelope))
-      note_dropped_query(retention_, one.record->envelope, "to pass it on, end url with {query}");
+      note_dropped_query(retention_, one.record->envelope, "end url with {query}");
   }
 
   // One call can outlast many tokens.
@@ -121,7 +121,7 @@ void HttpTarget::Round::judge(const Places& places, const HttpResponse& response
 bool HttpTarget::Round::may_conflict_with_earlier_body(const Places& places, const HttpResponse& response) const {
   const Delivery& first = delivery(places.front());
   return options_.body == HttpBody::envelope && (response.status == 409 || response.status == 422) &&
-         (!first.record->surely_unsent || first.from_other_device()) && !first.record->has_one_json_form &&
+         (!first.record->surely_unsent || first.record->from_other_device()) && !first.record->has_one_json_form &&
          form_at(places.front()) != JsonForm::without_site;
 }
 
