@@ -11,15 +11,11 @@
 #include <utility>
 #include <vector>
 
+#include "appliance/gateway/transport/sink_status.h"
 #include "crypto/key_pair.h"
 #include "forwarder/outcome.h"
 
 namespace holdfast {
-
-struct HoldCause {
-  const char* code = "";
-  std::string detail{}, response{};  // as in Outcome
-};
 
 class HeldSubjects {
  public:

@@ -20,34 +20,14 @@
 #include "appliance/config/config.h"
 #include "appliance/gateway/devices/authenticator.h"
 #include "appliance/gateway/relay/early_answers.h"
-#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/late_outcomes.h"
 #include "appliance/gateway/relay/open_jobs.h"
-#include "appliance/gateway/relay/target_progress.h"
 #include "appliance/gateway/transport/bundle_sink.h"
+#include "appliance/gateway/transport/sink_status.h"
 
 namespace holdfast {
 
 class RelayTarget;
-
-struct RelayTargetStatus {
-  std::string name;
-  bool required = true;
-  const char* code = "";  // why the target as a whole fails; empty if it does not
-  std::string error{};
-  std::uint64_t queued = 0;  // records without an outcome
-  std::uint64_t delivered = 0, duplicates = 0, rejected = 0, held = 0;
-  std::uint64_t dropped = 0;  // by an optional target: its backlog was full, or its one attempt failed
-  std::vector<RetentionFinding> retention{};
-  std::vector<HoldCause> holds{};  // why single subjects wait
-  bool skipped = false;            // in plain mode: it was given up, and records were held without an attempt
-  std::string type{};
-  // It has records and accepts none: it refuses or rejects them all, or does not respond.
-  bool accepts_nothing = false;
-  HoldCause failure{};  // explains `code`
-  ProgressReport progress{};
-  std::uint64_t recently_missed = 0;  // see MissedRecords
-};
 
 enum class RelayMode : std::uint8_t {
   // Passes on what the targets report; the caller must judge rejections itself. A target that keeps failing as a whole

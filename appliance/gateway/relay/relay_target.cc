@@ -18,7 +18,6 @@ constexpr Nanoseconds kIdleContactInterval = std::chrono::seconds(5);
 // In plain mode. Each failed window may have cost a connection timeout.
 constexpr unsigned kFailuresToGiveUp = 3;
 constexpr std::size_t kDevicesToGiveUpForAll = 3;
-constexpr Nanoseconds kSilenceToBeDown = std::chrono::seconds(30);
 constexpr std::uint64_t kSilentBacklogBytes = std::uint64_t{4} << 20;  // a tenth of the gateway's memory for bundles
 constexpr Nanoseconds kPredecessorPoll = std::chrono::milliseconds(100);
 
@@ -162,15 +161,12 @@ RelayTargetStatus RelayTarget::status() const {
     const auto is_same = [&](const HoldCause& other) { return std::string_view(other.code) == cause.code; };
     if (std::ranges::none_of(status.holds, is_same)) status.holds.push_back(cause);
   };
-  const auto was_silent_at = [&](Nanoseconds time) {
-    return status.queued > 0 && (memory_->is_silent(time) || memory_->is_overdue(time));
-  };
+  const bool is_silent = status.queued > 0 && (memory_->is_silent(now) || memory_->is_overdue(now));
   const std::lock_guard lock(mutex_);
   status.progress = progress_.report(now);
   if (status.progress.refuses_all) add_hold(*status.progress.refuses_all);
-  if (was_silent_at(now) && *failure_.code == '\0') add_hold({"no_answer"});
-  status.accepts_nothing =
-      status.progress.refuses_all || was_silent_at(now - (kSilenceToBeDown - TargetMemory::kSilentAfter));
+  if (is_silent && *failure_.code == '\0') add_hold({"no_answer"});
+  status.accepts_nothing = status.progress.refuses_all || (is_silent && memory_->is_hung(now));
   status.code = failure_.code;
   status.failure = failure_;
   status.error = error_;

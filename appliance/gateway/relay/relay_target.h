@@ -15,10 +15,12 @@
 #include <thread>
 #include <vector>
 
+#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/rejection_proof.h"
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
+#include "appliance/gateway/relay/target_progress.h"
 
 namespace holdfast {
 

@@ -48,6 +48,8 @@ class TargetMemory {
   void note_large_request(std::size_t bytes, Nanoseconds now);
   void note_large_response(bool more_are_open, Nanoseconds now);
   bool is_overdue(Nanoseconds now) const;
+  // Silent or overdue for so long that it counts as down.
+  bool is_hung(Nanoseconds now) const { return is_silent(now - kHungAfter) || is_overdue(now - kHungAfter); }
 
   // Call one of these for each attempt, before note_response(). `is_joined`: the record arrived in parts.
   void note_timeout();
@@ -56,6 +58,7 @@ class TargetMemory {
   bool is_unresponsive(bool is_joined, Nanoseconds now) const;
 
  private:
+  static constexpr Nanoseconds kHungAfter = std::chrono::seconds(30) - kSilentAfter;
   static constexpr Nanoseconds kNotSilent = Nanoseconds::max();
   static constexpr Nanoseconds kSlowFor = std::chrono::hours(1);  // after a late response, or until a timeout
 

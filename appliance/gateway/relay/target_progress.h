@@ -9,17 +9,10 @@
 #include <optional>
 #include <set>
 
-#include "appliance/gateway/relay/held_subjects.h"
+#include "appliance/gateway/transport/sink_status.h"
+#include "forwarder/outcome.h"
 
 namespace holdfast {
-
-struct ProgressReport {
-  std::optional<Nanoseconds> since_success{};
-  Nanoseconds failing_for{0};                // since it got the first record that failed after that success
-  std::optional<HoldCause> refuses_all{};    // it responds, but accepts no record
-  Nanoseconds delay{0}, slow_for{0};         // of its latest receipts; zero unless they are slow
-  std::map<KeyId, std::uint64_t> lacking{};  // by device: the records that failed and have not been accepted since
-};
 
 // Threads: one at a time.
 class TargetProgress {

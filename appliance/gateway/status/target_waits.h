@@ -4,7 +4,7 @@
 #include <span>
 
 #include "appliance/fleet/fleet_text.h"
-#include "appliance/gateway/relay/relay.h"
+#include "appliance/gateway/transport/sink_status.h"
 
 namespace holdfast {
 

@@ -187,6 +187,14 @@ TEST_F(DeviceReport, NextContact_AllowsForHoursBudgetAndClock) {
   EXPECT_EQ(next(), std::nullopt);
 }
 
+TEST_F(DeviceReport, SettledRecords_AreNoBacklog_EvenBeforeTheIndexIsUpdated) {
+  TargetStatus& queue = status.spool.targets.at(0);
+  queue.waiting_records = queue.settling_records = 164;
+  queue.waiting_bytes = 9000;
+  EXPECT_EQ(report().backlog_records, 0U);
+  EXPECT_EQ(report().backlog_bytes, 0U);
+}
+
 FleetMember member(std::size_t number, std::string site = {}) {
   FleetMember made{{}, site.empty() ? fmt::format("site-{}", number) : std::move(site)};
   for (std::size_t byte = 0; byte < 4; ++byte)

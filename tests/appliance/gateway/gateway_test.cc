@@ -8,6 +8,7 @@
 #include <future>
 
 #include "appliance/control/control_socket.h"
+#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/relay/relay_window.h"
 #include "appliance/gateway/relay/target_gate.h"
 #include "appliance/gateway/relay/target_memory.h"
@@ -694,6 +695,17 @@ TEST(GatewayTargetMemory, TargetThatRespondsLate_IsSlowInsteadOfUnresponsive_Unt
     respond();
     EXPECT_TRUE(is_unresponsive_after(20s)) << "the end of an outage is no late response";
   }
+}
+
+TEST(GatewayTargetMemory, TargetWithoutAResponseForHalfAMinute_IsHung_AlsoAcrossTimeouts) {
+  TargetMemory memory("api");
+  memory.note_request(1h);
+  memory.note_timeout();
+  memory.note_request(1h + 20s);
+  EXPECT_FALSE(memory.is_hung(1h + 29s));
+  EXPECT_TRUE(memory.is_hung(1h + 30s));
+  memory.note_response(true, 1h + 30s);
+  EXPECT_FALSE(memory.is_hung(1h + 31s));
 }
 
 TEST_F(Hub, UrgentRecord_PassesTheWaitingRecordsOfItsDevice) {

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "appliance/gateway/relay/held_subjects.h"
 #include "appliance/gateway/status/gateway_assessment.h"
 
 namespace holdfast {
