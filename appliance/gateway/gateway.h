@@ -19,11 +19,11 @@
 #include "appliance/gateway/parts/part_service.h"
 #include "appliance/gateway/probe_refusals.h"
 #include "appliance/gateway/refusal_log.h"
-#include "appliance/gateway/relay/relay.h"
 #include "appliance/gateway/transport/bundle_queue.h"
 #include "appliance/gateway/transport/bundle_sink.h"
 #include "appliance/gateway/transport/gateway_readiness.h"
 #include "appliance/gateway/transport/request_servers.h"
+#include "appliance/gateway/transport/sink_status.h"
 
 namespace holdfast {
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 
@@ -73,6 +74,15 @@ void check_listener_certificate(const GatewayListener& listener, const KeyLines&
     findings.error(lines, "tls_cert", loaded.error().text);
 }
 
+void advise_spool(const GatewayConfig& config, Findings& findings) {
+  const auto required = std::ranges::count(config.targets, true, &TargetConfig::required);
+  if (required < 2) return;
+  findings.warning(config.lines.line, "gateway",
+                   fmt::format("has {} required targets, so the slowest delays all, and devices upload records again "
+                               "while one fails; add [spool] to store and retry them at the hub",
+                               required));
+}
+
 }  // namespace
 
 std::optional<Finding> abandoned_custody(const GatewayConfig& config) {
@@ -104,6 +114,7 @@ std::size_t check_gateway_environment(const GatewayConfig& config, Findings& fin
     check_surroundings(config, findings);
   } else {
     for (const TargetConfig& target : config.targets) target.factory->check_environment(target.lines, findings);
+    advise_spool(config, findings);
   }
   return check_devices_file(config, findings);
 }

@@ -223,10 +223,12 @@ std::vector<Alert> gateway_samples() {
 
 GatewayStatus with_failing_relay() {
   GatewayStatus status;
-  status.targets = {{"db", true}, {"webhook", false}};
+  status.targets = {{"db", true}, {"webhook", false}, {"archive", true}};
   status.targets[0].code = "unreachable";
   status.targets[0].holds = {{"no_stream"}};
   status.targets[1].holds = {{"server_error"}};
+  status.targets[0].progress.failing_for = status.targets[2].progress.delay = 1min;
+  status.targets[1].recently_missed = 20;
   FleetView fleet;
   FleetRow& truck = fleet.rows.emplace_back();
   truck.site = "truck-07";
@@ -270,8 +272,9 @@ TEST(AlertText, LastKnownFaultOfAHub_NeedsAttention_BesideTheOutageOfTheLink) {
 
 TEST(AlertText, GatewayAlerts_HaveThreeShortParts_AndNoneHidesAnother) {
   const GatewayStatus status = with_failing_relay();
-  const std::set<std::string_view> expected{"unreachable",  "no_stream",    "server_error",          "devices_refused",
-                                            "devices_held", "devices_late", "devices_need_attention"};
+  const std::set<std::string_view> expected{"unreachable",  "no_stream",    "server_error",           "devices_refused",
+                                            "devices_held", "devices_late", "devices_need_attention", "records_dropped",
+                                            "spool_advised"};
   EXPECT_EQ(check_short_parts(status.alerts), expected);
   EXPECT_EQ(relay_health(status.targets[0]), Health::attention);
 }
