@@ -162,8 +162,9 @@ class EnrolmentCommand {
     const auto pending = claims_.read(file->table());
     if (!pending) return pending.error();
     const AcceptOptions options{*subjects, arguments_.site, site_use(), arguments_.token};
-    const Result<Acceptance> result = arguments_.all ? accept_token_claims(*pending, options, *file)
-                                                     : accept_named_claims(*pending, arguments_.names, options, *file);
+    const Result<ClaimAcceptance> result = arguments_.all
+                                               ? accept_token_claims(*pending, options, *file)
+                                               : accept_named_claims(*pending, arguments_.names, options, *file);
     if (!result) return within("nothing was enrolled", result.error());
     HOLDFAST_TRY(save(*file));
     if (!arguments_.site.empty()) warn_of_other_site(*pending, result->accepted.front().key, arguments_.site);
@@ -287,7 +288,7 @@ class EnrolmentCommand {
     return Error{ErrorKind::not_found, "there is no token of that name; see `holdfast gateway token list`"};
   }
 
-  void print_acceptance(const Acceptance& result, std::size_t without_token) const {
+  void print_acceptance(const ClaimAcceptance& result, std::size_t without_token) const {
     std::string text;
     for (const PendingClaim& claim : result.accepted)
       text += fmt::format("Enrolled {} with fingerprint {}.\n", claim.site, claim.key.fingerprint());

@@ -34,9 +34,10 @@ std::vector<std::string> doubts_about_claims(std::span<const PendingClaim> pendi
   return doubts;
 }
 
-Result<Acceptance> accept_named_claims(std::span<const PendingClaim> pending, std::span<const std::string> fingerprints,
-                                       const AcceptOptions& options, DevicesFile& file) {
-  Acceptance result;
+Result<ClaimAcceptance> accept_named_claims(std::span<const PendingClaim> pending,
+                                            std::span<const std::string> fingerprints, const AcceptOptions& options,
+                                            DevicesFile& file) {
+  ClaimAcceptance result;
   for (std::size_t index = 0; index < fingerprints.size(); ++index) {
     const auto is_named = [&](const auto& entry) { return names_key(fingerprints[index], entry.key); };
     if (std::ranges::any_of(result.accepted, is_named)) continue;
@@ -60,12 +61,13 @@ Result<Acceptance> accept_named_claims(std::span<const PendingClaim> pending, st
   return result;
 }
 
-Acceptance accept_token_claims(std::span<const PendingClaim> pending, const AcceptOptions& options, DevicesFile& file) {
+ClaimAcceptance accept_token_claims(std::span<const PendingClaim> pending, const AcceptOptions& options,
+                                    DevicesFile& file) {
   std::map<std::string_view, std::size_t> claims_by_site;
   for (const PendingClaim& claim : pending) {
     if (!claim.token.empty() && !claim.was_removed) ++claims_by_site[claim.site];
   }
-  Acceptance result;
+  ClaimAcceptance result;
   for (const PendingClaim& claim : pending) {
     if (claim.token.empty() || (!options.token.empty() && claim.token != options.token)) continue;
     if (claim.was_removed) {

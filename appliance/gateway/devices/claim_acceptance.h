@@ -22,7 +22,7 @@ struct SkippedClaim {
   std::string why;
 };
 
-struct Acceptance {
+struct ClaimAcceptance {
   std::vector<PendingClaim> accepted;  // with the site under which they are enrolled
   std::vector<SkippedClaim> skipped;
 };
@@ -31,9 +31,11 @@ struct Acceptance {
 std::vector<std::string> doubts_about_claims(std::span<const PendingClaim> pending, const DeviceTable& table);
 
 // All of the named claims, or an error, after which `file` must not be saved.
-Result<Acceptance> accept_named_claims(std::span<const PendingClaim> pending, std::span<const std::string> fingerprints,
-                                       const AcceptOptions& options, DevicesFile& file);
+Result<ClaimAcceptance> accept_named_claims(std::span<const PendingClaim> pending,
+                                            std::span<const std::string> fingerprints, const AcceptOptions& options,
+                                            DevicesFile& file);
 // The claims with a token. Claims without one play no part, so they cannot block a site.
-Acceptance accept_token_claims(std::span<const PendingClaim> pending, const AcceptOptions& options, DevicesFile& file);
+ClaimAcceptance accept_token_claims(std::span<const PendingClaim> pending, const AcceptOptions& options,
+                                    DevicesFile& file);
 
 }  // namespace holdfast
