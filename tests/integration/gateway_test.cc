@@ -305,7 +305,10 @@ TEST_P(GatewayTest, LargestBundles_AndAFullOptionalBacklog_FitIn128MiB) {
     EXPECT_EQ(send(device, bundle, subjects.size()), words_of(std::vector<Outcome>(subjects.size())));
     ASSERT_TRUE(loaded.reaches("memory_bytes", 0));
   }
-  EXPECT_EQ(loaded.metric(R"(target_records_total{outcome="dropped",target="copy"})"), 66);
+  // Only the first bundle fits the backlog. It is dropped too if the connection times out meanwhile.
+  const auto dropped = [&] { return loaded.metric(R"(target_records_total{outcome="dropped",target="copy"})"); };
+  EXPECT_GE(dropped(), 66);
+  EXPECT_TRUE(eventually([&] { return dropped() + loaded.metric(R"(target_queued_records{target="copy"})") == 82; }));
   const std::string status = file_text(fmt::format("/proc/{}/status", loaded.program.pid()));
   const auto peak_kib = std::stoul(status.substr(status.find("VmHWM:") + 6));
   EXPECT_LE(peak_kib, 128u << 10);
