@@ -1,13 +1,10 @@
 #include "appliance/gateway/custody/bundle_inbox.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <utility>
 
 #include "appliance/base/progress.h"
 #include "appliance/status/spool_use.h"
-#include "crypto/frame.h"
 #include "crypto/text.h"
 #include "forwarder/uplink/target_link.h"
 
@@ -17,7 +14,6 @@ namespace {
 constexpr std::size_t kMostCommitBytes = std::size_t{2} << 20;  // a commit copies its records twice
 constexpr Nanoseconds kMeasureSpaceEvery = std::chrono::milliseconds(500);
 constexpr std::uint64_t kSpaceSteps = 32;  // a site can exceed its share by about one of them
-constexpr std::size_t kMostSitesNamed = 5;
 
 Outcome busy_hold(const char* detail) {
   return with_detail(hold_target(refusal_code(Refusal::gateway_busy).code), detail);
@@ -99,16 +95,7 @@ std::optional<Alert> BundleInbox::alert() const {
   const std::lock_guard lock(mutex_);
   std::vector<std::string> sites = shares_.sites_over();
   if (is_paused_ || sites.empty()) return std::nullopt;
-  const std::size_t unnamed = sites.size() - std::min(sites.size(), kMostSitesNamed);
-  sites.resize(sites.size() - unnamed);
-  return Alert{"site_over_share",
-               "",
-               fmt::format("records of {}{} are held, so that the rest of the spool stays free for other sites",
-                           fmt::join(sites, ", "), unnamed == 0 ? "" : fmt::format(" and {} more", unnamed)),
-               "restore delivery, free disk space or raise the spool's limits",
-               Health::attention,
-               true,
-               "they stay on their devices"};
+  return site_over_share_alert(std::move(sites));
 }
 
 bool BundleInbox::await(Nanoseconds wait) {
@@ -159,11 +146,6 @@ std::vector<Incoming> BundleInbox::take(std::size_t most) {
     }
     Incoming incoming = incoming_of(bundle, record, taken_.size());
     const std::size_t size = encoded_size(incoming.key, incoming.envelope);
-    // Not even the quarantine could keep all of it.
-    if (size > kMaxFrameBody) {
-      set_outcome(slot, rejected(Reason::oversize, "it is too large for the gateway's spool"));
-      continue;
-    }
     bytes += size;
     unmeasured_.add(size);
     batch.push_back(std::move(incoming));

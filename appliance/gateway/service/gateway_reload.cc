@@ -40,10 +40,6 @@ std::vector<std::string> keys_for_restart(const ConfigValues& before, const Conf
   return keys;
 }
 
-Alert restart_needed_alert(const std::string& keys) {
-  return {"restart_needed", "", "a reload cannot apply " + keys, "restart the gateway"};
-}
-
 Finding switch_needs_restart() {
   return {1, "spool", "a reload cannot add or remove [spool]; restart the gateway"};
 }
